@@ -43,8 +43,8 @@
 //!
 //! The folder `docs/examples` has programs for thread pools, tokio, databases and batch jobs.
 //!
-//! Three features are on by default, and the library works without them: `cli` builds the tool `kzc`, `embedded` adds a
-//! cluster inside the process, and `zstd` reads messages in that compression.
+//! Four features are on by default, and the library works without them: `cli` builds the tool `kzc`, `embedded` adds a
+//! cluster inside the process, `libdeflate` decompresses gzip faster, and `zstd` reads messages in that compression.
 
 // Marks the items that need a feature; docs.rs sets the condition.
 #![cfg_attr(docsrs, feature(doc_cfg))]

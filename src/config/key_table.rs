@@ -105,7 +105,7 @@ macro_rules! keys {
     (@describe $type:ident $(<$of:ident>)? = ($value:expr, $about:literal)) => { concat!("default ", $about) };
     (@describe $type:ident $(<$of:ident>)? = $text:literal) => { concat!("default `", $text, "`") };
 
-    (@none Option<usize>) => { " `None` is written `0`." };
+    (@none Option<usize>) => { " `None` is written `-1`." };
     (@none Option<Duration>) => { " `None` is written `-1`." };
     (@none $type:ty) => { "" };
 

@@ -73,8 +73,8 @@ keys! {
         /// Time limit for connecting to a broker, and for each complete response.
         socket_timeout("socket.timeout.ms"): Duration = "30000", at_least(1);
 
-        /// Receive buffer (`SO_RCVBUF`) of connections that fetch; 0 uses the system's default.
-        socket_receive_buffer_bytes("socket.receive.buffer.bytes"): Option<usize> = "65536";
+        /// Receive buffer (`SO_RCVBUF`) of connections that fetch; with -1 the kernel adapts it to the connection.
+        socket_receive_buffer_bytes("socket.receive.buffer.bytes"): Option<usize> = "-1";
 
         /// Number of fetcher threads for each broker.
         num_consumer_fetchers("num.consumer.fetchers"): usize = "1", at_least(1);

@@ -103,7 +103,7 @@ impl Value for Option<usize> {
     }
 
     fn write(&self) -> String {
-        self.unwrap_or(0).to_string()
+        self.map_or(String::from("-1"), |number| number.to_string())
     }
 }
 

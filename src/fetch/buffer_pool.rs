@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::protocol::Checked;
+
 /// Idle buffers for the next message sets.
 ///
 /// A buffer returns to the pool when its last message is dropped, from any thread.
@@ -78,16 +80,32 @@ impl BufferPool {
 #[derive(Debug)]
 pub(crate) struct PooledBuffer {
     bytes: Vec<u8>,
+    /// The checks of a fetched message set, until the stream takes them.
+    checked: Checked,
     pool: Arc<BufferPool>,
 }
 
 impl PooledBuffer {
     pub(crate) fn new(bytes: Vec<u8>, pool: &Arc<BufferPool>) -> Self {
+        Self::checked(bytes, Checked::default(), pool)
+    }
+
+    /// Creates the buffer of a message set that a fetcher has checked.
+    pub(crate) fn checked(bytes: Vec<u8>, checked: Checked, pool: &Arc<BufferPool>) -> Self {
         pool.note_in_use(&bytes);
         Self {
             bytes,
+            checked,
             pool: Arc::clone(pool),
         }
+    }
+
+    pub(crate) fn take_checked(&mut self) -> Checked {
+        std::mem::take(&mut self.checked)
+    }
+
+    pub(crate) fn bytes_with_marks(&self) -> usize {
+        self.bytes.len().saturating_add(self.checked.bytes())
     }
 
     pub(crate) fn pool(&self) -> &Arc<BufferPool> {

@@ -24,11 +24,11 @@ use crate::fetch::requested_partitions::RequestedPartitions;
 use crate::net::Absence;
 use crate::net::means_stale;
 use crate::protocol::AbortedTransactions;
+use crate::protocol::Arrival;
 use crate::protocol::CorruptReason;
 use crate::protocol::FetchRequest;
 use crate::protocol::FetchSink;
 use crate::protocol::IsolationLevel;
-use crate::protocol::Outline;
 use crate::protocol::PartitionHeader;
 use crate::protocol::SetEnd;
 
@@ -68,6 +68,10 @@ pub(crate) struct Asked {
 impl Asked {
     pub(super) fn topic_partition(&self) -> &TopicPartition {
         self.info.topic_partition()
+    }
+
+    pub(super) fn offset(&self) -> i64 {
+        self.offset
     }
 }
 
@@ -196,6 +200,10 @@ pub(crate) struct FetchAnswers<'a> {
     context: &'a FetchContext,
     asked: &'a RequestedPartitions,
     handled: Handled,
+    /// The capacity of the buffer for the message set that arrives now.
+    capacity: usize,
+    /// The checks of that set.
+    arrival: Option<Arrival>,
 }
 
 impl<'a> FetchAnswers<'a> {
@@ -204,6 +212,8 @@ impl<'a> FetchAnswers<'a> {
             context,
             asked,
             handled: Handled::default(),
+            capacity: 0,
+            arrival: None,
         }
     }
 
@@ -266,7 +276,9 @@ impl<'a> FetchAnswers<'a> {
         };
         set.drain(..begin);
         let expected = if begin > 0 { position } else { asked.offset };
-        let outline = Outline::of_fetched(&set, expected, high_watermark);
+        let arrival = self.arrival.take().filter(|_| begin == 0);
+        let arrival = arrival.unwrap_or_else(|| Arrival::new(expected, high_watermark, set.len()));
+        let (outline, checked) = arrival.finish(&set);
         asked.offset = position;
         if let Some(reason) = asked.info.take_misplaced(position, &set) {
             self.handled.is_filled = true;
@@ -274,7 +286,8 @@ impl<'a> FetchAnswers<'a> {
         }
         self.handled.is_filled |= !set.is_empty();
         if !set.is_empty() {
-            let bytes = set.len().saturating_add(aborted.bytes());
+            let bytes = set.len().saturating_add(checked.bytes());
+            let bytes = bytes.saturating_add(aborted.bytes());
             asked.info.note_response(bytes);
         }
         let Some(last) = outline.last_offset else {
@@ -282,7 +295,7 @@ impl<'a> FetchAnswers<'a> {
         };
         // The next fetch begins with the entry that is cut off here.
         set.truncate(outline.valid_bytes);
-        let set = PooledBuffer::new(set, &self.context.pool);
+        let set = PooledBuffer::checked(set, checked, &self.context.pool);
         let next = last.saturating_add(1);
         if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = &outline.end
             && last < expected
@@ -369,8 +382,21 @@ impl<'a> FetchAnswers<'a> {
 
 impl FetchSink for FetchAnswers<'_> {
     fn buffer(&mut self, _topic: &str, _partition: i32, size: usize) -> Vec<u8> {
+        self.arrival = None;
         let fetch_size = usize::try_from(self.context.config.fetch_message_max_bytes());
-        self.context.pool.take(size.min(fetch_size.unwrap_or(0)))
+        self.capacity = size.min(fetch_size.unwrap_or(0));
+        self.context.pool.take(self.capacity)
+    }
+
+    fn arriving(&mut self, topic: &str, partition: i32, header: &PartitionHeader, front: &[u8]) {
+        if self.arrival.is_none() {
+            let offset = self.asked.offset(topic, partition);
+            let arrival = |offset| Arrival::new(offset, header.high_watermark, self.capacity);
+            self.arrival = offset.map(arrival);
+        }
+        if let Some(arrival) = &mut self.arrival {
+            arrival.advance(front);
+        }
     }
 
     fn partition(

@@ -223,6 +223,7 @@ impl PartitionTopicInfo {
     }
 
     /// Whether a chunk or message taken at `epoch` may be delivered now. Called for each message.
+    #[inline]
     pub(crate) fn is_current(&self, epoch: u64) -> bool {
         self.hold.load(Ordering::Acquire) == 0 && self.epoch.load(Ordering::Acquire) == epoch
     }

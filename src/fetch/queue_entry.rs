@@ -29,7 +29,8 @@ pub(crate) struct Chunk {
 impl Chunk {
     /// Returns the size before decompression.
     pub(crate) fn bytes(&self) -> usize {
-        self.message_set.len().saturating_add(self.aborted.bytes())
+        let bytes = self.message_set.bytes_with_marks();
+        bytes.saturating_add(self.aborted.bytes())
     }
 }
 

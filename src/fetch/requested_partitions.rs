@@ -27,6 +27,12 @@ impl RequestedPartitions {
         *self.0.lock() = by_topic;
     }
 
+    /// Returns the requested offset of a partition without a response.
+    pub(super) fn offset(&self, topic: &str, partition: i32) -> Option<i64> {
+        let requested = self.0.lock();
+        requested.get(topic)?.get(&partition).map(Asked::offset)
+    }
+
     pub(super) fn take(&self, topic: &str, partition: i32) -> Option<Asked> {
         self.0.lock().get_mut(topic)?.remove(&partition)
     }

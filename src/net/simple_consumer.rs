@@ -51,7 +51,7 @@ const SHORTEST_RESTART: Duration = Duration::from_secs(1);
 pub struct SimpleConsumerOptions {
     /// Limits connecting, and each request with its whole response. Default 30 s.
     pub socket_timeout: Duration,
-    /// `SO_RCVBUF` in bytes. 0 keeps the system's default. Default 64 KiB.
+    /// `SO_RCVBUF` in bytes. With 0, the kernel adapts it to the connection. Default 0.
     pub receive_buffer_bytes: usize,
     /// Names this client in the broker's logs, quotas and metrics. Default empty.
     ///
@@ -67,7 +67,7 @@ impl Default for SimpleConsumerOptions {
     fn default() -> Self {
         Self {
             socket_timeout: Duration::from_secs(30),
-            receive_buffer_bytes: 64 * 1024,
+            receive_buffer_bytes: 0,
             client_id: String::new(),
             broker_version: ProtocolVersion::default(),
             address_map: BrokerAddressMap::default(),
@@ -417,6 +417,10 @@ struct ObservedSink<'a> {
 impl FetchSink for ObservedSink<'_> {
     fn buffer(&mut self, topic: &str, partition: i32, size: usize) -> Vec<u8> {
         self.sink.buffer(topic, partition, size)
+    }
+
+    fn arriving(&mut self, topic: &str, partition: i32, header: &PartitionHeader, front: &[u8]) {
+        self.sink.arriving(topic, partition, header, front);
     }
 
     fn partition(

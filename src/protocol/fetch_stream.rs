@@ -24,6 +24,18 @@ pub(crate) trait FetchSink {
     /// need not trust `size`.
     fn buffer(&mut self, topic: &str, partition: i32, size: usize) -> Vec<u8>;
 
+    /// Receives the front of a message set while the rest arrives. `front` grows with each call.
+    ///
+    /// Called before [`partition`](Self::partition), for sinks that process the bytes while they are in the CPU's cache.
+    fn arriving(
+        &mut self,
+        _topic: &str,
+        _partition: i32,
+        _header: &PartitionHeader,
+        _front: &[u8],
+    ) {
+    }
+
     /// Receives a partition. `message_set` is the buffer with exactly the bytes of the set.
     fn partition(
         &mut self,
@@ -99,6 +111,7 @@ fn read_partition<R: Read>(
     let header = PartitionHeader::read("header", body)?;
     let size = body.length("message_set")?;
     let mut message_set = sink.buffer(topic, partition, size);
+    let mut start = 0;
     if size > limit.most {
         body.fill("message_set", size.min(FRAMING), &mut message_set)?;
         if !limit.allows_one_message || !is_one_entry(&message_set, size) {
@@ -109,11 +122,15 @@ fn read_partition<R: Read>(
             });
         }
         limit.allows_one_message = false;
-        let rest = size.saturating_sub(FRAMING);
-        body.fill_from(message_set.len(), "message_set", rest, &mut message_set)?;
-    } else {
-        body.fill("message_set", size, &mut message_set)?;
+        start = message_set.len();
     }
+    body.fill_from(
+        start,
+        "message_set",
+        size.saturating_sub(start),
+        &mut message_set,
+        Some(&mut |front| sink.arriving(topic, partition, &header, front)),
+    )?;
     sink.partition(topic, partition, header, message_set);
     Ok(())
 }

@@ -105,6 +105,8 @@ pub use produce::RequiredAcks;
 pub use replica::Replica;
 
 pub(crate) use message_set::AbortedTransactions;
+pub(crate) use message_set::Arrival;
+pub(crate) use message_set::Checked;
 pub use message_set::Codec;
 pub(crate) use message_set::ConversionError;
 pub use message_set::CorruptMessage;
@@ -121,6 +123,7 @@ pub use message_set::MessageSetBuilder;
 pub use message_set::Messages;
 pub use message_set::NewMessage;
 pub(crate) use message_set::OuterEntries;
+#[cfg(test)]
 pub(crate) use message_set::Outline;
 pub(crate) use message_set::RawMessage;
 pub(crate) use message_set::RawWrapper;

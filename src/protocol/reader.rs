@@ -12,6 +12,12 @@ use crate::protocol::decode_error::DecodeError;
 /// The size of an empty buffer before the first byte arrives.
 const LEAST_GROWTH: usize = 8 * 1024;
 
+/// The maximum size of a read whose bytes are processed at once. They fit into the second-level cache of a CPU.
+const SHORT_READ: usize = 256 * 1024;
+
+/// Receives the front of a buffer after each read into it.
+type Received<'a> = &'a mut dyn FnMut(&[u8]);
+
 /// Reads the big-endian fields of one frame. Errors contain the name of the field.
 ///
 /// A count or length must fit into the rest of the frame, and buffers grow only while bytes arrive, so a peer cannot
@@ -176,20 +182,24 @@ impl<R: Read> Reader<R> {
         length: usize,
         bytes: &mut Vec<u8>,
     ) -> Result<(), DecodeError> {
-        self.fill_from(0, field, length, bytes)
+        self.fill_from(0, field, length, bytes, None)
     }
 
-    /// Replaces the content of `bytes` from `start` on.
+    /// Replaces the content of `bytes` from `start` on by the next `length` bytes, like [`fill`](Self::fill).
+    ///
+    /// After each read, passes the received front of `bytes` to `received`. Such reads are short, so that the new bytes
+    /// are still in the CPU's cache.
     pub(super) fn fill_from(
         &mut self,
         start: usize,
         field: &'static str,
         length: usize,
         bytes: &mut Vec<u8>,
+        received: Option<Received<'_>>,
     ) -> Result<(), DecodeError> {
         self.claim(field, length)?;
         let end = start.saturating_add(length);
-        let (read, outcome) = self.overwrite(start, end, bytes);
+        let (read, outcome) = self.overwrite(start, end, bytes, received);
         bytes.truncate(read);
         match outcome {
             Ok(()) if read == end => Ok(()),
@@ -204,7 +214,9 @@ impl<R: Read> Reader<R> {
         mut read: usize,
         length: usize,
         bytes: &mut Vec<u8>,
+        mut received: Option<Received<'_>>,
     ) -> (usize, io::Result<()>) {
+        let most = received.as_ref().map_or(usize::MAX, |_| SHORT_READ);
         while read < length {
             if read == bytes.len() {
                 let larger = bytes.len().saturating_mul(2).max(LEAST_GROWTH).min(length);
@@ -212,13 +224,18 @@ impl<R: Read> Reader<R> {
                 bytes.reserve_exact(larger.saturating_sub(read));
                 bytes.resize(larger, 0);
             }
-            let end = bytes.len().min(length);
+            let end = bytes.len().min(length).min(read.saturating_add(most));
             match self
                 .stream
                 .read(bytes.get_mut(read..end).unwrap_or_default())
             {
                 Ok(0) => break,
-                Ok(more) => read = read.saturating_add(more),
+                Ok(more) => {
+                    read = read.saturating_add(more);
+                    if let Some(received) = &mut received {
+                        received(bytes.get(..read).unwrap_or_default());
+                    }
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return (read, Err(error)),
             }

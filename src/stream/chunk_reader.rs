@@ -104,10 +104,12 @@ impl Level {
 }
 
 impl ChunkReader {
-    pub(crate) fn new(chunk: Chunk, limit: usize) -> Self {
+    pub(crate) fn new(mut chunk: Chunk, limit: usize) -> Self {
         // The consumed position would be wrong, because it is older than the returned messages.
         let position = chunk.fetch_offset;
         let fetched_bytes = chunk.bytes();
+        let checked = chunk.message_set.take_checked();
+        let cursor = EntryCursor::without(chunk.aborted).trusting(checked);
         let buffer = MessageBuffer {
             info: Arc::clone(&chunk.info),
             epoch: chunk.epoch,
@@ -120,7 +122,7 @@ impl ChunkReader {
             epoch: chunk.epoch,
             position,
             within_entry: (!chunk.begins_entry).then_some(position),
-            outer: Level::new(buffer, EntryCursor::without(chunk.aborted), None),
+            outer: Level::new(buffer, cursor, None),
             inner: Vec::new(),
             is_left: false,
             limit,
@@ -173,33 +175,36 @@ impl ChunkReader {
             };
             let bytes: &[u8] = &level.buffer.bytes;
             let other = loop {
-                match level.cursor.next(bytes) {
-                    Some(Ok(Entry::Message(raw))) => {
-                        let offset = raw.offset;
-                        if offset < self.position {
-                            if self.within_entry == Some(self.position) {
-                                continue;
-                            }
-                            break Some(Err(out_of_order(offset, self.position)));
-                        }
-                        if offset >= self.end {
-                            return (count, Rest::End);
-                        }
-                        if !self.info.is_current(self.epoch) {
-                            return (count, self.held_back());
-                        }
-                        let visited = visit(&mut level.lent, raw);
-                        if visited == Visit::Leave {
-                            self.is_left = true;
-                            return (count, Rest::Stopped);
-                        }
-                        self.position = level.position_after(offset);
-                        count += 1;
-                        if visited == Visit::TakeAndStop {
-                            return (count, Rest::Stopped);
-                        }
+                // Separate calls, so that marked messages stay in registers.
+                let raw = match level.cursor.next_marked(bytes) {
+                    Some(raw) => raw,
+                    None => match level.cursor.next(bytes) {
+                        Some(Ok(Entry::Message(raw))) => raw,
+                        other => break other,
+                    },
+                };
+                let offset = raw.offset;
+                if offset < self.position {
+                    if self.within_entry == Some(self.position) {
+                        continue;
                     }
-                    other => break other,
+                    break Some(Err(out_of_order(offset, self.position)));
+                }
+                if offset >= self.end {
+                    return (count, Rest::End);
+                }
+                if !self.info.is_current(self.epoch) {
+                    return (count, self.held_back());
+                }
+                let visited = visit(&mut level.lent, raw);
+                if visited == Visit::Leave {
+                    self.is_left = true;
+                    return (count, Rest::Stopped);
+                }
+                self.position = level.position_after(offset);
+                count += 1;
+                if visited == Visit::TakeAndStop {
+                    return (count, Rest::Stopped);
                 }
             };
             if let Some(rest) = self.enter_or_leave(other) {

@@ -151,9 +151,11 @@ impl Message {
     }
 
     /// Returns the number of bytes in key and value.
+    #[inline]
     pub(crate) fn size(&self) -> usize {
-        let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
-        length(self.key()).saturating_add(length(self.value()))
+        // Called for each message, so it must not slice the buffer.
+        let length = |field: &Option<Range<u32>>| field.as_ref().map_or(0, Range::len);
+        length(&self.raw.key).saturating_add(length(&self.raw.value))
     }
 
     #[inline]

@@ -64,8 +64,8 @@ impl Codec {
         limit: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), CorruptReason> {
-        // Snappy overwrites the old content.
-        if self != Self::Snappy {
+        // Snappy and gzip overwrite the old content.
+        if !matches!(self, Self::Snappy | Self::Gzip) {
             out.clear();
         }
         let result = match self {

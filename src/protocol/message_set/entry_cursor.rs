@@ -4,6 +4,7 @@ use byteorder::BigEndian;
 use byteorder::ReadBytesExt;
 
 use crate::protocol::message_set::aborted_transactions::AbortedTransactions;
+use crate::protocol::message_set::checked::Checked;
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptMessage;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
@@ -48,6 +49,9 @@ pub(crate) struct EntryCursor {
     /// The offset after the last batch, even if it contained no records.
     after_batch: i64,
     aborted: AbortedTransactions,
+    checked: Checked,
+    /// The number of marked messages that were read.
+    marks_read: usize,
 }
 
 /// The nesting level of the buffer.
@@ -85,6 +89,11 @@ impl EntryCursor {
             aborted,
             ..Self::at_start(Level::Outer)
         }
+    }
+
+    /// Skips the checks that the fetcher has done.
+    pub(crate) fn trusting(self, checked: Checked) -> Self {
+        Self { checked, ..self }
     }
 
     /// Decompresses a wrapper of `set` into `out`, and returns the cursor for `out`.
@@ -133,6 +142,15 @@ impl EntryCursor {
         self.after_batch
     }
 
+    /// Returns the next message if the fetcher has marked it. If not, [`next`](Self::next) returns the rest.
+    #[inline]
+    pub(crate) fn next_marked(&mut self, set: &[u8]) -> Option<RawMessage> {
+        let (message, end) = self.checked.message(self.marks_read, self.position, set)?;
+        self.marks_read += 1;
+        self.position = end;
+        Some(message)
+    }
+
     /// Returns the next entry, or `None` at the end of the set.
     ///
     /// After an error, the next call continues with the next entry. It returns `None` if that cannot be found.
@@ -147,8 +165,9 @@ impl EntryCursor {
                 && message.get(MAGIC) == Some(&0)
             {
                 let start = self.position.saturating_add(FRAMING);
+                let checked = self.check(raw_message::check, message);
                 self.position = start.saturating_add(message.len());
-                let entry = raw_message::v0(offset, start, message);
+                let entry = checked.and_then(|()| raw_message::v0(offset, start, message));
                 return Some(entry.map_err(|reason| CorruptMessage::entry(offset, reason)));
             }
         }
@@ -191,12 +210,13 @@ impl EntryCursor {
                     return Some(Err(foreign(parent, magic)));
                 }
             };
+            let check = || self.check(raw_message::check, message);
             let entry = match magic {
-                0 => raw_message::v0(offset, start, message),
+                0 => check().and_then(|()| raw_message::v0(offset, start, message)),
                 1 if size < MessageFormat::V1.least_size() => {
                     return Some(Err(self.too_short(set, offset, size, MessageFormat::V1)));
                 }
-                1 => raw_message::v1(offset, start, message, inherited),
+                1 => check().and_then(|()| raw_message::v1(offset, start, message, inherited)),
                 2 if size < MessageFormat::V2.least_size() => {
                     return Some(Err(self.too_short(set, offset, size, MessageFormat::V2)));
                 }
@@ -223,7 +243,22 @@ impl EntryCursor {
             batch: None,
             after_batch: -1,
             aborted: AbortedTransactions::default(),
+            checked: Checked::default(),
+            marks_read: 0,
         }
+    }
+
+    /// Compares the checksum of the entry at the position with its content, unless the fetcher has done so.
+    #[inline]
+    fn check(
+        &self,
+        check: fn(&[u8]) -> Result<(), CorruptReason>,
+        entry: &[u8],
+    ) -> Result<(), CorruptReason> {
+        if self.checked.covers(self.position) {
+            return Ok(());
+        }
+        check(entry)
     }
 
     /// Checks a batch and starts reading its records. Returns `None` unless the batch is compressed or corrupt.
@@ -237,8 +272,10 @@ impl EntryCursor {
         rest: &[u8],
     ) -> Option<Result<Entry, CorruptMessage>> {
         let end = start.saturating_add(batch.len());
+        let checked = self.check(record_batch::check, batch);
         self.position = end;
-        let read = BatchHeader::checked(batch)
+        let read = checked
+            .and_then(|()| BatchHeader::of(batch))
             .and_then(|header| Ok((header.records(base_offset, end)?, header.codec()?, header)));
         let (records, codec, header) = match read {
             Ok(read) => read,

@@ -14,6 +14,8 @@ use flate2::Status;
 use flate2::write::GzEncoder;
 
 use crate::protocol::message_set::codec::Failure;
+#[cfg(feature = "libdeflate")]
+use crate::protocol::message_set::libdeflate;
 
 /// Flags for the optional fields of a member header.
 const HEADER_CHECKSUM: u8 = 2;
@@ -29,8 +31,13 @@ thread_local! {
     static INFLATE: RefCell<Decompress> = RefCell::new(Decompress::new(false));
 }
 
-/// Decompresses `payload` into `out`, which is empty.
+/// Replaces the content of `out` by that of `payload`.
 pub(super) fn decompress(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Failure> {
+    #[cfg(feature = "libdeflate")]
+    if libdeflate::decompress_member(payload, limit, out) {
+        return Ok(());
+    }
+    out.clear();
     INFLATE.with_borrow_mut(|inflate| {
         let mut rest = member(payload, inflate, limit, out)?;
         while !rest.is_empty() {

@@ -17,9 +17,9 @@
 //! A batch has one checksum over all its records. Messages of formats 0 and 1 have one each.
 //! Control batches mark the ends of transactions. They have offsets, but are never delivered.
 //!
-//! A fetcher reads only the framing of the outer entries ([`Outline`]). The consumer reads the messages with an
-//! [`EntryCursor`], which checks them, opens wrappers and batches, and skips control batches and
-//! [`AbortedTransactions`].
+//! A fetcher checks the offsets and checksums of the outer entries while they arrive ([`Arrival`]), and marks simple
+//! messages ([`Checked`]). The consumer reads the messages with an [`EntryCursor`], which opens wrappers and batches,
+//! skips control batches and [`AbortedTransactions`], and checks what the fetcher has not.
 
 mod format;
 mod timestamp;
@@ -27,12 +27,16 @@ mod timestamp;
 mod codec;
 mod corrupt_message;
 mod gzip;
+#[cfg(feature = "libdeflate")]
+mod libdeflate;
 mod lz4;
 mod snappy;
 #[cfg(feature = "zstd")]
 mod zstandard;
 
 mod aborted_transactions;
+mod arrival;
+mod checked;
 mod entry_cursor;
 mod headers;
 mod outline;
@@ -51,8 +55,10 @@ mod set;
 mod tests;
 
 pub(crate) use aborted_transactions::AbortedTransactions;
+pub(crate) use arrival::Arrival;
 pub use builder::MessageSetBuilder;
 pub use builder::NewMessage;
+pub(crate) use checked::Checked;
 pub use codec::Codec;
 #[cfg(feature = "embedded")]
 pub(crate) use conversion::down_convert;
@@ -73,6 +79,7 @@ pub(crate) use outline::EntryHead;
 pub(crate) use outline::OuterEntries;
 #[cfg(test)]
 pub(crate) use outline::OuterEntry;
+#[cfg(test)]
 pub(crate) use outline::Outline;
 pub(crate) use outline::SetEnd;
 pub(crate) use raw_message::RawMessage;

@@ -8,10 +8,10 @@ use crate::protocol::message_set::entry_cursor::claimed_last_offset;
 use crate::protocol::message_set::entry_cursor::framing;
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::raw_message;
-use crate::protocol::message_set::record_batch::BatchHeader;
+use crate::protocol::message_set::record_batch;
 
 /// The magic of a record batch. The offset of a batch is that of its first record.
-const BATCH: u8 = 2;
+pub(super) const BATCH: u8 = 2;
 
 /// The position of the attributes after the framing in formats 0 and 1, and their codec bits.
 const ATTRIBUTES: usize = 5;
@@ -73,51 +73,8 @@ impl Outline {
         }
     }
 
-    /// Creates the outline of the response to a fetch at `offset`. Ends before the first entry with damaged offsets.
-    ///
-    /// No checksum covers the offset of an entry, but the next fetch depends on it. Offsets must therefore increase,
-    /// and have no gaps after the high watermark, where no compaction takes place.
-    pub(crate) fn of_fetched(set: &[u8], offset: i64, high_watermark: Option<i64>) -> Self {
-        let log_end = high_watermark.unwrap_or(i64::MAX);
-        let mut entries = OuterEntries::new(set);
-        let mut next = offset;
-        let mut before: Option<(OuterEntry<'_>, i64)> = None;
-        for entry in entries.by_ref() {
-            let last = entry.last_offset();
-            let is_later = last >= next && (before.is_none() || entry.offset >= next);
-            if is_later && entry.is_in_log(next, log_end) && last < i64::MAX {
-                before = Some((entry, next));
-                next = last.saturating_add(1);
-                continue;
-            }
-            // Either this offset is too small, or the one before it is too large.
-            let (damaged, expected) = match before {
-                Some((before, expected)) if !is_later && before.is_misplaced(expected, &entry) => {
-                    (before, expected)
-                }
-                _ => (entry, next),
-            };
-            let last = damaged.last_offset();
-            return Self::before(damaged, expected, CorruptReason::Offset { last, expected });
-        }
-        // The next fetch depends on the number of offsets in the last batch, which no other entry contradicts. The
-        // number of records confirms it without a pass over the messages; after compaction only the checksum does.
-        if let Some((last, expected)) = before
-            && last.magic() == BATCH
-            && !BatchHeader::claims_all_offsets(last.message)
-            && let Err(reason) = last.check()
-        {
-            return Self::before(last, expected, reason);
-        }
-        Self {
-            valid_bytes: entries.position,
-            last_offset: before.map(|_| next.saturating_sub(1)),
-            end: entries.end(),
-        }
-    }
-
     /// Creates the outline of the entries before a damaged one. `expected` is the offset after them.
-    fn before(damaged: OuterEntry<'_>, expected: i64, reason: CorruptReason) -> Self {
+    pub(super) fn before(damaged: &OuterEntry<'_>, expected: i64, reason: CorruptReason) -> Self {
         let valid_bytes = damaged.position;
         Self {
             valid_bytes,
@@ -179,21 +136,18 @@ impl OuterEntry<'_> {
         }
     }
 
-    /// Whether `offset` is that of the first message.
-    fn has_first_offset(&self) -> bool {
-        match self.magic() {
-            0 | 1 => self
-                .message
-                .get(ATTRIBUTES)
-                .is_none_or(|bits| bits & CODEC == 0),
-            _ => true,
-        }
+    /// Whether this is a compressed message of format 0 or 1.
+    #[inline]
+    pub(super) fn is_compressed(&self) -> bool {
+        let attributes = self.message.get(ATTRIBUTES).copied().unwrap_or_default();
+        matches!(self.magic(), 0 | 1) && attributes & CODEC != 0
     }
 
     /// Whether the log can contain this entry if `next` is the next offset.
     ///
     /// An entry that ends at `log_end` or later must start there or later, and without a gap.
-    fn is_in_log(&self, next: i64, log_end: i64) -> bool {
+    #[inline]
+    pub(super) fn is_in_log(&self, next: i64, log_end: i64) -> bool {
         self.last_offset() < log_end
             || self
                 .first_offset()
@@ -202,9 +156,10 @@ impl OuterEntry<'_> {
 
     /// The first offset. Decompresses a wrapper to count its messages. `None` if it is damaged.
     pub(crate) fn first_offset(&self) -> Option<i64> {
-        if self.has_first_offset() {
+        if !self.is_compressed() {
             return Some(self.offset);
         }
+        self.check().ok()?;
         let entry = match self.magic() {
             0 => raw_message::v0(self.offset, 0, self.message),
             _ => raw_message::v1(self.offset, 0, self.message, None),
@@ -225,16 +180,17 @@ impl OuterEntry<'_> {
     /// Whether this entry, not the overlapping `next` one, has the damaged offset.
     ///
     /// It then fits between the `expected` offset and `next`.
-    fn is_misplaced(&self, expected: i64, next: &Self) -> bool {
+    pub(super) fn is_misplaced(&self, expected: i64, next: &Self) -> bool {
         let first = |entry: &Self| entry.first_offset().unwrap_or(entry.last_offset());
         let last = expected.saturating_add(self.last_offset().saturating_sub(first(self)));
         self.check().is_err() || (self.offset > expected && last < first(next))
     }
 
     /// Compares the checksum with the content.
+    #[inline]
     pub(crate) fn check(&self) -> Result<(), CorruptReason> {
         match self.magic() {
-            BATCH => BatchHeader::checked(self.message).map(drop),
+            BATCH => record_batch::check(self.message),
             _ => raw_message::check(self.message),
         }
     }
@@ -265,9 +221,14 @@ pub(crate) struct OuterEntries<'a> {
 impl<'a> OuterEntries<'a> {
     /// Starts at the beginning of the set.
     pub(crate) fn new(set: &'a [u8]) -> Self {
+        Self::at(set, 0)
+    }
+
+    /// Starts at the entry at `position`.
+    pub(super) fn at(set: &'a [u8], position: usize) -> Self {
         Self {
-            rest: set,
-            position: 0,
+            rest: set.get(position..).unwrap_or_default(),
+            position,
         }
     }
 

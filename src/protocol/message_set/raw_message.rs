@@ -1,9 +1,9 @@
 //! Reads messages of formats 0 and 1.
 
 use std::ops::Range;
+use std::sync::LazyLock;
 
-use byteorder::BigEndian;
-use byteorder::ByteOrder;
+use crc32fast::Hasher;
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
@@ -11,12 +11,16 @@ use crate::protocol::message_set::entry_cursor::Entry;
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::record_batch::RecordBatch;
 use crate::protocol::message_set::timestamp::Timestamp;
+use crate::protocol::message_set::timestamp::TimestampType;
 
-/// The size of checksum, magic and attributes.
-const HEADER: usize = 6;
+/// The size of checksum, magic and attributes, which all formats have before the key.
+pub(super) const V0_HEADER: usize = 6;
 
-/// The size of the timestamp.
-const TIMESTAMP: usize = 8;
+/// The size of the fields before the key in format 1, where a timestamp follows.
+pub(super) const V1_HEADER: usize = 14;
+
+/// A new hasher. Creating one detects the features of the CPU, which takes time for each message.
+static HASHER: LazyLock<Hasher> = LazyLock::new(Hasher::new);
 
 /// The attribute bit of a timestamp that the broker set.
 const LOG_APPEND_TIME: u8 = 8;
@@ -73,19 +77,19 @@ pub(super) enum Content {
     Records(Box<RecordBatch>),
 }
 
-/// Reads and checks a message of format 0 at position `start` of its buffer.
+/// Reads a message of format 0 at position `start` of its buffer. Does not check the checksum.
 #[inline]
 pub(super) fn v0(offset: i64, start: usize, message: &[u8]) -> Result<Entry, CorruptReason> {
-    let Some((header, fields)) = message.split_first_chunk::<HEADER>() else {
+    let Some((header, fields)) = message.split_first_chunk::<V0_HEADER>() else {
         return Err(too_short(MessageFormat::V0, message));
     };
-    let attributes = checked(header, message)?;
+    let [.., attributes] = *header;
     let codec = Codec::of_attributes(attributes).map_err(CorruptReason::Codec)?;
-    let (key, value) = key_and_value(start.saturating_add(HEADER), fields)?;
+    let (key, value) = key_and_value(start.saturating_add(V0_HEADER), fields)?;
     entry(offset, codec, key, value, None, Content::V0)
 }
 
-/// Reads and checks a message of format 1 at position `start` of its buffer.
+/// Reads a message of format 1 at position `start` of its buffer. Does not check the checksum.
 ///
 /// `inherited` is the timestamp of its wrapper, if the broker set that.
 #[inline]
@@ -95,41 +99,42 @@ pub(super) fn v1(
     message: &[u8],
     inherited: Option<Timestamp>,
 ) -> Result<Entry, CorruptReason> {
-    let Some((header, rest)) = message.split_first_chunk::<HEADER>() else {
+    let Some((header, fields)) = message.split_first_chunk::<V1_HEADER>() else {
         return Err(too_short(MessageFormat::V1, message));
     };
-    let Some((timestamp, fields)) = rest.split_first_chunk::<TIMESTAMP>() else {
-        return Err(too_short(MessageFormat::V1, message));
-    };
-    let attributes = checked(header, message)?;
+    let [_, _, _, _, _, attributes, ..] = *header;
     let codec = Codec::of_attributes(attributes).map_err(CorruptReason::Codec)?;
-    let start = start.saturating_add(HEADER).saturating_add(TIMESTAMP);
-    let (key, value) = key_and_value(start, fields)?;
-    let millis = BigEndian::read_i64(timestamp);
-    let log_append_time = match attributes & LOG_APPEND_TIME {
-        0 => inherited,
-        _ => inherited.or(Timestamp::log_append_time(millis)),
-    };
-    let timestamp = log_append_time.or(Timestamp::create_time(millis));
+    let (key, value) = key_and_value(start.saturating_add(V1_HEADER), fields)?;
+    let timestamp = inherited.or_else(|| timestamp(header));
+    let is_of_broker = |it: &Timestamp| it.timestamp_type == TimestampType::LogAppendTime;
+    let log_append_time = timestamp.filter(is_of_broker);
     let content = Content::V1 { log_append_time };
     entry(offset, codec, key, value, timestamp, content)
 }
 
-/// Checks the checksum of a message of format 0 or 1.
-pub(super) fn check(message: &[u8]) -> Result<(), CorruptReason> {
-    let header = message.first_chunk::<HEADER>();
-    let header = header.ok_or_else(|| too_short(MessageFormat::V0, message))?;
-    checked(header, message).map(drop)
+/// The timestamp of a message of format 1 that is not compressed.
+#[inline]
+pub(super) fn timestamp(header: &[u8; V1_HEADER]) -> Option<Timestamp> {
+    let [_, _, _, _, _, attributes, millis @ ..] = *header;
+    let millis = i64::from_be_bytes(millis);
+    match attributes & LOG_APPEND_TIME {
+        0 => Timestamp::create_time(millis),
+        _ => Timestamp::log_append_time(millis),
+    }
 }
 
-/// Checks the checksum and returns the attributes.
+/// Compares the checksum of a message of format 0 or 1 with the content.
 #[inline]
-fn checked(header: &[u8; HEADER], message: &[u8]) -> Result<u8, CorruptReason> {
-    let [.., attributes] = *header;
-    let stored = BigEndian::read_u32(header);
-    let computed = crc32fast::hash(message.get(4..).unwrap_or_default());
+pub(super) fn check(message: &[u8]) -> Result<(), CorruptReason> {
+    let Some((stored, content)) = message.split_first_chunk() else {
+        return Err(too_short(MessageFormat::V0, message));
+    };
+    let stored = u32::from_be_bytes(*stored);
+    let mut hasher = HASHER.clone();
+    hasher.update(content);
+    let computed = hasher.finalize();
     match stored == computed {
-        true => Ok(attributes),
+        true => Ok(()),
         false => Err(CorruptReason::Checksum { stored, computed }),
     }
 }
@@ -166,7 +171,7 @@ type Field = Option<Range<usize>>;
 
 /// Finds key and value, which start at position `at`.
 #[inline]
-fn key_and_value(mut at: usize, fields: &[u8]) -> Result<(Field, Field), CorruptReason> {
+pub(super) fn key_and_value(mut at: usize, fields: &[u8]) -> Result<(Field, Field), CorruptReason> {
     let (key, fields) = field("key", fields, &mut at)?;
     let (value, _) = field("value", fields, &mut at)?;
     Ok((key, value))
@@ -187,7 +192,7 @@ fn field<'a>(
             left,
         });
     };
-    let length = BigEndian::read_i32(length);
+    let length = i32::from_be_bytes(*length);
     let start = at.saturating_add(4);
     if length == -1 {
         *at = start;

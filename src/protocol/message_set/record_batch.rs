@@ -19,6 +19,9 @@ use crate::protocol::message_set::varint::varlong;
 /// The size of a batch header without offset and size.
 pub(super) const HEADER: usize = 49;
 
+/// The position after the checksum, which covers the rest of the batch.
+const CHECKED: usize = 9;
+
 /// Bits in the low byte of the attributes.
 pub(super) const LOG_APPEND_TIME: u8 = 8;
 pub(super) const TRANSACTIONAL: u8 = 0x10;
@@ -54,25 +57,15 @@ pub(super) struct RecordBatch {
 }
 
 impl BatchHeader {
-    /// Reads the header and checks the checksum of `batch`, which starts after offset and size.
-    pub(super) fn checked(batch: &[u8]) -> Result<Self, CorruptReason> {
-        let cut = |_| CorruptReason::Length {
-            field: "record batch header",
-            length: i32::try_from(HEADER).unwrap_or(i32::MAX),
-            left: batch.len(),
-        };
-        let mut rest = batch.get(5..).unwrap_or_default();
-        let stored = rest.read_u32::<BigEndian>().map_err(cut)?;
-        let computed = crc32c::crc32c(rest);
-        if stored != computed {
-            return Err(CorruptReason::Checksum { stored, computed });
-        }
-        Self::read(rest).map_err(cut)
+    /// Reads the header of `batch`, which starts after offset and size. Does not check the checksum.
+    pub(super) fn of(batch: &[u8]) -> Result<Self, CorruptReason> {
+        let fields = batch.get(CHECKED..).unwrap_or_default();
+        Self::read(fields).map_err(|_| cut(batch))
     }
 
     /// Whether `batch` claims a record for each of its offsets, as before compaction. Does not check the checksum.
     pub(super) fn claims_all_offsets(batch: &[u8]) -> bool {
-        let header = Self::read(batch.get(9..).unwrap_or_default());
+        let header = Self::of(batch);
         header.is_ok_and(|it| it.last_offset_delta.checked_add(1) == Some(it.record_count))
     }
 
@@ -193,6 +186,29 @@ impl RecordBatch {
             timestamp: self.log_append_time.or_else(create_time),
             headers,
         })
+    }
+}
+
+/// Compares the checksum of `batch`, which starts after offset and size, with the content.
+pub(super) fn check(batch: &[u8]) -> Result<(), CorruptReason> {
+    let Some((head, content)) = batch.split_first_chunk::<CHECKED>() else {
+        return Err(cut(batch));
+    };
+    let [.., c0, c1, c2, c3] = *head;
+    let stored = u32::from_be_bytes([c0, c1, c2, c3]);
+    let computed = crc32c::crc32c(content);
+    match stored == computed {
+        true => Ok(()),
+        false => Err(CorruptReason::Checksum { stored, computed }),
+    }
+}
+
+#[cold]
+fn cut(batch: &[u8]) -> CorruptReason {
+    CorruptReason::Length {
+        field: "record batch header",
+        length: i32::try_from(HEADER).unwrap_or(i32::MAX),
+        left: batch.len(),
     }
 }
 

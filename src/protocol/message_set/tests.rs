@@ -11,6 +11,7 @@ use proptest::prelude::any;
 use proptest::prop_assert_eq;
 use proptest::proptest;
 
+use crate::protocol::message_set::Arrival;
 use crate::protocol::message_set::Codec;
 use crate::protocol::message_set::CorruptMessage;
 use crate::protocol::message_set::CorruptReason;
@@ -94,7 +95,7 @@ fn first_error(set: &MessageSet) -> CorruptMessage {
 
 /// The last offset and the error of a set fetched at offset 3 with high watermark 5.
 fn fetched_at_3(set: &[u8]) -> (Option<i64>, Option<CorruptReason>) {
-    let outline = Outline::of_fetched(set, 3, Some(5));
+    let outline = Arrival::new(3, Some(5), set.len()).finish(set).0;
     let reason = match outline.end {
         SetEnd::Corrupt(reason) => Some(reason),
         SetEnd::Whole => None,
@@ -143,7 +144,10 @@ fn outline_ends_before_last_batch_with_damaged_length() {
         set.message(offset, None, Some(b"value")).unwrap();
         set.build().unwrap().as_bytes().to_vec()
     };
-    let outline = |last: &[u8]| Outline::of_fetched(&[&batch(3), last].concat(), 3, Some(10_000));
+    let outline = |last: &[u8]| {
+        let set = [&batch(3), last].concat();
+        Arrival::new(3, Some(10_000), set.len()).finish(&set).0
+    };
     let mut last = batch(4);
     // Flips a bit in the last offset of the batch.
     last[25] ^= 16;
@@ -507,6 +511,17 @@ fn reads_gzip_members_with_optional_fields() {
     assert_eq!(out, b"one, two");
     let reason = Codec::Gzip.decompress(&payload, 7, &mut out).unwrap_err();
     assert_eq!(reason, CorruptReason::OverLimit { limit: 7 });
+}
+
+#[test]
+fn reads_all_members_of_a_gzip_payload() {
+    // Two equal members also have the size and checksum that the payload ends with.
+    let member = Codec::Gzip.compress(MessageFormat::V0, b"same").unwrap();
+    let mut out = vec![7; 100];
+    Codec::Gzip
+        .decompress(&member.repeat(2), 100, &mut out)
+        .unwrap();
+    assert_eq!(out, b"samesame");
 }
 
 #[test]

@@ -1,0 +1,182 @@
+//! Checks a fetched message set while it arrives.
+
+use crate::protocol::message_set::checked::Checked;
+use crate::protocol::message_set::corrupt_message::CorruptReason;
+use crate::protocol::message_set::outline::BATCH;
+use crate::protocol::message_set::outline::OuterEntries;
+use crate::protocol::message_set::outline::OuterEntry;
+use crate::protocol::message_set::outline::Outline;
+use crate::protocol::message_set::record_batch::BatchHeader;
+
+/// The state of the checks of a message set of which a part has arrived.
+///
+/// Each entry is checked soon after its arrival, while it is in the CPU's cache. The checks end before the first entry
+/// with damaged offsets.
+///
+/// No checksum covers the offset of an entry, but the next fetch depends on it. Offsets must therefore increase, and
+/// have no gaps after the high watermark, where no compaction takes place.
+#[derive(Debug)]
+pub(crate) struct Arrival {
+    /// The expected size of the set.
+    size: usize,
+    /// The end of the entries that were checked.
+    position: usize,
+    /// The offset after them.
+    next: i64,
+    log_end: i64,
+    /// The position of the last one, and the offset that was expected there.
+    last: Option<(usize, i64)>,
+    /// The outline of the set if an entry has damaged offsets.
+    before_damaged: Option<Outline>,
+    checked: Checked,
+}
+
+impl Arrival {
+    /// Starts the checks of the response to a fetch at `offset`, which has about `size` bytes.
+    pub(crate) fn new(offset: i64, high_watermark: Option<i64>, size: usize) -> Self {
+        Self {
+            size,
+            position: 0,
+            next: offset,
+            log_end: high_watermark.unwrap_or(i64::MAX),
+            last: None,
+            before_damaged: None,
+            checked: Checked::default(),
+        }
+    }
+
+    /// Checks the new complete entries of `set`, which has grown since the last call.
+    pub(crate) fn advance(&mut self, set: &[u8]) {
+        if self.before_damaged.is_some() {
+            return;
+        }
+        for entry in OuterEntries::at(set, self.position) {
+            let last = entry.last_offset();
+            let is_later = last >= self.next && (self.last.is_none() || entry.offset >= self.next);
+            if !is_later || !entry.is_in_log(self.next, self.log_end) || last == i64::MAX {
+                self.before_damaged = Some(self.before_damaged(set, entry, is_later));
+                return;
+            }
+            self.checked.add(&entry, self.size);
+            self.last = Some((self.position, self.next));
+            self.position = entry.end();
+            self.next = last.saturating_add(1);
+        }
+    }
+
+    /// Checks the rest of `set`, which is complete.
+    pub(crate) fn finish(mut self, set: &[u8]) -> (Outline, Checked) {
+        self.advance(set);
+        let damaged = self.before_damaged.take();
+        let damaged = damaged.or_else(|| self.before_damaged_batch(set));
+        let outline = damaged.unwrap_or_else(|| Outline {
+            valid_bytes: self.position,
+            last_offset: self.last.map(|_| self.next.saturating_sub(1)),
+            end: OuterEntries::at(set, self.position).end(),
+        });
+        self.checked.truncate(outline.valid_bytes);
+        (outline, self.checked)
+    }
+
+    /// The last entry that was checked, and the offset that was expected there.
+    fn last<'a>(&self, set: &'a [u8]) -> Option<(OuterEntry<'a>, i64)> {
+        let (position, expected) = self.last?;
+        Some((OuterEntries::at(set, position).next()?, expected))
+    }
+
+    /// Creates the outline if the offset of `entry` is too small, or the one before it too large.
+    #[cold]
+    fn before_damaged(&self, set: &[u8], entry: OuterEntry<'_>, is_later: bool) -> Outline {
+        let (damaged, expected) = match self.last(set) {
+            Some((last, expected)) if !is_later && last.is_misplaced(expected, &entry) => {
+                (last, expected)
+            }
+            _ => (entry, self.next),
+        };
+        let last = damaged.last_offset();
+        Outline::before(&damaged, expected, CorruptReason::Offset { last, expected })
+    }
+
+    /// Creates the outline if the last batch is damaged and has an unconfirmed last offset.
+    ///
+    /// The next fetch depends on that offset, which no other entry contradicts. The number of records confirms it;
+    /// after compaction only the checksum does.
+    fn before_damaged_batch(&self, set: &[u8]) -> Option<Outline> {
+        let (last, expected) = self.last(set)?;
+        if last.magic() != BATCH || BatchHeader::claims_all_offsets(last.message) {
+            return None;
+        }
+        let reason = last.check().err()?;
+        Some(Outline::before(&last, expected, reason))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::protocol::message_set::builder::MessageSetBuilder;
+    use crate::protocol::message_set::codec::Codec;
+    use crate::protocol::message_set::corrupt_message::CorruptMessage;
+    use crate::protocol::message_set::entry_cursor::Entry;
+    use crate::protocol::message_set::entry_cursor::EntryCursor;
+    use crate::protocol::message_set::format::MessageFormat;
+
+    use super::*;
+
+    /// Messages with offsets 3 to 8, of which the one before the last is compressed.
+    fn messages(format: MessageFormat) -> Vec<u8> {
+        let set = |codec, offset, key, value| {
+            let builder = match codec {
+                Some(codec) => MessageSetBuilder::compressed(codec),
+                None => MessageSetBuilder::new(),
+            };
+            let mut builder = builder.in_format(format);
+            builder.message(offset, key, value).unwrap();
+            builder.build().unwrap().as_bytes().to_vec()
+        };
+        [
+            set(None, 3, None, Some(&[7; 50][..])),
+            set(None, 4, Some(&b"key"[..]), Some(b"")),
+            set(None, 5, Some(b""), None),
+            set(None, 6, None, None),
+            set(Some(Codec::Snappy), 7, None, Some(b"compressed")),
+            set(None, 8, None, Some(b"last")),
+        ]
+        .concat()
+    }
+
+    fn read(set: &[u8], mut cursor: EntryCursor) -> Vec<Result<Entry, CorruptMessage>> {
+        let next = || {
+            let marked = cursor.next_marked(set);
+            let marked = marked.map(|message| Ok(Entry::Message(message)));
+            marked.or_else(|| cursor.next(set))
+        };
+        std::iter::from_fn(next).collect()
+    }
+
+    #[test]
+    fn checks_in_pieces_find_the_same_damage() {
+        for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
+            let intact = messages(format);
+            let (_, checked) = Arrival::new(3, Some(9), 400).finish(&intact);
+            assert!(checked.covers(intact.len() - 1));
+            assert_eq!(checked.bytes() > 0, format < MessageFormat::V2);
+            for at in 0..intact.len() {
+                let mut set = intact.clone();
+                set[at] ^= 1;
+                let (outline, _) = Arrival::new(3, Some(9), 400).finish(&set);
+                let mut arrival = Arrival::new(3, Some(9), 400);
+                for end in (0..set.len()).step_by(7) {
+                    arrival.advance(&set[..end]);
+                }
+                let (in_pieces, checked) = arrival.finish(&set);
+                assert_eq!(in_pieces, outline, "{format}, byte {at}");
+                let valid = &set[..outline.valid_bytes];
+                assert_eq!(
+                    read(valid, EntryCursor::outer().trusting(checked)),
+                    read(valid, EntryCursor::outer()),
+                    "{format}, byte {at}"
+                );
+            }
+        }
+    }
+}
