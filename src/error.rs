@@ -3,13 +3,11 @@
 mod error_code;
 mod truncated;
 
-use std::fmt;
-use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::{fmt, io};
 
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
+use crate::cluster::{BrokerAddress, TopicPartition};
 
 pub use error_code::ErrorCode;
 pub(crate) use truncated::Truncated;

@@ -87,38 +87,17 @@ mod test_zookeeper;
 mod tests;
 
 pub use cluster::TopicPartition;
-pub use config::AutoOffsetReset;
-pub use config::BrokerAddressMap;
-pub use config::ConsumedOn;
-pub use config::ConsumerConfig;
-pub use config::ConsumerConfigBuilder;
-pub use config::IsolationLevel;
-pub use config::OffsetsStorage;
-pub use config::OnBadMessage;
-pub use config::PartitionAssignmentStrategy;
-pub use config::RoundRobinVersion;
-pub use config::SecurityProtocol;
-pub use consumer::ConsumerConnector;
-pub use consumer::RebalanceListener;
-pub use consumer::Topics;
-pub use consumer::delete_group;
+pub use config::{
+    AutoOffsetReset, BrokerAddressMap, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder,
+    IsolationLevel, OffsetsStorage, OnBadMessage, PartitionAssignmentStrategy, RoundRobinVersion,
+    SecurityProtocol,
+};
+pub use consumer::{ConsumerConnector, RebalanceListener, Topics, delete_group};
 pub use coordination::TopicFilter;
-pub use error::Error;
-pub use error::ErrorCode;
-pub use events::Event;
-pub use events::Events;
-pub use group::ConnectorState;
-pub use group::ListenerResult;
+pub use error::{Error, ErrorCode};
+pub use events::{Event, Events};
+pub use group::{ConnectorState, ListenerResult};
 pub use offsets::Offsets;
-pub use protocol::Header;
-pub use protocol::Headers;
-pub use protocol::OffsetTime;
-pub use protocol::Timestamp;
-pub use protocol::TimestampType;
-pub use stats::PartitionStats;
-pub use stats::StatsSnapshot;
-pub use stream::Acker;
-pub use stream::BatchLimits;
-pub use stream::Message;
-pub use stream::MessageStream;
-pub use stream::StreamError;
+pub use protocol::{Header, Headers, OffsetTime, Timestamp, TimestampType};
+pub use stats::{PartitionStats, StatsSnapshot};
+pub use stream::{Acker, BatchLimits, Message, MessageStream, StreamError};

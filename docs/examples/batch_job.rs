@@ -1,5 +1,6 @@
 //! Reads what the group has not read yet, then ends. The exit status is 1 if a partition was not read to its end.
-use std::{error::Error, process::ExitCode};
+use std::error::Error;
+use std::process::ExitCode;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::*;

@@ -1,5 +1,7 @@
 //! Writes batches into a database, retries a batch that the database refuses, and commits after each batch.
-use std::{error::Error, thread, time::Duration};
+use std::error::Error;
+use std::thread;
+use std::time::Duration;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::*;

@@ -1,5 +1,7 @@
 //! Stores each message exactly once, even after a crash: one transaction writes the rows and their offsets.
-use std::{collections::HashMap, error::Error, sync::Arc};
+use std::collections::HashMap;
+use std::error::Error;
+use std::sync::Arc;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::*;

@@ -1,5 +1,6 @@
 //! Collects rows in memory, and writes them before another member takes over their partitions.
-use std::{error::Error, sync::Arc};
+use std::error::Error;
+use std::sync::Arc;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::*;

@@ -1,5 +1,7 @@
 //! Hands messages to a pool of threads, which acknowledge them in any order. A crash loses none.
-use std::{error::Error, thread, time::Duration};
+use std::error::Error;
+use std::thread;
+use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
 use kafka_zk_consumer::embedded::EmbeddedCluster;

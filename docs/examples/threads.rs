@@ -1,5 +1,6 @@
 //! Reads a topic with one thread for each stream, until Ctrl-C.
-use std::{error::Error, thread};
+use std::error::Error;
+use std::thread;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::*;

@@ -3,13 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Arg;
-use clap::ArgAction;
-use clap::Args;
-use clap::Parser;
-use clap::Subcommand;
 use clap::builder::UnknownArgumentValueParser;
-use clap::value_parser;
+use clap::{Arg, ArgAction, Args, Parser, Subcommand, value_parser};
 use clap_complete::Shell;
 
 use crate::cli::commands::output_format::OutputField;
@@ -18,8 +13,7 @@ use crate::cli::embedded_arguments::DemoArguments;
 #[cfg(feature = "embedded")]
 use crate::cli::embedded_arguments::DevClusterArguments;
 use crate::cli::produce_arguments::ProduceArguments;
-use crate::cli::start_position::OffsetArgument;
-use crate::cli::start_position::time;
+use crate::cli::start_position::{OffsetArgument, time};
 
 /// Read and write Kafka topics with consumer groups that are coordinated in ZooKeeper
 #[derive(Debug, Parser)]

@@ -22,8 +22,7 @@ impl ExitError {
 
     /// Wraps an error of the library, which checks some of the configuration late.
     pub(crate) fn library(error: &kafka_zk_consumer::Error) -> Self {
-        use kafka_zk_consumer::Error::InvalidArgument;
-        use kafka_zk_consumer::Error::InvalidConfig;
+        use kafka_zk_consumer::Error::{InvalidArgument, InvalidConfig};
         match error {
             InvalidArgument { .. } | InvalidConfig { .. } => Self::usage(error),
             _ => Self::Runtime(chain(error)),
@@ -32,9 +31,7 @@ impl ExitError {
 
     /// Wraps an error of a stream. The library logs the details of a bad message or a missing offset.
     pub(crate) fn stream(error: &StreamError) -> Self {
-        use StreamError::Corrupt;
-        use StreamError::NoOffset;
-        use StreamError::TooLarge;
+        use StreamError::{Corrupt, NoOffset, TooLarge};
         Self::Runtime(match error {
             Corrupt {
                 topic_partition,

@@ -3,10 +3,7 @@
 use std::fmt::Write;
 use std::sync::LazyLock;
 
-use indicatif::ProgressBar;
-use indicatif::ProgressDrawTarget;
-use indicatif::ProgressState;
-use indicatif::ProgressStyle;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
 const COUNT: &str = "{human_pos} messages, {rate}";
 const BAR_AND_COUNT: &str = "{human_pos} of {human_len} messages, {rate}, {eta} left {wide_bar}";

@@ -1,8 +1,7 @@
 //! Arguments of `kzc produce`.
 
-use clap::Args;
-use clap::ValueEnum;
 use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, ValueEnum};
 use kafka_zk_consumer::BrokerAddressMap;
 use kafka_zk_consumer::net::BrokerAddress;
 use kafka_zk_consumer::protocol::Codec;
@@ -120,8 +119,7 @@ fn separator(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::arguments::Arguments;
-    use crate::cli::arguments::Command;
+    use crate::cli::arguments::{Arguments, Command};
     use clap::Parser;
 
     fn produce(more: &[&str]) -> Result<ProduceArguments, String> {

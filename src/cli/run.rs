@@ -1,22 +1,15 @@
 //! Runs a command line and returns its exit status.
 
-use std::env;
 use std::ffi::OsString;
-use std::io;
 use std::io::Write;
 use std::process::ExitCode;
+use std::{env, io};
 
-use clap::CommandFactory;
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
-use log::Level;
-use log::LevelFilter;
-use log::Log;
-use log::Metadata;
-use log::Record;
+use log::{Level, LevelFilter, Log, Metadata, Record};
 
-use crate::cli::arguments::Arguments;
-use crate::cli::arguments::Command;
+use crate::cli::arguments::{Arguments, Command};
 use crate::cli::commands::consume::consume;
 #[cfg(feature = "embedded")]
 use crate::cli::commands::demo::demo;

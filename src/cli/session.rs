@@ -1,23 +1,14 @@
 //! One membership in a group, from the connection to ZooKeeper to the last commit.
 
-use std::io;
 use std::io::IsTerminal;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::PartitionStats;
-use kafka_zk_consumer::TopicFilter;
-use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::delete_group;
+use kafka_zk_consumer::{
+    AutoOffsetReset, ConnectorState, ConsumerConnector, Error, Event, MessageStream,
+    PartitionStats, TopicFilter, TopicPartition, delete_group,
+};
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;

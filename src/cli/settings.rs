@@ -1,18 +1,11 @@
 //! Builds the consumer's configuration from file, properties and flags.
 
 use std::env;
-use std::hash::BuildHasher;
-use std::hash::Hasher;
-use std::hash::RandomState;
+use std::hash::{BuildHasher, Hasher, RandomState};
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConsumedOn;
-use kafka_zk_consumer::ConsumerConfig;
-use kafka_zk_consumer::ConsumerConfigBuilder;
+use kafka_zk_consumer::{AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder};
 
-use crate::cli::arguments::CommonArguments;
-use crate::cli::arguments::ConsumeArguments;
-use crate::cli::arguments::PerfArguments;
+use crate::cli::arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::exit_error::ExitError;
 use crate::cli::start_position::OffsetArgument;
 
@@ -205,8 +198,7 @@ fn random_number() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::arguments::Arguments;
-    use crate::cli::arguments::Command;
+    use crate::cli::arguments::{Arguments, Command};
     use clap::Parser;
     use std::fs;
     use std::time::Duration;

@@ -3,10 +3,7 @@
 use std::str::FromStr;
 
 use jiff::Timestamp;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::OffsetTime;
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{ConsumerConnector, Error, OffsetTime, TopicPartition};
 
 use crate::cli::arguments::ConsumeArguments;
 

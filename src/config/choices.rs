@@ -1,7 +1,6 @@
 //! Configuration values with a few named choices.
 
-use crate::config::value::Value;
-use crate::config::value::invalid;
+use crate::config::value::{Value, invalid};
 use crate::error::Error;
 
 /// An enum whose values are written as words.
@@ -170,8 +169,7 @@ choices! {
 
 #[cfg(test)]
 mod tests {
-    use std::fmt::Debug;
-    use std::fmt::Display;
+    use std::fmt::{Debug, Display};
     use std::str::FromStr;
 
     use super::*;

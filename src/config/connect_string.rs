@@ -1,8 +1,6 @@
 //! Parses the value of `zookeeper.connect`.
 
-use std::hash::BuildHasher;
-use std::hash::Hasher;
-use std::hash::RandomState;
+use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::Ipv6Addr;
 
 use crate::cluster::BrokerAddress;

@@ -6,13 +6,10 @@ use std::path::Path;
 
 use crate::config::consumer_config::ConsumerConfig;
 use crate::config::key_table::trimmed;
-use crate::config::keys::KEYS;
-use crate::config::keys::Values;
-use crate::config::nearest_key;
-use crate::config::property_file;
+use crate::config::keys::{KEYS, Values};
 use crate::config::value::invalid;
-use crate::error::Error;
-use crate::error::did_you_mean;
+use crate::config::{nearest_key, property_file};
+use crate::error::{Error, did_you_mean};
 
 /// Prefixes of the keys that configure TLS and SASL.
 const SECURITY_KEYS: [&str; 3] = ["sasl.", "ssl.", "zookeeper.ssl."];

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::config::nearest_key;
-use crate::config::value::Value;
-use crate::config::value::invalid;
+use crate::config::value::{Value, invalid};
 use crate::error::Error;
 
 /// Generates setters, getters, checks and documentation from the table of keys.

@@ -19,24 +19,18 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::config::broker_address_map::BrokerAddressMap;
-use crate::config::choices::AutoOffsetReset;
-use crate::config::choices::ConsumedOn;
-use crate::config::choices::IsolationLevel;
-use crate::config::choices::OffsetsStorage;
-use crate::config::choices::OnBadMessage;
-use crate::config::choices::PartitionAssignmentStrategy;
-use crate::config::choices::RoundRobinVersion;
-use crate::config::choices::SecurityProtocol;
+use crate::config::choices::{
+    AutoOffsetReset, ConsumedOn, IsolationLevel, OffsetsStorage, OnBadMessage,
+    PartitionAssignmentStrategy, RoundRobinVersion, SecurityProtocol,
+};
 use crate::config::consumer_config::ConsumerConfig;
 use crate::config::consumer_config_builder::ConsumerConfigBuilder;
-use crate::config::key_table::keys;
-use crate::config::key_table::read;
 #[cfg(test)]
 use crate::config::key_table::row;
+use crate::config::key_table::{keys, read};
 use crate::config::limits;
 use crate::config::limits::describe;
-use crate::config::value::Value;
-use crate::config::value::invalid;
+use crate::config::value::{Value, invalid};
 use crate::error::Error;
 
 keys! {

@@ -30,13 +30,9 @@ pub(crate) use connect_string::ConnectString;
 pub(crate) use nearest_key::find as nearest;
 
 pub use broker_address_map::BrokerAddressMap;
-pub use choices::AutoOffsetReset;
-pub use choices::ConsumedOn;
-pub use choices::IsolationLevel;
-pub use choices::OffsetsStorage;
-pub use choices::OnBadMessage;
-pub use choices::PartitionAssignmentStrategy;
-pub use choices::RoundRobinVersion;
-pub use choices::SecurityProtocol;
+pub use choices::{
+    AutoOffsetReset, ConsumedOn, IsolationLevel, OffsetsStorage, OnBadMessage,
+    PartitionAssignmentStrategy, RoundRobinVersion, SecurityProtocol,
+};
 pub use consumer_config::ConsumerConfig;
 pub use consumer_config_builder::ConsumerConfigBuilder;

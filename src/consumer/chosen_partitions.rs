@@ -3,26 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::select;
+use crossbeam_channel::{Receiver, select};
 
 use crate::cluster::TopicPartition;
 use crate::consumer::connector::MemberThreads;
 use crate::consumer::connector_parts::ConnectorParts;
 use crate::context::Context;
-use crate::coordination::ConsumerThreadId;
-use crate::coordination::TopicRegistry;
-use crate::coordination::check_topic;
-use crate::coordination::unknown_topic;
+use crate::coordination::{ConsumerThreadId, TopicRegistry, check_topic, unknown_topic};
 use crate::error::Error;
-use crate::group::ConnectorState;
-use crate::group::StateCell;
-use crate::group::ThreadPartition;
+use crate::group::{ConnectorState, StateCell, ThreadPartition};
 use crate::stream::StreamQueues;
-use crate::thread::ShutdownableThread;
-use crate::thread::StopSignal;
-use crate::zk::SessionEvent;
-use crate::zk::ZkEvent;
+use crate::thread::{ShutdownableThread, StopSignal};
+use crate::zk::{SessionEvent, ZkEvent};
 
 /// A valid choice of partitions.
 pub(crate) struct ChosenPartitions {

@@ -3,30 +3,21 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::bounded;
+use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::consumer::connector_parts::ConnectorParts;
 use crate::consumer::member_owner::MemberOwner;
-use crate::coordination::TopicCount;
-use crate::coordination::TopicRegistry;
-use crate::coordination::check_topic;
-use crate::coordination::invalid_filter;
-use crate::coordination::unknown_topic;
+use crate::coordination::{TopicCount, TopicRegistry, check_topic, invalid_filter, unknown_topic};
 use crate::error::Error;
-use crate::events::Events;
-use crate::events::event_channel;
-use crate::group::ConnectorState;
-use crate::group::Delivery;
-use crate::group::Rebalancer;
+use crate::events::{Events, event_channel};
+use crate::group::{ConnectorState, Delivery, Rebalancer};
 use crate::offsets::Offsets;
 use crate::stats::StatsSnapshot;
 use crate::stream::StreamQueues;
-use crate::thread::ShutdownableThread;
-use crate::thread::StopSignal;
+use crate::thread::{ShutdownableThread, StopSignal};
 use crate::zk::ZkEvent;
 
 /// A member of a consumer group that is coordinated in ZooKeeper.

@@ -1,49 +1,25 @@
 //! Creates the parts of a connector.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::Sender;
-use crossbeam_channel::bounded;
-use crossbeam_channel::select;
+use crossbeam_channel::{Receiver, Sender, bounded, select};
 
-use crate::config::ConsumerConfig;
-use crate::config::PartitionAssignmentStrategy;
+use crate::config::{ConsumerConfig, PartitionAssignmentStrategy};
 use crate::context::Context;
-use crate::coordination::BrokerRegistry;
-use crate::coordination::GroupRegistry;
-use crate::coordination::PartitionAssignor;
-use crate::coordination::RangeAssignor;
-use crate::coordination::RoundRobinAssignor;
-use crate::coordination::TopicCount;
-use crate::coordination::TopicRegistry;
-use crate::coordination::member_id;
+use crate::coordination::{
+    BrokerRegistry, GroupRegistry, PartitionAssignor, RangeAssignor, RoundRobinAssignor,
+    TopicCount, TopicRegistry, member_id,
+};
 use crate::error::Error;
 use crate::events::EventSender;
-use crate::fetch::BufferPool;
-use crate::fetch::FetchContext;
-use crate::fetch::FetcherManager;
-use crate::fetch::LeaderlessPartitions;
-use crate::group::Delivery;
-use crate::group::ListenerCalls;
-use crate::group::Member;
-use crate::group::Rebalancer;
-use crate::group::StateCell;
-use crate::net::ClusterMetadata;
-use crate::net::ClusterMetadataOptions;
-use crate::offsets::AutoCommit;
-use crate::offsets::Committer;
-use crate::offsets::ZooKeeperDirectory;
-use crate::offsets::built_in_store;
-use crate::stream::Drain;
-use crate::stream::StreamQueues;
-use crate::thread::ShutdownableThread;
-use crate::thread::Stopper;
-use crate::zk::ZkClient;
-use crate::zk::ZkConfig;
-use crate::zk::ZkEvent;
+use crate::fetch::{BufferPool, FetchContext, FetcherManager, LeaderlessPartitions};
+use crate::group::{Delivery, ListenerCalls, Member, Rebalancer, StateCell};
+use crate::net::{ClusterMetadata, ClusterMetadataOptions};
+use crate::offsets::{AutoCommit, Committer, ZooKeeperDirectory, built_in_store};
+use crate::stream::{Drain, StreamQueues};
+use crate::thread::{ShutdownableThread, Stopper};
+use crate::zk::{ZkClient, ZkConfig, ZkEvent};
 
 /// The parts of a connector. They do nothing until the threads start.
 pub(crate) struct ConnectorParts {

@@ -1,12 +1,10 @@
 //! Shuts a connector down.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 
-use crate::consumer::connector::ConsumerConnector;
-use crate::consumer::connector::MemberThreads;
+use crate::consumer::connector::{ConsumerConnector, MemberThreads};
 use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::PartitionTopicInfo;

@@ -5,15 +5,10 @@ use std::sync::Arc;
 
 use crate::consumer::connector::ConsumerConnector;
 use crate::consumer::member_owner::MemberOwner;
-use crate::consumer::topics::Selection;
-use crate::consumer::topics::Topics;
-use crate::coordination::TopicCount;
-use crate::coordination::TopicFilter;
+use crate::consumer::topics::{Selection, Topics};
+use crate::coordination::{TopicCount, TopicFilter};
 use crate::error::Error;
-use crate::stream::MessageStream;
-use crate::stream::StreamParts;
-use crate::stream::StreamQueues;
-use crate::stream::queue;
+use crate::stream::{MessageStream, StreamParts, StreamQueues, queue};
 
 impl ConsumerConnector {
     /// Joins the group with one stream for one topic, several topics, or a filter.

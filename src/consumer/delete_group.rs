@@ -3,8 +3,7 @@
 use crate::config::ConsumerConfig;
 use crate::coordination::GroupRegistry;
 use crate::error::Error;
-use crate::zk::ZkClient;
-use crate::zk::ZkConfig;
+use crate::zk::{ZkClient, ZkConfig};
 
 /// Deletes all ZooKeeper nodes of the group, including its offsets, unless it has members.
 ///

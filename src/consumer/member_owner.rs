@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::consumer::connector::ConnectorCore;
-use crate::consumer::connector::ConsumerConnector;
+use crate::consumer::connector::{ConnectorCore, ConsumerConnector};
 use crate::stream::StreamOwner;
 
 /// Shuts a member down when dropped. All handles share one, and all streams another.

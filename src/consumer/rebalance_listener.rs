@@ -3,11 +3,8 @@
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::consumer::connector::ConnectorCore;
-use crate::consumer::connector::ConsumerConnector;
-use crate::group::Listener;
-use crate::group::ListenerMethod;
-use crate::group::ListenerResult;
+use crate::consumer::connector::{ConnectorCore, ConsumerConnector};
+use crate::group::{Listener, ListenerMethod, ListenerResult};
 
 /// Receives the partitions that a rebalance assigns to this member or revokes.
 ///

@@ -8,8 +8,7 @@ use crate::cluster::Broker;
 use crate::coordination::broker_registration::BrokerRegistration;
 use crate::coordination::redo::reread;
 use crate::error::Error;
-use crate::zk::ZkClient;
-use crate::zk::ZkConfig;
+use crate::zk::{ZkClient, ZkConfig};
 
 /// Reads the live brokers and their addresses.
 pub(crate) struct BrokerRegistry {

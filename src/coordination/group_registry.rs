@@ -4,8 +4,7 @@ mod offsets;
 mod ownership;
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::coordination::consumer_id::utf16_order;
@@ -13,14 +12,9 @@ use crate::coordination::redo::redo;
 use crate::coordination::topic_count::TopicCount;
 use crate::error::Error;
 use crate::thread::StopSignal;
-use crate::zk::CreateMode;
-use crate::zk::CreateOutcome;
-use crate::zk::ZkClient;
-use crate::zk::ZkError;
-use crate::zk::Znode;
+use crate::zk::{CreateMode, CreateOutcome, ZkClient, ZkError, Znode};
 
-pub(crate) use offsets::OwnedOffset;
-pub(crate) use offsets::SeenNode;
+pub(crate) use offsets::{OwnedOffset, SeenNode};
 pub(crate) use ownership::Claim;
 #[cfg(all(test, any(feature = "embedded", feature = "real-brokers")))]
 pub(crate) use ownership::Owner;

@@ -1,10 +1,9 @@
 //! `partition.assignment.strategy=range`.
 
 use crate::cluster::TopicPartition;
-use crate::coordination::assignment::Assignment;
-use crate::coordination::assignment::AssignmentContext;
-use crate::coordination::assignment::PartitionAssignor;
-use crate::coordination::assignment::TopicContext;
+use crate::coordination::assignment::{
+    Assignment, AssignmentContext, PartitionAssignor, TopicContext,
+};
 use crate::error::Error;
 
 /// Assigns each topic separately: every thread gets a range of partitions, in the order of the threads.
@@ -50,13 +49,11 @@ fn assign_topic(topic: &str, context: &TopicContext, assignment: &mut Assignment
 mod tests {
     use std::collections::BTreeSet;
 
-    use proptest::collection::btree_map;
-    use proptest::collection::vec;
+    use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
 
     use super::*;
-    use crate::coordination::assignment::test_members::Members;
-    use crate::coordination::assignment::test_members::members;
+    use crate::coordination::assignment::test_members::{Members, members};
     use crate::coordination::consumer_id::ConsumerThreadId;
     use crate::coordination::topic_count::TopicCount;
 

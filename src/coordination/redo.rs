@@ -1,8 +1,6 @@
 //! Second attempts for some of many nodes.
 
-use crate::zk::ZkClient;
-use crate::zk::ZkError;
-use crate::zk::Znode;
+use crate::zk::{ZkClient, ZkError, Znode};
 
 /// Reads nodes with unusable data again, because the response may be damaged.
 pub(super) fn reread(

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::TopicPartition;
-use crate::cluster::java_hash;
+use crate::cluster::{TopicPartition, java_hash};
 use crate::config::RoundRobinVersion;
-use crate::coordination::assignment::Assignment;
-use crate::coordination::assignment::AssignmentContext;
-use crate::coordination::assignment::PartitionAssignor;
-use crate::coordination::assignment::TopicContext;
+use crate::coordination::assignment::{
+    Assignment, AssignmentContext, PartitionAssignor, TopicContext,
+};
 use crate::coordination::consumer_id::ConsumerThreadId;
 use crate::error::Error;
 
@@ -144,13 +142,11 @@ fn add_idle_threads(
 mod tests {
     use std::collections::BTreeMap;
 
-    use proptest::collection::btree_map;
-    use proptest::collection::vec;
+    use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
 
     use super::*;
-    use crate::coordination::assignment::test_members::Members;
-    use crate::coordination::assignment::test_members::members;
+    use crate::coordination::assignment::test_members::{Members, members};
     use crate::coordination::topic_count::TopicCount;
 
     const VERSIONS: [RoundRobinVersion; 3] = [

@@ -1,9 +1,7 @@
 //! Tests of the registries with the embedded ZooKeeper server and with real ones.
 
-use std::sync::Arc;
-use std::sync::Weak;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
@@ -13,22 +11,14 @@ use parking_lot::Mutex;
 use crate::cluster::TopicPartition;
 use crate::coordination::broker_registry::BrokerRegistry;
 use crate::coordination::consumer_id::ConsumerThreadId;
-use crate::coordination::group_registry::Claim;
-use crate::coordination::group_registry::GroupRegistry;
-use crate::coordination::group_registry::OwnedOffset;
-use crate::coordination::group_registry::Owner;
-use crate::coordination::group_registry::SeenNode;
+use crate::coordination::group_registry::{Claim, GroupRegistry, OwnedOffset, Owner, SeenNode};
 use crate::coordination::topic_count::TopicCount;
 use crate::coordination::topic_registry::TopicRegistry;
 use crate::error::Error;
 use crate::support::ZooKeeperShell;
-use crate::test_zookeeper::ServerKind;
-use crate::test_zookeeper::TestZooKeeper;
-use crate::test_zookeeper::scenarios;
+use crate::test_zookeeper::{ServerKind, TestZooKeeper, scenarios};
 use crate::thread::Stopper;
-use crate::zk::ZkClient;
-use crate::zk::ZkConfig;
-use crate::zk::ZkEvent;
+use crate::zk::{ZkClient, ZkConfig, ZkEvent};
 
 const LIMIT: Duration = Duration::from_secs(20);
 

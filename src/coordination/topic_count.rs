@@ -2,12 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Map;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
-use crate::coordination::topic_filter::TopicFilter;
-use crate::coordination::topic_filter::WildcardPattern;
+use crate::coordination::topic_filter::{TopicFilter, WildcardPattern};
 use crate::error::Error;
 
 /// The most streams of one member. Protects the memory from registrations with huge numbers.

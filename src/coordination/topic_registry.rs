@@ -1,7 +1,6 @@
 //! The topics and their partitions, `/brokers/topics`.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -10,9 +9,7 @@ use crate::config::nearest;
 use crate::coordination::redo::reread;
 use crate::coordination::topic_count::check_topic;
 use crate::error::Error;
-use crate::zk::ZkClient;
-use crate::zk::ZkError;
-use crate::zk::Znode;
+use crate::zk::{ZkClient, ZkError, Znode};
 
 /// Topics marked for deletion. A mark exists before and while the nodes of its topic are deleted.
 /// It stays forever if the brokers do not delete topics.

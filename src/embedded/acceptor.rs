@@ -1,9 +1,7 @@
 //! The thread that accepts the connections of a server.
 
 use std::io;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use crate::error::Error;

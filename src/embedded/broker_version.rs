@@ -3,18 +3,11 @@
 use std::fmt;
 
 use crate::embedded::faults::Api;
-use crate::protocol::ApiVersion;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::FetchRequest;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::MessageFormat;
-use crate::protocol::MetadataRequest;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetForLeaderEpochRequest;
-use crate::protocol::ProduceRequest;
-use crate::protocol::Request;
+use crate::protocol::{
+    ApiVersion, ApiVersionsRequest, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest,
+    MessageFormat, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
+    OffsetForLeaderEpochRequest, ProduceRequest, Request,
+};
 
 /// A Kafka version that the brokers emulate. Later versions compare greater.
 ///
@@ -199,9 +192,7 @@ impl Behaviour {
     }
 
     fn versions(&self, api: Api) -> Versions {
-        use Versions::AnyAs;
-        use Versions::None;
-        use Versions::UpTo;
+        use Versions::{AnyAs, None, UpTo};
         let [v0_8_2, v0_9_0, v0_10_2, v2_3] = match api {
             Api::Produce => [AnyAs(0), AnyAs(1), UpTo(2), UpTo(3)],
             Api::Fetch => [AnyAs(0), AnyAs(1), UpTo(3), UpTo(11)],

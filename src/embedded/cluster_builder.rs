@@ -8,8 +8,7 @@ use std::time::Duration;
 use crate::embedded::broker_settings::BrokerSettings;
 use crate::embedded::broker_version::BrokerVersion;
 use crate::embedded::embedded_cluster::EmbeddedCluster;
-use crate::embedded::zookeeper::EmbeddedZooKeeper;
-use crate::embedded::zookeeper::EmbeddedZooKeeperOptions;
+use crate::embedded::zookeeper::{EmbeddedZooKeeper, EmbeddedZooKeeperOptions};
 use crate::error::Error;
 use crate::protocol::MessageFormat;
 

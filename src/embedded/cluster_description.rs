@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
+use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition_log::PartitionLog;
 use crate::embedded::broker_version::BrokerVersion;

@@ -6,14 +6,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
+use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::embedded::broker::broker_server::BrokerServer;
 use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
 use crate::embedded::broker::control::registry::Registry;
-use crate::embedded::broker::control::replica_assignment::checked;
-use crate::embedded::broker::control::replica_assignment::spread;
+use crate::embedded::broker::control::replica_assignment::{checked, spread};
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::requests::request_handler::RequestHandler;
 use crate::embedded::broker_settings::BrokerSettings;
@@ -21,18 +19,11 @@ use crate::embedded::broker_version::BrokerVersion;
 use crate::embedded::clock::milliseconds_now;
 use crate::embedded::cluster_builder::ClusterBuilder;
 use crate::embedded::cluster_description::ClusterDescription;
-use crate::embedded::faults::Api;
-use crate::embedded::faults::ConnectionFault;
-use crate::embedded::faults::ResponseFault;
+use crate::embedded::faults::{Api, ConnectionFault, ResponseFault};
 use crate::embedded::zookeeper::EmbeddedZooKeeper;
-use crate::error::Error;
-use crate::error::ErrorCode;
-use crate::protocol::MessageSet;
-use crate::protocol::MessageSetBuilder;
-use crate::protocol::NewMessage;
-use crate::protocol::RequiredAcks;
-use crate::thread::ShutdownableThread;
-use crate::thread::Stopper;
+use crate::error::{Error, ErrorCode};
+use crate::protocol::{MessageSet, MessageSetBuilder, NewMessage, RequiredAcks};
+use crate::thread::{ShutdownableThread, Stopper};
 
 /// Interval of the controller's periodic tasks.
 const TICK: Duration = Duration::from_millis(20);

@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use parking_lot::Condvar;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use crate::error::ErrorCode;
 use crate::thread::StopSignal;
@@ -123,8 +122,7 @@ impl BrokerFaults {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::thread::ShutdownableThread;
-    use crate::thread::Stopper;
+    use crate::thread::{ShutdownableThread, Stopper};
     use crossbeam_channel::bounded;
     use std::sync::Arc;
 

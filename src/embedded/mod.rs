@@ -30,21 +30,13 @@ mod faults;
 mod reserved_port;
 mod zookeeper;
 
-pub use zookeeper::CreateMode;
-pub use zookeeper::EmbeddedZooKeeper;
-pub use zookeeper::EmbeddedZooKeeperOptions;
-pub use zookeeper::LocalEvent;
-pub use zookeeper::LocalSession;
-pub use zookeeper::NodeError;
-pub use zookeeper::SessionInfo;
-pub use zookeeper::Stat;
+pub use zookeeper::{
+    CreateMode, EmbeddedZooKeeper, EmbeddedZooKeeperOptions, LocalEvent, LocalSession, NodeError,
+    SessionInfo, Stat,
+};
 
 pub use broker_version::BrokerVersion;
 pub use cluster_builder::ClusterBuilder;
-pub use cluster_description::BrokerDescription;
-pub use cluster_description::ClusterDescription;
-pub use cluster_description::PartitionDescription;
+pub use cluster_description::{BrokerDescription, ClusterDescription, PartitionDescription};
 pub use embedded_cluster::EmbeddedCluster;
-pub use faults::Api;
-pub use faults::ConnectionFault;
-pub use faults::ResponseFault;
+pub use faults::{Api, ConnectionFault, ResponseFault};

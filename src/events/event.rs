@@ -12,11 +12,8 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::cluster::Broker;
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
-use crate::error::Truncated;
-use crate::error::did_you_mean;
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
+use crate::error::{Truncated, did_you_mean};
 use crate::events::no_offset_text::NoOffsetText;
 
 macro_rules! events {

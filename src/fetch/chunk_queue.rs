@@ -5,13 +5,11 @@ mod turns;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use crossbeam_channel::Sender;
-use parking_lot::Condvar;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use crate::cluster::TopicPartition;
 use crate::fetch::chunk_queue::turns::Turns;
@@ -338,8 +336,7 @@ mod tests {
     use crossbeam_channel::bounded;
 
     use crate::cluster::TopicPartition;
-    use crate::fetch::buffer_pool::BufferPool;
-    use crate::fetch::buffer_pool::PooledBuffer;
+    use crate::fetch::buffer_pool::{BufferPool, PooledBuffer};
     use crate::fetch::partition_topic_info::PartitionTopicInfo;
     use crate::fetch::queue_entry::Chunk;
     use crate::protocol::AbortedTransactions;

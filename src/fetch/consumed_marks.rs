@@ -1,8 +1,6 @@
 //! The position of the application in one partition, as marked by the stream.
 
-use std::sync::atomic::AtomicI64;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 /// The epoch before the first mark.
 const NEVER: u64 = u64::MAX;

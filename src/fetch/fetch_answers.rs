@@ -10,27 +10,18 @@ use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::error::ErrorCode;
 use crate::fetch::buffer_pool::PooledBuffer;
-use crate::fetch::chunk_queue::Charge;
-use crate::fetch::chunk_queue::Full;
+use crate::fetch::chunk_queue::{Charge, Full};
 use crate::fetch::fetch_failure::FetchFailure;
-use crate::fetch::fetch_position::StoppedAt;
-use crate::fetch::fetch_position::UnverifiedPosition;
-use crate::fetch::fetch_position::Verdict;
+use crate::fetch::fetch_position::{StoppedAt, UnverifiedPosition, Verdict};
 use crate::fetch::fetcher_thread::FetchContext;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::fetch::queue_entry::BadEntry;
-use crate::fetch::queue_entry::Chunk;
+use crate::fetch::queue_entry::{BadEntry, Chunk};
 use crate::fetch::requested_partitions::RequestedPartitions;
-use crate::net::Absence;
-use crate::net::means_stale;
-use crate::protocol::AbortedTransactions;
-use crate::protocol::Arrival;
-use crate::protocol::CorruptReason;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchSink;
-use crate::protocol::IsolationLevel;
-use crate::protocol::PartitionHeader;
-use crate::protocol::SetEnd;
+use crate::net::{Absence, means_stale};
+use crate::protocol::{
+    AbortedTransactions, Arrival, CorruptReason, FetchRequest, FetchSink, IsolationLevel,
+    PartitionHeader, SetEnd,
+};
 
 /// Minimum wait of a request that shares `fetch.wait.max.ms` with others. Less would be sent as 0.
 const SHORTEST_SHARE: Duration = Duration::from_millis(1);

@@ -1,7 +1,6 @@
 //! What a fetcher may do with a partition, and the reasons to wait.
 
-use crate::protocol::EntryHead;
-use crate::protocol::OuterEntries;
+use crate::protocol::{EntryHead, OuterEntries};
 
 /// A bad message. Fetching has stopped before it until the application decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

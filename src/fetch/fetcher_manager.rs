@@ -1,19 +1,14 @@
 //! The fetcher threads of a connector, by broker.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::cluster::Broker;
-use crate::cluster::TopicPartition;
-use crate::cluster::java_hash;
+use crate::cluster::{Broker, TopicPartition, java_hash};
 use crate::error::Error;
-use crate::fetch::fetcher_thread::FetchContext;
-use crate::fetch::fetcher_thread::FetcherThread;
+use crate::fetch::fetcher_thread::{FetchContext, FetcherThread};
 use crate::fetch::leader_finder::LeaderFinder;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::net::ProtocolVersion;

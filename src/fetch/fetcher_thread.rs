@@ -3,44 +3,30 @@
 mod offsets;
 mod truncation;
 
-use std::collections::BTreeMap;
-use std::collections::HashSet;
-use std::collections::VecDeque;
-use std::mem;
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{mem, thread};
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::Sender;
-use crossbeam_channel::bounded;
-use crossbeam_channel::select;
+use crossbeam_channel::{Receiver, Sender, bounded, select};
 use parking_lot::Mutex;
 
-use crate::cluster::Broker;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, TopicPartition};
 use crate::config::ConsumerConfig;
 use crate::error::Error;
-use crate::events::Event;
-use crate::events::EventSender;
+use crate::events::{Event, EventSender};
 use crate::fetch::buffer_pool::BufferPool;
-use crate::fetch::fetch_answers::FetchAnswers;
-use crate::fetch::fetch_answers::FetchPlan;
-use crate::fetch::fetch_answers::Handled;
+use crate::fetch::fetch_answers::{FetchAnswers, FetchPlan, Handled};
 use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::fetch_position::FetchPosition;
 use crate::fetch::leaderless_partitions::LeaderlessPartitions;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::requested_partitions::RequestedPartitions;
-use crate::net::ClusterMetadata;
-use crate::net::FetchSession;
-use crate::net::ProtocolVersion;
-use crate::net::SimpleConsumer;
-use crate::net::SimpleConsumerOptions;
+use crate::net::{
+    ClusterMetadata, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions,
+};
 use crate::stats::Stats;
-use crate::thread::ShutdownableThread;
-use crate::thread::StopSignal;
+use crate::thread::{ShutdownableThread, StopSignal};
 
 /// Shared by all fetchers of a connector.
 #[derive(Clone)]

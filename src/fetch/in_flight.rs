@@ -1,7 +1,6 @@
 //! The messages that a stream has returned and the application has not consumed.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::ThreadId;
 
 use crossbeam_channel::Sender;

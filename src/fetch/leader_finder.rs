@@ -4,18 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::cluster::Broker;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
-use crate::events::Event;
-use crate::events::ReportedReasons;
+use crate::events::{Event, ReportedReasons};
 use crate::fetch::fetcher_manager::FetcherManager;
 use crate::fetch::fetcher_thread::FetchContext;
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
-use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::fetch::partition_topic_info::REPORT_INTERVAL;
-use crate::fetch::silent_brokers::CHECK_INTERVAL;
-use crate::fetch::silent_brokers::SilentBrokers;
+use crate::fetch::partition_topic_info::{PartitionTopicInfo, REPORT_INTERVAL};
+use crate::fetch::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
 use crate::net::ClusterView;
 use crate::thread::StopSignal;
 

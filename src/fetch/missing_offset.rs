@@ -11,8 +11,7 @@ use crate::events::Event;
 use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::fetcher_thread::FetchContext;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::net::OffsetLookup;
-use crate::net::SimpleConsumer;
+use crate::net::{OffsetLookup, SimpleConsumer};
 use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
 

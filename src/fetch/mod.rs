@@ -42,30 +42,20 @@ mod silent_brokers;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use buffer_pool::BufferPool;
-pub(crate) use buffer_pool::PooledBuffer;
-pub(crate) use chunk_queue::Charge;
-pub(crate) use chunk_queue::ChunkQueue;
-pub(crate) use chunk_queue::Taken;
+pub(crate) use buffer_pool::{BufferPool, PooledBuffer};
+pub(crate) use chunk_queue::{Charge, ChunkQueue, Taken};
 #[cfg(test)]
 pub(crate) use fetch_answers::FetchAnswers;
 #[cfg(test)]
 pub(crate) use fetch_answers::FetchPlan;
 #[cfg(test)]
 pub(crate) use fetch_position::FetchPosition;
-pub(crate) use fetch_position::StoppedAt;
-pub(crate) use fetch_position::Verdict;
+pub(crate) use fetch_position::{StoppedAt, Verdict};
 pub(crate) use fetcher_manager::FetcherManager;
 pub(crate) use fetcher_thread::FetchContext;
 pub(crate) use in_flight::Gate;
 pub(crate) use leaderless_partitions::LeaderlessPartitions;
-pub(crate) use partition_topic_info::MessageId;
-pub(crate) use partition_topic_info::PartitionTopicInfo;
-pub(crate) use partition_topic_info::ReadingEnd;
-pub(crate) use partition_topic_info::Successor;
-pub(crate) use queue_entry::BadEntry;
-pub(crate) use queue_entry::Chunk;
-pub(crate) use queue_entry::Halt;
-pub(crate) use queue_entry::QueueEntry;
+pub(crate) use partition_topic_info::{MessageId, PartitionTopicInfo, ReadingEnd, Successor};
+pub(crate) use queue_entry::{BadEntry, Chunk, Halt, QueueEntry};
 #[cfg(test)]
 pub(crate) use requested_partitions::RequestedPartitions;

@@ -9,30 +9,22 @@ mod truncation;
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
-use std::sync::atomic::AtomicU8;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use crossbeam_channel::Sender;
-use parking_lot::Mutex;
-use parking_lot::MutexGuard;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::TopicPartition;
 use crate::config::AutoOffsetReset;
 use crate::events::Event;
 use crate::fetch::chunk_queue::ChunkQueue;
 use crate::fetch::consumed_marks::ConsumedMarks;
-use crate::fetch::fetch_position::FetchPosition;
-use crate::fetch::fetch_position::Standstill;
+use crate::fetch::fetch_position::{FetchPosition, Standstill};
 use crate::fetch::partition_topic_info::acknowledging::Unacknowledged;
 use crate::fetch::partition_topic_info::committing::Commits;
 use crate::fetch::partition_topic_info::truncation::LeaderHistory;
-use crate::fetch::queue_entry::Chunk;
-use crate::fetch::queue_entry::Halt;
-use crate::fetch::queue_entry::QueueEntry;
+use crate::fetch::queue_entry::{Chunk, Halt, QueueEntry};
 use crate::fetch::skipped_entry::SkippedEntry;
 use crate::stats::PartitionStats;
 

@@ -1,7 +1,6 @@
 //! Finds the next valid entry after a damaged one.
 
-use crate::protocol::EntryHead;
-use crate::protocol::OuterEntries;
+use crate::protocol::{EntryHead, OuterEntries};
 
 /// Maximum number of checksums per search, which limits the time for a malicious response.
 const MOST_CHECKED: usize = 100;

@@ -1,67 +1,35 @@
 //! Tests fetchers against scripted brokers.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::Write;
 use std::net::TcpStream;
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::bounded;
 use parking_lot::Mutex;
 
-use crate::cluster::Broker;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, TopicPartition};
 use crate::config::ConsumerConfig;
-use crate::error::Error;
-use crate::error::ErrorCode;
-use crate::events::Event;
-use crate::events::Events;
-use crate::events::event_channel;
-use crate::fetch::BadEntry;
-use crate::fetch::BufferPool;
-use crate::fetch::ChunkQueue;
-use crate::fetch::FetchContext;
-use crate::fetch::FetcherManager;
-use crate::fetch::Halt;
-use crate::fetch::LeaderlessPartitions;
-use crate::fetch::PartitionTopicInfo;
-use crate::fetch::QueueEntry;
-use crate::fetch::Taken;
+use crate::error::{Error, ErrorCode};
+use crate::events::{Event, Events, event_channel};
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
-use crate::net::BrokerDirectory;
-use crate::net::ClusterMetadata;
-use crate::net::ClusterMetadataOptions;
-use crate::net::RegisteredBrokers;
-use crate::net::fake_broker::FakeBroker;
-use crate::net::fake_broker::FakeBrokerBuilder;
-use crate::net::fake_broker::Received;
-use crate::net::fake_broker::Then;
-use crate::net::fake_broker::await_hang_up;
-use crate::net::means_stale;
-use crate::protocol::Codec;
-use crate::protocol::FetchPartition;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponse;
-use crate::protocol::FetchedPartition;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSet;
-use crate::protocol::MessageSetBuilder;
-use crate::protocol::MetadataRequest;
-use crate::protocol::MetadataResponse;
-use crate::protocol::OffsetTime;
-use crate::protocol::Outline;
-use crate::protocol::PartitionHeader;
-use crate::protocol::PartitionMetadata;
-use crate::protocol::PartitionOffsets;
-use crate::protocol::TopicMetadata;
-use crate::thread::StopSignal;
-use crate::thread::Stopper;
+use crate::fetch::{
+    BadEntry, BufferPool, ChunkQueue, FetchContext, FetcherManager, Halt, LeaderlessPartitions,
+    PartitionTopicInfo, QueueEntry, Taken,
+};
+use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then, await_hang_up};
+use crate::net::{
+    BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers, means_stale,
+};
+use crate::protocol::{
+    Codec, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, ListOffsetsRequest,
+    ListOffsetsResponse, MessageFormat, MessageSet, MessageSetBuilder, MetadataRequest,
+    MetadataResponse, OffsetTime, Outline, PartitionHeader, PartitionMetadata, PartitionOffsets,
+    TopicMetadata,
+};
+use crate::thread::{StopSignal, Stopper};
 
 mod ends;
 mod hand_overs;

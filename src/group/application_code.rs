@@ -2,8 +2,7 @@
 
 use std::any::Any;
 use std::error::Error as StdError;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// An error of the application.
 type Failure = Box<dyn StdError + Send + Sync>;

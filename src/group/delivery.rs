@@ -8,14 +8,10 @@ use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::Event;
-use crate::fetch::FetcherManager;
-use crate::fetch::PartitionTopicInfo;
+use crate::fetch::{FetcherManager, PartitionTopicInfo};
 use crate::group::listener_calls::ListenerCalls;
-use crate::offsets::Committer;
-use crate::offsets::OwnedPartitions;
-use crate::offsets::StartingPositions;
-use crate::stream::Drain;
-use crate::stream::StreamQueues;
+use crate::offsets::{Committer, OwnedPartitions, StartingPositions};
+use crate::stream::{Drain, StreamQueues};
 use crate::thread::StopSignal;
 use crate::zk::ZkClient;
 

@@ -5,16 +5,13 @@ use std::sync::Arc;
 use std::thread;
 use std::thread::ThreadId;
 
-use parking_lot::Condvar;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use crate::cluster::TopicPartition;
 use crate::error::Error;
-use crate::events::Event;
-use crate::events::EventSender;
+use crate::events::{Event, EventSender};
 use crate::group::application_code::guarded;
-use crate::group::connector_state::ConnectorState;
-use crate::group::connector_state::StateCell;
+use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::offsets::OwnedPartitions;
 use crate::thread::StopSignal;
 

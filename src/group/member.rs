@@ -2,24 +2,19 @@
 
 mod assigning;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
-use crate::coordination::BrokerRegistry;
-use crate::coordination::Claim;
-use crate::coordination::GroupRegistry;
-use crate::coordination::PartitionAssignor;
-use crate::coordination::TopicCount;
-use crate::coordination::TopicRegistry;
-use crate::coordination::epoch_millis;
+use crate::coordination::{
+    BrokerRegistry, Claim, GroupRegistry, PartitionAssignor, TopicCount, TopicRegistry,
+    epoch_millis,
+};
 use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::Successor;
-use crate::group::delivery::Delivery;
-use crate::group::delivery::ThreadPartition;
+use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::thread::StopSignal;
 use crate::zk::ZkClient;
 

@@ -28,11 +28,8 @@ mod rebalancer;
 
 pub use connector_state::ConnectorState;
 pub(crate) use connector_state::StateCell;
-pub(crate) use delivery::Delivery;
-pub(crate) use delivery::ThreadPartition;
-pub(crate) use listener_calls::Listener;
-pub(crate) use listener_calls::ListenerCalls;
-pub(crate) use listener_calls::ListenerMethod;
+pub(crate) use delivery::{Delivery, ThreadPartition};
 pub use listener_calls::ListenerResult;
+pub(crate) use listener_calls::{Listener, ListenerCalls, ListenerMethod};
 pub(crate) use member::Member;
 pub(crate) use rebalancer::Rebalancer;

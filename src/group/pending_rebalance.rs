@@ -1,12 +1,9 @@
 //! When the next attempt to rebalance is due.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::error::Error;
-use crate::error::SAME_STRATEGY;
-use crate::events::Event;
-use crate::events::ReportedReasons;
+use crate::error::{Error, SAME_STRATEGY};
+use crate::events::{Event, ReportedReasons};
 use crate::group::connector_state::ConnectorState;
 
 /// Minimum pause before a retry that an event triggers early. Doubles with each failure.

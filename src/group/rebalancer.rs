@@ -1,29 +1,20 @@
 //! Decides when to rebalance, and retries until it succeeds.
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::select;
+use crossbeam_channel::{Receiver, select};
 
 use crate::context::Context;
-use crate::coordination::BrokerRegistry;
-use crate::coordination::TopicRegistry;
+use crate::coordination::{BrokerRegistry, TopicRegistry};
 use crate::error::Error;
 use crate::events::Event;
-use crate::group::connector_state::ConnectorState;
-use crate::group::connector_state::StateCell;
+use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::delivery::Delivery;
-use crate::group::member::Member;
-use crate::group::member::Rebalanced;
-use crate::group::pending_rebalance::Obstacle;
-use crate::group::pending_rebalance::PendingRebalance;
-use crate::group::pending_rebalance::SHORTEST_BACKOFF;
+use crate::group::member::{Member, Rebalanced};
+use crate::group::pending_rebalance::{Obstacle, PendingRebalance, SHORTEST_BACKOFF};
 use crate::thread::StopSignal;
-use crate::zk::SessionEvent;
-use crate::zk::ZkClient;
-use crate::zk::ZkEvent;
+use crate::zk::{SessionEvent, ZkClient, ZkEvent};
 
 /// Pause after a change of the topics that a filter reads, so that one rebalance covers many changes.
 const TOPICS_PAUSE: Duration = Duration::from_millis(200);

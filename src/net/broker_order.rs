@@ -1,8 +1,7 @@
 //! Orders brokers for requests that any of them can serve.
 
 use std::collections::BTreeSet;
-use std::hash::BuildHasher;
-use std::hash::RandomState;
+use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 
 use parking_lot::Mutex;

@@ -3,25 +3,21 @@
 use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::select;
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::config::BrokerAddressMap;
-use crate::error::Error;
-use crate::error::ErrorCode;
-use crate::net::broker_directory::BrokerDirectory;
-use crate::net::broker_directory::RegisteredBrokers;
+use crate::error::{Error, ErrorCode};
+use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::broker_order::BrokerOrder;
 use crate::net::canceller::Canceller;
 use crate::net::cluster_view::ClusterView;
 use crate::net::metadata_round::MetadataRound;
 use crate::protocol::MetadataResponse;
-use crate::thread::StopSignal;
-use crate::thread::Stopper;
+use crate::thread::{StopSignal, Stopper};
 
 /// How long the first request to each broker may take.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(3);

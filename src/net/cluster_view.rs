@@ -1,15 +1,12 @@
 //! An immutable snapshot of the cluster.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::Broker;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, TopicPartition};
 use crate::error::ErrorCode;
 use crate::net::broker_directory::RegisteredBrokers;
 use crate::net::protocol_version::ProtocolVersion;
-use crate::protocol::MetadataResponse;
-use crate::protocol::TopicMetadata;
+use crate::protocol::{MetadataResponse, TopicMetadata};
 
 /// The brokers and the requested topics, as of the last metadata response.
 ///

@@ -1,23 +1,12 @@
 //! Resolves a broker's host name and connects to it, with a timeout and cancellation.
 
-use std::io;
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::net::ToSocketAddrs;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::RecvTimeoutError;
-use crossbeam_channel::bounded;
-use socket2::Domain;
-use socket2::Protocol;
-use socket2::SockAddr;
-use socket2::Socket;
-use socket2::Type;
+use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
+use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
 use crate::cluster::BrokerAddress;
 use crate::net::canceller::Canceller;
@@ -174,8 +163,7 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
-    use crate::net::fake_broker::FullPort;
-    use crate::net::fake_broker::closed_port;
+    use crate::net::fake_broker::{FullPort, closed_port};
 
     fn at(address: &BrokerAddress) -> SocketAddr {
         SocketAddr::new(address.host.parse().unwrap(), address.port)

@@ -1,13 +1,10 @@
 //! A connected socket whose reads and writes end at a deadline.
 
 use std::io;
-use std::io::ErrorKind;
-use std::io::Read;
-use std::io::Write;
+use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::net::canceller::Canceller;
 use crate::net::silence_timer::SilenceTimer;

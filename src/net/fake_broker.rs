@@ -1,31 +1,18 @@
 //! A broker for tests, which listens on a free local port and has one handler per API.
 
 use std::collections::HashMap;
-use std::io::Read;
-use std::io::Write;
-use std::net::Shutdown;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::thread;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use socket2::Domain;
-use socket2::SockAddr;
-use socket2::SockRef;
-use socket2::Socket;
-use socket2::Type;
+use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 
-use crate::cluster::Broker;
-use crate::cluster::BrokerAddress;
-use crate::protocol::Reader;
-use crate::protocol::Request;
-use crate::protocol::RequestHeader;
-use crate::protocol::Response;
-use crate::protocol::response_frame;
+use crate::cluster::{Broker, BrokerAddress};
+use crate::protocol::{Reader, Request, RequestHeader, Response, response_frame};
 
 /// What to do with the connection after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,11 +6,7 @@ use std::ops::RangeInclusive;
 
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
-use crate::protocol::FetchMetadata;
-use crate::protocol::FetchPartition;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponseHeader;
-use crate::protocol::Request;
+use crate::protocol::{FetchMetadata, FetchPartition, FetchRequest, FetchResponseHeader, Request};
 
 /// The first version of Fetch with sessions.
 const FIRST_VERSION: i16 = 7;

@@ -6,16 +6,13 @@ use std::time::Duration;
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::broker_directory::RegisteredBrokers;
-use crate::net::broker_order::BrokerOrder;
-use crate::net::broker_order::is_timeout;
+use crate::net::broker_order::{BrokerOrder, is_timeout};
 use crate::net::canceller::Canceller;
 use crate::net::cluster_metadata::ClusterMetadataOptions;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer::SimpleConsumerOptions;
-use crate::protocol::MetadataRequest;
-use crate::protocol::MetadataResponse;
-use crate::protocol::Request;
+use crate::protocol::{MetadataRequest, MetadataResponse, Request};
 
 /// The version that all brokers from 0.8.0 on support.
 const OLDEST: i16 = 0;

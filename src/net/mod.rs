@@ -46,27 +46,17 @@ mod silence_timer;
 mod simple_consumer;
 mod sync_producer;
 
-pub use crate::cluster::Broker;
-pub use crate::cluster::BrokerAddress;
-pub use crate::cluster::java_hash;
+pub use crate::cluster::{Broker, BrokerAddress, java_hash};
 pub use crate::coordination::registered_brokers;
-pub(crate) use broker_directory::BrokerDirectory;
-pub(crate) use broker_directory::RegisteredBrokers;
-pub(crate) use cluster_metadata::ClusterMetadata;
-pub(crate) use cluster_metadata::ClusterMetadataOptions;
-pub(crate) use cluster_metadata::means_stale;
+pub(crate) use broker_directory::{BrokerDirectory, RegisteredBrokers};
+pub(crate) use cluster_metadata::{ClusterMetadata, ClusterMetadataOptions, means_stale};
 pub(crate) use cluster_view::ClusterView;
 pub(crate) use fetch_session::FetchSession;
-pub(crate) use offset_channel::CallEnd;
-pub(crate) use offset_channel::OffsetChannel;
-pub(crate) use offset_channel::OffsetChannelOptions;
+pub(crate) use offset_channel::{CallEnd, OffsetChannel, OffsetChannelOptions};
 pub use protocol_version::ProtocolVersion;
-pub(crate) use simple_consumer::Absence;
-pub(crate) use simple_consumer::OffsetLookup;
-pub use simple_consumer::SimpleConsumer;
-pub use simple_consumer::SimpleConsumerOptions;
-pub use sync_producer::SyncProducer;
-pub use sync_producer::SyncProducerOptions;
+pub(crate) use simple_consumer::{Absence, OffsetLookup};
+pub use simple_consumer::{SimpleConsumer, SimpleConsumerOptions};
+pub use sync_producer::{SyncProducer, SyncProducerOptions};
 
 #[cfg(test)]
 mod tests;

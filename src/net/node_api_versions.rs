@@ -5,15 +5,10 @@ use std::ops::RangeInclusive;
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::FetchRequest;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::MetadataRequest;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::ProduceRequest;
-use crate::protocol::Request;
+use crate::protocol::{
+    ApiVersionsResponse, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest,
+    OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, Request,
+};
 
 /// The versions that a broker supports, by API key.
 #[derive(Clone, Debug, PartialEq, Eq)]

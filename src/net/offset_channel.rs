@@ -8,23 +8,18 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::cluster::Broker;
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::config::BrokerAddressMap;
-use crate::error::Error;
-use crate::error::ErrorCode;
+use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::BrokerDirectory;
 use crate::net::broker_order::BrokerOrder;
 use crate::net::canceller::Canceller;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer::SimpleConsumerOptions;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::OffsetCommitPartition;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::Request;
+use crate::protocol::{
+    FindCoordinatorRequest, OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest, Request,
+};
 use crate::thread::StopSignal;
 
 /// Version 0 reads ZooKeeper. Version 2 adds an error code for the whole group.

@@ -6,11 +6,8 @@ use std::io::ErrorKind;
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::protocol_version::ProtocolVersion;
-use crate::net::request_channel::NOT_KAFKA;
-use crate::net::request_channel::RECEIVING;
-use crate::net::request_channel::RequestChannel;
-use crate::protocol::MetadataRequest;
-use crate::protocol::Request;
+use crate::net::request_channel::{NOT_KAFKA, RECEIVING, RequestChannel};
+use crate::protocol::{MetadataRequest, Request};
 
 /// The largest response: some 50 bytes for each broker of the cluster.
 const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;

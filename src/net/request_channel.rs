@@ -1,20 +1,14 @@
 //! Sends requests to one broker over one connection, one at a time and without retries.
 
-use std::io;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::ErrorKind;
-use std::io::Write;
-use std::mem;
+use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::net::TcpStream;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{io, mem};
 
 use crate::cluster::BrokerAddress;
-use crate::error::Error;
-use crate::error::ErrorCode;
+use crate::error::{Error, ErrorCode};
 use crate::net::canceller::Canceller;
 use crate::net::connect::connect;
 use crate::net::deadline_socket::DeadlineSocket;
@@ -23,13 +17,9 @@ use crate::net::probe::probe;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::silence_timer::SilenceTimer;
 use crate::net::simple_consumer::SimpleConsumerOptions;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::DecodeError;
-use crate::protocol::MetadataRequest;
-use crate::protocol::Reader;
-use crate::protocol::Request;
-use crate::protocol::Response;
-use crate::protocol::request_frame;
+use crate::protocol::{
+    ApiVersionsRequest, DecodeError, MetadataRequest, Reader, Request, Response, request_frame,
+};
 
 /// The largest response to any request except Fetch. Metadata needs about 100 bytes per partition of the cluster.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
@@ -363,10 +353,7 @@ impl Drop for RequestChannel {
 
 /// Whether this host cannot reach the address. A broker that is down refuses the connection instead.
 fn is_unreachable(kind: ErrorKind) -> bool {
-    use ErrorKind::HostUnreachable;
-    use ErrorKind::NetworkUnreachable;
-    use ErrorKind::NotFound;
-    use ErrorKind::TimedOut;
+    use ErrorKind::{HostUnreachable, NetworkUnreachable, NotFound, TimedOut};
     matches!(
         kind,
         HostUnreachable | NetworkUnreachable | NotFound | TimedOut

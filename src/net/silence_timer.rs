@@ -1,8 +1,7 @@
 //! Measures how long a broker has sent nothing.
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 

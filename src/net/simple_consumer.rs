@@ -3,8 +3,7 @@
 use std::cell::Cell;
 use std::fmt;
 use std::ops::RangeInclusive;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -17,18 +16,11 @@ use crate::net::fetch_session::FetchSession;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::silence_timer::SilenceTimer;
-use crate::protocol::FIRST_WITH_ONE_MESSAGE;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponse;
-use crate::protocol::FetchResponseHeader;
-use crate::protocol::FetchSink;
-use crate::protocol::MetadataRequest;
-use crate::protocol::MetadataResponse;
-use crate::protocol::OffsetForLeaderEpochRequest;
-use crate::protocol::OffsetForLeaderEpochResponse;
-use crate::protocol::PartitionHeader;
-use crate::protocol::Request;
-use crate::protocol::read_fetch_response;
+use crate::protocol::{
+    FIRST_WITH_ONE_MESSAGE, FetchRequest, FetchResponse, FetchResponseHeader, FetchSink,
+    MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    PartitionHeader, Request, read_fetch_response,
+};
 use crate::thread::StopSignal;
 
 /// The size of a Fetch response without its partitions, with a large reserve.

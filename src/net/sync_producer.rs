@@ -12,12 +12,9 @@ use crate::net::canceller::Canceller;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer::SimpleConsumerOptions;
-use crate::protocol::ConversionError;
-use crate::protocol::MessageFormat;
-use crate::protocol::ProduceRequest;
-use crate::protocol::ProduceResponse;
-use crate::protocol::Request;
-use crate::protocol::convert;
+use crate::protocol::{
+    ConversionError, MessageFormat, ProduceRequest, ProduceResponse, Request, convert,
+};
 
 /// The options of a [`SyncProducer`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -149,10 +146,8 @@ impl fmt::Debug for SyncProducer {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read;
-    use std::io::Write;
-    use std::net::TcpListener;
-    use std::net::TcpStream;
+    use std::io::{Read, Write};
+    use std::net::{TcpListener, TcpStream};
     use std::thread;
     use std::time::Instant;
 
@@ -161,22 +156,13 @@ mod tests {
     use super::*;
     use crate::cluster::TopicPartition;
     use crate::error::ErrorCode;
-    use crate::net::fake_broker::FakeBroker;
-    use crate::net::fake_broker::FakeBrokerBuilder;
-    use crate::net::fake_broker::Received;
-    use crate::net::fake_broker::Then;
-    use crate::net::fake_broker::await_hang_up;
-    use crate::net::fake_broker::closed_port;
-    use crate::protocol::ApiVersion;
-    use crate::protocol::ApiVersionsRequest;
-    use crate::protocol::ApiVersionsResponse;
-    use crate::protocol::Codec;
-    use crate::protocol::MessageSet;
-    use crate::protocol::MessageSetBuilder;
-    use crate::protocol::NewMessage;
-    use crate::protocol::ProducePartition;
-    use crate::protocol::ProducedPartition;
-    use crate::protocol::RequiredAcks;
+    use crate::net::fake_broker::{
+        FakeBroker, FakeBrokerBuilder, Received, Then, await_hang_up, closed_port,
+    };
+    use crate::protocol::{
+        ApiVersion, ApiVersionsRequest, ApiVersionsResponse, Codec, MessageSet, MessageSetBuilder,
+        NewMessage, ProducePartition, ProducedPartition, RequiredAcks,
+    };
 
     const LONG: Duration = Duration::from_secs(20);
     const SHORT: Duration = Duration::from_millis(200);
@@ -272,8 +258,7 @@ mod tests {
 
     #[test]
     fn converts_messages_to_format_of_highest_version() {
-        use MessageFormat::V0;
-        use MessageFormat::V2;
+        use MessageFormat::{V0, V2};
         let times = [Some(1_000), Some(1_001)];
         let cases = [
             (0, V2, (0, 0, [None; 2])),

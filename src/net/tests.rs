@@ -4,30 +4,19 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::Broker;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, TopicPartition};
 use crate::config::BrokerAddressMap;
-use crate::error::Error;
-use crate::error::ErrorCode;
-use crate::net::BrokerDirectory;
-use crate::net::ClusterMetadata;
-use crate::net::ClusterMetadataOptions;
-use crate::net::ProtocolVersion;
-use crate::net::RegisteredBrokers;
-use crate::net::SimpleConsumer;
-use crate::net::SimpleConsumerOptions;
-use crate::net::fake_broker::FakeBroker;
-use crate::net::fake_broker::Then;
-use crate::protocol::FetchRequest;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::MetadataRequest;
-use crate::protocol::OffsetTime;
-use crate::protocol::Reader;
-use crate::protocol::Request;
-use crate::protocol::RequestHeader;
+use crate::error::{Error, ErrorCode};
+use crate::net::fake_broker::{FakeBroker, Then};
+use crate::net::{
+    BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, ProtocolVersion, RegisteredBrokers,
+    SimpleConsumer, SimpleConsumerOptions,
+};
 use crate::protocol::tests::recorded;
-use crate::thread::StopSignal;
-use crate::thread::Stopper;
+use crate::protocol::{
+    FetchRequest, ListOffsetsRequest, MetadataRequest, OffsetTime, Reader, Request, RequestHeader,
+};
+use crate::thread::{StopSignal, Stopper};
 
 /// Starts a broker that expects the recorded request, byte for byte, and sends the recorded response.
 fn replaying<Q: Request>(name: &'static str) -> FakeBroker {

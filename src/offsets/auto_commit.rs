@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::select;
+use crossbeam_channel::{Receiver, select};
 
 use crate::events::ReportedReasons;
 use crate::offsets::committer::Committer;

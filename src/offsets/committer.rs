@@ -3,17 +3,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use parking_lot::MutexGuard;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::ChunkQueue;
-use crate::offsets::offset_store::OffsetCall;
-use crate::offsets::offset_store::OffsetStore;
-use crate::offsets::offset_store::StartOffset;
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::thread::StopSignal;
 

@@ -4,9 +4,7 @@ use std::collections::HashMap;
 
 use crate::cluster::TopicPartition;
 use crate::error::Error;
-use crate::offsets::offset_store::OffsetCall;
-use crate::offsets::offset_store::OffsetStore;
-use crate::offsets::offset_store::StartOffset;
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 
 /// The offset store for `dual.commit.enabled`. Lets a group move to another store member by member.
 pub(crate) struct DualOffsets<K, Z> {

@@ -6,13 +6,9 @@ use std::time::Duration;
 
 use crate::cluster::TopicPartition;
 use crate::coordination::TopicRegistry;
-use crate::error::Error;
-use crate::error::ErrorCode;
-use crate::net::CallEnd;
-use crate::net::OffsetChannel;
-use crate::offsets::offset_store::OffsetCall;
-use crate::offsets::offset_store::OffsetStore;
-use crate::offsets::offset_store::StartOffset;
+use crate::error::{Error, ErrorCode};
+use crate::net::{CallEnd, OffsetChannel};
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 use crate::stats::Stats;
 use crate::zk::ZkClient;
 

@@ -1,24 +1,18 @@
 //! Finds where newly assigned partitions start.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::config::AutoOffsetReset;
-use crate::config::OffsetsStorage;
+use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::Event;
-use crate::fetch::ChunkQueue;
-use crate::fetch::PartitionTopicInfo;
-use crate::fetch::ReadingEnd;
-use crate::fetch::Successor;
+use crate::fetch::{ChunkQueue, PartitionTopicInfo, ReadingEnd, Successor};
 use crate::offsets::committer::Committer;
 use crate::offsets::offset_store::StartOffset;
-use crate::offsets::owned_partitions::OwnedPartition;
-use crate::offsets::owned_partitions::OwnedPartitions;
+use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::thread::StopSignal;
 
 /// A partition, the thread that it is for, and that thread's queue.

@@ -6,12 +6,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::context::Context;
-use crate::coordination::BrokerRegistry;
-use crate::coordination::TopicRegistry;
+use crate::coordination::{BrokerRegistry, TopicRegistry};
 use crate::error::Error;
 use crate::events::Event;
-use crate::net::BrokerDirectory;
-use crate::net::RegisteredBrokers;
+use crate::net::{BrokerDirectory, RegisteredBrokers};
 use crate::thread::StopSignal;
 use crate::zk::ZkClient;
 

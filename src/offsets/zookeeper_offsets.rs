@@ -6,14 +6,10 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
-use crate::coordination::GroupRegistry;
-use crate::coordination::OwnedOffset;
-use crate::coordination::SeenNode;
+use crate::coordination::{GroupRegistry, OwnedOffset, SeenNode};
 use crate::error::Error;
 use crate::events::Event;
-use crate::offsets::offset_store::OffsetCall;
-use crate::offsets::offset_store::OffsetStore;
-use crate::offsets::offset_store::StartOffset;
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 
 /// The offset store for `offsets.storage=zookeeper`, in `/consumers/<group>/offsets`.
 ///
@@ -254,12 +250,9 @@ mod tests {
     use crate::events::Events;
     use crate::offsets::offset_store::OffsetCall;
     use crate::support::ZooKeeperShell;
-    use crate::test_zookeeper::ServerKind;
-    use crate::test_zookeeper::TestZooKeeper;
+    use crate::test_zookeeper::{ServerKind, TestZooKeeper};
     use crate::thread::Stopper;
-    use crate::zk::CreateMode;
-    use crate::zk::ZkClient;
-    use crate::zk::ZkConfig;
+    use crate::zk::{CreateMode, ZkClient, ZkConfig};
 
     use super::*;
 

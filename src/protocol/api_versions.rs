@@ -7,11 +7,9 @@ use std::time::Duration;
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
-use crate::protocol::field::Field;
-use crate::protocol::field::fields;
+use crate::protocol::field::{Field, fields};
 use crate::protocol::reader::Reader;
-use crate::protocol::request::Request;
-use crate::protocol::request::Response;
+use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 /// Requests the API versions that a broker supports. Versions 0 to 2.

@@ -12,13 +12,11 @@ use crate::protocol::encode_error::EncodeError;
 use crate::protocol::fetch_metadata::FetchMetadata;
 use crate::protocol::fetch_stream;
 use crate::protocol::fetch_stream::FetchSink;
-use crate::protocol::field::Field;
-use crate::protocol::field::fields;
+use crate::protocol::field::{Field, fields};
 use crate::protocol::message_set::MessageSet;
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
-use crate::protocol::request::Request;
-use crate::protocol::request::Response;
+use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 fields! {

@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
-use crate::protocol::fetch::FetchRequest;
-use crate::protocol::fetch::PartitionHeader;
+use crate::protocol::fetch::{FetchRequest, PartitionHeader};
 use crate::protocol::field::Field;
-use crate::protocol::message_set::FRAMING;
-use crate::protocol::message_set::is_one_entry;
+use crate::protocol::message_set::{FRAMING, is_one_entry};
 use crate::protocol::reader::Reader;
 use crate::protocol::request::check_decoded;
 

@@ -15,9 +15,7 @@ use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::Broker;
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::config::IsolationLevel;
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;

@@ -52,89 +52,52 @@ pub(crate) use reader::Reader;
 #[cfg(feature = "embedded")]
 pub(crate) use writer::Writer;
 
-pub(crate) use request::Request;
 #[cfg(any(test, feature = "embedded"))]
 pub(crate) use request::RequestHeader;
-pub(crate) use request::Response;
-pub(crate) use request::request_frame;
 #[cfg(any(test, feature = "embedded"))]
 pub(crate) use request::response_frame;
+pub(crate) use request::{Request, Response, request_frame};
 
 pub use crate::config::IsolationLevel;
-pub use api_versions::ApiVersion;
-pub use api_versions::ApiVersionsRequest;
-pub use api_versions::ApiVersionsResponse;
-pub use fetch::AbortedTransaction;
-pub use fetch::FetchPartition;
-pub use fetch::FetchRequest;
-pub use fetch::FetchResponse;
-pub use fetch::FetchedPartition;
-pub use fetch::PartitionHeader;
+pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+pub use fetch::{
+    AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchedPartition,
+    PartitionHeader,
+};
 pub use fetch_metadata::FetchMetadata;
-pub(crate) use fetch_stream::FIRST_WITH_ONE_MESSAGE;
-pub(crate) use fetch_stream::FetchResponseHeader;
-pub(crate) use fetch_stream::FetchSink;
-pub(crate) use fetch_stream::read_fetch_response;
-pub use find_coordinator::FindCoordinatorRequest;
-pub use find_coordinator::FindCoordinatorResponse;
-pub use list_offsets::ListOffsetsPartition;
-pub use list_offsets::ListOffsetsRequest;
-pub use list_offsets::ListOffsetsResponse;
-pub use list_offsets::OffsetTime;
-pub use list_offsets::PartitionOffsets;
-pub use metadata::MetadataRequest;
-pub use metadata::MetadataResponse;
-pub use metadata::PartitionMetadata;
-pub use metadata::TopicMetadata;
-pub use offset_commit::CommittedOffset;
-pub use offset_commit::OffsetCommitPartition;
-pub use offset_commit::OffsetCommitRequest;
-pub use offset_commit::OffsetCommitResponse;
-pub use offset_fetch::FetchedOffset;
-pub use offset_fetch::OffsetFetchRequest;
-pub use offset_fetch::OffsetFetchResponse;
-pub(crate) use offset_for_leader_epoch::EpochEndOffset;
-pub(crate) use offset_for_leader_epoch::EpochOfPartition;
-pub(crate) use offset_for_leader_epoch::OffsetForLeaderEpochRequest;
-pub(crate) use offset_for_leader_epoch::OffsetForLeaderEpochResponse;
-pub use produce::ProducePartition;
-pub use produce::ProduceRequest;
-pub use produce::ProduceResponse;
-pub use produce::ProducedPartition;
-pub use produce::RequiredAcks;
+pub(crate) use fetch_stream::{
+    FIRST_WITH_ONE_MESSAGE, FetchResponseHeader, FetchSink, read_fetch_response,
+};
+pub use find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+pub use list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, OffsetTime, PartitionOffsets,
+};
+pub use metadata::{MetadataRequest, MetadataResponse, PartitionMetadata, TopicMetadata};
+pub use offset_commit::{
+    CommittedOffset, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitResponse,
+};
+pub use offset_fetch::{FetchedOffset, OffsetFetchRequest, OffsetFetchResponse};
+pub(crate) use offset_for_leader_epoch::{
+    EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+};
+pub use produce::{
+    ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, RequiredAcks,
+};
 pub use replica::Replica;
 
-pub(crate) use message_set::AbortedTransactions;
-pub(crate) use message_set::Arrival;
-pub(crate) use message_set::Checked;
-pub use message_set::Codec;
-pub(crate) use message_set::ConversionError;
-pub use message_set::CorruptMessage;
-pub use message_set::CorruptReason;
-pub(crate) use message_set::Entry;
-pub(crate) use message_set::EntryCursor;
-pub(crate) use message_set::EntryHead;
-pub use message_set::Header;
-pub use message_set::Headers;
-pub use message_set::MessageAndOffset;
-pub use message_set::MessageFormat;
-pub use message_set::MessageSet;
-pub use message_set::MessageSetBuilder;
-pub use message_set::Messages;
-pub use message_set::NewMessage;
-pub(crate) use message_set::OuterEntries;
 #[cfg(test)]
 pub(crate) use message_set::Outline;
-pub(crate) use message_set::RawMessage;
-pub(crate) use message_set::RawWrapper;
-pub(crate) use message_set::SetEnd;
-pub use message_set::Timestamp;
-pub use message_set::TimestampType;
-pub(crate) use message_set::convert;
 #[cfg(feature = "embedded")]
 pub(crate) use message_set::down_convert;
 #[cfg(feature = "embedded")]
 pub(crate) use message_set::rebuild;
 #[cfg(feature = "embedded")]
 pub(crate) use message_set::set_log_append_time;
-pub(crate) use message_set::wide;
+pub(crate) use message_set::{
+    AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead,
+    OuterEntries, RawMessage, RawWrapper, SetEnd, convert, wide,
+};
+pub use message_set::{
+    Codec, CorruptMessage, CorruptReason, Header, Headers, MessageAndOffset, MessageFormat,
+    MessageSet, MessageSetBuilder, Messages, NewMessage, Timestamp, TimestampType,
+};

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use crate::error::ErrorCode;
 use crate::protocol::field::fields;
-use crate::protocol::request::Request;
-use crate::protocol::request::Response;
+use crate::protocol::request::{Request, Response};
 
 fields! {
     /// Stores offsets of a group. Version 0 stores them in ZooKeeper, versions 1 to 3 in Kafka.

@@ -8,12 +8,9 @@ use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
-use crate::protocol::field::Field;
-use crate::protocol::field::Item;
-use crate::protocol::field::fields;
+use crate::protocol::field::{Field, Item, fields};
 use crate::protocol::reader::Reader;
-use crate::protocol::request::Request;
-use crate::protocol::request::Response;
+use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 /// Requests offsets of a group. Version 0 reads them from ZooKeeper, versions 1 to 3 from Kafka.

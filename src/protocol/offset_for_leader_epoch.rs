@@ -8,14 +8,9 @@ use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
-use crate::protocol::field::Field;
-use crate::protocol::field::Item;
-use crate::protocol::field::fields;
-use crate::protocol::field::read_groups;
-use crate::protocol::field::write_groups;
+use crate::protocol::field::{Field, Item, fields, read_groups, write_groups};
 use crate::protocol::reader::Reader;
-use crate::protocol::request::Request;
-use crate::protocol::request::Response;
+use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 fields! {

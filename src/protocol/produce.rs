@@ -6,8 +6,7 @@ use std::time::Duration;
 use crate::error::ErrorCode;
 use crate::protocol::field::fields;
 use crate::protocol::message_set::MessageSet;
-use crate::protocol::request::Request;
-use crate::protocol::request::Response;
+use crate::protocol::request::{Request, Response};
 
 fields! {
     /// Appends messages to partitions. Versions 0 to 3.

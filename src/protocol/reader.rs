@@ -4,8 +4,7 @@ use std::io;
 use std::io::Read;
 use std::time::Duration;
 
-use byteorder::BigEndian;
-use byteorder::ReadBytesExt;
+use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::decode_error::DecodeError;
 

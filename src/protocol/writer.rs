@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use byteorder::BigEndian;
-use byteorder::ByteOrder;
-use byteorder::WriteBytesExt;
+use byteorder::{BigEndian, ByteOrder, WriteBytesExt};
 
 use crate::protocol::encode_error::EncodeError;
 

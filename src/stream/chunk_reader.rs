@@ -3,21 +3,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::fetch::Charge;
-use crate::fetch::Chunk;
-use crate::fetch::PartitionTopicInfo;
-use crate::fetch::PooledBuffer;
-use crate::fetch::StoppedAt;
-use crate::protocol::CorruptMessage;
-use crate::protocol::CorruptReason;
-use crate::protocol::Entry;
-use crate::protocol::EntryCursor;
-use crate::protocol::OuterEntries;
-use crate::protocol::RawMessage;
-use crate::protocol::RawWrapper;
+use crate::fetch::{Charge, Chunk, PartitionTopicInfo, PooledBuffer, StoppedAt};
+use crate::protocol::{
+    CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
+};
 use crate::stream::message;
-use crate::stream::message::Message;
-use crate::stream::message::MessageBuffer;
+use crate::stream::message::{Message, MessageBuffer};
 
 /// A message that cannot be delivered, its position, and the cause.
 #[derive(Debug)]

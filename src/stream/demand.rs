@@ -1,7 +1,6 @@
 //! The limits of one call to a stream.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Minimum time for unpacking messages that have nothing to deliver, even for a call that may not wait.
 const LEAST_UNPACKING: Duration = Duration::from_millis(10);

@@ -3,12 +3,9 @@
 use std::sync::Arc;
 use std::thread;
 use std::thread::ThreadId;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::Sender;
-use crossbeam_channel::bounded;
+use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
 
 use crate::fetch::ChunkQueue;

@@ -5,13 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::fetch::MessageId;
-use crate::fetch::PartitionTopicInfo;
-use crate::fetch::PooledBuffer;
-use crate::protocol::Headers;
-use crate::protocol::RawMessage;
-use crate::protocol::Timestamp;
-use crate::protocol::wide;
+use crate::fetch::{MessageId, PartitionTopicInfo, PooledBuffer};
+use crate::protocol::{Headers, RawMessage, Timestamp, wide};
 
 /// A fetched message set, or the unpacked content of a compressed message. Messages are slices of it.
 #[derive(Debug)]

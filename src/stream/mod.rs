@@ -29,11 +29,8 @@ mod stream_queues;
 
 pub use batch_limits::BatchLimits;
 pub(crate) use drain::Drain;
-pub use message::Acker;
-pub use message::Message;
+pub use message::{Acker, Message};
 pub use message_stream::MessageStream;
-pub(crate) use message_stream::StreamOwner;
-pub(crate) use message_stream::StreamParts;
+pub(crate) use message_stream::{StreamOwner, StreamParts};
 pub use stream_error::StreamError;
-pub(crate) use stream_queues::StreamQueues;
-pub(crate) use stream_queues::queue;
+pub(crate) use stream_queues::{StreamQueues, queue};

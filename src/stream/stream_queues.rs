@@ -1,15 +1,12 @@
 //! The queues of a member's streams.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::config::ConsumedOn;
-use crate::config::ConsumerConfig;
+use crate::config::{ConsumedOn, ConsumerConfig};
 use crate::coordination::ConsumerThreadId;
 use crate::fetch::ChunkQueue;
-use crate::stream::message_stream::MessageStream;
-use crate::stream::message_stream::StreamParts;
+use crate::stream::message_stream::{MessageStream, StreamParts};
 
 /// The queue of each stream, by topic and number of the thread.
 #[derive(Clone, Debug)]

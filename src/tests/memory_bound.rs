@@ -1,21 +1,13 @@
 //! Checks the memory formula in the documentation of `queued.max.bytes`.
 
-use std::sync::Arc;
-use std::sync::Barrier;
+use std::sync::{Arc, Barrier};
 use std::thread;
 
-use crate::ConsumerConfig;
-use crate::ConsumerConnector;
-use crate::TopicPartition;
-use crate::embedded::BrokerVersion;
-use crate::embedded::EmbeddedCluster;
-use crate::protocol::Codec;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSet;
-use crate::protocol::MessageSetBuilder;
-use crate::protocol::RequiredAcks;
+use crate::embedded::{BrokerVersion, EmbeddedCluster};
+use crate::protocol::{Codec, MessageFormat, MessageSet, MessageSetBuilder, RequiredAcks};
 use crate::tests::own_process;
 use crate::tests::own_process::MEMORY;
+use crate::{ConsumerConfig, ConsumerConnector, TopicPartition};
 
 const MIB: usize = 1 << 20;
 const STREAMS: usize = 4;

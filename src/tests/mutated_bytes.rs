@@ -1,14 +1,9 @@
 //! Checks that damaged bytes make no decoder panic, hang, or allocate what a length claims.
 
-use std::env;
-use std::panic;
 use std::panic::AssertUnwindSafe;
-use std::process;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+use std::{env, panic, process, thread};
 
 use crate::support::Random;
 use crate::tests::own_process;

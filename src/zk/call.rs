@@ -2,22 +2,14 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::bounded;
-use crossbeam_channel::select;
+use crossbeam_channel::{Receiver, bounded, select};
 use parking_lot::Mutex;
 
 use crate::thread::Never;
 use crate::zk::error::ZkError;
 use crate::zk::link::Link;
-use crate::zk::request::Attempt;
-use crate::zk::request::AttemptError;
-use crate::zk::request::READ;
-use crate::zk::request::ZkRequest;
-use crate::zk::request::denied;
-use crate::zk::session::Caller;
-use crate::zk::session::Stop;
-use crate::zk::session::ZkSession;
+use crate::zk::request::{Attempt, AttemptError, READ, ZkRequest, denied};
+use crate::zk::session::{Caller, Stop, ZkSession};
 
 /// Sends requests, each with its path, in a pipeline. Returns the results in the same order.
 ///

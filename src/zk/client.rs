@@ -1,35 +1,23 @@
 use std::iter;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use async_executor::Executor;
-use async_executor::Task;
+use async_executor::{Executor, Task};
 use async_io::Timer;
-use crossbeam_channel::Receiver;
-use crossbeam_channel::bounded;
+use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
 use crate::config::ConnectString;
 use crate::error::Error;
-use crate::thread::ShutdownableThread;
-use crate::thread::StopSignal;
+use crate::thread::{ShutdownableThread, StopSignal};
 use crate::zk::call::call_all;
 use crate::zk::error::ZkError;
 use crate::zk::event::ZkEvent;
 use crate::zk::event_queue::EventQueue;
-use crate::zk::request::Children;
-use crate::zk::request::Create;
-use crate::zk::request::Delete;
-use crate::zk::request::DeleteTogether;
-use crate::zk::request::Get;
-use crate::zk::request::Set;
-use crate::zk::request::ZkRequest;
-use crate::zk::session::Caller;
-use crate::zk::session::ZkSession;
+use crate::zk::request::{Children, Create, Delete, DeleteTogether, Get, Set, ZkRequest};
+use crate::zk::session::{Caller, ZkSession};
 use crate::zk::supervisor;
-use crate::zk::watch_request::WatchChildren;
-use crate::zk::watch_request::WatchData;
+use crate::zk::watch_request::{WatchChildren, WatchData};
 
 /// Attempts to create a node whose parents other clients keep deleting.
 const PARENT_ATTEMPTS: usize = 8;

@@ -1,16 +1,12 @@
 //! Finds out why no server opened the first session.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{fmt, io};
 
 use async_io::Timer;
 use async_net::TcpStream;
-use futures_lite::AsyncReadExt;
-use futures_lite::AsyncWriteExt;
-use futures_lite::future;
+use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
 
 use crate::cluster::BrokerAddress;
 
@@ -104,10 +100,7 @@ async fn diagnose(server: &BrokerAddress, patience: Duration) -> io::Result<Diag
 }
 
 fn reason(error: &io::Error) -> String {
-    use io::ErrorKind::BrokenPipe;
-    use io::ErrorKind::ConnectionReset;
-    use io::ErrorKind::TimedOut;
-    use io::ErrorKind::UnexpectedEof;
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof};
     match error.kind() {
         TimedOut => String::from("no response"),
         BrokenPipe | ConnectionReset | UnexpectedEof => String::from(

@@ -1,20 +1,14 @@
-use std::collections::HashSet;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_executor::Executor;
 use async_io::Timer;
-use crossbeam_channel::Receiver;
-use crossbeam_channel::Sender;
-use crossbeam_channel::TrySendError;
-use crossbeam_channel::bounded;
+use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use parking_lot::Mutex;
 
-use crate::zk::event::SessionEvent;
-use crate::zk::event::ZkEvent;
+use crate::zk::event::{SessionEvent, ZkEvent};
 
 /// Size of the channel. Further events wait in [`PendingEvents`].
 const CHANNEL_CAPACITY: usize = 1024;

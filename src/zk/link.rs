@@ -1,16 +1,13 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use async_executor::Executor;
-use async_executor::Task;
+use async_executor::{Executor, Task};
 use async_io::Timer;
 use futures_lite::future;
 use parking_lot::Mutex;
-use zookeeper_client::Client;
-use zookeeper_client::SessionInfo;
+use zookeeper_client::{Client, SessionInfo};
 
 use crate::cluster::BrokerAddress;
 use crate::zk::session::ZkSession;

@@ -41,14 +41,9 @@ mod supervisor;
 mod watch_request;
 mod watches;
 
-pub(crate) use client::CreateMode;
-pub(crate) use client::CreateOutcome;
-pub(crate) use client::ZkClient;
-pub(crate) use client::ZkConfig;
-pub(crate) use client::Znode;
+pub(crate) use client::{CreateMode, CreateOutcome, ZkClient, ZkConfig, Znode};
 pub(crate) use error::ZkError;
-pub(crate) use event::SessionEvent;
-pub(crate) use event::ZkEvent;
+pub(crate) use event::{SessionEvent, ZkEvent};
 
 #[cfg(test)]
 #[cfg(any(feature = "embedded", feature = "real-brokers"))]

@@ -1,13 +1,8 @@
 use std::pin::Pin;
 
-use zookeeper_client::Acls;
-use zookeeper_client::Error;
-use zookeeper_client::MultiWriteError;
-use zookeeper_client::Stat;
+use zookeeper_client::{Acls, Error, MultiWriteError, Stat};
 
-use crate::zk::client::CreateMode;
-use crate::zk::client::CreateOutcome;
-use crate::zk::client::Znode;
+use crate::zk::client::{CreateMode, CreateOutcome, Znode};
 use crate::zk::error::ZkError;
 use crate::zk::link::Link;
 

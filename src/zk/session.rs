@@ -1,19 +1,15 @@
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_executor::Executor;
-use parking_lot::Condvar;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use crate::config::ConnectString;
-use crate::thread::StopSignal;
-use crate::thread::Stopper;
+use crate::thread::{StopSignal, Stopper};
 use crate::zk::bell::Bell;
 use crate::zk::client::ZkConfig;
 use crate::zk::event_queue::EventQueue;
-use crate::zk::link::Link;
-use crate::zk::link::OwnedLink;
+use crate::zk::link::{Link, OwnedLink};
 use crate::zk::watches::Watches;
 
 /// How long a failed call waits for another link before it uses the same one again.

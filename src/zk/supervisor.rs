@@ -1,21 +1,16 @@
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_io::Timer;
 use crossbeam_channel::Sender;
 use futures_lite::future;
-use zookeeper_client::SessionInfo;
-use zookeeper_client::SessionState;
+use zookeeper_client::{SessionInfo, SessionState};
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::zk::diagnosis::ConnectFailures;
-use crate::zk::event::SessionEvent;
-use crate::zk::event::ZkEvent;
-use crate::zk::link::OpenError;
-use crate::zk::link::OwnedLink;
-use crate::zk::link::open;
+use crate::zk::event::{SessionEvent, ZkEvent};
+use crate::zk::link::{OpenError, OwnedLink, open};
 use crate::zk::session::ZkSession;
 use crate::zk::watch_request::restore;
 

@@ -6,16 +6,12 @@ mod sessions;
 mod watching;
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::Receiver;
 
 use crate::test_zookeeper::TestZooKeeper;
-use crate::zk::SessionEvent;
-use crate::zk::ZkClient;
-use crate::zk::ZkConfig;
-use crate::zk::ZkEvent;
+use crate::zk::{SessionEvent, ZkClient, ZkConfig, ZkEvent};
 
 /// Limit of each wait, never reached by a correct client.
 const LIMIT: Duration = Duration::from_secs(30);

@@ -1,22 +1,11 @@
 use std::sync::Arc;
 
-use zookeeper_client::Error;
-use zookeeper_client::OneshotWatcher;
-use zookeeper_client::Stat;
+use zookeeper_client::{Error, OneshotWatcher, Stat};
 
 use crate::zk::client::Znode;
 use crate::zk::link::Link;
-use crate::zk::request::Attempt;
-use crate::zk::request::AttemptError;
-use crate::zk::request::Children;
-use crate::zk::request::Get;
-use crate::zk::request::Sent;
-use crate::zk::request::ZkRequest;
-use crate::zk::request::optional;
-use crate::zk::request::sorted;
-use crate::zk::watches::Seen;
-use crate::zk::watches::WatchKey;
-use crate::zk::watches::WatchedAspect;
+use crate::zk::request::{Attempt, AttemptError, Children, Get, Sent, ZkRequest, optional, sorted};
+use crate::zk::watches::{Seen, WatchKey, WatchedAspect};
 
 /// Attempts to watch the children of a node that is created and deleted all the time.
 const CHILDREN_ATTEMPTS: usize = 16;

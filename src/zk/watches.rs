@@ -2,13 +2,10 @@ use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use async_executor::Executor;
-use async_executor::Task;
+use async_executor::{Executor, Task};
 use futures_lite::FutureExt;
 use parking_lot::Mutex;
-use zookeeper_client::EventType;
-use zookeeper_client::OneshotWatcher;
-use zookeeper_client::Stat;
+use zookeeper_client::{EventType, OneshotWatcher, Stat};
 
 use crate::zk::event::ZkEvent;
 use crate::zk::event_queue::EventQueue;

@@ -3,16 +3,14 @@
 //! Uses a plain socket without the crate. It reuses its buffers, and requests the next messages before it checks the
 //! current ones, so the broker works in parallel.
 
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Instant;
 
 use socket2::SockRef;
 
-use crate::FETCH_SIZE;
-use crate::RECEIVE_BUFFER;
 use crate::report::Reading;
+use crate::{FETCH_SIZE, RECEIVE_BUFFER};
 
 /// Offset and size before each message.
 const FRAMING: usize = 12;

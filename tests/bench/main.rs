@@ -33,14 +33,12 @@ mod rebalance;
 mod report;
 mod workload;
 
-use std::env;
-use std::fs;
+use std::{env, fs};
 
 use arguments::Arguments;
 use rebalance::Rebalance;
 use report::Report;
-use support::KafkaVersion;
-use support::RealCluster;
+use support::{KafkaVersion, RealCluster};
 use workload::Workload;
 
 /// Fetch size per partition, the default of both tools.

@@ -1,12 +1,9 @@
 //! Kafka's benchmark tool.
 
 use crate::FETCH_SIZE;
-use crate::process_usage::cpu_seconds;
-use crate::process_usage::peak_resident_bytes;
+use crate::process_usage::{cpu_seconds, peak_resident_bytes};
 use crate::report::Reading;
-use crate::support::ConsumerPerformance;
-use crate::support::ConsumerPerformanceOptions;
-use crate::support::KafkaVersion;
+use crate::support::{ConsumerPerformance, ConsumerPerformanceOptions, KafkaVersion};
 
 /// Number of rows of detailed statistics per run.
 const ROWS: u64 = 20;

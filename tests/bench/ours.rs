@@ -5,9 +5,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::FETCH_SIZE;
-use crate::RECEIVE_BUFFER;
 use crate::report::Reading;
+use crate::{FETCH_SIZE, RECEIVE_BUFFER};
 
 /// Reads `messages` messages in a new process and measures all of them.
 pub(crate) fn read(kzc: &Path, zookeeper: &str, topic: &str, messages: u64) -> Reading {

@@ -1,21 +1,15 @@
 //! Duration of a rebalance after a second member has joined.
 
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::support::Cluster;
-use crate::support::JavaCommand;
-use crate::support::JavaProcess;
-use crate::support::KafkaVersion;
-use crate::support::RealCluster;
-use crate::support::ZooKeeperShell;
+use crate::support::{
+    Cluster, JavaCommand, JavaProcess, KafkaVersion, RealCluster, ZooKeeperShell,
+};
 
 const TOPIC: &str = "rebalance";
 const LIMIT: Duration = Duration::from_secs(120);

@@ -2,12 +2,10 @@
 
 use std::fmt::Write;
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::rebalance::RebalanceRound;
-use crate::workload::Round;
-use crate::workload::Workload;
+use crate::workload::{Round, Workload};
 
 const MICROS: f64 = 1e6;
 const MEBIBYTE: f64 = 1024.0 * 1024.0;

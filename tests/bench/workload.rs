@@ -3,22 +3,15 @@
 use std::path::Path;
 
 use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::net::BrokerAddress;
-use kafka_zk_consumer::net::SyncProducer;
-use kafka_zk_consumer::net::SyncProducerOptions;
-use kafka_zk_consumer::protocol::Codec;
-use kafka_zk_consumer::protocol::MessageSet;
-use kafka_zk_consumer::protocol::MessageSetBuilder;
-use kafka_zk_consumer::protocol::ProducePartition;
-use kafka_zk_consumer::protocol::ProduceRequest;
+use kafka_zk_consumer::net::{BrokerAddress, SyncProducer, SyncProducerOptions};
+use kafka_zk_consumer::protocol::{
+    Codec, MessageSet, MessageSetBuilder, ProducePartition, ProduceRequest,
+};
 
 use crate::arguments::Arguments;
-use crate::limit;
-use crate::original;
-use crate::ours;
 use crate::report::Reading;
-use crate::support::Cluster;
-use crate::support::RealCluster;
+use crate::support::{Cluster, RealCluster};
+use crate::{limit, original, ours};
 
 const PARTITIONS: i32 = 4;
 

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Modules that any layer may use.
 const LEAVES: [&str; 7] = [
@@ -226,6 +225,9 @@ fn mod_files_contain_no_code() {
         "pub use ",
         "pub(crate) use ",
         "#[cfg(",
+        // The rest of a long `use`.
+        "    ",
+        "};",
     ];
     for source in sources()
         .iter()

@@ -2,9 +2,7 @@
 
 use std::fs;
 
-use crate::layering::assert_none;
-use crate::layering::files;
-use crate::layering::markdown;
+use crate::layering::{assert_none, files, markdown};
 
 /// Each phrase with its replacement.
 const PHRASES: [(&str, &str); 20] = [

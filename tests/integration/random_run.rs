@@ -31,9 +31,7 @@ mod topic;
 mod world;
 mod zookeeper;
 
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::random_run::driver::Driver;
 

@@ -1,8 +1,7 @@
 //! Reads at the end of a log that grows all the time.
 
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::Event;
 

@@ -1,10 +1,8 @@
 //! Ported from the connector tests of Kafka 0.8.2.2.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Event;
+use kafka_zk_consumer::{ConsumerConnector, Event};
 
 use crate::members::*;
 use crate::support::*;

@@ -3,17 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::StreamError;
-use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::net::BrokerAddress;
-use kafka_zk_consumer::net::SyncProducer;
-use kafka_zk_consumer::net::SyncProducerOptions;
-use kafka_zk_consumer::protocol::Codec;
-use kafka_zk_consumer::protocol::MessageSetBuilder;
-use kafka_zk_consumer::protocol::ProducePartition;
-use kafka_zk_consumer::protocol::ProduceRequest;
-use kafka_zk_consumer::protocol::RequiredAcks;
+use kafka_zk_consumer::net::{BrokerAddress, SyncProducer, SyncProducerOptions};
+use kafka_zk_consumer::protocol::{
+    Codec, MessageSetBuilder, ProducePartition, ProduceRequest, RequiredAcks,
+};
+use kafka_zk_consumer::{MessageStream, StreamError, TopicPartition};
 
 use crate::members::*;
 use crate::support::*;

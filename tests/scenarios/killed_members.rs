@@ -1,7 +1,6 @@
 //! Kills or suspends members while their ZooKeeper sessions are still open.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 

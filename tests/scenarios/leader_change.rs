@@ -3,8 +3,7 @@
 use std::ops::Range;
 use std::sync::mpsc;
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::Event;
 

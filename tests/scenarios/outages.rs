@@ -1,10 +1,8 @@
 //! Ends ZooKeeper sessions and stops ZooKeeper under a group of two members.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::Event;
+use kafka_zk_consumer::{ConnectorState, Event};
 
 use crate::members::*;
 use crate::support::*;

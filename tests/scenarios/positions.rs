@@ -2,12 +2,7 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConsumedOn;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{AutoOffsetReset, ConsumedOn, Error, Event, MessageStream, TopicPartition};
 
 use crate::members::*;
 use crate::support::*;
@@ -302,8 +297,7 @@ fn stored_offset(shell: &ZooKeeperShell, group: &str) -> Option<i64> {
 }
 
 fn log_start(cluster: &impl Cluster) -> i64 {
-    use kafka_zk_consumer::net::SimpleConsumer;
-    use kafka_zk_consumer::net::SimpleConsumerOptions;
+    use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
     use kafka_zk_consumer::protocol::OffsetTime;
     let address = cluster.broker_list().parse().unwrap();
     let consumer = SimpleConsumer::new(address, SimpleConsumerOptions::default()).unwrap();

@@ -1,7 +1,6 @@
 //! Continues from the offsets that an earlier member committed.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kafka_zk_consumer::ConsumerConfigBuilder;

@@ -1,13 +1,8 @@
 //! Nodes held by other sessions, and nodes deleted by other processes.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Error, Event, TopicPartition};
 
 use crate::members::*;
 use crate::support::*;

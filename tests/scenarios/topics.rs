@@ -2,11 +2,7 @@
 
 use std::time::Instant;
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::TopicFilter;
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{AutoOffsetReset, ConnectorState, Event, TopicFilter, TopicPartition};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,16 +1,12 @@
 //! A Kafka cluster as seen by the scenarios, real or embedded.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::time::Duration;
+use std::{fmt, io};
 
 use serde_json::Value;
 
-use crate::support::BrokerConnection;
-use crate::support::ZooKeeperShell;
-use crate::support::wait_for;
-use crate::support::wait_until;
+use crate::support::{BrokerConnection, ZooKeeperShell, wait_for, wait_until};
 
 const ELECTION_LIMIT: Duration = Duration::from_secs(180);
 

@@ -34,14 +34,9 @@ mod tools;
 mod wait;
 
 pub use clients::*;
-pub use cluster::Cluster;
-pub use cluster::PartitionState;
-pub use cluster::Version;
+pub use cluster::{Cluster, PartitionState, Version};
 pub use random::Random;
 pub use relay::Relay;
 pub use servers::*;
 pub use tools::*;
-pub use wait::LIMIT;
-pub use wait::POLL;
-pub use wait::wait_for;
-pub use wait::wait_until;
+pub use wait::{LIMIT, POLL, wait_for, wait_until};

@@ -1,8 +1,7 @@
 //! Waits with a deadline.
 
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Pause between two checks.
 pub const POLL: Duration = Duration::from_millis(10);

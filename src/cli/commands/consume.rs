@@ -2,34 +2,25 @@
 
 use std::collections::HashSet;
 use std::io;
-use std::io::IsTerminal;
-use std::io::Stdout;
+use std::io::{IsTerminal, Stdout};
 
-use kafka_zk_consumer::BatchLimits;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Message;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::OnBadMessage;
-use kafka_zk_consumer::StreamError;
-use kafka_zk_consumer::TopicFilter;
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{
+    BatchLimits, ConsumerConnector, Message, MessageStream, OnBadMessage, StreamError, TopicFilter,
+    TopicPartition,
+};
 use parking_lot::Mutex;
 
 use crate::cli::arguments::ConsumeArguments;
 use crate::cli::commands::output::Output;
-use crate::cli::commands::output_format::OutputField;
-use crate::cli::commands::output_format::OutputFormat;
-use crate::cli::commands::output_format::Record;
+use crate::cli::commands::output_format::{OutputField, OutputFormat, Record};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::limits::IdleTimeout;
-use crate::cli::limits::MessageLimit;
+use crate::cli::limits::{IdleTimeout, MessageLimit};
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::run::print_status;
-use crate::cli::session;
 use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
-use crate::cli::start_position;
+use crate::cli::{session, start_position};
 
 /// Maximum number of messages in a batch.
 const BATCH: usize = 1_000;

@@ -5,8 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use kafka_zk_consumer::Error;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::EmbeddedZooKeeperOptions;
+use kafka_zk_consumer::embedded::{EmbeddedCluster, EmbeddedZooKeeperOptions};
 
 use crate::cli::embedded_arguments::DevClusterArguments;
 use crate::cli::ending::Ending;

@@ -1,12 +1,9 @@
 //! Reads the lines of standard input in batches.
 
-use std::io;
 use std::io::BufRead;
-use std::sync::mpsc::Receiver;
-use std::sync::mpsc::RecvTimeoutError;
-use std::sync::mpsc::sync_channel;
-use std::thread;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::Duration;
+use std::{io, thread};
 
 use crate::cli::exit_error::ExitError;
 

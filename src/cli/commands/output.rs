@@ -1,19 +1,13 @@
 //! Writes messages to standard output.
 
 use std::io;
-use std::io::Stdout;
-use std::io::Write;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::io::{Stdout, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use rustix::event::PollFd;
-use rustix::event::PollFlags;
-use rustix::event::Timespec;
-use rustix::event::poll;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::cli::commands::output_format::OutputFormat;
-use crate::cli::commands::output_format::Record;
+use crate::cli::commands::output_format::{OutputFormat, Record};
 
 /// Approximate size of a write.
 const PIECE: usize = 64 * 1024;

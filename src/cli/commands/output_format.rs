@@ -5,10 +5,7 @@ use std::io;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use clap::ValueEnum;
-use kafka_zk_consumer::Headers;
-use kafka_zk_consumer::Message;
-use kafka_zk_consumer::Timestamp;
-use kafka_zk_consumer::TimestampType;
+use kafka_zk_consumer::{Headers, Message, Timestamp, TimestampType};
 
 /// A part of a message that can be printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -184,8 +181,7 @@ fn append_bytes(name: &str, bytes: Option<&[u8]>, line: &mut Vec<u8>) -> io::Res
 #[cfg(test)]
 mod tests {
     use kafka_zk_consumer::protocol;
-    use kafka_zk_consumer::protocol::MessageSetBuilder;
-    use kafka_zk_consumer::protocol::NewMessage;
+    use kafka_zk_consumer::protocol::{MessageSetBuilder, NewMessage};
 
     use super::*;
 

@@ -3,28 +3,20 @@
 use std::io;
 use std::io::Write;
 use std::sync::OnceLock;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
-use kafka_zk_consumer::BatchLimits;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Message;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::OnBadMessage;
-use kafka_zk_consumer::StreamError;
+use kafka_zk_consumer::{
+    BatchLimits, ConsumerConnector, Message, MessageStream, OnBadMessage, StreamError,
+};
 
 use crate::cli::arguments::PerfArguments;
-use crate::cli::commands::perf_report::DETAILED_HEADER;
-use crate::cli::commands::perf_report::PerfCounters;
-use crate::cli::commands::perf_report::SUMMARY_HEADER;
-use crate::cli::commands::perf_report::Volume;
-use crate::cli::commands::perf_report::row;
+use crate::cli::commands::perf_report::{
+    DETAILED_HEADER, PerfCounters, SUMMARY_HEADER, Volume, row,
+};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::limits::IdleTimeout;
-use crate::cli::message_progress::MessageProgress;
-use crate::cli::message_progress::suspend_bar;
+use crate::cli::message_progress::{MessageProgress, suspend_bar};
 use crate::cli::session;
 use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;

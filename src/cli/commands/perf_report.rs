@@ -1,17 +1,12 @@
 //! Counts the messages of `kzc perf`, and formats the results like Kafka 1.1.1 or as JSON.
 
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant, SystemTime};
 
 use jiff::Timestamp;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::cli::commands::process_usage::cpu_time;
-use crate::cli::commands::process_usage::peak_resident_bytes;
+use crate::cli::commands::process_usage::{cpu_time, peak_resident_bytes};
 
 pub(crate) const SUMMARY_HEADER: &str =
     "start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec";

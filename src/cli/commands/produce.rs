@@ -1,37 +1,22 @@
 //! `kzc produce`.
 
-use std::collections::BTreeMap;
-use std::collections::HashSet;
-use std::io;
+use std::collections::{BTreeMap, HashSet};
 use std::io::IsTerminal;
-use std::iter;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::{io, iter};
 
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::ErrorCode;
-use kafka_zk_consumer::net::BrokerAddress;
-use kafka_zk_consumer::net::registered_brokers;
-use kafka_zk_consumer::protocol::Codec;
-use kafka_zk_consumer::protocol::MessageFormat;
-use kafka_zk_consumer::protocol::MessageSet;
-use kafka_zk_consumer::protocol::MessageSetBuilder;
-use kafka_zk_consumer::protocol::NewMessage;
+use kafka_zk_consumer::net::{BrokerAddress, registered_brokers};
+use kafka_zk_consumer::protocol::{
+    Codec, MessageFormat, MessageSet, MessageSetBuilder, NewMessage,
+};
+use kafka_zk_consumer::{Error, ErrorCode};
 
-use crate::cli::commands::lines::Line;
-use crate::cli::commands::lines::LineBatches;
-use crate::cli::commands::lines::NoLine;
-use crate::cli::commands::producer::Producer;
-use crate::cli::commands::producer::SendFailure;
-use crate::cli::commands::producer::chain;
-use crate::cli::commands::producer::partition_for;
+use crate::cli::commands::lines::{Line, LineBatches, NoLine};
+use crate::cli::commands::producer::{Producer, SendFailure, chain, partition_for};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
-use crate::cli::produce_arguments::ClusterArguments;
-use crate::cli::produce_arguments::ProduceArguments;
+use crate::cli::produce_arguments::{ClusterArguments, ProduceArguments};
 use crate::cli::run::print_status;
 
 /// Maximum number of attempts to send a batch. They outlast the session of a killed broker.

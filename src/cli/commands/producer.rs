@@ -1,25 +1,17 @@
 //! Sends messages to the leaders of one topic.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use kafka_zk_consumer::BrokerAddressMap;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::ErrorCode;
-use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::net::BrokerAddress;
-use kafka_zk_consumer::net::SimpleConsumer;
-use kafka_zk_consumer::net::SimpleConsumerOptions;
-use kafka_zk_consumer::net::SyncProducer;
-use kafka_zk_consumer::net::SyncProducerOptions;
-use kafka_zk_consumer::net::java_hash;
-use kafka_zk_consumer::protocol::MessageSet;
-use kafka_zk_consumer::protocol::MetadataResponse;
-use kafka_zk_consumer::protocol::ProducePartition;
-use kafka_zk_consumer::protocol::ProduceRequest;
-use kafka_zk_consumer::protocol::RequiredAcks;
+use kafka_zk_consumer::net::{
+    BrokerAddress, SimpleConsumer, SimpleConsumerOptions, SyncProducer, SyncProducerOptions,
+    java_hash,
+};
+use kafka_zk_consumer::protocol::{
+    MessageSet, MetadataResponse, ProducePartition, ProduceRequest, RequiredAcks,
+};
+use kafka_zk_consumer::{BrokerAddressMap, Error, ErrorCode, TopicPartition};
 
 /// Time limit for an append on the broker.
 const APPEND: Duration = Duration::from_secs(5);

@@ -1,15 +1,10 @@
-use std::env;
-use std::fs;
 use std::time::Duration;
+use std::{env, fs};
 
 use proptest::prelude::*;
 
 use super::*;
-use crate::config::AutoOffsetReset;
-use crate::config::BrokerAddressMap;
-use crate::config::OffsetsStorage;
-use crate::config::SecurityProtocol;
-use crate::config::keys;
+use crate::config::{AutoOffsetReset, BrokerAddressMap, OffsetsStorage, SecurityProtocol, keys};
 
 fn minimal() -> ConsumerConfigBuilder {
     ConsumerConfig::builder()

@@ -1,18 +1,13 @@
 //! The stored offsets of a group: `/consumers/<group>/offsets`.
 
-use std::collections::BTreeSet;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use crate::cluster::TopicPartition;
 use crate::coordination::group_registry::GroupRegistry;
-use crate::coordination::redo::redo;
-use crate::coordination::redo::reread;
+use crate::coordination::redo::{redo, reread};
 use crate::coordination::topic_registry::TopicRegistry;
 use crate::error::Error;
-use crate::zk::CreateMode;
-use crate::zk::CreateOutcome;
-use crate::zk::ZkError;
-use crate::zk::Znode;
+use crate::zk::{CreateMode, CreateOutcome, ZkError, Znode};
 
 /// The next offset to consume, or `None` if nothing is stored. The error describes an invalid value.
 pub(crate) type StoredOffset = Result<Option<i64>, String>;

@@ -5,13 +5,9 @@ use std::collections::BTreeMap;
 use crate::cluster::TopicPartition;
 use crate::coordination::consumer_id::ConsumerThreadId;
 use crate::coordination::group_registry::GroupRegistry;
-use crate::coordination::redo::redo;
-use crate::coordination::redo::replace;
+use crate::coordination::redo::{redo, replace};
 use crate::error::Error;
-use crate::zk::CreateMode;
-use crate::zk::CreateOutcome;
-use crate::zk::ZkError;
-use crate::zk::Znode;
+use crate::zk::{CreateMode, CreateOutcome, ZkError, Znode};
 
 /// Attempts to claim a partition whose owner node disappears in between.
 const VANISHED_LIMIT: usize = 3;

@@ -1,9 +1,7 @@
 //! Character classes of Java: `[...]`.
 
 use crate::coordination::java_regex::escape::Escape;
-use crate::coordination::java_regex::translation::Outcome;
-use crate::coordination::java_regex::translation::Token;
-use crate::coordination::java_regex::translation::Translator;
+use crate::coordination::java_regex::translation::{Outcome, Token, Translator};
 
 /// An open character class.
 struct OpenClass {

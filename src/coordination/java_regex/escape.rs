@@ -1,7 +1,6 @@
 //! Escape sequences of Java.
 
-use crate::coordination::java_regex::translation::Token;
-use crate::coordination::java_regex::translation::Translator;
+use crate::coordination::java_regex::translation::{Token, Translator};
 
 /// The meaning of an escape sequence.
 pub(super) enum Escape {

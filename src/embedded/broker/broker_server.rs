@@ -1,24 +1,20 @@
 //! The network side of one broker.
 
 use std::io;
-use std::io::BufReader;
-use std::io::Write;
-use std::net::Shutdown;
-use std::net::TcpStream;
+use std::io::{BufReader, Write};
+use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use crate::cluster::BrokerAddress;
 use crate::embedded::acceptor::Acceptor;
-use crate::embedded::broker::requests::request_handler::Reaction;
-use crate::embedded::broker::requests::request_handler::RequestHandler;
+use crate::embedded::broker::requests::request_handler::{Reaction, RequestHandler};
 use crate::embedded::faults::BrokerFaults;
 use crate::embedded::reserved_port::ReservedPort;
 use crate::error::Error;
 use crate::protocol::Reader;
-use crate::thread::ShutdownableThread;
-use crate::thread::StopSignal;
+use crate::thread::{ShutdownableThread, StopSignal};
 
 /// Size of a request header without its client id.
 const MIN_REQUEST: usize = 10;

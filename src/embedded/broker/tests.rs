@@ -1,29 +1,17 @@
 //! Sends recorded requests to embedded brokers, and compares the responses with those of Kafka 0.8.2.2.
 
 use std::fs;
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
-use crate::embedded::BrokerVersion;
-use crate::embedded::ClusterBuilder;
-use crate::embedded::EmbeddedCluster;
-use crate::embedded::PartitionDescription;
-use crate::protocol::FetchResponse;
-use crate::protocol::FindCoordinatorResponse;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::MessageSet;
-use crate::protocol::MetadataResponse;
-use crate::protocol::OffsetCommitResponse;
-use crate::protocol::OffsetFetchResponse;
-use crate::protocol::ProduceResponse;
-use crate::protocol::Reader;
-use crate::protocol::RequiredAcks;
-use crate::protocol::Response;
+use crate::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster, PartitionDescription};
 use crate::protocol::tests::recorded;
+use crate::protocol::{
+    FetchResponse, FindCoordinatorResponse, ListOffsetsResponse, MessageSet, MetadataResponse,
+    OffsetCommitResponse, OffsetFetchResponse, ProduceResponse, Reader, RequiredAcks, Response,
+};
 use crate::support::wait_until;
 
 mod later_versions;

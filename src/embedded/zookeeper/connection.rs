@@ -1,7 +1,6 @@
 //! The receiving side of a connection.
 
-use std::io::BufReader;
-use std::io::Read;
+use std::io::{BufReader, Read};
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,17 +8,13 @@ use std::time::Duration;
 use crate::embedded::zookeeper::data::database::Database;
 use crate::embedded::zookeeper::data::session::EventSink;
 use crate::embedded::zookeeper::data::transaction::NodeError;
-use crate::embedded::zookeeper::data::watch_manager::WatchType;
-use crate::embedded::zookeeper::data::watch_manager::WatcherId;
+use crate::embedded::zookeeper::data::watch_manager::{WatchType, WatcherId};
 use crate::embedded::zookeeper::four_letter_word;
 use crate::embedded::zookeeper::outbox::Outbox;
 use crate::embedded::zookeeper::server::Server;
-use crate::embedded::zookeeper::wire::jute::RecordReader;
-use crate::embedded::zookeeper::wire::jute::RecordWriter;
+use crate::embedded::zookeeper::wire::jute::{RecordReader, RecordWriter};
 use crate::embedded::zookeeper::wire::reply;
-use crate::embedded::zookeeper::wire::request::ClientRequest;
-use crate::embedded::zookeeper::wire::request::ConnectRequest;
-use crate::embedded::zookeeper::wire::request::op_code;
+use crate::embedded::zookeeper::wire::request::{ClientRequest, ConnectRequest, op_code};
 
 /// `jute.maxbuffer`: a longer frame closes the connection.
 const MAX_FRAME: usize = 0xf_ffff;

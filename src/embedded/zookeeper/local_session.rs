@@ -3,25 +3,18 @@
 use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::Sender;
-use crossbeam_channel::bounded;
+use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
 
 use crate::embedded::zookeeper::data::database::Database;
-use crate::embedded::zookeeper::data::node::Node;
-use crate::embedded::zookeeper::data::node::Stat;
+use crate::embedded::zookeeper::data::node::{Node, Stat};
 use crate::embedded::zookeeper::data::session::EventSink;
-use crate::embedded::zookeeper::data::transaction::CreateMode;
-use crate::embedded::zookeeper::data::transaction::NodeError;
-use crate::embedded::zookeeper::data::transaction::Operation;
-use crate::embedded::zookeeper::data::transaction::WriteOutcome;
-use crate::embedded::zookeeper::data::watch_manager::EventKind;
-use crate::embedded::zookeeper::data::watch_manager::WatchType;
-use crate::embedded::zookeeper::data::watch_manager::WatcherId;
+use crate::embedded::zookeeper::data::transaction::{
+    CreateMode, NodeError, Operation, WriteOutcome,
+};
+use crate::embedded::zookeeper::data::watch_manager::{EventKind, WatchType, WatcherId};
 use crate::embedded::zookeeper::server::Server;
 
 /// A ZooKeeper session without a connection, and therefore without a timeout or network faults.

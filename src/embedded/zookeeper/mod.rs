@@ -33,12 +33,9 @@ mod wire;
 
 pub use data::node::Stat;
 pub use data::session::SessionInfo;
-pub use data::transaction::CreateMode;
-pub use data::transaction::NodeError;
-pub use embedded_zookeeper::EmbeddedZooKeeper;
-pub use embedded_zookeeper::EmbeddedZooKeeperOptions;
-pub use local_session::LocalEvent;
-pub use local_session::LocalSession;
+pub use data::transaction::{CreateMode, NodeError};
+pub use embedded_zookeeper::{EmbeddedZooKeeper, EmbeddedZooKeeperOptions};
+pub use local_session::{LocalEvent, LocalSession};
 
 #[cfg(test)]
 mod tests;

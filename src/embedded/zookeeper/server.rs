@@ -2,28 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-use parking_lot::MutexGuard;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::embedded::zookeeper::connection::Connection;
 use crate::embedded::zookeeper::data::database::Database;
-use crate::embedded::zookeeper::data::session::EventSink;
-use crate::embedded::zookeeper::data::session::OpenSession;
+use crate::embedded::zookeeper::data::session::{EventSink, OpenSession};
 use crate::embedded::zookeeper::embedded_zookeeper::EmbeddedZooKeeperOptions;
 use crate::embedded::zookeeper::faults::Faults;
 use crate::embedded::zookeeper::local_session::LocalEvent;
-use crate::embedded::zookeeper::outbox::ConnectionInfo;
-use crate::embedded::zookeeper::outbox::Outbox;
-use crate::thread::ShutdownableThread;
-use crate::thread::StopSignal;
+use crate::embedded::zookeeper::outbox::{ConnectionInfo, Outbox};
+use crate::thread::{ShutdownableThread, StopSignal};
 
 /// The state that the threads of a server share.
 #[derive(Debug)]

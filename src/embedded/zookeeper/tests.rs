@@ -8,8 +8,7 @@ mod wire_client;
 
 use std::time::Duration;
 
-use crate::embedded::EmbeddedZooKeeper;
-use crate::embedded::EmbeddedZooKeeperOptions;
+use crate::embedded::{EmbeddedZooKeeper, EmbeddedZooKeeperOptions};
 
 const LIMIT: Duration = Duration::from_secs(20);
 

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::fetch::chunk_queue::ChunkQueue;
-use crate::fetch::chunk_queue::QueueState;
+use crate::fetch::chunk_queue::{ChunkQueue, QueueState};
 
 /// Bytes in use of a queue. Released when dropped.
 #[derive(Debug)]

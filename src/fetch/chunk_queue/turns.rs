@@ -1,9 +1,7 @@
 //! Decides which partition gets room next.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
-use std::time::Duration;
-use std::time::Instant;
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 

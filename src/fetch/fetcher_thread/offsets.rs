@@ -10,8 +10,7 @@ use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::fetcher_thread::Fetcher;
 use crate::fetch::missing_offset;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::net::OffsetLookup;
-use crate::net::means_stale;
+use crate::net::{OffsetLookup, means_stale};
 use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
 

@@ -4,17 +4,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::error::Error;
-use crate::error::ErrorCode;
+use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::fetch_position::UnverifiedPosition;
 use crate::fetch::fetcher_thread::Fetcher;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::net::means_stale;
-use crate::protocol::EpochEndOffset;
-use crate::protocol::EpochOfPartition;
-use crate::protocol::OffsetForLeaderEpochRequest;
+use crate::protocol::{EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest};
 use crate::thread::StopSignal;
 
 impl Fetcher {

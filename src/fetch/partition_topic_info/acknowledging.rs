@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::fetch::partition_topic_info::Fetching;
-use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::partition_topic_info::reminding::REPORT_INTERVAL;
+use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
 
 /// Offset of a message, and its place in the buffer.
 ///

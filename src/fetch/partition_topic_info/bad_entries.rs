@@ -2,16 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::fetch::fetch_position::Standstill;
-use crate::fetch::fetch_position::StoppedAt;
-use crate::fetch::fetch_position::Verdict;
-use crate::fetch::partition_topic_info::Fetching;
-use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::fetch::queue_entry::BadEntry;
-use crate::fetch::queue_entry::Halt;
-use crate::fetch::queue_entry::QueueEntry;
-use crate::fetch::skipped_entry::Passage;
-use crate::fetch::skipped_entry::SkippedEntry;
+use crate::fetch::fetch_position::{Standstill, StoppedAt, Verdict};
+use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
+use crate::fetch::queue_entry::{BadEntry, Halt, QueueEntry};
+use crate::fetch::skipped_entry::{Passage, SkippedEntry};
 use crate::protocol::OuterEntries;
 
 impl Fetching {

@@ -1,7 +1,6 @@
 //! Chooses the offset that a commit stores.
 
-use crate::fetch::partition_topic_info::Fetching;
-use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
 
 /// The committed offsets of a partition.
 #[derive(Debug)]

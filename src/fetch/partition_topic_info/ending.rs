@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::fetch::fetch_position::Standstill;
-use crate::fetch::partition_topic_info::Fetching;
-use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
 
 /// The end of a partition, and what its leader has reported.
 #[derive(Clone, Copy, Debug, Default)]

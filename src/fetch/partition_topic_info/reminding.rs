@@ -1,7 +1,6 @@
 //! Repeats reports while a partition waits for the application.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::events::Event;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;

@@ -1,20 +1,16 @@
-use std::hint;
 use std::sync::Barrier;
 use std::sync::atomic::AtomicUsize;
-use std::thread;
 use std::time::Duration;
+use std::{hint, thread};
 
 use crossbeam_channel::bounded;
 
-use crate::fetch::buffer_pool::BufferPool;
-use crate::fetch::buffer_pool::PooledBuffer;
+use crate::fetch::buffer_pool::{BufferPool, PooledBuffer};
 use crate::fetch::chunk_queue::Taken;
 use crate::fetch::fetch_position::UnverifiedPosition;
 use crate::protocol::AbortedTransactions;
 
-use crate::fetch::BadEntry;
-use crate::fetch::StoppedAt;
-use crate::fetch::Verdict;
+use crate::fetch::{BadEntry, StoppedAt, Verdict};
 
 use super::*;
 

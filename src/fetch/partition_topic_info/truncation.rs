@@ -1,8 +1,6 @@
 //! Handles a new leader that has lost messages.
 
-use crate::fetch::fetch_position::FetchPosition;
-use crate::fetch::fetch_position::LastBatch;
-use crate::fetch::fetch_position::UnverifiedPosition;
+use crate::fetch::fetch_position::{FetchPosition, LastBatch, UnverifiedPosition};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 
 /// The leaders from which a partition was fetched.

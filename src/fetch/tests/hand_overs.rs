@@ -3,8 +3,7 @@
 use crossbeam_channel::bounded;
 
 use super::*;
-use crate::fetch::Chunk;
-use crate::fetch::PooledBuffer;
+use crate::fetch::{Chunk, PooledBuffer};
 use crate::protocol::AbortedTransactions;
 
 /// Enough that some partitions fail while the leader finder still assigns others.

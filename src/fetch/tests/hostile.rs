@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::fetch::tests::sessions::serving;
-use crate::protocol::AbortedTransaction;
-use crate::protocol::ApiVersionsRequest;
+use crate::protocol::{AbortedTransaction, ApiVersionsRequest};
 
 fn one(asked: &FetchPartition, header: PartitionHeader, set: MessageSet) -> FetchResponse {
     FetchResponse {

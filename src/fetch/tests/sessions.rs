@@ -1,17 +1,13 @@
 //! Tests fetch sessions and response limits, which later brokers support.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
 use crate::fetch::ReadingEnd;
-use crate::protocol::ApiVersion;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::FetchMetadata;
-use crate::protocol::IsolationLevel;
-use crate::protocol::Request;
+use crate::protocol::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchMetadata, IsolationLevel, Request,
+};
 
 /// The state of a later broker, with a single fetch session.
 #[derive(Default)]

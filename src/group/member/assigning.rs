@@ -1,15 +1,11 @@
 //! Computes the assignment from the state in ZooKeeper.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::coordination::Assignment;
-use crate::coordination::AssignmentContext;
-use crate::coordination::RegisteredMember;
-use crate::coordination::TopicCount;
-use crate::coordination::TopicRegistry;
-use crate::coordination::invalid_filter;
-use crate::coordination::nearest_topic;
+use crate::coordination::{
+    Assignment, AssignmentContext, RegisteredMember, TopicCount, TopicRegistry, invalid_filter,
+    nearest_topic,
+};
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::member::Member;

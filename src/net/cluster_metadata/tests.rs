@@ -1,29 +1,18 @@
 use std::collections::HashSet;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
 use crossbeam_channel::unbounded;
 
 use super::*;
-use crate::cluster::Broker;
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::config::BrokerAddressMap;
 use crate::net::ProtocolVersion;
-use crate::net::fake_broker::FakeBroker;
-use crate::net::fake_broker::FakeBrokerBuilder;
-use crate::net::fake_broker::Then;
-use crate::net::fake_broker::await_hang_up;
-use crate::net::fake_broker::closed_port;
-use crate::protocol::ApiVersion;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::MetadataRequest;
-use crate::protocol::PartitionMetadata;
-use crate::protocol::Request;
-use crate::protocol::TopicMetadata;
+use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Then, await_hang_up, closed_port};
+use crate::protocol::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, PartitionMetadata,
+    Request, TopicMetadata,
+};
 
 const LONG: Duration = Duration::from_secs(20);
 const SHORT: Duration = Duration::from_millis(200);

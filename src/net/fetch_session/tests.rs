@@ -7,21 +7,12 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::error::Error;
-use crate::net::Absence;
-use crate::net::ProtocolVersion;
-use crate::net::SimpleConsumer;
-use crate::net::SimpleConsumerOptions;
-use crate::net::fake_broker::FakeBroker;
-use crate::net::fake_broker::FakeBrokerBuilder;
-use crate::protocol::ApiVersion;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::FetchResponse;
-use crate::protocol::FetchSink;
-use crate::protocol::FetchedPartition;
-use crate::protocol::MessageSet;
-use crate::protocol::PartitionHeader;
-use crate::protocol::Request;
+use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder};
+use crate::net::{Absence, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use crate::protocol::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchResponse, FetchSink,
+    FetchedPartition, MessageSet, PartitionHeader, Request,
+};
 
 const SESSION: i32 = 77;
 

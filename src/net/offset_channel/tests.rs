@@ -1,24 +1,15 @@
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use crossbeam_channel::bounded;
 
 use crate::net::broker_directory::RegisteredBrokers;
-use crate::net::fake_broker::FakeBroker;
-use crate::net::fake_broker::FakeBrokerBuilder;
-use crate::net::fake_broker::Then;
-use crate::net::fake_broker::await_hang_up;
-use crate::net::fake_broker::closed_port;
-use crate::protocol::ApiVersion;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::CommittedOffset;
-use crate::protocol::FetchedOffset;
-use crate::protocol::FindCoordinatorResponse;
-use crate::protocol::OffsetCommitResponse;
-use crate::protocol::OffsetFetchResponse;
+use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Then, await_hang_up, closed_port};
+use crate::protocol::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, CommittedOffset, FetchedOffset,
+    FindCoordinatorResponse, OffsetCommitResponse, OffsetFetchResponse,
+};
 use crate::thread::Stopper;
 
 use super::*;

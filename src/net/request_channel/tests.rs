@@ -1,30 +1,17 @@
 //! The versions that each broker receives.
 
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use super::*;
-use crate::cluster::Broker;
-use crate::cluster::TopicPartition;
-use crate::net::SimpleConsumer;
-use crate::net::SimpleConsumerOptions;
-use crate::net::fake_broker::FakeBroker;
-use crate::net::fake_broker::FakeBrokerBuilder;
-use crate::net::fake_broker::Received;
-use crate::net::fake_broker::Then;
-use crate::protocol::ApiVersion;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponse;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::MetadataRequest;
-use crate::protocol::MetadataResponse;
-use crate::protocol::OffsetTime;
-use crate::protocol::PartitionOffsets;
-use crate::protocol::TopicMetadata;
-use crate::protocol::response_frame;
+use crate::cluster::{Broker, TopicPartition};
+use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then};
+use crate::net::{SimpleConsumer, SimpleConsumerOptions};
+use crate::protocol::{
+    ApiVersion, ApiVersionsResponse, FetchRequest, FetchResponse, ListOffsetsRequest,
+    ListOffsetsResponse, MetadataRequest, MetadataResponse, OffsetTime, PartitionOffsets,
+    TopicMetadata, response_frame,
+};
 
 const LONG: Duration = Duration::from_secs(20);
 const SHORT: Duration = Duration::from_millis(200);

@@ -5,13 +5,10 @@ use std::ops::RangeInclusive;
 use crate::config::OffsetsStorage;
 use crate::error::Error;
 use crate::net::simple_consumer::SimpleConsumer;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::FindCoordinatorResponse;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetCommitResponse;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetFetchResponse;
-use crate::protocol::Request;
+use crate::protocol::{
+    FindCoordinatorRequest, FindCoordinatorResponse, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse, Request,
+};
 
 /// The version of OffsetCommit and OffsetFetch that uses ZooKeeper.
 const IN_ZOOKEEPER: RangeInclusive<i16> = 0..=0;

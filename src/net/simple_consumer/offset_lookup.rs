@@ -1,26 +1,19 @@
 //! Finds offsets in the logs of brokers. Nothing else sends ListOffsets requests.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::iter;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::cluster::Broker;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, TopicPartition};
 use crate::config::IsolationLevel;
-use crate::error::Error;
-use crate::error::ErrorCode;
-use crate::net::cluster_metadata::ClusterMetadata;
-use crate::net::cluster_metadata::means_stale;
+use crate::error::{Error, ErrorCode};
+use crate::net::cluster_metadata::{ClusterMetadata, means_stale};
 use crate::net::request_channel::RequestChannel;
-use crate::net::simple_consumer::SimpleConsumer;
-use crate::net::simple_consumer::SimpleConsumerOptions;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::OffsetTime;
-use crate::protocol::PartitionOffsets;
-use crate::protocol::Request;
+use crate::net::simple_consumer::{SimpleConsumer, SimpleConsumerOptions};
+use crate::protocol::{
+    ListOffsetsRequest, ListOffsetsResponse, OffsetTime, PartitionOffsets, Request,
+};
 use crate::thread::StopSignal;
 
 /// Attempts before an error is returned. The second one finds a leader that has just moved.

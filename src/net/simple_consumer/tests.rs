@@ -1,34 +1,21 @@
-use std::io;
-use std::io::ErrorKind;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
-use std::thread;
 use std::time::Instant;
+use std::{io, thread};
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::Sender;
-use crossbeam_channel::bounded;
-use crossbeam_channel::unbounded;
+use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 
 use super::*;
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
-use crate::net::fake_broker::FakeBroker;
-use crate::net::fake_broker::FakeBrokerBuilder;
-use crate::net::fake_broker::FullPort;
-use crate::net::fake_broker::Received;
-use crate::net::fake_broker::Then;
-use crate::net::fake_broker::await_hang_up;
-use crate::net::fake_broker::closed_port;
-use crate::protocol::FetchedPartition;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::MessageSet;
-use crate::protocol::OffsetTime;
-use crate::protocol::PartitionHeader;
-use crate::protocol::PartitionOffsets;
-use crate::protocol::TopicMetadata;
+use crate::net::fake_broker::{
+    FakeBroker, FakeBrokerBuilder, FullPort, Received, Then, await_hang_up, closed_port,
+};
+use crate::protocol::{
+    FetchedPartition, ListOffsetsRequest, ListOffsetsResponse, MessageSet, OffsetTime,
+    PartitionHeader, PartitionOffsets, TopicMetadata,
+};
 
 /// Longer than any successful test takes.
 const LONG: Duration = Duration::from_secs(20);

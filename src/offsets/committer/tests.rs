@@ -1,16 +1,12 @@
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::RecvTimeoutError;
-use crossbeam_channel::bounded;
+use crossbeam_channel::{RecvTimeoutError, bounded};
 
 use crate::coordination::ConsumerThreadId;
 use crate::events::Events;
-use crate::fetch::ChunkQueue;
-use crate::fetch::PartitionTopicInfo;
+use crate::fetch::{ChunkQueue, PartitionTopicInfo};
 use crate::offsets::auto_commit::AutoCommit;
 use crate::offsets::owned_partitions::OwnedPartition;
 use crate::thread::Stopper;

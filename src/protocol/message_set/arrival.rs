@@ -2,10 +2,7 @@
 
 use crate::protocol::message_set::checked::Checked;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
-use crate::protocol::message_set::outline::BATCH;
-use crate::protocol::message_set::outline::OuterEntries;
-use crate::protocol::message_set::outline::OuterEntry;
-use crate::protocol::message_set::outline::Outline;
+use crate::protocol::message_set::outline::{BATCH, OuterEntries, OuterEntry, Outline};
 use crate::protocol::message_set::record_batch::BatchHeader;
 
 /// The state of the checks of a message set of which a part has arrived.
@@ -116,8 +113,7 @@ mod tests {
     use crate::protocol::message_set::builder::MessageSetBuilder;
     use crate::protocol::message_set::codec::Codec;
     use crate::protocol::message_set::corrupt_message::CorruptMessage;
-    use crate::protocol::message_set::entry_cursor::Entry;
-    use crate::protocol::message_set::entry_cursor::EntryCursor;
+    use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor};
     use crate::protocol::message_set::format::MessageFormat;
 
     use super::*;

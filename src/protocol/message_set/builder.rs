@@ -4,10 +4,9 @@ use crate::error::Error;
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::outline::Outline;
-use crate::protocol::message_set::record_batch;
 use crate::protocol::message_set::set::MessageSet;
 use crate::protocol::message_set::timestamp::NO_TIMESTAMP;
-use crate::protocol::message_set::varint;
+use crate::protocol::message_set::{record_batch, varint};
 
 /// The producer id, epoch and sequence of a batch without a producer: all -1.
 const NO_PRODUCER: [u8; 14] = [0xff; 14];

@@ -4,11 +4,9 @@ use std::num::NonZeroU32;
 
 use crate::protocol::message_set::entry_cursor::FRAMING;
 use crate::protocol::message_set::outline::OuterEntry;
-use crate::protocol::message_set::raw_message::RawMessage;
-use crate::protocol::message_set::raw_message::V0_HEADER;
-use crate::protocol::message_set::raw_message::V1_HEADER;
-use crate::protocol::message_set::raw_message::key_and_value;
-use crate::protocol::message_set::raw_message::timestamp;
+use crate::protocol::message_set::raw_message::{
+    RawMessage, V0_HEADER, V1_HEADER, key_and_value, timestamp,
+};
 
 /// The minimum average size of marked entries. Marks take up at most half as much memory as their entries.
 const LEAST_MARKED: usize = 2 * size_of::<Mark>();

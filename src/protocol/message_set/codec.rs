@@ -4,11 +4,9 @@ use std::fmt;
 
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::format::MessageFormat;
-use crate::protocol::message_set::gzip;
-use crate::protocol::message_set::lz4;
-use crate::protocol::message_set::snappy;
 #[cfg(feature = "zstd")]
 use crate::protocol::message_set::zstandard;
+use crate::protocol::message_set::{gzip, lz4, snappy};
 
 /// A compression codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -2,9 +2,7 @@
 
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::outline::OuterEntries;
-use crate::protocol::message_set::rebuild::ConversionError;
-use crate::protocol::message_set::rebuild::codec_of;
-use crate::protocol::message_set::rebuild::rebuild;
+use crate::protocol::message_set::rebuild::{ConversionError, codec_of, rebuild};
 use crate::protocol::message_set::record_batch;
 use crate::protocol::message_set::set::MessageSet;
 

@@ -1,23 +1,17 @@
 //! Reads the entries of a message set.
 
-use byteorder::BigEndian;
-use byteorder::ReadBytesExt;
+use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::message_set::aborted_transactions::AbortedTransactions;
 use crate::protocol::message_set::checked::Checked;
 use crate::protocol::message_set::codec::Codec;
-use crate::protocol::message_set::corrupt_message::CorruptMessage;
-use crate::protocol::message_set::corrupt_message::CorruptReason;
+use crate::protocol::message_set::corrupt_message::{CorruptMessage, CorruptReason};
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::outline::OuterEntries;
-use crate::protocol::message_set::raw_message;
-use crate::protocol::message_set::raw_message::Content;
-use crate::protocol::message_set::raw_message::RawMessage;
-use crate::protocol::message_set::raw_message::RawWrapper;
-use crate::protocol::message_set::record_batch;
-use crate::protocol::message_set::record_batch::BatchHeader;
-use crate::protocol::message_set::record_batch::RecordBatch;
+use crate::protocol::message_set::raw_message::{Content, RawMessage, RawWrapper};
+use crate::protocol::message_set::record_batch::{BatchHeader, RecordBatch};
 use crate::protocol::message_set::timestamp::Timestamp;
+use crate::protocol::message_set::{raw_message, record_batch};
 
 /// The size of an entry's offset and size fields.
 pub(crate) const FRAMING: usize = 12;

@@ -7,11 +7,8 @@ use std::cell::RefCell;
 use std::io;
 use std::io::Write;
 
-use flate2::Compression;
-use flate2::Decompress;
-use flate2::FlushDecompress;
-use flate2::Status;
 use flate2::write::GzEncoder;
+use flate2::{Compression, Decompress, FlushDecompress, Status};
 
 use crate::protocol::message_set::codec::Failure;
 #[cfg(feature = "libdeflate")]

@@ -3,11 +3,9 @@
 use bytes::Bytes;
 
 use crate::protocol::message_set::corrupt_message::CorruptMessage;
-use crate::protocol::message_set::entry_cursor::Entry;
-use crate::protocol::message_set::entry_cursor::EntryCursor;
+use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor};
 use crate::protocol::message_set::headers::Headers;
-use crate::protocol::message_set::raw_message::RawMessage;
-use crate::protocol::message_set::raw_message::wide;
+use crate::protocol::message_set::raw_message::{RawMessage, wide};
 use crate::protocol::message_set::timestamp::Timestamp;
 
 /// A message and its offset.

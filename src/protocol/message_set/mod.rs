@@ -56,39 +56,26 @@ mod tests;
 
 pub(crate) use aborted_transactions::AbortedTransactions;
 pub(crate) use arrival::Arrival;
-pub use builder::MessageSetBuilder;
-pub use builder::NewMessage;
+pub use builder::{MessageSetBuilder, NewMessage};
 pub(crate) use checked::Checked;
 pub use codec::Codec;
 #[cfg(feature = "embedded")]
 pub(crate) use conversion::down_convert;
 #[cfg(feature = "embedded")]
 pub(crate) use conversion::set_log_append_time;
-pub use corrupt_message::CorruptMessage;
-pub use corrupt_message::CorruptReason;
-pub(crate) use entry_cursor::Entry;
-pub(crate) use entry_cursor::EntryCursor;
-pub(crate) use entry_cursor::FRAMING;
-pub(crate) use entry_cursor::is_one_entry;
+pub use corrupt_message::{CorruptMessage, CorruptReason};
+pub(crate) use entry_cursor::{Entry, EntryCursor, FRAMING, is_one_entry};
 pub use format::MessageFormat;
-pub use headers::Header;
-pub use headers::Headers;
-pub use messages::MessageAndOffset;
-pub use messages::Messages;
-pub(crate) use outline::EntryHead;
-pub(crate) use outline::OuterEntries;
+pub use headers::{Header, Headers};
+pub use messages::{MessageAndOffset, Messages};
 #[cfg(test)]
 pub(crate) use outline::OuterEntry;
 #[cfg(test)]
 pub(crate) use outline::Outline;
-pub(crate) use outline::SetEnd;
-pub(crate) use raw_message::RawMessage;
-pub(crate) use raw_message::RawWrapper;
-pub(crate) use raw_message::wide;
-pub(crate) use rebuild::ConversionError;
-pub(crate) use rebuild::convert;
+pub(crate) use outline::{EntryHead, OuterEntries, SetEnd};
+pub(crate) use raw_message::{RawMessage, RawWrapper, wide};
 #[cfg(feature = "embedded")]
 pub(crate) use rebuild::rebuild;
+pub(crate) use rebuild::{ConversionError, convert};
 pub use set::MessageSet;
-pub use timestamp::Timestamp;
-pub use timestamp::TimestampType;
+pub use timestamp::{Timestamp, TimestampType};

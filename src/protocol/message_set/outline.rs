@@ -1,14 +1,11 @@
 //! Reads the framing of a message set without the messages.
 
 use crate::protocol::message_set::corrupt_message::CorruptReason;
-use crate::protocol::message_set::entry_cursor::Entry;
-use crate::protocol::message_set::entry_cursor::FRAMING;
-use crate::protocol::message_set::entry_cursor::MAGIC;
-use crate::protocol::message_set::entry_cursor::claimed_last_offset;
-use crate::protocol::message_set::entry_cursor::framing;
+use crate::protocol::message_set::entry_cursor::{
+    Entry, FRAMING, MAGIC, claimed_last_offset, framing,
+};
 use crate::protocol::message_set::format::MessageFormat;
-use crate::protocol::message_set::raw_message;
-use crate::protocol::message_set::record_batch;
+use crate::protocol::message_set::{raw_message, record_batch};
 
 /// The magic of a record batch. The offset of a batch is that of its first record.
 pub(super) const BATCH: u8 = 2;

@@ -10,8 +10,7 @@ use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::entry_cursor::Entry;
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::record_batch::RecordBatch;
-use crate::protocol::message_set::timestamp::Timestamp;
-use crate::protocol::message_set::timestamp::TimestampType;
+use crate::protocol::message_set::timestamp::{Timestamp, TimestampType};
 
 /// The size of checksum, magic and attributes, which all formats have before the key.
 pub(super) const V0_HEADER: usize = 6;

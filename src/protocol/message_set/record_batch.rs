@@ -3,18 +3,14 @@
 use std::io;
 use std::ops::Range;
 
-use byteorder::BigEndian;
-use byteorder::ReadBytesExt;
+use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::headers;
-use crate::protocol::message_set::raw_message::RawMessage;
-use crate::protocol::message_set::raw_message::narrow;
-use crate::protocol::message_set::raw_message::wide;
+use crate::protocol::message_set::raw_message::{RawMessage, narrow, wide};
 use crate::protocol::message_set::timestamp::Timestamp;
-use crate::protocol::message_set::varint::varint;
-use crate::protocol::message_set::varint::varlong;
+use crate::protocol::message_set::varint::{varint, varlong};
 
 /// The size of a batch header without offset and size.
 pub(super) const HEADER: usize = 49;

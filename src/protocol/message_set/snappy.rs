@@ -2,13 +2,10 @@
 
 use std::io;
 
-use byteorder::BigEndian;
-use byteorder::ReadBytesExt;
-use byteorder::WriteBytesExt;
+use byteorder::{BigEndian, ReadBytesExt, WriteBytesExt};
 use snap::raw;
 
-use crate::protocol::message_set::codec::Failure;
-use crate::protocol::message_set::codec::lengthen;
+use crate::protocol::message_set::codec::{Failure, lengthen};
 
 /// The start of the framing. No valid block starts with these bytes.
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];

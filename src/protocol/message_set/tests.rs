@@ -4,25 +4,13 @@ mod later_formats;
 
 use bytes::Bytes;
 use proptest::collection::vec;
-use proptest::option;
-use proptest::prelude::ProptestConfig;
-use proptest::prelude::Strategy;
-use proptest::prelude::any;
-use proptest::prop_assert_eq;
-use proptest::proptest;
+use proptest::prelude::{ProptestConfig, Strategy, any};
+use proptest::{option, prop_assert_eq, proptest};
 
-use crate::protocol::message_set::Arrival;
-use crate::protocol::message_set::Codec;
-use crate::protocol::message_set::CorruptMessage;
-use crate::protocol::message_set::CorruptReason;
-use crate::protocol::message_set::Entry;
-use crate::protocol::message_set::EntryCursor;
-use crate::protocol::message_set::MessageAndOffset;
-use crate::protocol::message_set::MessageFormat;
-use crate::protocol::message_set::MessageSet;
-use crate::protocol::message_set::MessageSetBuilder;
-use crate::protocol::message_set::Outline;
-use crate::protocol::message_set::SetEnd;
+use crate::protocol::message_set::{
+    Arrival, Codec, CorruptMessage, CorruptReason, Entry, EntryCursor, MessageAndOffset,
+    MessageFormat, MessageSet, MessageSetBuilder, Outline, SetEnd,
+};
 
 const CODECS: [Codec; 3] = [Codec::Gzip, Codec::Snappy, Codec::Lz4];
 
@@ -456,10 +444,7 @@ fn compressed_sets_match_those_of_java() {
 /// Includes frames that Java clients do not write. `lz4_flex` writes the correct header checksum.
 #[test]
 fn reads_all_kinds_of_lz4_frames() {
-    use lz4_flex::frame::BlockMode;
-    use lz4_flex::frame::BlockSize;
-    use lz4_flex::frame::FrameEncoder;
-    use lz4_flex::frame::FrameInfo;
+    use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
     use std::io::Write;
 
     let content: Vec<u8> = (0..300_000u32)
@@ -490,8 +475,7 @@ fn reads_all_kinds_of_lz4_frames() {
 
 #[test]
 fn reads_gzip_members_with_optional_fields() {
-    use flate2::Compression;
-    use flate2::GzBuilder;
+    use flate2::{Compression, GzBuilder};
     use std::io::Write;
 
     let builder = GzBuilder::new()

@@ -6,10 +6,8 @@
 use std::cell::RefCell;
 use std::io;
 
-use zstd::zstd_safe::DCtx;
-use zstd::zstd_safe::get_error_name;
-use zstd::zstd_safe::is_error_kind;
 use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode;
+use zstd::zstd_safe::{DCtx, get_error_name, is_error_kind};
 
 use crate::protocol::message_set::codec::Failure;
 

@@ -2,50 +2,21 @@
 
 use proptest::collection::vec;
 use proptest::prelude::any;
-use proptest::prop_assert;
-use proptest::prop_assert_eq;
-use proptest::proptest;
+use proptest::{prop_assert, prop_assert_eq, proptest};
 
 use crate::cluster::TopicPartition;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::Codec;
-use crate::protocol::CorruptReason;
-use crate::protocol::DecodeError;
-use crate::protocol::EntryCursor;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponse;
-use crate::protocol::FetchSink;
-use crate::protocol::FetchedPartition;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::FindCoordinatorResponse;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSet;
-use crate::protocol::MessageSetBuilder;
-use crate::protocol::MetadataRequest;
-use crate::protocol::MetadataResponse;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetCommitResponse;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetFetchResponse;
-use crate::protocol::OffsetForLeaderEpochRequest;
-use crate::protocol::OffsetForLeaderEpochResponse;
-use crate::protocol::Outline;
-use crate::protocol::PartitionHeader;
-use crate::protocol::ProduceRequest;
-use crate::protocol::ProduceResponse;
-use crate::protocol::Reader;
-use crate::protocol::Request;
-use crate::protocol::RequestHeader;
-use crate::protocol::Response;
 use crate::protocol::message_set::OuterEntries;
-use crate::protocol::read_fetch_response;
-use crate::protocol::request_frame;
-use crate::protocol::response_frame;
 use crate::protocol::tests::recorded;
 use crate::protocol::tests::recorded::Vector;
+use crate::protocol::{
+    ApiVersionsRequest, ApiVersionsResponse, Codec, CorruptReason, DecodeError, EntryCursor,
+    FetchRequest, FetchResponse, FetchSink, FetchedPartition, FindCoordinatorRequest,
+    FindCoordinatorResponse, ListOffsetsRequest, ListOffsetsResponse, MessageFormat, MessageSet,
+    MessageSetBuilder, MetadataRequest, MetadataResponse, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, Outline, PartitionHeader, ProduceRequest, ProduceResponse,
+    Reader, Request, RequestHeader, Response, read_fetch_response, request_frame, response_frame,
+};
 use crate::tests::mutated_bytes::Sample;
 
 #[test]

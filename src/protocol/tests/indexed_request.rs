@@ -7,22 +7,12 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 
 use crate::cluster::TopicPartition;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::FetchPartition;
-use crate::protocol::FetchRequest;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::ListOffsetsPartition;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::MetadataRequest;
-use crate::protocol::OffsetCommitPartition;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetTime;
-use crate::protocol::ProducePartition;
-use crate::protocol::ProduceRequest;
-use crate::protocol::Replica;
-use crate::protocol::Request;
-use crate::protocol::RequiredAcks;
+use crate::protocol::{
+    ApiVersionsRequest, FetchPartition, FetchRequest, FindCoordinatorRequest, ListOffsetsPartition,
+    ListOffsetsRequest, MetadataRequest, OffsetCommitPartition, OffsetCommitRequest,
+    OffsetFetchRequest, OffsetTime, ProducePartition, ProduceRequest, Replica, Request,
+    RequiredAcks,
+};
 
 /// A request that the index describes.
 pub(super) trait Indexed: Request + PartialEq + std::fmt::Debug {

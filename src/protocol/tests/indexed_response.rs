@@ -2,28 +2,17 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::CommittedOffset;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponse;
-use crate::protocol::FetchedOffset;
-use crate::protocol::FetchedPartition;
-use crate::protocol::FindCoordinatorResponse;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::MetadataResponse;
-use crate::protocol::OffsetCommitResponse;
-use crate::protocol::OffsetFetchResponse;
-use crate::protocol::PartitionHeader;
-use crate::protocol::PartitionOffsets;
-use crate::protocol::ProduceResponse;
-use crate::protocol::ProducedPartition;
-use crate::protocol::Response;
 use crate::protocol::tests::indexed_set::check_set;
+use crate::protocol::{
+    ApiVersionsResponse, CommittedOffset, FetchRequest, FetchResponse, FetchedOffset,
+    FetchedPartition, FindCoordinatorResponse, ListOffsetsResponse, MetadataResponse,
+    OffsetCommitResponse, OffsetFetchResponse, PartitionHeader, PartitionOffsets, ProduceResponse,
+    ProducedPartition, Response,
+};
 
 /// A response that the index describes.
 pub(super) trait InIndex: Response + PartialEq + std::fmt::Debug {

@@ -2,20 +2,14 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::protocol::AbortedTransaction;
-use crate::protocol::Codec;
-use crate::protocol::CorruptReason;
-use crate::protocol::MessageAndOffset;
-use crate::protocol::MessageSet;
-use crate::protocol::Outline;
-use crate::protocol::Reader;
-use crate::protocol::SetEnd;
-use crate::protocol::TimestampType;
 use crate::protocol::message_set::OuterEntries;
 use crate::protocol::tests::indexed_request::int;
+use crate::protocol::{
+    AbortedTransaction, Codec, CorruptReason, MessageAndOffset, MessageSet, Outline, Reader,
+    SetEnd, TimestampType,
+};
 
 pub(super) fn check_set(name: &str, set: &MessageSet, expected: &Value) {
     let bytes = set.as_bytes();

@@ -4,29 +4,14 @@ use std::time::Duration;
 
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
-use crate::protocol::DecodeError;
-use crate::protocol::EpochEndOffset;
-use crate::protocol::EpochOfPartition;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponse;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::MetadataRequest;
-use crate::protocol::MetadataResponse;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetForLeaderEpochRequest;
-use crate::protocol::OffsetForLeaderEpochResponse;
-use crate::protocol::ProducePartition;
-use crate::protocol::ProduceRequest;
-use crate::protocol::ProduceResponse;
-use crate::protocol::ProducedPartition;
-use crate::protocol::Reader;
-use crate::protocol::Request;
-use crate::protocol::RequestHeader;
-use crate::protocol::RequiredAcks;
-use crate::protocol::Response;
 use crate::protocol::encode_error::EncodeError;
-use crate::protocol::request_frame;
-use crate::protocol::response_frame;
+use crate::protocol::{
+    DecodeError, EpochEndOffset, EpochOfPartition, FetchRequest, FetchResponse,
+    FindCoordinatorRequest, MetadataRequest, MetadataResponse, OffsetFetchRequest,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProducePartition, ProduceRequest,
+    ProduceResponse, ProducedPartition, Reader, Request, RequestHeader, RequiredAcks, Response,
+    request_frame, response_frame,
+};
 
 /// Encodes and decodes a request. Returns it with the encoded body.
 fn again<Q: Request>(request: &Q, version: i16) -> (Q, Vec<u8>) {

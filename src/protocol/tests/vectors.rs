@@ -1,36 +1,19 @@
 //! Compares every recorded frame with its index, and with its bytes after encoding it again.
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponse;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::FindCoordinatorResponse;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::MessageSet;
-use crate::protocol::MetadataRequest;
-use crate::protocol::MetadataResponse;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetCommitResponse;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetFetchResponse;
-use crate::protocol::ProduceRequest;
-use crate::protocol::ProduceResponse;
-use crate::protocol::Reader;
-use crate::protocol::Request;
-use crate::protocol::RequestHeader;
-use crate::protocol::Response;
-use crate::protocol::request_frame;
-use crate::protocol::response_frame;
 use crate::protocol::tests::indexed_request::Indexed;
 use crate::protocol::tests::indexed_response::InIndex;
 use crate::protocol::tests::indexed_set::check_set;
 use crate::protocol::tests::recorded;
 use crate::protocol::tests::recorded::Vector;
+use crate::protocol::{
+    ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse, FindCoordinatorRequest,
+    FindCoordinatorResponse, ListOffsetsRequest, ListOffsetsResponse, MessageSet, MetadataRequest,
+    MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    OffsetFetchResponse, ProduceRequest, ProduceResponse, Reader, Request, RequestHeader, Response,
+    request_frame, response_frame,
+};
 
 /// Responses whose encoding differs, because an empty set is not encoded as null.
 const WRITTEN_DIFFERENTLY: [&str; 1] = ["made-fetch-v4-null-records"];

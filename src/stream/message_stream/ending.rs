@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use crate::fetch::PartitionTopicInfo;
-use crate::stream::message_stream::MessageStream;
-use crate::stream::message_stream::StreamParts;
+use crate::stream::message_stream::{MessageStream, StreamParts};
 use crate::stream::stream_error::StreamError;
 
 impl MessageStream {

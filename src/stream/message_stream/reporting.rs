@@ -5,10 +5,7 @@ use std::time::Instant;
 
 use crate::config::OnBadMessage;
 use crate::events::Event;
-use crate::fetch::BadEntry;
-use crate::fetch::Halt;
-use crate::fetch::PartitionTopicInfo;
-use crate::fetch::Verdict;
+use crate::fetch::{BadEntry, Halt, PartitionTopicInfo, Verdict};
 use crate::stream::chunk_reader::CorruptEntry;
 use crate::stream::message_stream::MessageStream;
 use crate::stream::stream_error::StreamError;

@@ -1,43 +1,26 @@
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::HashMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::bounded;
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::coordination::ConsumerThreadId;
-use crate::events::Event;
-use crate::events::Events;
-use crate::events::event_channel;
-use crate::fetch::BadEntry;
-use crate::fetch::BufferPool;
-use crate::fetch::Chunk;
-use crate::fetch::FetchPosition;
-use crate::fetch::PartitionTopicInfo;
-use crate::fetch::PooledBuffer;
-use crate::fetch::ReadingEnd;
-use crate::fetch::StoppedAt;
+use crate::events::{Event, Events, event_channel};
+use crate::fetch::{
+    BadEntry, BufferPool, Chunk, FetchPosition, PartitionTopicInfo, PooledBuffer, ReadingEnd,
+    StoppedAt,
+};
 use crate::offsets::OwnedPartitions;
-use crate::offsets::offset_store::OffsetCall;
-use crate::offsets::offset_store::OffsetStore;
-use crate::offsets::offset_store::StartOffset;
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 use crate::offsets::owned_partitions::OwnedPartition;
-use crate::protocol::AbortedTransaction;
-use crate::protocol::AbortedTransactions;
-use crate::protocol::Codec;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSet;
-use crate::protocol::MessageSetBuilder;
-use crate::protocol::NewMessage;
-use crate::protocol::Timestamp;
-use crate::protocol::TimestampType;
 use crate::protocol::tests::recorded;
+use crate::protocol::{
+    AbortedTransaction, AbortedTransactions, Codec, MessageFormat, MessageSet, MessageSetBuilder,
+    NewMessage, Timestamp, TimestampType,
+};
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::stream_queues::max_unacknowledged;
 use crate::thread::Stopper;

@@ -1,30 +1,16 @@
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::bounded;
-use socket2::Domain;
-use socket2::Socket;
-use socket2::Type;
+use socket2::{Domain, Socket, Type};
 
 use crate::error::Error;
 use crate::support::ZooKeeperShell;
-use crate::test_zookeeper::TestZooKeeper;
-use crate::test_zookeeper::scenarios;
-use crate::zk::CreateMode::Ephemeral;
-use crate::zk::CreateMode::Persistent;
-use crate::zk::CreateOutcome;
-use crate::zk::SessionEvent;
-use crate::zk::ZkClient;
-use crate::zk::ZkConfig;
-use crate::zk::ZkError;
-use crate::zk::tests::LIMIT;
-use crate::zk::tests::await_session;
-use crate::zk::tests::connect;
-use crate::zk::tests::connect_to;
+use crate::test_zookeeper::{TestZooKeeper, scenarios};
+use crate::zk::CreateMode::{Ephemeral, Persistent};
+use crate::zk::tests::{LIMIT, await_session, connect, connect_to};
+use crate::zk::{CreateOutcome, SessionEvent, ZkClient, ZkConfig, ZkError};
 
 scenarios! {
     crate::test_zookeeper::ServerKind::start;

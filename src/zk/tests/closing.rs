@@ -1,22 +1,12 @@
 use std::fs;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::support::Relay;
-use crate::support::ZooKeeperShell;
-use crate::support::wait_until;
-use crate::test_zookeeper::TestZooKeeper;
-use crate::test_zookeeper::scenarios;
+use crate::support::{Relay, ZooKeeperShell, wait_until};
+use crate::test_zookeeper::{TestZooKeeper, scenarios};
 use crate::zk::CreateMode::Ephemeral;
-use crate::zk::SessionEvent;
-use crate::zk::ZkClient;
-use crate::zk::ZkConfig;
-use crate::zk::ZkError;
-use crate::zk::tests::LIMIT;
-use crate::zk::tests::await_session;
-use crate::zk::tests::connect;
-use crate::zk::tests::connect_to;
+use crate::zk::tests::{LIMIT, await_session, connect, connect_to};
+use crate::zk::{SessionEvent, ZkClient, ZkConfig, ZkError};
 
 scenarios! {
     crate::test_zookeeper::ServerKind::start;

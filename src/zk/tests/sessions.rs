@@ -1,28 +1,14 @@
-use std::io::Read;
-use std::io::Write;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::time::Duration;
-use std::time::Instant;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::time::{Duration, Instant};
 
-use crate::support::Relay;
-use crate::support::ZooKeeperShell;
-use crate::support::wait_until;
-use crate::test_zookeeper::TestZooKeeper;
-use crate::test_zookeeper::scenarios;
-use crate::zk::CreateMode::Ephemeral;
-use crate::zk::CreateMode::Persistent;
-use crate::zk::CreateOutcome;
-use crate::zk::SessionEvent;
-use crate::zk::ZkError;
-use crate::zk::ZkEvent;
-use crate::zk::tests::LIMIT;
-use crate::zk::tests::await_event;
-use crate::zk::tests::await_new_session;
-use crate::zk::tests::await_session;
-use crate::zk::tests::changed;
-use crate::zk::tests::connect;
-use crate::zk::tests::connect_to;
+use crate::support::{Relay, ZooKeeperShell, wait_until};
+use crate::test_zookeeper::{TestZooKeeper, scenarios};
+use crate::zk::CreateMode::{Ephemeral, Persistent};
+use crate::zk::tests::{
+    LIMIT, await_event, await_new_session, await_session, changed, connect, connect_to,
+};
+use crate::zk::{CreateOutcome, SessionEvent, ZkError, ZkEvent};
 
 scenarios! {
     crate::test_zookeeper::ServerKind::start;

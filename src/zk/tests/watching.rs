@@ -1,29 +1,17 @@
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::support::Relay;
-use crate::support::ZooKeeperShell;
-use crate::support::wait_until;
-use crate::test_zookeeper::TestZooKeeper;
-use crate::test_zookeeper::scenarios;
-use crate::zk::CreateMode::Ephemeral;
-use crate::zk::CreateMode::Persistent;
-use crate::zk::SessionEvent;
-use crate::zk::ZkEvent;
-use crate::zk::tests::LIMIT;
-use crate::zk::tests::await_event;
-use crate::zk::tests::await_session;
-use crate::zk::tests::changed;
-use crate::zk::tests::children_changed;
-use crate::zk::tests::connect;
-use crate::zk::tests::connect_to;
-use crate::zk::tests::created;
-use crate::zk::tests::deleted;
-use crate::zk::tests::settle;
+use crate::support::{Relay, ZooKeeperShell, wait_until};
+use crate::test_zookeeper::{TestZooKeeper, scenarios};
+use crate::zk::CreateMode::{Ephemeral, Persistent};
+use crate::zk::tests::{
+    LIMIT, await_event, await_session, changed, children_changed, connect, connect_to, created,
+    deleted, settle,
+};
+use crate::zk::{SessionEvent, ZkEvent};
 
 scenarios! {
     crate::test_zookeeper::ServerKind::start;

@@ -1,9 +1,7 @@
 //! Brokers that advertise an address that the client cannot reach.
 
-use kafka_zk_consumer::BrokerAddressMap;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::{BrokerAddressMap, Event};
 
 use crate::members::*;
 use crate::support::*;

@@ -2,15 +2,9 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::OnBadMessage;
-use kafka_zk_consumer::StreamError;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::protocol::Codec;
-use kafka_zk_consumer::protocol::MessageSetBuilder;
-use kafka_zk_consumer::protocol::RequiredAcks;
+use kafka_zk_consumer::protocol::{Codec, MessageSetBuilder, RequiredAcks};
+use kafka_zk_consumer::{ConsumerConfigBuilder, Event, MessageStream, OnBadMessage, StreamError};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,20 +1,14 @@
 //! Consumers of brokers that fail.
 
 use std::net::TcpListener;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ErrorCode;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::embedded::Api;
-use kafka_zk_consumer::embedded::ConnectionFault;
-use kafka_zk_consumer::embedded::CreateMode;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::ResponseFault;
-use kafka_zk_consumer::protocol::MessageSetBuilder;
-use kafka_zk_consumer::protocol::RequiredAcks;
+use kafka_zk_consumer::embedded::{
+    Api, ConnectionFault, CreateMode, EmbeddedCluster, ResponseFault,
+};
+use kafka_zk_consumer::protocol::{MessageSetBuilder, RequiredAcks};
+use kafka_zk_consumer::{ErrorCode, Event};
 
 use crate::members::*;
 use crate::support::*;

@@ -3,17 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::StreamError;
-use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::net::SimpleConsumer;
-use kafka_zk_consumer::net::SimpleConsumerOptions;
-use kafka_zk_consumer::protocol::FetchRequest;
-use kafka_zk_consumer::protocol::MessageFormat;
-use kafka_zk_consumer::protocol::NewMessage;
-use kafka_zk_consumer::protocol::OffsetTime;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::{FetchRequest, MessageFormat, NewMessage, OffsetTime};
+use kafka_zk_consumer::{ConsumerConnector, StreamError, TopicPartition};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,13 +1,9 @@
 //! Logs whose new leader has lost messages.
 
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::ErrorCode;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::embedded::Api;
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::ConnectionFault;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::ResponseFault;
+use kafka_zk_consumer::embedded::{
+    Api, BrokerVersion, ConnectionFault, EmbeddedCluster, ResponseFault,
+};
+use kafka_zk_consumer::{ConsumerConnector, ErrorCode, Event};
 
 use crate::members::*;
 use crate::support::*;

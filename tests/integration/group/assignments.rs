@@ -2,16 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::PartitionAssignmentStrategy;
-use kafka_zk_consumer::RoundRobinVersion;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{
+    ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, PartitionAssignmentStrategy,
+    RoundRobinVersion,
+};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,19 +1,13 @@
 //! Members that subscribe with a topic filter.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::Events;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::TopicFilter;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{
+    ConnectorState, ConsumerConnector, Error, Event, Events, MessageStream, TopicFilter,
+};
 
 use crate::members::*;
 use crate::support::*;

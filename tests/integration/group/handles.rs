@@ -1,13 +1,10 @@
 //! Lifetime of a member: clones, streams, drops and panics.
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::ListenerResult;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::RebalanceListener;
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{
+    ConnectorState, ConsumerConnector, Event, ListenerResult, MessageStream, RebalanceListener,
+    TopicPartition,
+};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,23 +1,15 @@
 //! Rebalances and shutdowns while the application is processing messages.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::ConsumedOn;
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::ListenerResult;
-use kafka_zk_consumer::Message;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::RebalanceListener;
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{
+    ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult,
+    Message, MessageStream, RebalanceListener, TopicPartition,
+};
 use parking_lot::Mutex;
 
 use crate::members::*;

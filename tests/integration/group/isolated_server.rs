@@ -1,12 +1,9 @@
 //! A member whose ZooKeeper server is cut off from its ensemble.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::{ConnectorState, Event};
 
 use crate::members::*;
 use crate::support::*;

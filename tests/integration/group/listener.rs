@@ -1,22 +1,13 @@
 //! Rebalance listeners: order of calls, threads, positions, commits and errors.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::Events;
-use kafka_zk_consumer::ListenerResult;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::OffsetsStorage;
-use kafka_zk_consumer::RebalanceListener;
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{
+    ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, Event, Events, ListenerResult,
+    MessageStream, OffsetsStorage, RebalanceListener, TopicPartition,
+};
 
 use crate::members::*;
 use crate::support::*;

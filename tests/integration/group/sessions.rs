@@ -1,17 +1,10 @@
 //! Members of one group, and their ZooKeeper sessions.
 
-use std::sync::Arc;
-use std::sync::mpsc;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::TopicFilter;
-use kafka_zk_consumer::embedded::CreateMode;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::LocalSession;
+use kafka_zk_consumer::embedded::{CreateMode, EmbeddedCluster, LocalSession};
+use kafka_zk_consumer::{ConsumerConnector, Error, Event, TopicFilter};
 
 use crate::members::*;
 use crate::support::*;

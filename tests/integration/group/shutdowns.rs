@@ -1,21 +1,12 @@
 //! A shutdown takes less than five seconds, ends the streams and leaves no thread.
 //! Each test runs in a separate process, whose threads it counts.
 
-use std::env;
-use std::fs;
 use std::process::Command;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{env, fs, thread};
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::CreateMode;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode, EmbeddedCluster};
+use kafka_zk_consumer::{ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, Event};
 
 use crate::members::*;
 use crate::support::*;

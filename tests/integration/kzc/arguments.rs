@@ -2,8 +2,7 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 #[cfg(feature = "embedded")]
 use kafka_zk_consumer::embedded::ConnectionFault;

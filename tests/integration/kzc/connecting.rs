@@ -1,19 +1,14 @@
 //! Addresses that are wrong or not ready yet, and members that get in each other's way.
 
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::thread;
 
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::EmbeddedZooKeeperOptions;
+use kafka_zk_consumer::embedded::{EmbeddedCluster, EmbeddedZooKeeperOptions};
 use rustix::process::Signal;
 
 use super::kzc;
-use super::running::Running;
-use super::running::cluster;
-use super::running::produce;
-use super::running::run;
+use super::running::{Running, cluster, produce, run};
 use crate::members::*;
 use crate::support::*;
 

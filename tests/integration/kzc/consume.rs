@@ -2,15 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
 
 use super::kzc;
-use super::running::cluster;
-use super::running::consume;
-use super::running::produce;
-use super::running::run;
+use super::running::{cluster, consume, produce, run};
 use crate::members::*;
 use crate::support::*;
 

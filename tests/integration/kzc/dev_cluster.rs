@@ -1,14 +1,12 @@
 //! `kzc dev-cluster` and `kzc demo`.
 
-use std::io::BufRead;
-use std::io::BufReader;
+use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 
 use rustix::process::Signal;
 
 use super::kzc;
-use super::running::Running;
-use super::running::produce;
+use super::running::{Running, produce};
 
 /// Starts `kzc dev-cluster` on free ports. Returns its connect string and broker list.
 fn dev_cluster(more: &[&str]) -> (Running, String, String) {

@@ -4,9 +4,7 @@ use std::io::Write;
 
 use rustix::process::Signal;
 
-use super::running::Running;
-use super::running::cluster;
-use super::running::words;
+use super::running::{Running, cluster, words};
 use crate::members::*;
 use crate::support::*;
 

@@ -1,15 +1,11 @@
 //! What `kzc produce` writes, and how it reports failures.
 
 use std::net::TcpListener;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
-use super::running::cluster;
-use super::running::consume;
-use super::running::produce;
-use super::running::run;
+use super::running::{cluster, consume, produce, run};
 
 fn broker(cluster: &EmbeddedCluster) -> String {
     cluster.bootstrap()[0].to_string()

@@ -1,14 +1,11 @@
 //! Reports each lasting condition once, not at every attempt.
 
-use std::io::BufRead;
-use std::io::BufReader;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use kafka_zk_consumer::embedded::CreateMode;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{CreateMode, EmbeddedCluster};
 
 use crate::members::*;
 

@@ -1,12 +1,7 @@
 //! Runs `kzc` on the topic `orders` of an embedded cluster.
 
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Lines;
-use std::process::Child;
-use std::process::ChildStdout;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{BufRead, BufReader, Lines};
+use std::process::{Child, ChildStdout, Command, Stdio};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use rustix::process::Signal;

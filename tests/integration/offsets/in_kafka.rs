@@ -1,24 +1,15 @@
 //! Offsets stored in Kafka.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicI64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::ErrorCode;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::OffsetsStorage;
-use kafka_zk_consumer::embedded::Api;
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::ClusterBuilder;
-use kafka_zk_consumer::embedded::ConnectionFault;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::ResponseFault;
+use kafka_zk_consumer::embedded::{
+    Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster, ResponseFault,
+};
+use kafka_zk_consumer::{
+    ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, Event, OffsetsStorage,
+};
 
 use crate::members::*;
 use crate::support::*;

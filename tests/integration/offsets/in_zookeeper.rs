@@ -1,13 +1,9 @@
 //! Offsets stored in ZooKeeper.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::embedded::ConnectionFault;
-use kafka_zk_consumer::embedded::CreateMode;
+use kafka_zk_consumer::embedded::{ConnectionFault, CreateMode};
+use kafka_zk_consumer::{AutoOffsetReset, Error, Event};
 
 use crate::members::*;
 use crate::support::*;

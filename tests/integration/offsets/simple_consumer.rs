@@ -2,21 +2,12 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::ErrorCode;
-use kafka_zk_consumer::OffsetsStorage;
-use kafka_zk_consumer::embedded;
-use kafka_zk_consumer::embedded::Api;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::ResponseFault;
-use kafka_zk_consumer::net::ProtocolVersion;
-use kafka_zk_consumer::net::SimpleConsumer;
-use kafka_zk_consumer::net::SimpleConsumerOptions;
-use kafka_zk_consumer::protocol::FetchedOffset;
-use kafka_zk_consumer::protocol::OffsetCommitPartition;
-use kafka_zk_consumer::protocol::OffsetCommitRequest;
-use kafka_zk_consumer::protocol::OffsetFetchRequest;
+use kafka_zk_consumer::embedded::{Api, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::net::{ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::{
+    FetchedOffset, OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest,
+};
+use kafka_zk_consumer::{ConsumerConfigBuilder, Error, ErrorCode, OffsetsStorage, embedded};
 
 use crate::members::*;
 use crate::support::*;

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_zk_consumer::ErrorCode;
-use kafka_zk_consumer::embedded::Api;
-use kafka_zk_consumer::embedded::ConnectionFault;
-use kafka_zk_consumer::embedded::ResponseFault;
+use kafka_zk_consumer::embedded::{Api, ConnectionFault, ResponseFault};
 
 use crate::random_run::TOPIC;
 use crate::random_run::topic::Topic;

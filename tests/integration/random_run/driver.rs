@@ -1,18 +1,15 @@
 //! Chooses the faults.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 
 use crate::members::*;
 use crate::random_run::SETTLE_LIMIT;
-use crate::random_run::brokers::BROKERS;
-use crate::random_run::brokers::Brokers;
+use crate::random_run::brokers::{BROKERS, Brokers};
 use crate::random_run::group::Group;
 use crate::random_run::jobs::Jobs;
 use crate::random_run::observer::observe;

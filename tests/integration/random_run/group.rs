@@ -8,12 +8,9 @@ use kafka_zk_consumer::ConsumedOn;
 use parking_lot::Mutex;
 
 use crate::members::*;
-use crate::random_run::GROUP;
-use crate::random_run::JOIN_LIMIT;
-use crate::random_run::LEAVE_LIMIT;
-use crate::random_run::TOPIC;
 use crate::random_run::member::Member;
 use crate::random_run::world::World;
+use crate::random_run::{GROUP, JOIN_LIMIT, LEAVE_LIMIT, TOPIC};
 use crate::support::*;
 const MOST_MEMBERS: usize = 5;
 

@@ -1,27 +1,21 @@
 //! A member with an application that can stall and crash.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::BatchLimits;
-use kafka_zk_consumer::ConsumedOn;
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Message;
-use kafka_zk_consumer::MessageStream;
+use kafka_zk_consumer::{
+    BatchLimits, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, Message,
+    MessageStream,
+};
 use parking_lot::Mutex;
 
-use crate::random_run::CALL_LIMIT;
-use crate::random_run::TOPIC;
 use crate::random_run::delivery::Delivery;
 use crate::random_run::pool::Work;
 use crate::random_run::record::Record;
+use crate::random_run::{CALL_LIMIT, TOPIC};
 
 /// Controls a member's threads.
 #[derive(Default)]

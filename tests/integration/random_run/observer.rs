@@ -1,15 +1,13 @@
 //! Reads the group's owners and offsets in ZooKeeper continuously.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::LocalSession;
 
-use crate::random_run::GROUP;
-use crate::random_run::TOPIC;
 use crate::random_run::topic::Topic;
 use crate::random_run::world::World;
+use crate::random_run::{GROUP, TOPIC};
 
 /// Reads all owners and offsets again and again until the run is over.
 pub(super) fn observe(world: &World) {

@@ -1,16 +1,13 @@
 //! Observations of a run, and the rules that they must obey.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::time::Duration;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use crate::random_run::claims::Claims;
 use crate::random_run::delivery::Delivery;
-use crate::random_run::topic::Log;
-use crate::random_run::topic::Topic;
+use crate::random_run::topic::{Log, Topic};
 
 /// Longest delay until a member notices that its session was expired early.
 const EXPIRY_NOTICED: Duration = Duration::from_millis(2500);

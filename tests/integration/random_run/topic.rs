@@ -1,8 +1,7 @@
 //! The topic that the group consumes.
 
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Message;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{Error, Message};
 
 use crate::random_run::TOPIC;
 

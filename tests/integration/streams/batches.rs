@@ -1,13 +1,9 @@
 //! Streams of several topics, and their batches.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::BatchLimits;
-use kafka_zk_consumer::Message;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::TopicFilter;
+use kafka_zk_consumer::{BatchLimits, Message, MessageStream, TopicFilter};
 
 use crate::members::*;
 use crate::support::*;

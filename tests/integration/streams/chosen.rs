@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::ConnectorState;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
+use kafka_zk_consumer::{ConnectorState, Error, Event};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,19 +1,13 @@
 //! Pauses, seeks, starts by time, and missing offsets.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::StreamError;
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::protocol::OffsetTime;
+use kafka_zk_consumer::{
+    AutoOffsetReset, ConsumerConnector, Error, Event, StreamError, TopicPartition,
+};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,14 +1,10 @@
 //! Streams that end where the logs end, with `stop.at.end`.
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::StreamError;
-use kafka_zk_consumer::TopicFilter;
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{
+    AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream, StreamError,
+    TopicFilter, TopicPartition,
+};
 
 use crate::members::*;
 use crate::support::*;

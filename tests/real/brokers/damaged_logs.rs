@@ -4,8 +4,7 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::Path;
 
-use kafka_zk_consumer::OnBadMessage;
-use kafka_zk_consumer::StreamError;
+use kafka_zk_consumer::{OnBadMessage, StreamError};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,16 +1,10 @@
 //! Timestamps, headers, zstd and transactions of message formats 1 and 2.
 
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kafka_zk_consumer::IsolationLevel;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::net::SimpleConsumer;
-use kafka_zk_consumer::net::SimpleConsumerOptions;
-use kafka_zk_consumer::protocol::OffsetTime;
-use kafka_zk_consumer::protocol::Timestamp;
-use kafka_zk_consumer::protocol::TimestampType;
+use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::{OffsetTime, Timestamp, TimestampType};
+use kafka_zk_consumer::{IsolationLevel, MessageStream};
 
 use crate::members::*;
 use crate::support::*;

@@ -1,11 +1,9 @@
 //! Pauses, seeks, starts by time, and streams that end where the logs end.
 
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::StreamError;
 use kafka_zk_consumer::protocol::OffsetTime;
+use kafka_zk_consumer::{AutoOffsetReset, StreamError};
 
 use crate::members::*;
 use crate::support::*;

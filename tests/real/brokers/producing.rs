@@ -1,22 +1,14 @@
 //! `kzc produce` and clients that detect the version of a broker.
 
 use std::io::Write;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::net::ProtocolVersion;
-use kafka_zk_consumer::net::SimpleConsumer;
-use kafka_zk_consumer::net::SimpleConsumerOptions;
-use kafka_zk_consumer::protocol::FetchRequest;
-use kafka_zk_consumer::protocol::MessageAndOffset;
-use kafka_zk_consumer::protocol::OffsetTime;
+use kafka_zk_consumer::net::{ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::{FetchRequest, MessageAndOffset, OffsetTime};
 
 use crate::servers::run_kcat;
 use crate::support::*;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::protocol::Codec;
-use kafka_zk_consumer::protocol::MessageSetBuilder;
+use kafka_zk_consumer::protocol::{Codec, MessageSetBuilder};
 
 use crate::members::*;
 use crate::support::*;

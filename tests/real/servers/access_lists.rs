@@ -3,8 +3,7 @@
 use std::process::Command;
 use std::time::Instant;
 
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
+use kafka_zk_consumer::{ConsumerConnector, Error};
 
 use crate::members::*;
 use crate::support::*;

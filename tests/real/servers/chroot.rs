@@ -1,7 +1,6 @@
 //! A cluster whose nodes are below a chroot.
 
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Error;
+use kafka_zk_consumer::{ConsumerConnector, Error};
 
 use crate::members::*;
 use crate::support::*;

@@ -3,8 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use kafka_zk_consumer::embedded::EmbeddedZooKeeper;
-use kafka_zk_consumer::embedded::EmbeddedZooKeeperOptions;
+use kafka_zk_consumer::embedded::{EmbeddedZooKeeper, EmbeddedZooKeeperOptions};
 
 use crate::support::*;
 

@@ -1,7 +1,6 @@
 //! A group on a ZooKeeper ensemble whose servers fail.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::Event;
 

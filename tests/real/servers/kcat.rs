@@ -2,17 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConsumerConfig;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Message;
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
+use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, ConsumerConnector, Message};
 
 /// Time limit in seconds for one run.
 const LIMIT: &str = "60";

@@ -1,14 +1,9 @@
 //! Tests of the support code for real servers.
 
-use std::env;
-use std::fs;
-use std::io;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Read;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Command, Stdio};
 use std::time::Duration;
+use std::{env, fs, io};
 
 use crate::support::*;
 

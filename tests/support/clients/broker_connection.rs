@@ -1,8 +1,7 @@
 //! A minimal Kafka client that produces messages and reads metadata and offsets.
 
 use std::io;
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 

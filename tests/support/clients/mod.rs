@@ -5,9 +5,7 @@ mod record_batch;
 mod transaction;
 mod zookeeper_shell;
 
-pub use broker_connection::BrokerConnection;
-pub use broker_connection::WantedOffsets;
+pub use broker_connection::{BrokerConnection, WantedOffsets};
 pub use record_batch::RecordBatch;
 pub use transaction::Transaction;
-pub use zookeeper_shell::NodeStat;
-pub use zookeeper_shell::ZooKeeperShell;
+pub use zookeeper_shell::{NodeStat, ZooKeeperShell};

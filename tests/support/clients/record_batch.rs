@@ -1,7 +1,6 @@
 //! Batches of message format 2.
 
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::broker_connection::crc;
 

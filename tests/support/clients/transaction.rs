@@ -3,13 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use super::broker_connection::Reply;
-use super::broker_connection::check;
-use super::broker_connection::put_string;
-use super::broker_connection::put_topic;
-use crate::support::BrokerConnection;
-use crate::support::RecordBatch;
-use crate::support::wait_for;
+use super::broker_connection::{Reply, check, put_string, put_topic};
+use crate::support::{BrokerConnection, RecordBatch, wait_for};
 
 const FIND_COORDINATOR: i16 = 10;
 const INIT_PRODUCER_ID: i16 = 22;

@@ -1,17 +1,11 @@
 //! A minimal ZooKeeper client, independent of the one under test.
 
-use std::io;
-use std::io::Read;
-use std::io::Write;
-use std::net::TcpStream;
-use std::net::ToSocketAddrs;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::mpsc;
-use std::sync::mpsc::RecvTimeoutError;
-use std::sync::mpsc::Sender;
-use std::thread;
+use std::io::{Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::sync::mpsc::{RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
+use std::{io, thread};
 
 const CREATE: i32 = 1;
 const DELETE: i32 = 2;

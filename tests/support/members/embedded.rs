@@ -3,16 +3,12 @@
 use std::time::Duration;
 
 use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::embedded::ClusterBuilder;
-use kafka_zk_consumer::embedded::ConnectionFault;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::EmbeddedZooKeeperOptions;
+use kafka_zk_consumer::embedded::{
+    BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster, EmbeddedZooKeeperOptions,
+};
 
 use super::produce_numbers;
-use crate::support::Cluster;
-use crate::support::KafkaVersion;
-use crate::support::Version;
+use crate::support::{Cluster, KafkaVersion, Version};
 
 /// Configures a cluster whose ZooKeeper grants the session timeouts that the real one of the tests grants.
 pub(crate) fn quick_cluster() -> ClusterBuilder {

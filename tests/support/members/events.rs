@@ -1,11 +1,8 @@
 //! Waits for reports of a connector.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::Events;
+use kafka_zk_consumer::{ConsumerConnector, Event, Events};
 
 use crate::support::LIMIT;
 

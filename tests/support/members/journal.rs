@@ -1,12 +1,10 @@
 //! All deliveries of a test, and checks for gaps and repeats.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use crate::support::LIMIT;
-use crate::support::wait_until;
+use crate::support::{LIMIT, wait_until};
 
 /// A message delivered to a member.
 #[derive(Clone, Debug)]

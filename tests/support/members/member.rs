@@ -1,25 +1,16 @@
 //! A member that records its messages in a journal, and its events.
 
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{
+    ConsumerConfigBuilder, ConsumerConnector, Event, MessageStream, TopicPartition,
+};
 
-use super::Delivery;
-use super::Journal;
-use super::TOPIC;
-use super::parse_numbered;
-use super::streams;
-use super::value;
-use crate::support::LIMIT;
-use crate::support::wait_for;
+use super::{Delivery, Journal, TOPIC, parse_numbered, streams, value};
+use crate::support::{LIMIT, wait_for};
 
 /// A member in this process that records its messages in a journal.
 pub(crate) struct Member {

@@ -1,16 +1,13 @@
 //! Messages with the value `<partition>/<number>`.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::ops::Range;
 
 use kafka_zk_consumer::Message;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
-use crate::support::Cluster;
-use crate::support::LIMIT;
-use crate::support::wait_until;
+use crate::support::{Cluster, LIMIT, wait_until};
 
 /// Message numbers by partition, in the order of delivery.
 pub(crate) type Numbers = BTreeMap<i32, Vec<i64>>;

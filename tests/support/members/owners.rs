@@ -2,12 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::GROUP;
-use super::TOPIC;
-use crate::support::Cluster;
-use crate::support::LIMIT;
-use crate::support::ZooKeeperShell;
-use crate::support::wait_until;
+use super::{GROUP, TOPIC};
+use crate::support::{Cluster, LIMIT, ZooKeeperShell, wait_until};
 
 /// Owning thread of each partition of a topic.
 pub(crate) type Owners = BTreeMap<i32, String>;

@@ -2,13 +2,9 @@
 
 use std::time::Duration;
 
-use super::Journal;
-use super::Member;
-use super::NumberedProducer;
-use super::Watch;
-use super::member_config;
-use super::wait_for_owners;
-use super::watch_ownership;
+use super::{
+    Journal, Member, NumberedProducer, Watch, member_config, wait_for_owners, watch_ownership,
+};
 use crate::support::ZooKeeperShell;
 
 /// The members `a` and `b`, with one partition each of a topic that receives messages.

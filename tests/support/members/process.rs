@@ -1,10 +1,7 @@
 //! Members in other processes.
 
-use std::io::BufRead;
-use std::io::BufReader;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::thread;
 use std::thread::JoinHandle;
@@ -12,10 +9,7 @@ use std::thread::JoinHandle;
 use parking_lot::Mutex;
 use rustix::process::Signal;
 
-use crate::support::LIMIT;
-use crate::support::send_signal;
-use crate::support::wait_for;
-use crate::support::wait_until;
+use crate::support::{LIMIT, send_signal, wait_for, wait_until};
 
 /// `kzc consume` with the settings of [`config`], for [`Process::start`].
 pub(crate) fn kzc_consume(zookeeper: &str, group: &str, topic: &str) -> Command {

@@ -1,20 +1,14 @@
 //! Appends numbered messages all the time.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc;
-use std::sync::mpsc::RecvTimeoutError;
-use std::sync::mpsc::Sender;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, Sender};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::numbered;
-use crate::support::BrokerConnection;
-use crate::support::Cluster;
-use crate::support::LIMIT;
-use crate::support::wait_until;
+use crate::support::{BrokerConnection, Cluster, LIMIT, wait_until};
 
 /// Appends numbered messages to each partition, one at a time, each acknowledged by all in-sync replicas.
 ///

@@ -1,30 +1,19 @@
 //! Threads that collect the messages of streams.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::BatchLimits;
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Message;
-use kafka_zk_consumer::MessageStream;
-use kafka_zk_consumer::StreamError;
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{
+    BatchLimits, ConsumerConfigBuilder, ConsumerConnector, Message, MessageStream, StreamError,
+    TopicPartition,
+};
 
-use super::Numbers;
-use super::connect;
-use super::numbers;
-use super::value;
-use super::values;
-use crate::support::LIMIT;
-use crate::support::POLL;
+use super::{Numbers, connect, numbers, value, values};
+use crate::support::{LIMIT, POLL};
 
 /// Longest time for a shutdown.
 pub(crate) const SHUTDOWN_LIMIT: Duration = Duration::from_secs(5);

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConsumerConfig;
-use kafka_zk_consumer::ConsumerConfigBuilder;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::OffsetsStorage;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{
+    AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage,
+};
 
 use crate::support::LIMIT;
 

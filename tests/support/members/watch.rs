@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::TopicPartition;
 
-use super::Member;
-use super::offset_path;
+use super::{Member, offset_path};
 use crate::support::ZooKeeperShell;
 
 /// Repeats a check until [`finish`](Self::finish) or the first error.

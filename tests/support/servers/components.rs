@@ -1,8 +1,7 @@
 //! Locations of the jars.
 
 use std::env;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Jars installed by `tests/setup.sh`.
 pub struct Components;

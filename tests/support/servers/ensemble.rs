@@ -2,11 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::Relay;
-use crate::support::ZooKeeper;
-use crate::support::ZooKeeperVersion;
-use crate::support::free_port;
-use crate::support::wait_for;
+use crate::support::{Relay, ZooKeeper, ZooKeeperVersion, free_port, wait_for};
 
 const SERVERS: usize = 3;
 const ELECTION_LIMIT: Duration = Duration::from_secs(90);

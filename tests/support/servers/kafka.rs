@@ -2,18 +2,14 @@
 
 use std::fs;
 use std::net::TcpStream;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::support::JavaCommand;
-use crate::support::JavaProcess;
-use crate::support::KafkaVersion;
-use crate::support::ZooKeeperShell;
-use crate::support::free_port;
-use crate::support::wait_until;
+use crate::support::{
+    JavaCommand, JavaProcess, KafkaVersion, ZooKeeperShell, free_port, wait_until,
+};
 
 const START_LIMIT: Duration = Duration::from_secs(180);
 const STOP_LIMIT: Duration = Duration::from_secs(90);

@@ -6,11 +6,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::support::Components;
-use crate::support::JavaCommand;
-use crate::support::JavaProcess;
-use crate::support::free_port;
-use crate::support::wait_until;
+use crate::support::{Components, JavaCommand, JavaProcess, free_port, wait_until};
 
 const START_LIMIT: Duration = Duration::from_secs(180);
 

@@ -2,8 +2,7 @@
 
 use std::net::TcpListener;
 use std::process;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 const FIRST: u32 = 12_000;
 const COUNT: u32 = 20_000;

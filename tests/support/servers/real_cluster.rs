@@ -2,19 +2,12 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::support::Cluster;
-use crate::support::Kafka;
-use crate::support::KafkaVersion;
-use crate::support::Version;
-use crate::support::ZooKeeper;
-use crate::support::ZooKeeperVersion;
-use crate::support::cluster::read_topic;
-use crate::support::cluster::replicas;
-use crate::support::cluster::topic_path;
-use crate::support::wait_until;
+use crate::support::cluster::{read_topic, replicas, topic_path};
+use crate::support::{
+    Cluster, Kafka, KafkaVersion, Version, ZooKeeper, ZooKeeperVersion, wait_until,
+};
 
 /// Longest wait for the controller to process a node in `/admin`.
 const ADMIN_LIMIT: Duration = Duration::from_secs(60);

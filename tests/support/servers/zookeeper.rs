@@ -1,23 +1,14 @@
 //! A real ZooKeeper server.
 
-use std::fs;
-use std::io;
-use std::io::Read;
-use std::io::Write;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use tempfile::TempDir;
 
-use crate::support::Components;
-use crate::support::JavaCommand;
-use crate::support::JavaProcess;
-use crate::support::KafkaVersion;
-use crate::support::free_port;
-use crate::support::wait_until;
+use crate::support::{Components, JavaCommand, JavaProcess, KafkaVersion, free_port, wait_until};
 
 const START_LIMIT: Duration = Duration::from_secs(180);
 

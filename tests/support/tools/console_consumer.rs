@@ -1,21 +1,14 @@
 //! Kafka's console consumer as a member of a group.
 
-use std::fs;
-use std::io::BufRead;
-use std::io::BufReader;
+use std::io::{BufRead, BufReader};
 use std::process::ChildStdout;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use tempfile::TempDir;
 
-use crate::support::JavaCommand;
-use crate::support::JavaProcess;
-use crate::support::KafkaVersion;
-use crate::support::POLL;
+use crate::support::{JavaCommand, JavaProcess, KafkaVersion, POLL};
 
 const STOP_LIMIT: Duration = Duration::from_secs(90);
 

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::JavaCommand;
-use crate::support::KafkaVersion;
+use crate::support::{JavaCommand, KafkaVersion};
 
 const LIMIT: Duration = Duration::from_secs(180);
 

@@ -1,17 +1,14 @@
 //! Measures the throughput of the JVM consumer.
 
 use std::collections::HashSet;
-use std::io::BufRead;
-use std::io::BufReader;
+use std::io::{BufRead, BufReader};
 use std::process::ChildStdout;
 use std::sync::mpsc;
 use std::sync::mpsc::Receiver;
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::support::JavaCommand;
-use crate::support::KafkaVersion;
+use crate::support::{JavaCommand, KafkaVersion};
 
 const LIMIT: Duration = Duration::from_secs(600);
 const DAY: u64 = 24 * 60 * 60 * 1000;

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::support::JavaCommand;
-use crate::support::JavaProcess;
-use crate::support::KafkaVersion;
+use crate::support::{JavaCommand, JavaProcess, KafkaVersion};
 
 const STOP_LIMIT: Duration = Duration::from_secs(60);
 

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use console::style;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::embedded::PartitionDescription;
+use kafka_zk_consumer::embedded::{EmbeddedCluster, PartitionDescription};
 
 use crate::cli::commands::demo::demo_member::DemoMember;
 use crate::cli::commands::demo::ledger::Ledger;

@@ -7,12 +7,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use console::style;
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::ConsumerConfig;
-use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::Event;
-use kafka_zk_consumer::MessageStream;
 use kafka_zk_consumer::net::BrokerAddress;
+use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, ConsumerConnector, Event, MessageStream};
 
 use crate::cli::commands::demo::ledger::Ledger;
 use crate::cli::commands::demo::report::Rebalance;

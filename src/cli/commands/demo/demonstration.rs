@@ -1,16 +1,13 @@
 //! The schedule of the demo.
 
-use std::io;
 use std::io::Write;
 use std::sync::Arc;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use log::LevelFilter;
 
-use crate::cli::commands::demo::demo_cluster::DemoCluster;
-use crate::cli::commands::demo::demo_cluster::TOPIC;
+use crate::cli::commands::demo::demo_cluster::{DemoCluster, TOPIC};
 use crate::cli::commands::demo::ledger::Ledger;
 use crate::cli::commands::demo::message_writer::MessageWriter;
 use crate::cli::commands::demo::screen::Screen;

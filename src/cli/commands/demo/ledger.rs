@@ -5,9 +5,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use crate::cli::commands::demo::report::LeaderChange;
-use crate::cli::commands::demo::report::Rebalance;
-use crate::cli::commands::demo::report::Report;
+use crate::cli::commands::demo::report::{LeaderChange, Rebalance, Report};
 
 /// A record of all messages, shared by the writer and the members.
 #[derive(Debug, Default)]

@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::Error;
 use kafka_zk_consumer::net::BrokerAddress;
-use kafka_zk_consumer::protocol::MessageSet;
-use kafka_zk_consumer::protocol::MessageSetBuilder;
+use kafka_zk_consumer::protocol::{MessageSet, MessageSetBuilder};
 
 use crate::cli::commands::demo::ledger::Ledger;
 use crate::cli::commands::producer::Producer;

@@ -1,17 +1,13 @@
 //! The table of brokers and members.
 
-use std::collections::BTreeSet;
-use std::collections::HashMap;
-use std::time::Duration;
-use std::time::Instant;
+use std::collections::{BTreeSet, HashMap};
+use std::time::{Duration, Instant};
 
 use console::style;
 use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::embedded::BrokerDescription;
-use kafka_zk_consumer::embedded::ClusterDescription;
+use kafka_zk_consumer::embedded::{BrokerDescription, ClusterDescription};
 
-use crate::cli::commands::demo::demo_cluster::DemoCluster;
-use crate::cli::commands::demo::demo_cluster::TOPIC;
+use crate::cli::commands::demo::demo_cluster::{DemoCluster, TOPIC};
 use crate::cli::commands::demo::demo_member::DemoMember;
 use crate::cli::commands::demo::ledger::MessageCounts;
 

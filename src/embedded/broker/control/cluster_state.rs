@@ -1,20 +1,14 @@
 //! The state that all brokers of a cluster share.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
-use parking_lot::Condvar;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
-use crate::cluster::Broker;
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker_settings::BrokerSettings;
-use crate::embedded::broker_version::Behaviour;
-use crate::embedded::broker_version::BrokerVersion;
+use crate::embedded::broker_version::{Behaviour, BrokerVersion};
 use crate::error::ErrorCode;
 use crate::protocol::MessageFormat;
 use crate::thread::StopSignal;

@@ -2,19 +2,14 @@
 
 use std::fs;
 use std::sync::Arc;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use parking_lot::Mutex;
 
-use crate::cluster::BrokerAddress;
-use crate::cluster::TopicPartition;
-use crate::embedded::broker::control::cluster_state::BrokerState;
-use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::control::cluster_state::SharedState;
+use crate::cluster::{BrokerAddress, TopicPartition};
+use crate::embedded::broker::control::cluster_state::{BrokerState, ClusterState, SharedState};
 use crate::embedded::broker::control::registry::Registry;
-use crate::embedded::broker::control::replica_assignment::new_partitions;
-use crate::embedded::broker::control::replica_assignment::spread;
+use crate::embedded::broker::control::replica_assignment::{new_partitions, spread};
 use crate::embedded::broker::control::stored_topic::stored_topics;
 use crate::embedded::broker::control::topic_name;
 use crate::embedded::broker::control::zookeeper_updates::ZooKeeperUpdates;

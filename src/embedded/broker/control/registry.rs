@@ -3,18 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde_json::Map;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
 use crate::cluster::TopicPartition;
 use crate::embedded::broker::control::cluster_state::BrokerState;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::clock::milliseconds_now;
-use crate::embedded::zookeeper::CreateMode;
-use crate::embedded::zookeeper::EmbeddedZooKeeper;
-use crate::embedded::zookeeper::LocalSession;
-use crate::embedded::zookeeper::NodeError;
+use crate::embedded::zookeeper::{CreateMode, EmbeddedZooKeeper, LocalSession, NodeError};
 
 /// Nodes that a broker of 0.8.2 creates when it starts.
 const LAYOUT: [&str; 7] = [

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::cluster::TopicPartition;
-use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::control::cluster_state::SharedState;
+use crate::embedded::broker::control::cluster_state::{ClusterState, SharedState};
 use crate::embedded::broker::control::registry::Registry;
 use crate::embedded::zookeeper::NodeError;
 

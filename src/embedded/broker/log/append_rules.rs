@@ -5,16 +5,10 @@ use bytes::Bytes;
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition_log::StoredEntry;
 use crate::error::ErrorCode;
-use crate::protocol::Codec;
-use crate::protocol::ConversionError;
-use crate::protocol::Entry;
-use crate::protocol::EntryCursor;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSet;
-use crate::protocol::OuterEntries;
-use crate::protocol::SetEnd;
-use crate::protocol::rebuild;
-use crate::protocol::set_log_append_time;
+use crate::protocol::{
+    Codec, ConversionError, Entry, EntryCursor, MessageFormat, MessageSet, OuterEntries, SetEnd,
+    rebuild, set_log_append_time,
+};
 
 /// The settings by which one broker stores a produced set.
 #[derive(Clone, Copy, Debug)]

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use crate::embedded::broker::log::append_rules::AppendRules;
 use crate::embedded::broker::log::partition_log::PartitionLog;
@@ -303,8 +302,7 @@ fn follow(log: &mut PartitionLog, leader: &PartitionLog) {
 mod tests {
     use super::*;
     use crate::embedded::broker::log::partition_log::Oversize;
-    use crate::protocol::MessageFormat;
-    use crate::protocol::MessageSetBuilder;
+    use crate::protocol::{MessageFormat, MessageSetBuilder};
 
     const RULES: AppendRules = AppendRules {
         max_bytes: 100,

@@ -1,14 +1,11 @@
 //! The log of one replica.
 
 use std::collections::VecDeque;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 
-use crate::protocol::MessageFormat;
-use crate::protocol::OffsetTime;
-use crate::protocol::OuterEntries;
+use crate::protocol::{MessageFormat, OffsetTime, OuterEntries};
 
 /// A log of message set entries, divided into segments.
 ///

@@ -1,20 +1,15 @@
 //! The files of one partition.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::fs;
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{fs, io};
 
 use bytes::Bytes;
 
-use crate::embedded::broker::log::partition_log::PartitionLog;
-use crate::embedded::broker::log::partition_log::StoredEntry;
-use crate::protocol::EntryCursor;
-use crate::protocol::OuterEntries;
+use crate::embedded::broker::log::partition_log::{PartitionLog, StoredEntry};
+use crate::protocol::{EntryCursor, OuterEntries};
 
 /// The folder of one log. Each segment is a file, named by its base offset, that contains a message set.
 ///

@@ -4,25 +4,14 @@ use bytes::Bytes;
 
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::broker::log::partition_log::Oversize;
-use crate::embedded::broker::log::partition_log::PartitionLog;
-use crate::embedded::broker::log::partition_log::ReadError;
+use crate::embedded::broker::log::partition_log::{Oversize, PartitionLog, ReadError};
 use crate::embedded::broker::requests::fetch_sessions::SessionFetch;
-use crate::embedded::broker::requests::request_handler::Context;
-use crate::embedded::broker::requests::request_handler::RequestHandler;
+use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
 use crate::error::ErrorCode;
-use crate::protocol::ConversionError;
-use crate::protocol::FetchPartition;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchResponse;
-use crate::protocol::FetchedPartition;
-use crate::protocol::IsolationLevel;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSet;
-use crate::protocol::OuterEntries;
-use crate::protocol::PartitionHeader;
-use crate::protocol::Replica;
-use crate::protocol::down_convert;
+use crate::protocol::{
+    ConversionError, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, IsolationLevel,
+    MessageFormat, MessageSet, OuterEntries, PartitionHeader, Replica, down_convert,
+};
 
 struct Found {
     high_watermark: i64,

@@ -1,14 +1,10 @@
 //! Fetch sessions (KIP-227), which let a request name only the partitions that changed.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
-use crate::protocol::FetchMetadata;
-use crate::protocol::FetchPartition;
-use crate::protocol::FetchRequest;
-use crate::protocol::FetchedPartition;
+use crate::protocol::{FetchMetadata, FetchPartition, FetchRequest, FetchedPartition};
 
 /// `max.incremental.fetch.session.cache.slots`
 const MAX_SESSIONS: usize = 1000;

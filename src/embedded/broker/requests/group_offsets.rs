@@ -3,28 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
-use crate::cluster::java_hash;
-use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::control::cluster_state::OFFSETS_TOPIC;
-use crate::embedded::broker::requests::offset_record::OffsetKey;
-use crate::embedded::broker::requests::offset_record::OffsetValue;
-use crate::embedded::broker::requests::request_handler::Context;
-use crate::embedded::broker::requests::request_handler::RequestHandler;
+use crate::cluster::{TopicPartition, java_hash};
+use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC};
+use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue};
+use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
 use crate::embedded::clock::milliseconds_now;
 use crate::error::ErrorCode;
-use crate::protocol::CommittedOffset;
-use crate::protocol::FetchedOffset;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::FindCoordinatorResponse;
-use crate::protocol::MessageSet;
-use crate::protocol::MessageSetBuilder;
-use crate::protocol::OffsetCommitPartition;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetCommitResponse;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetFetchResponse;
-use crate::protocol::RequiredAcks;
+use crate::protocol::{
+    CommittedOffset, FetchedOffset, FindCoordinatorRequest, FindCoordinatorResponse, MessageSet,
+    MessageSetBuilder, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse, RequiredAcks,
+};
 use crate::thread::StopSignal;
 
 /// `offsets.commit.timeout.ms`

@@ -1,14 +1,12 @@
 //! Responses about the end offsets of leader epochs.
 
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::broker::requests::request_handler::Context;
-use crate::embedded::broker::requests::request_handler::RequestHandler;
+use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
 use crate::error::ErrorCode;
-use crate::protocol::EpochEndOffset;
-use crate::protocol::EpochOfPartition;
-use crate::protocol::OffsetForLeaderEpochRequest;
-use crate::protocol::OffsetForLeaderEpochResponse;
-use crate::protocol::OuterEntries;
+use crate::protocol::{
+    EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    OuterEntries,
+};
 
 impl RequestHandler {
     pub(crate) fn offset_for_leader_epoch(

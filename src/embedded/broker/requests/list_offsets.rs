@@ -2,17 +2,12 @@
 
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::requests::fetch::readable;
-use crate::embedded::broker::requests::request_handler::Context;
-use crate::embedded::broker::requests::request_handler::RequestHandler;
+use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
 use crate::error::ErrorCode;
-use crate::protocol::ListOffsetsPartition;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::ListOffsetsResponse;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSet;
-use crate::protocol::OffsetTime;
-use crate::protocol::PartitionOffsets;
-use crate::protocol::Replica;
+use crate::protocol::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, MessageFormat, MessageSet,
+    OffsetTime, PartitionOffsets, Replica,
+};
 
 impl RequestHandler {
     pub(crate) fn list_offsets(

@@ -1,22 +1,16 @@
 //! Responses to metadata requests, which can create topics.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::Broker;
-use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::control::cluster_state::OFFSETS_TOPIC;
+use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC};
 use crate::embedded::broker::control::replica_assignment::spread;
 use crate::embedded::broker::control::topic_name;
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::broker::requests::request_handler::Context;
-use crate::embedded::broker::requests::request_handler::RequestHandler;
+use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
 use crate::embedded::broker_version::Behaviour;
 use crate::error::ErrorCode;
-use crate::protocol::MetadataRequest;
-use crate::protocol::MetadataResponse;
-use crate::protocol::PartitionMetadata;
-use crate::protocol::TopicMetadata;
+use crate::protocol::{MetadataRequest, MetadataResponse, PartitionMetadata, TopicMetadata};
 
 impl RequestHandler {
     /// Describes topics, and creates missing ones if `auto.create.topics.enable` is set.

@@ -1,9 +1,7 @@
 //! Keys and values of the messages in the offsets topic.
 
 use crate::cluster::TopicPartition;
-use crate::protocol::DecodeError;
-use crate::protocol::Reader;
-use crate::protocol::Writer;
+use crate::protocol::{DecodeError, Reader, Writer};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct OffsetKey {

@@ -3,22 +3,16 @@
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
-use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::control::cluster_state::OFFSETS_TOPIC;
+use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC};
 use crate::embedded::broker::log::append_rules::AppendRules;
 use crate::embedded::broker::log::partition::Appended;
-use crate::embedded::broker::requests::request_handler::Context;
-use crate::embedded::broker::requests::request_handler::RequestHandler;
+use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
 use crate::embedded::clock::milliseconds_now;
 use crate::error::ErrorCode;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSet;
-use crate::protocol::OuterEntries;
-use crate::protocol::ProducePartition;
-use crate::protocol::ProduceRequest;
-use crate::protocol::ProduceResponse;
-use crate::protocol::ProducedPartition;
-use crate::protocol::RequiredAcks;
+use crate::protocol::{
+    MessageFormat, MessageSet, OuterEntries, ProducePartition, ProduceRequest, ProduceResponse,
+    ProducedPartition, RequiredAcks,
+};
 use crate::thread::StopSignal;
 
 impl RequestHandler {

@@ -10,26 +10,14 @@ use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
 use crate::embedded::broker::requests::group_offsets::LoadedOffsets;
-use crate::embedded::broker_version::Behaviour;
-use crate::embedded::broker_version::Unreadable;
-use crate::embedded::faults::Api;
-use crate::embedded::faults::BrokerFaults;
-use crate::embedded::faults::ResponseFault;
+use crate::embedded::broker_version::{Behaviour, Unreadable};
+use crate::embedded::faults::{Api, BrokerFaults, ResponseFault};
 use crate::error::ErrorCode;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::ApiVersionsResponse;
-use crate::protocol::FetchRequest;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::MetadataRequest;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetForLeaderEpochRequest;
-use crate::protocol::ProduceRequest;
-use crate::protocol::Reader;
-use crate::protocol::Request;
-use crate::protocol::RequestHeader;
-use crate::protocol::response_frame;
+use crate::protocol::{
+    ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FindCoordinatorRequest,
+    ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
+    OffsetForLeaderEpochRequest, ProduceRequest, Reader, Request, RequestHeader, response_frame,
+};
 use crate::thread::StopSignal;
 
 type Encoded<'a, R> = (&'a RequestHeader, &'a mut Reader<R>, &'a StopSignal);

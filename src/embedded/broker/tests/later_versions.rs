@@ -2,29 +2,13 @@
 
 use super::*;
 use crate::error::ErrorCode;
-use crate::protocol::ApiVersionsRequest;
-use crate::protocol::Codec;
-use crate::protocol::FetchMetadata;
-use crate::protocol::FetchRequest;
-use crate::protocol::FindCoordinatorRequest;
-use crate::protocol::ListOffsetsRequest;
-use crate::protocol::MessageFormat;
-use crate::protocol::MessageSetBuilder;
-use crate::protocol::MetadataRequest;
-use crate::protocol::NewMessage;
-use crate::protocol::OffsetCommitPartition;
-use crate::protocol::OffsetCommitRequest;
-use crate::protocol::OffsetFetchRequest;
-use crate::protocol::OffsetTime;
-use crate::protocol::OuterEntries;
-use crate::protocol::PartitionOffsets;
-use crate::protocol::ProducePartition;
-use crate::protocol::ProduceRequest;
-use crate::protocol::ProducedPartition;
-use crate::protocol::Request;
-use crate::protocol::Timestamp;
-use crate::protocol::TimestampType;
-use crate::protocol::request_frame;
+use crate::protocol::{
+    ApiVersionsRequest, Codec, FetchMetadata, FetchRequest, FindCoordinatorRequest,
+    ListOffsetsRequest, MessageFormat, MessageSetBuilder, MetadataRequest, NewMessage,
+    OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest, OffsetTime, OuterEntries,
+    PartitionOffsets, ProducePartition, ProduceRequest, ProducedPartition, Request, Timestamp,
+    TimestampType, request_frame,
+};
 
 const HEADER: (&str, Option<&[u8]>) = ("trace", Some(b"7"));
 

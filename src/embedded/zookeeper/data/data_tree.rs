@@ -1,21 +1,14 @@
 //! The tree of nodes, and the writes that change it.
 
-use std::collections::BTreeSet;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::mem;
 
-use crate::embedded::zookeeper::data::node::ChildCounters;
-use crate::embedded::zookeeper::data::node::DataVersion;
-use crate::embedded::zookeeper::data::node::Node;
+use crate::embedded::zookeeper::data::node::{ChildCounters, DataVersion, Node};
 use crate::embedded::zookeeper::data::node_path;
 use crate::embedded::zookeeper::data::node_path::SYSTEM_NODES;
-use crate::embedded::zookeeper::data::transaction::Acl;
-use crate::embedded::zookeeper::data::transaction::Change;
-use crate::embedded::zookeeper::data::transaction::CreateMode;
-use crate::embedded::zookeeper::data::transaction::Moment;
-use crate::embedded::zookeeper::data::transaction::NodeError;
-use crate::embedded::zookeeper::data::transaction::Operation;
-use crate::embedded::zookeeper::data::transaction::WriteOutcome;
+use crate::embedded::zookeeper::data::transaction::{
+    Acl, Change, CreateMode, Moment, NodeError, Operation, WriteOutcome,
+};
 
 /// All nodes, by full path.
 #[derive(Clone, Debug)]

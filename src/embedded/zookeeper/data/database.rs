@@ -1,7 +1,6 @@
 //! Executes transactions, and sends watch events.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -9,22 +8,16 @@ use std::time::Duration;
 
 use crate::embedded::zookeeper::data::data_tree::DataTree;
 use crate::embedded::zookeeper::data::journal::Journal;
-use crate::embedded::zookeeper::data::node::Node;
-use crate::embedded::zookeeper::data::node::Stat;
-use crate::embedded::zookeeper::data::session::EventSink;
-use crate::embedded::zookeeper::data::session::OpenSession;
-use crate::embedded::zookeeper::data::session::SessionInfo;
-use crate::embedded::zookeeper::data::session::first_id;
-use crate::embedded::zookeeper::data::session::password_of;
-use crate::embedded::zookeeper::data::transaction::Change;
-use crate::embedded::zookeeper::data::transaction::Moment;
-use crate::embedded::zookeeper::data::transaction::NodeError;
-use crate::embedded::zookeeper::data::transaction::Operation;
-use crate::embedded::zookeeper::data::transaction::WriteOutcome;
-use crate::embedded::zookeeper::data::watch_manager::EventKind;
-use crate::embedded::zookeeper::data::watch_manager::WatchManager;
-use crate::embedded::zookeeper::data::watch_manager::WatchType;
-use crate::embedded::zookeeper::data::watch_manager::WatcherId;
+use crate::embedded::zookeeper::data::node::{Node, Stat};
+use crate::embedded::zookeeper::data::session::{
+    EventSink, OpenSession, SessionInfo, first_id, password_of,
+};
+use crate::embedded::zookeeper::data::transaction::{
+    Change, Moment, NodeError, Operation, WriteOutcome,
+};
+use crate::embedded::zookeeper::data::watch_manager::{
+    EventKind, WatchManager, WatchType, WatcherId,
+};
 use crate::embedded::zookeeper::local_session::LocalEvent;
 use crate::embedded::zookeeper::outbox::Outbox;
 use crate::embedded::zookeeper::wire::reply;

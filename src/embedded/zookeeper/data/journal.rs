@@ -1,23 +1,15 @@
 //! The records of the journal.
 
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::io::Write;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::embedded::zookeeper::data::data_tree::DataTree;
-use crate::embedded::zookeeper::data::node::ChildCounters;
-use crate::embedded::zookeeper::data::node::DataVersion;
-use crate::embedded::zookeeper::data::node::Node;
+use crate::embedded::zookeeper::data::node::{ChildCounters, DataVersion, Node};
 use crate::embedded::zookeeper::data::node_path;
-use crate::embedded::zookeeper::data::transaction::Change;
-use crate::embedded::zookeeper::data::transaction::Moment;
-use crate::embedded::zookeeper::wire::jute::MalformedRecord;
-use crate::embedded::zookeeper::wire::jute::RecordReader;
-use crate::embedded::zookeeper::wire::jute::RecordWriter;
+use crate::embedded::zookeeper::data::transaction::{Change, Moment};
+use crate::embedded::zookeeper::wire::jute::{MalformedRecord, RecordReader, RecordWriter};
 
 const MAGIC: &[u8; 8] = b"KZCTREE1";
 
@@ -338,8 +330,7 @@ mod tests {
     use super::*;
     use crate::embedded::zookeeper::data::data_tree::tests::operation;
     use crate::embedded::zookeeper::data::database::Database;
-    use crate::embedded::zookeeper::data::transaction::Moment;
-    use crate::embedded::zookeeper::data::transaction::Operation;
+    use crate::embedded::zookeeper::data::transaction::{Moment, Operation};
     use proptest::collection::vec;
     use proptest::prelude::*;
 

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::embedded::zookeeper::data::transaction::Acl;
-use crate::embedded::zookeeper::data::transaction::Moment;
+use crate::embedded::zookeeper::data::transaction::{Acl, Moment};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Node {

@@ -1,8 +1,7 @@
 //! Sessions and their timeouts.
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::embedded::clock::milliseconds_now;
 use crate::embedded::zookeeper::data::watch_manager::WatcherId;

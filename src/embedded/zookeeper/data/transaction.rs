@@ -1,10 +1,7 @@
 //! Write operations, their results and their effects.
 
 use crate::embedded::clock::milliseconds_now;
-use crate::embedded::zookeeper::data::node::ChildCounters;
-use crate::embedded::zookeeper::data::node::DataVersion;
-use crate::embedded::zookeeper::data::node::Node;
-use crate::embedded::zookeeper::data::node::Stat;
+use crate::embedded::zookeeper::data::node::{ChildCounters, DataVersion, Node, Stat};
 
 /// An entry of an access list. The server stores it, but does not enforce it.
 #[derive(Clone, Debug, PartialEq, Eq)]

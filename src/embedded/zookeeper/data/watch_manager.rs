@@ -1,7 +1,6 @@
 //! The watches of all clients.
 
-use std::collections::HashMap;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use crate::embedded::zookeeper::data::node_path;
 use crate::embedded::zookeeper::data::transaction::Change;

@@ -1,20 +1,15 @@
 //! Tests of the faults that the server can cause.
 
-use std::fs;
-use std::io;
 use std::net::TcpStream;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{fs, io};
 
-use crate::embedded::EmbeddedZooKeeper;
-use crate::embedded::EmbeddedZooKeeperOptions;
 use crate::embedded::zookeeper::data::session::password_of;
-use crate::embedded::zookeeper::tests::LIMIT;
-use crate::embedded::zookeeper::tests::start;
 use crate::embedded::zookeeper::tests::wire_client::WireClient;
+use crate::embedded::zookeeper::tests::{LIMIT, start};
+use crate::embedded::{EmbeddedZooKeeper, EmbeddedZooKeeperOptions};
 use crate::error::Error;
-use crate::support::ZooKeeperShell;
-use crate::support::wait_until;
+use crate::support::{ZooKeeperShell, wait_until};
 
 fn resume(server: &EmbeddedZooKeeper, session: i64) -> Option<WireClient> {
     WireClient::resume(&server.connect_string(), session, 0, &password_of(session))

@@ -1,7 +1,6 @@
 //! Invalid requests, which must not affect other clients.
 
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::sync::LazyLock;
 
@@ -10,13 +9,9 @@ use proptest::prelude::*;
 
 use crate::embedded::EmbeddedZooKeeper;
 use crate::embedded::zookeeper::tests::start;
-use crate::embedded::zookeeper::tests::wire_client::connect_request;
-use crate::embedded::zookeeper::tests::wire_client::four_letter_word;
-use crate::embedded::zookeeper::tests::wire_client::socket;
-use crate::embedded::zookeeper::wire::jute::RecordReader;
-use crate::embedded::zookeeper::wire::jute::RecordWriter;
-use crate::embedded::zookeeper::wire::request::ClientRequest;
-use crate::embedded::zookeeper::wire::request::ConnectRequest;
+use crate::embedded::zookeeper::tests::wire_client::{connect_request, four_letter_word, socket};
+use crate::embedded::zookeeper::wire::jute::{RecordReader, RecordWriter};
+use crate::embedded::zookeeper::wire::request::{ClientRequest, ConnectRequest};
 
 static SERVER: LazyLock<EmbeddedZooKeeper> = LazyLock::new(start);
 

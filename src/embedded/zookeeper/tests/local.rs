@@ -2,15 +2,10 @@
 
 use std::time::Duration;
 
-use crate::embedded::CreateMode::Ephemeral;
-use crate::embedded::CreateMode::EphemeralSequential;
-use crate::embedded::CreateMode::Persistent;
-use crate::embedded::LocalEvent;
-use crate::embedded::NodeError;
-use crate::embedded::zookeeper::tests::LIMIT;
-use crate::embedded::zookeeper::tests::start;
-use crate::support::ZooKeeperShell;
-use crate::support::wait_until;
+use crate::embedded::CreateMode::{Ephemeral, EphemeralSequential, Persistent};
+use crate::embedded::zookeeper::tests::{LIMIT, start};
+use crate::embedded::{LocalEvent, NodeError};
+use crate::support::{ZooKeeperShell, wait_until};
 
 #[test]
 fn a_local_session_supports_all_operations() {

@@ -4,17 +4,12 @@ use std::io::Write;
 
 use crate::embedded::zookeeper::data::node::Stat;
 use crate::embedded::zookeeper::data::session::password_of;
-use crate::embedded::zookeeper::tests::wire_client::WireClient;
-use crate::embedded::zookeeper::tests::wire_client::connect_request;
-use crate::embedded::zookeeper::tests::wire_client::create;
-use crate::embedded::zookeeper::tests::wire_client::four_letter_word;
-use crate::embedded::zookeeper::tests::wire_client::socket;
-use crate::embedded::zookeeper::tests::wire_client::stat;
-use crate::embedded::zookeeper::wire::jute::RecordReader;
-use crate::embedded::zookeeper::wire::jute::RecordWriter;
+use crate::embedded::zookeeper::tests::wire_client::{
+    WireClient, connect_request, create, four_letter_word, socket, stat,
+};
+use crate::embedded::zookeeper::wire::jute::{RecordReader, RecordWriter};
 use crate::embedded::zookeeper::wire::request::op_code;
-use crate::test_zookeeper::TestZooKeeper;
-use crate::test_zookeeper::scenarios_of_3_4;
+use crate::test_zookeeper::{TestZooKeeper, scenarios_of_3_4};
 
 scenarios_of_3_4! {
     crate::test_zookeeper::ServerKind::start;

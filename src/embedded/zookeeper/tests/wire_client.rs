@@ -1,14 +1,12 @@
 use std::io;
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use crate::embedded::zookeeper::data::node::Stat;
 use crate::embedded::zookeeper::data::session::password_of;
 use crate::embedded::zookeeper::data::transaction::Acl;
 use crate::embedded::zookeeper::tests::LIMIT;
-use crate::embedded::zookeeper::wire::jute::RecordReader;
-use crate::embedded::zookeeper::wire::jute::RecordWriter;
+use crate::embedded::zookeeper::wire::jute::{RecordReader, RecordWriter};
 use crate::embedded::zookeeper::wire::request::op_code;
 
 /// A client that sends any request and returns raw responses.

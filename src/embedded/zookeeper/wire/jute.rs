@@ -1,8 +1,6 @@
 //! Reads and writes records in ZooKeeper's encoding, jute.
 
-use byteorder::BigEndian;
-use byteorder::ReadBytesExt;
-use byteorder::WriteBytesExt;
+use byteorder::{BigEndian, ReadBytesExt, WriteBytesExt};
 
 use crate::embedded::zookeeper::data::node::Stat;
 use crate::embedded::zookeeper::data::transaction::Acl;

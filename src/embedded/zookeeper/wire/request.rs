@@ -2,8 +2,7 @@
 
 use crate::embedded::zookeeper::data::database::KnownWatches;
 use crate::embedded::zookeeper::data::transaction::Operation;
-use crate::embedded::zookeeper::wire::jute::MalformedRecord;
-use crate::embedded::zookeeper::wire::jute::RecordReader;
+use crate::embedded::zookeeper::wire::jute::{MalformedRecord, RecordReader};
 
 /// Types of requests, and of operations in a multi.
 pub(crate) mod op_code {

@@ -1,21 +1,12 @@
 //! Builds, reads and damages message sets of formats 1 and 2.
 
 use proptest::collection::vec;
-use proptest::option;
-use proptest::prelude::Just;
-use proptest::prelude::Strategy;
-use proptest::prelude::any;
-use proptest::prop_assert;
-use proptest::prop_assert_eq;
-use proptest::prop_oneof;
-use proptest::proptest;
+use proptest::prelude::{Just, Strategy, any};
+use proptest::{option, prop_assert, prop_assert_eq, prop_oneof, proptest};
 
 use super::*;
 use crate::protocol::AbortedTransaction;
-use crate::protocol::message_set::NewMessage;
-use crate::protocol::message_set::Timestamp;
-use crate::protocol::message_set::TimestampType;
-use crate::protocol::message_set::varint;
+use crate::protocol::message_set::{NewMessage, Timestamp, TimestampType, varint};
 
 type Fields = Vec<(String, Option<Vec<u8>>)>;
 

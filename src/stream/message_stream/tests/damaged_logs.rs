@@ -2,23 +2,17 @@
 
 mod damaged_log;
 
-use std::env;
-use std::process;
+use std::{env, process};
 
 use crate::config::BrokerAddressMap;
 use crate::error::Error;
-use crate::fetch::FetchAnswers;
-use crate::fetch::FetchContext;
-use crate::fetch::FetchPlan;
-use crate::fetch::LeaderlessPartitions;
-use crate::fetch::RequestedPartitions;
-use crate::net::Absence;
-use crate::net::BrokerDirectory;
-use crate::net::ClusterMetadata;
-use crate::net::ClusterMetadataOptions;
-use crate::net::RegisteredBrokers;
-use crate::protocol::FetchSink;
-use crate::protocol::PartitionHeader;
+use crate::fetch::{
+    FetchAnswers, FetchContext, FetchPlan, LeaderlessPartitions, RequestedPartitions,
+};
+use crate::net::{
+    Absence, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers,
+};
+use crate::protocol::{FetchSink, PartitionHeader};
 use crate::support::Random;
 use crate::thread::StopSignal;
 
