@@ -1,12 +1,17 @@
 //! The compression codecs of message sets.
 
+mod gzip;
+#[cfg(feature = "libdeflate")]
+mod libdeflate;
+mod lz4;
+mod snappy;
+#[cfg(feature = "zstd")]
+mod zstandard;
+
 use std::fmt;
 
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::format::MessageFormat;
-#[cfg(feature = "zstd")]
-use crate::protocol::message_set::zstandard;
-use crate::protocol::message_set::{gzip, lz4, snappy};
 
 /// A compression codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -26,13 +26,6 @@ mod timestamp;
 
 mod codec;
 mod corrupt_message;
-mod gzip;
-#[cfg(feature = "libdeflate")]
-mod libdeflate;
-mod lz4;
-mod snappy;
-#[cfg(feature = "zstd")]
-mod zstandard;
 
 mod aborted_transactions;
 mod arrival;

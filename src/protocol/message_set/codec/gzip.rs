@@ -12,7 +12,7 @@ use flate2::{Compression, Decompress, FlushDecompress, Status};
 
 use crate::protocol::message_set::codec::Failure;
 #[cfg(feature = "libdeflate")]
-use crate::protocol::message_set::libdeflate;
+use crate::protocol::message_set::codec::libdeflate;
 
 /// Flags for the optional fields of a member header.
 const HEADER_CHECKSUM: u8 = 2;
