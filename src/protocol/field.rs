@@ -15,6 +15,8 @@ use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::config::IsolationLevel;
 use crate::error::ErrorCode;
@@ -186,6 +188,7 @@ macro_rules! values {
 values! {
     String: string, |it| it, |it| it;
     Option<String>: nullable_string, |it| it.as_deref(), |it| it;
+    Bytes: bytes, |it| it, Bytes::from;
     MessageSet: bytes, |it| it.as_bytes(), MessageSet::from;
     Duration: milliseconds, |it| *it, |it| it;
     Option<Duration>: milliseconds, |it| it.unwrap_or_default(), Some;

@@ -15,6 +15,7 @@
 //! - `fetch`, `fetch_metadata`, `fetch_stream`: Fetch, its sessions, and its response while it arrives
 //! - `api_versions`, `find_coordinator`, `list_offsets`, `metadata`, `offset_commit`, `offset_fetch`,
 //!   `offset_for_leader_epoch`, `produce`: the request of that name and its response
+//! - `group`: the requests of groups that a broker coordinates
 //! - `replica`: the kind of client that requests data
 //! - `message_set`: messages in all formats and codecs
 //!
@@ -42,6 +43,7 @@ mod offset_for_leader_epoch;
 mod produce;
 mod replica;
 
+pub(crate) mod group;
 mod message_set;
 
 #[cfg(test)]

@@ -28,7 +28,6 @@ pub(crate) struct Reader<R> {
     pub(super) version: i16,
 }
 
-#[cfg(test)]
 impl<'a> Reader<&'a [u8]> {
     /// Reads a frame in memory.
     pub(crate) fn new(frame: &'a [u8]) -> Self {

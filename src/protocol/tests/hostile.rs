@@ -5,6 +5,9 @@ use proptest::prelude::any;
 use proptest::{prop_assert, prop_assert_eq, proptest};
 
 use crate::cluster::TopicPartition;
+use crate::protocol::group::{
+    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
+};
 use crate::protocol::message_set::OuterEntries;
 use crate::protocol::tests::recorded;
 use crate::protocol::tests::recorded::Vector;
@@ -290,7 +293,7 @@ fn with_checksums(set: &[u8]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn arbitrary_bodies_do_not_panic(key in 0..12i16, version in -1..13i16, bytes in vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bodies_do_not_panic(key in 0..16i16, version in -1..13i16, bytes in vec(any::<u8>(), 0..200)) {
         let _ = decode_response(key, version, &mut Reader::new(&bytes));
         let mut request = key.to_be_bytes().to_vec();
         request.extend(version.to_be_bytes());
@@ -380,7 +383,11 @@ fn decode_request(key: i16, frame: &[u8]) -> Result<(), DecodeError> {
         5 | 8 => request::<OffsetCommitRequest>(header.api_version, &mut body),
         6 | 9 => request::<OffsetFetchRequest>(header.api_version, &mut body),
         7 | 10 => request::<FindCoordinatorRequest>(header.api_version, &mut body),
-        11 | 23 => request::<OffsetForLeaderEpochRequest>(header.api_version, &mut body),
+        11 => request::<JoinGroupRequest>(header.api_version, &mut body),
+        12 => request::<HeartbeatRequest>(header.api_version, &mut body),
+        13 => request::<LeaveGroupRequest>(header.api_version, &mut body),
+        14 => request::<SyncGroupRequest>(header.api_version, &mut body),
+        15 | 23 => request::<OffsetForLeaderEpochRequest>(header.api_version, &mut body),
         _ => request::<MetadataRequest>(header.api_version, &mut body),
     }
 }
@@ -401,7 +408,11 @@ fn decode_response(key: i16, version: i16, body: &mut Reader<&[u8]>) -> Result<(
         5 | 8 => response::<OffsetCommitResponse>(version, body),
         6 | 9 => response::<OffsetFetchResponse>(version, body),
         7 | 10 => response::<FindCoordinatorResponse>(version, body),
-        11 | 23 => response::<OffsetForLeaderEpochResponse>(version, body),
+        11 => response::<<JoinGroupRequest as Request>::Response>(version, body),
+        12 => response::<<HeartbeatRequest as Request>::Response>(version, body),
+        13 => response::<<LeaveGroupRequest as Request>::Response>(version, body),
+        14 => response::<<SyncGroupRequest as Request>::Response>(version, body),
+        15 | 23 => response::<OffsetForLeaderEpochResponse>(version, body),
         _ => response::<MetadataResponse>(version, body),
     }
 }

@@ -1,5 +1,6 @@
 //! Tests over the whole layer.
 
+mod groups;
 pub(crate) mod hostile;
 mod indexed_request;
 mod indexed_response;

@@ -23,7 +23,7 @@ const INCOMPLETE_INDEX: [&str; 2] = ["k082-produce-v0-timed-out", "k090-produce-
 
 #[test]
 fn index_is_complete() {
-    assert_eq!(recorded::all().len(), 398);
+    assert_eq!(recorded::all().len(), 437);
 }
 
 #[test]
@@ -46,6 +46,8 @@ fn recorded_requests_round_trip() {
                 10 => {
                     check_request::<FindCoordinatorRequest>(vector, &header, reader, &frame, index);
                 }
+                // `groups` checks these.
+                11..=14 => {}
                 18 => check_request::<ApiVersionsRequest>(vector, &header, reader, &frame, index),
                 key => panic!("{}: key {key}", vector.name()),
             }
@@ -98,6 +100,7 @@ fn recorded_responses_match_the_index_and_round_trip() {
                         vector, version, response, expected, None,
                     );
                 }
+                11..=14 => continue,
                 18 => {
                     check_response::<ApiVersionsResponse>(
                         vector, version, response, expected, None,
@@ -108,7 +111,7 @@ fn recorded_responses_match_the_index_and_round_trip() {
             checked += 1;
         }
     }
-    assert_eq!(checked, 308);
+    assert_eq!(checked, 324);
 }
 
 #[test]

@@ -1,0 +1,36 @@
+//! The Heartbeat request.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::error::ErrorCode;
+use crate::protocol::field::fields;
+use crate::protocol::request::{Request, Response};
+
+fields! {
+    /// Restarts the session timeout of a member.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct HeartbeatRequest {
+        pub(crate) group: String,
+        pub(crate) generation: i32,
+        pub(crate) member: String,
+        pub(crate) instance: Option<String>,
+    }
+
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct HeartbeatResponse {
+        pub(crate) throttle_time: Duration,
+        pub(crate) error: Option<ErrorCode>,
+    }
+}
+
+impl Request for HeartbeatRequest {
+    const API: &'static str = "Heartbeat";
+    const KEY: i16 = 12;
+    const VERSIONS: RangeInclusive<i16> = 3..=3;
+    type Response = HeartbeatResponse;
+}
+
+impl Response for HeartbeatResponse {
+    type Request = HeartbeatRequest;
+}
