@@ -34,6 +34,7 @@ pub(crate) struct BrokerSettings {
     pub(crate) offset_metadata_max_bytes: usize,
     /// Time that a new coordinator takes to load its offsets.
     pub(crate) offsets_load_time: Duration,
+    pub(crate) group_initial_rebalance_delay: Duration,
 }
 
 impl Default for BrokerSettings {
@@ -56,6 +57,7 @@ impl Default for BrokerSettings {
             offsets_topic_replicas: 3,
             offset_metadata_max_bytes: 4096,
             offsets_load_time: Duration::ZERO,
+            group_initial_rebalance_delay: Duration::ZERO,
         }
     }
 }

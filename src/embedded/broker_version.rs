@@ -3,6 +3,9 @@
 use std::fmt;
 
 use crate::embedded::faults::Api;
+use crate::protocol::group::{
+    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
+};
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest,
     MessageFormat, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
@@ -24,6 +27,8 @@ pub enum BrokerVersion {
     V0_10_2,
     /// 2.3: stores record batches with headers (KIP-98, KIP-82), and has fetch sessions (KIP-227) and zstd (KIP-110).
     V2_3,
+    /// 4.4: coordinates groups, has no ZooKeeper, and rejects the oldest versions of requests (KIP-896).
+    V4_4,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +58,8 @@ pub(crate) struct Behaviour {
     pub(crate) checks_topics_first: bool,
     /// Whether an offset fetch without partitions returns all offsets of the group.
     pub(crate) returns_all_without_partitions: bool,
-    /// Whether a commit with a generation is rejected. These brokers do not coordinate group members.
-    pub(crate) rejects_generations: bool,
+    /// Whether a commit must have the generation of its group, or none if the group is empty.
+    pub(crate) checks_generations: bool,
 }
 
 /// The reaction to a request that is malformed, or of an unknown API or version.
@@ -66,7 +71,7 @@ pub(crate) enum Unreadable {
     Ignore,
 }
 
-/// The supported versions of a request, from 0 on.
+/// The supported versions of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Versions {
     /// The request is unknown.
@@ -75,6 +80,8 @@ enum Versions {
     AnyAs(i16),
     /// Higher versions are rejected.
     UpTo(i16),
+    /// Lower and higher versions are rejected.
+    Between(i16, i16),
 }
 
 const V0_8_2: Behaviour = Behaviour {
@@ -91,7 +98,7 @@ const V0_8_2: Behaviour = Behaviour {
     stores_offsets_of_unknown_topics: true,
     checks_topics_first: true,
     returns_all_without_partitions: false,
-    rejects_generations: false,
+    checks_generations: false,
 };
 
 const V0_9_0: Behaviour = Behaviour {
@@ -104,7 +111,7 @@ const V0_9_0: Behaviour = Behaviour {
     stores_offsets_of_unknown_topics: false,
     checks_topics_first: false,
     returns_all_without_partitions: true,
-    rejects_generations: true,
+    checks_generations: true,
     ..V0_8_2
 };
 
@@ -126,9 +133,20 @@ const V2_3: Behaviour = Behaviour {
     ..V0_10_2
 };
 
+const V4_4: Behaviour = Behaviour {
+    version: BrokerVersion::V4_4,
+    ..V2_3
+};
+
 impl BrokerVersion {
     /// All versions, oldest first.
-    pub const ALL: [Self; 4] = [Self::V0_8_2, Self::V0_9_0, Self::V0_10_2, Self::V2_3];
+    pub const ALL: [Self; 5] = [
+        Self::V0_8_2,
+        Self::V0_9_0,
+        Self::V0_10_2,
+        Self::V2_3,
+        Self::V4_4,
+    ];
 
     pub(crate) const fn behaviour(self) -> &'static Behaviour {
         match self {
@@ -136,6 +154,7 @@ impl BrokerVersion {
             Self::V0_9_0 => &V0_9_0,
             Self::V0_10_2 => &V0_10_2,
             Self::V2_3 => &V2_3,
+            Self::V4_4 => &V4_4,
         }
     }
 }
@@ -147,6 +166,7 @@ impl fmt::Display for BrokerVersion {
             Self::V0_9_0 => "0.9.0",
             Self::V0_10_2 => "0.10.2",
             Self::V2_3 => "2.3",
+            Self::V4_4 => "4.4",
         })
     }
 }
@@ -160,6 +180,7 @@ impl Behaviour {
             Versions::None => return None,
             Versions::AnyAs(highest) => (highest, version >= 0),
             Versions::UpTo(highest) => (highest, (0..=highest).contains(&version)),
+            Versions::Between(lowest, highest) => (highest, (lowest..=highest).contains(&version)),
         };
         is_known.then_some(version.min(highest))
     }
@@ -174,17 +195,22 @@ impl Behaviour {
             (OffsetCommitRequest::KEY, Api::OffsetCommit),
             (OffsetFetchRequest::KEY, Api::OffsetFetch),
             (FindCoordinatorRequest::KEY, Api::FindCoordinator),
+            (JoinGroupRequest::KEY, Api::JoinGroup),
+            (HeartbeatRequest::KEY, Api::Heartbeat),
+            (LeaveGroupRequest::KEY, Api::LeaveGroup),
+            (SyncGroupRequest::KEY, Api::SyncGroup),
             (ApiVersionsRequest::KEY, Api::ApiVersions),
             (OffsetForLeaderEpochRequest::KEY, Api::OffsetForLeaderEpoch),
         ];
         let supported = apis.into_iter().filter_map(|(api_key, api)| {
-            let max_version = match self.versions(api) {
+            let (min_version, max_version) = match self.versions(api) {
                 Versions::None => return None,
-                Versions::AnyAs(highest) | Versions::UpTo(highest) => highest,
+                Versions::AnyAs(highest) | Versions::UpTo(highest) => (0, highest),
+                Versions::Between(lowest, highest) => (lowest, highest),
             };
             Some(ApiVersion {
                 api_key,
-                min_version: 0,
+                min_version,
                 max_version,
             })
         });
@@ -192,23 +218,28 @@ impl Behaviour {
     }
 
     fn versions(&self, api: Api) -> Versions {
-        use Versions::{AnyAs, None, UpTo};
-        let [v0_8_2, v0_9_0, v0_10_2, v2_3] = match api {
-            Api::Produce => [AnyAs(0), AnyAs(1), UpTo(2), UpTo(3)],
-            Api::Fetch => [AnyAs(0), AnyAs(1), UpTo(3), UpTo(11)],
-            Api::ListOffsets => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(2)],
-            Api::Metadata => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(1)],
-            Api::OffsetCommit => [UpTo(1), UpTo(2), UpTo(2), UpTo(2)],
-            Api::OffsetFetch => [AnyAs(1), AnyAs(1), UpTo(2), UpTo(3)],
-            Api::FindCoordinator => [AnyAs(0), UpTo(0), UpTo(0), UpTo(0)],
-            Api::ApiVersions => [None, None, UpTo(0), UpTo(0)],
-            Api::OffsetForLeaderEpoch => [None, None, None, UpTo(2)],
+        use Versions::{AnyAs, Between, None, UpTo};
+        let [v0_8_2, v0_9_0, v0_10_2, v2_3, v4_4] = match api {
+            Api::Produce => [AnyAs(0), AnyAs(1), UpTo(2), UpTo(3), Between(3, 3)],
+            Api::Fetch => [AnyAs(0), AnyAs(1), UpTo(3), UpTo(11), Between(4, 11)],
+            Api::ListOffsets => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(2), Between(1, 2)],
+            Api::Metadata => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(1), UpTo(5)],
+            Api::OffsetCommit => [UpTo(1), UpTo(2), UpTo(2), UpTo(2), Between(2, 3)],
+            Api::OffsetFetch => [AnyAs(1), AnyAs(1), UpTo(2), UpTo(3), Between(1, 3)],
+            Api::FindCoordinator => [AnyAs(0), UpTo(0), UpTo(0), UpTo(0), UpTo(1)],
+            Api::ApiVersions => [None, None, UpTo(0), UpTo(0), UpTo(0)],
+            Api::OffsetForLeaderEpoch => [None, None, None, UpTo(2), Between(2, 2)],
+            Api::JoinGroup => [None, None, None, None, Between(5, 5)],
+            Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup => {
+                [None, None, None, None, Between(3, 3)]
+            }
         };
         match self.version {
             BrokerVersion::V0_8_2 => v0_8_2,
             BrokerVersion::V0_9_0 => v0_9_0,
             BrokerVersion::V0_10_2 => v0_10_2,
             BrokerVersion::V2_3 => v2_3,
+            BrokerVersion::V4_4 => v4_4,
         }
     }
 }

@@ -64,6 +64,8 @@ impl ClusterBuilder {
     }
 
     /// Sets the Kafka version that the brokers emulate. Default 0.8.2.
+    ///
+    /// With 4.4, ZooKeeper only stores the topics for the brokers, and refuses connections.
     #[must_use]
     pub fn version(mut self, version: BrokerVersion) -> Self {
         self.version = version;
@@ -195,6 +197,13 @@ impl ClusterBuilder {
         self
     }
 
+    /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members. Default 0.
+    #[must_use]
+    pub fn group_initial_rebalance_delay(mut self, delay: Duration) -> Self {
+        self.settings.group_initial_rebalance_delay = delay;
+        self
+    }
+
     /// Sets the options of the ZooKeeper server.
     #[must_use]
     pub fn zookeeper(mut self, options: EmbeddedZooKeeperOptions) -> Self {
@@ -236,7 +245,14 @@ impl ClusterBuilder {
             let version = self.versions.get(&id).copied().unwrap_or(self.version);
             self.settings.versions.insert(id, version);
         }
+        let hides_zookeeper = self.version >= BrokerVersion::V4_4;
+        if hides_zookeeper {
+            self.zookeeper.port = 0;
+        }
         let zookeeper = Arc::new(EmbeddedZooKeeper::start(self.zookeeper)?);
+        if hides_zookeeper {
+            zookeeper.refuse_connections(true)?;
+        }
         let cluster = EmbeddedCluster::start(self.settings, zookeeper, self.first_port)?;
         let restored = cluster.describe();
         for (topic, partitions, replicas) in &self.topics {

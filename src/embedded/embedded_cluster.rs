@@ -110,7 +110,7 @@ impl EmbeddedCluster {
         &self.zookeeper
     }
 
-    /// Returns the addresses of the brokers, for `metadata.broker.list`.
+    /// Returns the addresses of the brokers, for `bootstrap.servers`.
     pub fn bootstrap(&self) -> Vec<BrokerAddress> {
         let brokers = self.describe().brokers.into_iter();
         brokers.map(|broker| broker.address).collect()
@@ -119,6 +119,13 @@ impl EmbeddedCluster {
     /// Returns the current state of all brokers and partitions.
     pub fn describe(&self) -> ClusterDescription {
         self.shared.read(ClusterDescription::of)
+    }
+
+    /// Returns the requests since the last call, with their client ids, oldest first.
+    ///
+    /// Keeps only the last 10,000.
+    pub fn take_requests(&self) -> Vec<(Api, String)> {
+        self.shared.take_requests()
     }
 
     /// Appends messages without keys, and returns the offset of the first.

@@ -30,6 +30,14 @@ pub enum Api {
     ApiVersions,
     /// Finds the end offset of a leader epoch.
     OffsetForLeaderEpoch,
+    /// Joins the next generation of a group.
+    JoinGroup,
+    /// Distributes the assignments of a generation.
+    SyncGroup,
+    /// Keeps a member in its group.
+    Heartbeat,
+    /// Removes a member from its group.
+    LeaveGroup,
 }
 
 /// A fault of one response.

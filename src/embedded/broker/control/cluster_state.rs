@@ -1,14 +1,16 @@
 //! The state that all brokers of a cluster share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::cluster::{Broker, BrokerAddress, TopicPartition};
+use crate::cluster::{Broker, BrokerAddress, TopicPartition, java_hash};
+use crate::embedded::broker::control::consumer_group::ConsumerGroup;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker_settings::BrokerSettings;
 use crate::embedded::broker_version::{Behaviour, BrokerVersion};
+use crate::embedded::faults::Api;
 use crate::error::ErrorCode;
 use crate::protocol::MessageFormat;
 use crate::thread::StopSignal;
@@ -18,6 +20,8 @@ pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// `offsets.topic.segment.bytes`
 const OFFSETS_SEGMENT_BYTES: usize = 100 << 20;
 
+const MAX_LOGGED_REQUESTS: usize = 10_000;
+
 /// Brokers, topics, and the logs of all replicas.
 #[derive(Debug)]
 pub(crate) struct ClusterState {
@@ -25,6 +29,8 @@ pub(crate) struct ClusterState {
     pub(crate) brokers: BTreeMap<i32, BrokerState>,
     /// The partitions of each topic, in order.
     pub(crate) topics: BTreeMap<String, Vec<Partition>>,
+    /// All brokers share the groups, so a new coordinator knows their members.
+    pub(crate) groups: BTreeMap<String, ConsumerGroup>,
 }
 
 #[derive(Clone, Debug)]
@@ -50,6 +56,7 @@ impl ClusterState {
             settings,
             brokers: BTreeMap::new(),
             topics: BTreeMap::new(),
+            groups: BTreeMap::new(),
         }
     }
 
@@ -169,6 +176,14 @@ impl ClusterState {
     }
 }
 
+/// Returns the partition of the offsets topic whose leader coordinates `group`.
+pub(crate) fn partition_of(state: &ClusterState, group: &str) -> TopicPartition {
+    let partitions = state.topics.get(OFFSETS_TOPIC).map_or(1, Vec::len).max(1);
+    let partitions = u32::try_from(partitions).unwrap_or(u32::MAX);
+    let partition = java_hash(group).checked_abs().unwrap_or(0).unsigned_abs() % partitions;
+    TopicPartition::new(OFFSETS_TOPIC, i32::try_from(partition).unwrap_or(0))
+}
+
 /// Saves a partition. After a failure, the next change tries again.
 fn save(partition: &mut Partition, tp: &TopicPartition) {
     if let Err(error) = partition.save() {
@@ -186,6 +201,7 @@ fn keeps_up(brokers: &BTreeMap<i32, BrokerState>, id: i32) -> bool {
 pub(crate) struct SharedState {
     state: Mutex<ClusterState>,
     changed: Condvar,
+    requests: Mutex<VecDeque<(Api, String)>>,
 }
 
 impl SharedState {
@@ -193,6 +209,7 @@ impl SharedState {
         Self {
             state: Mutex::new(ClusterState::new(settings)),
             changed: Condvar::new(),
+            requests: Mutex::default(),
         }
     }
 
@@ -205,6 +222,36 @@ impl SharedState {
         let changed = change(&mut self.state.lock());
         self.changed.notify_all();
         changed
+    }
+
+    /// Applies the timeouts of all groups. Wakes waiting threads only if a group has changed.
+    pub(crate) fn tick_groups(&self) {
+        let mut state = self.state.lock();
+        let mut groups = std::mem::take(&mut state.groups);
+        for (name, group) in &mut groups {
+            let term = state
+                .partition(&partition_of(&state, name))
+                .filter(|it| it.leader.is_some_and(|leader| state.is_running(leader)))
+                .map(Partition::term)
+                .filter(|(_, since)| since.elapsed() >= state.settings.offsets_load_time);
+            if group.tick(term.map(|(term, _)| term), Instant::now()) {
+                self.changed.notify_all();
+            }
+        }
+        groups.retain(|_, group| !group.is_unused());
+        state.groups = groups;
+    }
+
+    pub(crate) fn log_request(&self, api: Api, client_id: String) {
+        let mut requests = self.requests.lock();
+        if requests.len() == MAX_LOGGED_REQUESTS {
+            requests.pop_front();
+        }
+        requests.push_back((api, client_id));
+    }
+
+    pub(crate) fn take_requests(&self) -> Vec<(Api, String)> {
+        self.requests.lock().drain(..).collect()
     }
 
     /// Wakes all waiting threads, which then check their stop signals.

@@ -212,6 +212,7 @@ impl Controller {
         for id in expired {
             self.end_session(&mut updates, id);
         }
+        self.shared.tick_groups();
         self.apply_retention();
         let registered = self.shared.read(ClusterState::registered);
         for broker in registered {

@@ -6,6 +6,7 @@
 //!                                     +---> ZooKeeperUpdates ---> Registry ---> ZooKeeper
 //! ```
 //!
+//! - `consumer_group`: the members and generations of a group
 //! - `controller`: changes the state when a broker starts or dies, and when a topic changes
 //! - `cluster_state`: brokers and topics, shared by all threads
 //! - `replica_assignment`: assigns the replicas of a new topic to brokers
@@ -15,6 +16,7 @@
 //! - `stored_topic`: restores the topics of an earlier cluster
 
 pub(crate) mod cluster_state;
+pub(crate) mod consumer_group;
 pub(crate) mod controller;
 pub(crate) mod registry;
 pub(crate) mod replica_assignment;

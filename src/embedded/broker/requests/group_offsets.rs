@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::cluster::{TopicPartition, java_hash};
-use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC};
+use crate::cluster::TopicPartition;
+use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC, partition_of};
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue};
 use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
 use crate::embedded::clock::milliseconds_now;
@@ -130,12 +130,15 @@ impl RequestHandler {
     ) -> OffsetCommitResponse {
         let behaviour = self.behaviour();
         let now = milliseconds_now();
+        let admitted = if behaviour.checks_generations {
+            self.admit_commit(request)
+        } else {
+            Ok(())
+        };
         let mut records = Vec::new();
         let mut checked = committed(request, |partition| {
             context.check()?;
-            if behaviour.rejects_generations && request.generation.is_some() {
-                return Err(ErrorCode::IllegalGeneration);
-            }
+            admitted?;
             self.check_metadata(partition)?;
             if !behaviour.stores_offsets_of_unknown_topics {
                 self.check_known(&partition.topic_partition)?;
@@ -189,7 +192,7 @@ impl RequestHandler {
         records: Vec<(OffsetKey, OffsetValue)>,
         stop: &StopSignal,
     ) -> Result<(), ErrorCode> {
-        let tp = self.coordinated(group)?.0;
+        let tp = self.shared.read(|state| self.coordinated(state, group))?.0;
         if records.is_empty() {
             return Ok(());
         }
@@ -218,18 +221,20 @@ impl RequestHandler {
     }
 
     /// Returns the group's partition and its term, or an error if this broker is not the coordinator.
-    fn coordinated(&self, group: &str) -> Result<(TopicPartition, u64), ErrorCode> {
-        self.shared.read(|state| {
-            let tp = partition_of(state, group);
-            let partition = state.known(&tp).map_err(coordinator_error)?;
-            partition.led_by(self.id).map_err(coordinator_error)?;
-            let (term, since) = partition.term();
-            if since.elapsed() < state.settings.offsets_load_time {
-                Err(ErrorCode::CoordinatorLoadInProgress)
-            } else {
-                Ok((tp, term))
-            }
-        })
+    pub(super) fn coordinated(
+        &self,
+        state: &ClusterState,
+        group: &str,
+    ) -> Result<(TopicPartition, u64), ErrorCode> {
+        let tp = partition_of(state, group);
+        let partition = state.known(&tp).map_err(coordinator_error)?;
+        partition.led_by(self.id).map_err(coordinator_error)?;
+        let (term, since) = partition.term();
+        if since.elapsed() < state.settings.offsets_load_time {
+            Err(ErrorCode::CoordinatorLoadInProgress)
+        } else {
+            Ok((tp, term))
+        }
     }
 
     /// Calls `run` with the offsets of the group's partition. Loads them from the log first, once per term.
@@ -238,7 +243,7 @@ impl RequestHandler {
         group: &str,
         run: impl FnOnce(&mut LoadedOffsets) -> T,
     ) -> Result<T, ErrorCode> {
-        let (tp, term) = self.coordinated(group)?;
+        let (tp, term) = self.shared.read(|state| self.coordinated(state, group))?;
         let mut partitions = self.offsets.lock();
         let loaded = partitions.entry(tp.partition()).or_default();
         if loaded.term != term {
@@ -317,13 +322,6 @@ fn replicated(state: &ClusterState, tp: &TopicPartition, broker: i32) -> Message
         }
     }
     MessageSet::from(bytes)
-}
-
-fn partition_of(state: &ClusterState, group: &str) -> TopicPartition {
-    let partitions = state.topics.get(OFFSETS_TOPIC).map_or(1, Vec::len).max(1);
-    let partitions = u32::try_from(partitions).unwrap_or(u32::MAX);
-    let partition = java_hash(group).checked_abs().unwrap_or(0).unsigned_abs() % partitions;
-    TopicPartition::new(OFFSETS_TOPIC, i32::try_from(partition).unwrap_or(0))
 }
 
 /// Converts an error of the offsets topic to one about the group.
@@ -412,6 +410,7 @@ fn node(group: &str, tp: &TopicPartition) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::java_hash;
 
     #[test]
     fn group_hashes_match_java() {

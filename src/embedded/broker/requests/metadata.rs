@@ -31,7 +31,7 @@ impl RequestHandler {
             .map(String::as_str)
             .collect();
         let mut failures = BTreeMap::new();
-        for topic in &wanted {
+        for topic in wanted.iter().filter(|_| request.allow_auto_topic_creation) {
             match self.create_when_missing(topic) {
                 Ok(true) => drop(failures.insert(*topic, ErrorCode::LeaderNotAvailable)),
                 Ok(false) => (),

@@ -13,6 +13,9 @@ use crate::embedded::broker::requests::group_offsets::LoadedOffsets;
 use crate::embedded::broker_version::{Behaviour, Unreadable};
 use crate::embedded::faults::{Api, BrokerFaults, ResponseFault};
 use crate::error::ErrorCode;
+use crate::protocol::group::{
+    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
+};
 use crate::protocol::{
     ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FindCoordinatorRequest,
     ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
@@ -39,6 +42,7 @@ pub(crate) struct RequestHandler {
 pub(crate) struct Context<'a> {
     /// The version in which the request was decoded.
     pub(crate) version: i16,
+    pub(crate) client_id: &'a str,
     /// The error with which the request must fail, without any effect.
     pub(crate) fault: Option<ErrorCode>,
     pub(crate) stop: &'a StopSignal,
@@ -92,6 +96,10 @@ impl RequestHandler {
             FindCoordinatorRequest::KEY => {
                 self.respond(Api::FindCoordinator, request, Self::find_coordinator)
             }
+            JoinGroupRequest::KEY => self.respond(Api::JoinGroup, request, Self::join_group),
+            SyncGroupRequest::KEY => self.respond(Api::SyncGroup, request, Self::sync_group),
+            HeartbeatRequest::KEY => self.respond(Api::Heartbeat, request, Self::heartbeat),
+            LeaveGroupRequest::KEY => self.respond(Api::LeaveGroup, request, Self::leave_group),
             ApiVersionsRequest::KEY => self.handle_api_versions(request),
             OffsetForLeaderEpochRequest::KEY => {
                 let execute = Self::offset_for_leader_epoch;
@@ -165,9 +173,12 @@ impl RequestHandler {
             Err(error) => return self.reject(&error),
         };
         log::debug!("broker {} handles {} v{version}", self.id, Q::API);
+        let client_id = header.client_id.as_deref().unwrap_or_default();
+        self.shared.log_request(api, client_id.to_owned());
         let fault = self.faults.take_response(api);
         let context = Context {
             version,
+            client_id,
             fault: match fault {
                 Some(ResponseFault::Error(code)) => Some(code),
                 _ => None,
