@@ -117,7 +117,7 @@ pub enum Error {
     },
 
     /// A broker rejected a request with an error code.
-    #[error("broker {address} refused {api}: {code}")]
+    #[error("broker {address} refused {api}: {code}{}", cure(*code))]
     Refused {
         /// The broker.
         address: BrokerAddress,
@@ -128,7 +128,7 @@ pub enum Error {
     },
 
     /// A broker rejected a request for one partition with an error code.
-    #[error("broker {address} refused {api} of {topic_partition}: {code}")]
+    #[error("broker {address} refused {api} of {topic_partition}: {code}{}", commit_cure(*code))]
     Partition {
         /// The broker.
         address: BrokerAddress,
@@ -151,7 +151,7 @@ pub enum Error {
         what: String,
     },
 
-    /// No coordinator was found for the group's offsets (`offsets.storage=kafka`).
+    /// No coordinator was found for the group or its offsets.
     #[error("no coordinator for group {group}: {reason}")]
     Coordinator {
         /// The group.
@@ -282,8 +282,8 @@ pub enum Error {
     #[error("the group changed during the rebalance")]
     GroupChanged,
 
-    /// The ZooKeeper session expired. Other members may own its partitions now.
-    #[error("zookeeper session expired")]
+    /// The session with ZooKeeper or the coordinator expired. Other members may own its partitions now.
+    #[error("session expired")]
     SessionExpired,
 
     /// A file in the data folder of an embedded cluster cannot be read or written.
@@ -374,6 +374,23 @@ impl fmt::Debug for Error {
 /// The end of a text about a name that does not exist.
 pub(crate) fn did_you_mean(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |name| format!("; did you mean {name}?"))
+}
+
+fn cure(code: ErrorCode) -> String {
+    match code {
+        ErrorCode::InconsistentGroupProtocol => format!("; {SAME_STRATEGY}"),
+        ErrorCode::InvalidSessionTimeout => String::from(
+            "; set session.timeout.ms within the broker's limits, by default 6000 to 1800000",
+        ),
+        _ => String::new(),
+    }
+}
+
+fn commit_cure(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::UnknownMemberId => "; only members that this broker coordinates may commit",
+        _ => "",
+    }
 }
 
 fn lost(address: &BrokerAddress, doing: &str) -> String {

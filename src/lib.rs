@@ -30,6 +30,7 @@
 //! | to | use |
 //! |---|---|
 //! | configure the consumer | [`ConsumerConfig`], [`ConsumerConfigBuilder`] |
+//! | use a cluster without ZooKeeper | [`bootstrap_servers`](ConsumerConfigBuilder::bootstrap_servers) |
 //! | read with one thread | [`create_message_stream`](ConsumerConnector::create_message_stream) |
 //! | read with several threads | [`create_message_streams`](ConsumerConnector::create_message_streams) |
 //! | read batches | [`next_batch`](MessageStream::next_batch) |
@@ -89,8 +90,8 @@ mod tests;
 pub use cluster::TopicPartition;
 pub use config::{
     AutoOffsetReset, BrokerAddressMap, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder,
-    IsolationLevel, OffsetsStorage, OnBadMessage, PartitionAssignmentStrategy, RoundRobinVersion,
-    SecurityProtocol,
+    GroupCoordination, IsolationLevel, OffsetsStorage, OnBadMessage, PartitionAssignmentStrategy,
+    RoundRobinVersion, SecurityProtocol,
 };
 pub use consumer::{ConsumerConnector, RebalanceListener, Topics, delete_group};
 pub use coordination::TopicFilter;

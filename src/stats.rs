@@ -69,7 +69,7 @@ counters! {
     rebalance_failures,
     /// Lost connections to ZooKeeper.
     zookeeper_disconnects,
-    /// Times that all partitions were lost with the ZooKeeper session.
+    /// Times that all partitions were lost with the session.
     sessions_lost,
     /// Times that nodes of this member were missing or belonged to another session.
     nodes_lost,

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::UnknownArgumentValueParser;
-use clap::{Arg, ArgAction, Args, Parser, Subcommand, value_parser};
+use clap::{ArgAction, Args, Parser, Subcommand, value_parser};
 use clap_complete::Shell;
 
 use crate::cli::commands::output_format::OutputField;
@@ -15,7 +14,7 @@ use crate::cli::embedded_arguments::DevClusterArguments;
 use crate::cli::produce_arguments::ProduceArguments;
 use crate::cli::start_position::{OffsetArgument, time};
 
-/// Read and write Kafka topics with consumer groups that are coordinated in ZooKeeper
+/// Read and write Kafka topics with consumer groups, with or without ZooKeeper
 #[derive(Debug, Parser)]
 #[command(name = "kzc", version, arg_required_else_help = true, after_help = BEGIN, after_long_help = format!("{BEGIN}{EXIT_STATUS}"))]
 pub(crate) struct Arguments {
@@ -57,16 +56,19 @@ Exit status:
 // The generated usage would omit ZooKeeper, because --config can replace --zookeeper.
 const CONSUME_USAGE: &str = "\
 kzc consume --zookeeper <HOST:PORT> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]
+       kzc consume --bootstrap-server <HOST:PORT> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]
        kzc consume --config <FILE> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]";
 
 const PERF_USAGE: &str = "\
 kzc perf --zookeeper <HOST:PORT> --topic <TOPIC> [OPTIONS]
+       kzc perf --bootstrap-server <HOST:PORT> --topic <TOPIC> [OPTIONS]
        kzc perf --config <FILE> --topic <TOPIC> [OPTIONS]";
 
 const CONSUME_EXAMPLE: &str = "\
 Examples:
   kzc consume --zookeeper localhost:2181 --topic orders --from-beginning
   kzc consume --zookeeper zk1:2181,zk2:2181/kafka --topic orders --json
+  kzc consume --bootstrap-server localhost:9092 --topic orders
   kzc consume --config consumer.properties --topic orders
 
   export ZOOKEEPER=localhost:2181
@@ -124,7 +126,6 @@ pub(crate) enum Command {
 
 /// Options of the commands that read.
 #[derive(Args, Debug)]
-#[command(args = of_other_tools())]
 pub(crate) struct CommonArguments {
     /// ZooKeeper servers [env: ZOOKEEPER]
     ///
@@ -133,10 +134,16 @@ pub(crate) struct CommonArguments {
     #[arg(long, value_name = "HOST:PORT,...")]
     pub(crate) zookeeper: Option<String>,
 
+    /// Brokers, for a group without ZooKeeper
+    ///
+    /// Requires Kafka 2.4 or later. This option sets bootstrap.servers and group.coordination=kafka.
+    #[arg(long, aliases = ["broker", "broker-list"], value_name = "HOST:PORT,...", conflicts_with = "zookeeper")]
+    pub(crate) bootstrap_server: Option<String>,
+
     /// Group to join; by default a temporary one
     ///
     /// The next run of the group continues after the last message of this one. Without this option and without
-    /// group.id the run makes up a group, and deletes it at the end.
+    /// group.id the run makes up a group, and deletes it from ZooKeeper at the end.
     #[arg(long)]
     pub(crate) group: Option<String>,
 
@@ -292,19 +299,6 @@ pub(crate) struct PerfArguments {
     pub(crate) json: bool,
 }
 
-/// Returns the broker options of other tools, which are rejected with an explanation.
-fn of_other_tools() -> [Arg; 3] {
-    let reason = "this consumer coordinates its group through ZooKeeper: give '--zookeeper HOST:PORT' instead, and it \
-                  finds the brokers there";
-    ["bootstrap-server", "broker-list", "broker"].map(|name| {
-        Arg::new(name)
-            .long(name)
-            .value_name("HOST:PORT")
-            .hide(true)
-            .value_parser(UnknownArgumentValueParser::suggest(reason))
-    })
-}
-
 fn streams(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(0) => Err(String::from("at least 1 is needed")),
@@ -445,18 +439,13 @@ mod tests {
     }
 
     #[test]
-    fn broker_options_suggest_zookeeper() {
-        for (command, option) in [
-            ("consume", "--bootstrap-server"),
-            ("perf", "--bootstrap-server"),
-            ("consume", "--broker"),
-        ] {
-            let words = ["kzc", command, "--topic", "t", option, "h:9092"];
-            let error = Arguments::try_parse_from(words).unwrap_err().to_string();
-            for part in [option, "through ZooKeeper", "--zookeeper HOST:PORT"] {
-                assert!(error.contains(part), "no {part:?} in {error}");
-            }
-        }
+    fn address_options_exclude_each_other() {
+        let words = "kzc perf --topic t --zookeeper h:1 --broker h:2".split(' ');
+        let error = Arguments::try_parse_from(words).unwrap_err().to_string();
+        assert!(
+            error.contains("cannot be used with '--bootstrap-server"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -18,7 +18,7 @@ The exit status is 1 if a message was lost.";
 pub(crate) const DEV_CLUSTER_EXAMPLE: &str = "\
 Examples:
   kzc dev-cluster --topic orders:4
-  kzc dev-cluster --kafka-version 2.3 --topic orders:4
+  kzc dev-cluster --kafka-version 4.4 --topic orders:4
   kzc dev-cluster --brokers 3 --topic orders:6:3 --topic payments:1
   kzc dev-cluster --zookeeper-port 0 --broker-port 0 --topic orders:4
 
@@ -51,7 +51,7 @@ pub(crate) struct DevClusterArguments {
 
     /// Kafka version of the brokers
     ///
-    /// One of 0.8.2, 0.9.0, 0.10.2, 2.3, or a release of one, such as 0.8.2.2.
+    /// One of 0.8.2, 0.9.0, 0.10.2, 2.3, 4.4, or a release of one, such as 0.8.2.2. Version 4.4 has no ZooKeeper.
     #[arg(long, value_name = "VERSION", default_value = "0.8.2", value_parser = kafka_version)]
     pub(crate) kafka_version: BrokerVersion,
 

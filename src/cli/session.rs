@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use kafka_zk_consumer::{
-    AutoOffsetReset, ConnectorState, ConsumerConnector, Error, Event, MessageStream,
-    PartitionStats, TopicFilter, TopicPartition, delete_group,
+    AutoOffsetReset, ConnectorState, ConsumerConnector, Error, Event, GroupCoordination,
+    MessageStream, PartitionStats, TopicFilter, TopicPartition, delete_group,
 };
 
 use crate::cli::ending::Ending;
@@ -86,7 +86,10 @@ pub(crate) fn run(
         drop(streams);
         watch.join().unwrap_or_default()
     });
+    let is_in_kafka = settings.config.group_coordination() == GroupCoordination::Kafka;
     match uncommitted {
+        // The brokers delete the group after `offsets.retention.minutes`.
+        _ if settings.is_temporary && is_in_kafka => {}
         // ZooKeeper is usually down, and deleting the group would wait for the connection timeout.
         Some(Event::ShutdownIncomplete { .. }) if settings.is_temporary => {
             log::warn!("temporary group {} stays", settings.config.group_id());

@@ -3,13 +3,16 @@
 use std::env;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-use kafka_zk_consumer::{AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder};
+use kafka_zk_consumer::{
+    AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder, GroupCoordination,
+};
 
 use crate::cli::arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::exit_error::ExitError;
 use crate::cli::start_position::OffsetArgument;
 
 const ZOOKEEPER: &str = "zookeeper.connect";
+const BOOTSTRAP: &str = "bootstrap.servers";
 const GROUP: &str = "group.id";
 const RESET: &str = "auto.offset.reset";
 const TIMEOUT: &str = "consumer.timeout.ms";
@@ -121,22 +124,29 @@ fn common(
     }
     let group = configured_group(&groups)?.filter(|_| uses_group);
     let is_temporary = group.is_none();
-    let group = group.unwrap_or_else(|| format!("{group_prefix}-{}", random_number()));
-    let builder = zookeeper(builder.group_id(group), arguments)?;
-    Ok((builder, is_temporary))
+    let builder = address(builder, arguments)?;
+    // Brokers keep the offsets of a temporary group for days, so its name must not repeat.
+    let limit = builder.get(BOOTSTRAP).map_or(100_000, |_| u64::MAX);
+    let group = group.unwrap_or_else(|| format!("{group_prefix}-{}", random_below(limit)));
+    Ok((builder.group_id(group), is_temporary))
 }
 
-/// Sets the ZooKeeper address from the flag, property, file or environment variable, in this order.
+/// Sets the cluster's address from the flag, property, file or environment variable, in this order.
 ///
 /// The variable comes last, because it must not redirect a run whose `--config` names another cluster.
-fn zookeeper(
+fn address(
     builder: ConsumerConfigBuilder,
     arguments: &CommonArguments,
 ) -> Result<ConsumerConfigBuilder, ExitError> {
     if let Some(servers) = &arguments.zookeeper {
         return Ok(builder.zookeeper_connect(servers));
     }
-    if builder.get(ZOOKEEPER).is_some() {
+    if let Some(servers) = &arguments.bootstrap_server {
+        return Ok(builder
+            .bootstrap_servers(servers)
+            .group_coordination(GroupCoordination::Kafka));
+    }
+    if builder.get(ZOOKEEPER).or(builder.get(BOOTSTRAP)).is_some() {
         return Ok(builder);
     }
     if let Ok(servers) = env::var("ZOOKEEPER") {
@@ -151,7 +161,8 @@ fn zookeeper(
     let hint = error.as_deref().and_then(|text| text.split_once("; "));
     let hint = hint.map_or_else(String::new, |(_, hint)| format!("; {hint}"));
     Err(ExitError::Usage(format!(
-        "no ZooKeeper address: pass --zookeeper, or set $ZOOKEEPER, or {ZOOKEEPER} {place}{hint}"
+        "no address: pass --zookeeper or --bootstrap-server, or set $ZOOKEEPER, or {ZOOKEEPER} or \
+         {BOOTSTRAP} {place}{hint}"
     )))
 }
 
@@ -190,9 +201,8 @@ fn reset(
     }
 }
 
-/// Returns a random number from 0 to 99,999.
-fn random_number() -> u64 {
-    RandomState::new().build_hasher().finish() % 100_000
+fn random_below(limit: u64) -> u64 {
+    RandomState::new().build_hasher().finish() % limit
 }
 
 #[cfg(test)]
@@ -250,7 +260,7 @@ mod tests {
                 let words = ["kzc", command, "--topic", "t", "--config", file];
                 let settings = parsed(&[&words, more].concat()).unwrap();
                 assert_eq!(settings.config.group_id(), "a");
-                settings.config.zookeeper_connect().to_owned()
+                settings.config.zookeeper_connect().unwrap().to_owned()
             };
             assert_eq!(named(&[]), "filed:1");
             let property = ["--property", "zookeeper.connect=set:1"];
@@ -267,8 +277,8 @@ mod tests {
             Err(ExitError::Usage(text)) => text,
             other => panic!("{other:?}"),
         };
-        let missing = "no ZooKeeper address: pass --zookeeper, or set $ZOOKEEPER, or zookeeper.connect by --config or \
-                       --property";
+        let missing = "no address: pass --zookeeper or --bootstrap-server, or set $ZOOKEEPER, or zookeeper.connect or \
+                       bootstrap.servers by --config or --property";
         assert_eq!(text(&[]), missing);
         assert_eq!(
             text(&["--property", "zookeper.connect=h:1"]),

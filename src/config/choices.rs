@@ -104,6 +104,14 @@ choices! {
         Ack = "ack",
     }
 
+    /// Service that tracks the members of a group.
+    GroupCoordination("group.coordination", str::eq_ignore_ascii_case) {
+        /// The servers of `zookeeper.connect`.
+        ZooKeeper = "zookeeper",
+        /// A broker of the cluster in `bootstrap.servers`, from Kafka 2.4 on.
+        Kafka = "kafka",
+    }
+
     /// Messages of transactions that are delivered (KIP-98).
     #[derive(Default)]
     IsolationLevel("isolation.level", str::eq) {

@@ -1,9 +1,12 @@
 //! The configuration of one consumer, after all checks.
 
 use std::path::Path;
+use std::time::Duration;
 
+use crate::cluster::BrokerAddress;
 use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 use crate::config::keys::Values;
+use crate::config::limits::broker_addresses;
 use crate::error::Error;
 
 /// Checked configuration of one consumer.
@@ -46,6 +49,18 @@ impl ConsumerConfig {
     /// Returns the maximum number of attempts for an explicit commit.
     pub(crate) fn commit_attempts(&self) -> u32 {
         self.offsets_commit_max_retries().saturating_add(1)
+    }
+
+    pub(crate) fn bootstrap_addresses(&self) -> Result<Vec<BrokerAddress>, Error> {
+        broker_addresses(
+            "bootstrap.servers",
+            self.bootstrap_servers().unwrap_or_default(),
+        )
+    }
+
+    /// Returns how long delivery may continue after a successful heartbeat was sent.
+    pub(crate) fn heartbeat_lease(&self) -> Duration {
+        self.values.heartbeat_lease()
     }
 
     /// Returns the unknown keys, sorted, except keys that begin with `external`.

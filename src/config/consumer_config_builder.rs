@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
+use crate::config::choices::GroupCoordination;
 use crate::config::consumer_config::ConsumerConfig;
 use crate::config::key_table::trimmed;
 use crate::config::keys::{KEYS, Values};
@@ -62,10 +63,25 @@ impl ConsumerConfigBuilder {
         let values = Values::check(&self.properties)?;
         let unrecognised_keys = self.unrecognised_keys()?;
         self.log(&unrecognised_keys);
-        Ok(ConsumerConfig {
+        let config = ConsumerConfig {
             values,
             unrecognised_keys,
-        })
+        };
+        if config.group_coordination() == GroupCoordination::ZooKeeper {
+            self.warn_of_broker_keys();
+        }
+        Ok(config)
+    }
+
+    fn warn_of_broker_keys(&self) {
+        for (key, cure) in [
+            ("bootstrap.servers", "group.coordination=kafka to use it"),
+            ("session.timeout.ms", "zookeeper.session.timeout.ms"),
+        ] {
+            if self.get(key).is_some() {
+                log::warn!("property {key} has no effect on a group in ZooKeeper; set {cure}");
+            }
+        }
     }
 
     /// Rejects keys for TLS or SASL, because a consumer without them would connect in clear text.

@@ -169,9 +169,7 @@ pub(super) fn read<T: Value>(
     match given.or(default) {
         Some(text) => T::parse(key, &limit(text)?),
         None => T::unset().ok_or_else(|| {
-            let hint = nearest_key::find(key, properties.keys().map(String::as_str))
-                .map(|given| format!("; is `{given}` a typo?"))
-                .unwrap_or_default();
+            let hint = nearest_key::typo_hint(key, properties.keys());
             invalid(key, format!("is required, but missing{hint}"))
         }),
     }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use crate::config::broker_address_map::BrokerAddressMap;
 use crate::config::choices::{
-    AutoOffsetReset, ConsumedOn, IsolationLevel, OffsetsStorage, OnBadMessage,
+    AutoOffsetReset, ConsumedOn, GroupCoordination, IsolationLevel, OffsetsStorage, OnBadMessage,
     PartitionAssignmentStrategy, RoundRobinVersion, SecurityProtocol,
 };
 use crate::config::consumer_config::ConsumerConfig;
@@ -28,17 +28,17 @@ use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 #[cfg(test)]
 use crate::config::key_table::row;
 use crate::config::key_table::{keys, read};
-use crate::config::limits;
 use crate::config::limits::describe;
 use crate::config::value::{Value, invalid};
+use crate::config::{limits, nearest_key};
 use crate::error::Error;
 
 keys! {
     "Kafka's keys" {
-        /// ZooKeeper servers, followed by an optional chroot.
+        /// ZooKeeper servers, followed by an optional chroot; required unless `bootstrap.servers` is set.
         ///
         /// The default port is 2181. IPv6 addresses need brackets. The chroot must exist.
-        zookeeper_connect("zookeeper.connect"): String, not_empty, servers;
+        zookeeper_connect("zookeeper.connect"): Option<String>, not_empty, servers;
 
         /// Time without contact after which ZooKeeper expires the session.
         ///
@@ -109,7 +109,7 @@ keys! {
         /// With `none` the partition waits for a seek, regardless of `on.bad.message`.
         auto_offset_reset("auto.offset.reset"): AutoOffsetReset = "largest";
 
-        /// Excludes `__consumer_offsets` and `__transaction_state` from all topic filters.
+        /// Excludes Kafka's own topics, such as `__consumer_offsets`, from all topic filters.
         ///
         /// Also applies to the filters of other members, so all members of a group must use the same value. Streams
         /// can still request these topics by name.
@@ -236,13 +236,74 @@ keys! {
         /// Has no effect on streams. The later Java consumer has the same key (KIP-41).
         max_poll_records("max.poll.records"): usize = "500", at_least(1);
     }
+
+    "Keys for groups without ZooKeeper" {
+        /// Brokers from which the consumer requests the addresses of the others.
+        ///
+        /// Two are enough. IPv6 addresses need brackets.
+        bootstrap_servers("bootstrap.servers"): Option<String>, brokers;
+
+        /// Service that tracks the members of the group; `kafka` needs brokers from 2.4 on.
+        ///
+        /// With `kafka`, offsets are stored in Kafka, and `offsets.storage`, `dual.commit.enabled`, `roundrobin.version`
+        /// and `broker.listener.name` have no effect. If `zookeeper.connect` is set too, the first rebalance waits until
+        /// the group has no members in ZooKeeper.
+        group_coordination("group.coordination"): GroupCoordination = (
+            if zookeeper_connect.is_some() { GroupCoordination::ZooKeeper } else { GroupCoordination::Kafka },
+            "`zookeeper` with `zookeeper.connect`, otherwise `kafka`"
+        );
+
+        /// Time without a heartbeat after which the coordinator removes the member.
+        ///
+        /// Brokers accept 6000 to 1800000 by default. Without a successful heartbeat, delivery stops after nine tenths
+        /// of this time, or of `rebalance.timeout.ms` if that is shorter.
+        session_timeout("session.timeout.ms"): Duration = "45000", at_least(1);
+
+        /// Pause between heartbeats, and so the time until the member notices a rebalance.
+        heartbeat_interval("heartbeat.interval.ms"): Duration = "3000", at_least(1);
+
+        /// Time that the group waits for this member to release its partitions in a rebalance.
+        ///
+        /// Must cover `drain.timeout.ms`, the listener's `on_revoke` and the last commit.
+        rebalance_timeout("rebalance.timeout.ms"): Duration = "60000", at_least(1);
+    }
 }
 
 impl Values {
     /// Checks all keys.
     pub(super) fn check(properties: &BTreeMap<String, String>) -> Result<Self, Error> {
+        require_address(properties)?;
         let values = Self::check_each(properties)?;
+        values.check_coordination()?;
         values.check_pairs().map(|()| values)
+    }
+
+    /// Returns how long a heartbeat guarantees that no other member owns the partitions.
+    ///
+    /// The coordinator removes a silent member after either timeout. The last tenth is for stopping the delivery.
+    pub(super) fn heartbeat_lease(&self) -> Duration {
+        self.session_timeout.min(self.rebalance_timeout) * 9 / 10
+    }
+
+    /// Checks the keys that `group.coordination` requires.
+    fn check_coordination(&self) -> Result<(), Error> {
+        let contradiction = |reason| Err(invalid("group.coordination", reason));
+        match self.group_coordination {
+            GroupCoordination::ZooKeeper if self.zookeeper_connect.is_none() => contradiction(
+                "`zookeeper` needs zookeeper.connect, but only bootstrap.servers is set",
+            ),
+            GroupCoordination::Kafka if self.bootstrap_servers.is_none() => {
+                contradiction("`kafka` needs bootstrap.servers, but only zookeeper.connect is set")
+            }
+            GroupCoordination::Kafka if self.heartbeat_interval >= self.heartbeat_lease() => {
+                let interval = self.heartbeat_interval.as_millis();
+                let reason = format!(
+                    "{interval} must be less than nine tenths of session.timeout.ms and of rebalance.timeout.ms"
+                );
+                Err(invalid("heartbeat.interval.ms", reason))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Checks keys that limit each other.
@@ -267,4 +328,16 @@ impl Values {
         }
         Ok(())
     }
+}
+
+fn require_address(properties: &BTreeMap<String, String>) -> Result<(), Error> {
+    let keys = ["zookeeper.connect", "bootstrap.servers"];
+    if keys.iter().any(|key| properties.contains_key(*key)) {
+        return Ok(());
+    }
+    let hint = keys
+        .map(|key| nearest_key::typo_hint(key, properties.keys()))
+        .concat();
+    let reason = format!("is required unless bootstrap.servers is set, but both are missing{hint}");
+    Err(invalid("zookeeper.connect", reason))
 }

@@ -1,5 +1,6 @@
 //! Limits on the value of a single key. Each returns the text to use, or an error.
 
+use crate::cluster::BrokerAddress;
 use crate::config::connect_string::ConnectString;
 use crate::config::value::invalid;
 use crate::error::Error;
@@ -23,6 +24,9 @@ macro_rules! describe {
     };
     (node) => {
         "neither `.` nor `..`"
+    };
+    (brokers) => {
+        "`host:port[,host:port]`"
     };
     (servers) => {
         "`host:port[,host:port][/chroot]`"
@@ -81,4 +85,17 @@ pub(super) fn node(key: &str, text: String) -> Result<String, Error> {
 
 pub(super) fn servers(_: &str, text: String) -> Result<String, Error> {
     ConnectString::parse(&text).map(|_| text)
+}
+
+pub(super) fn brokers(key: &str, text: String) -> Result<String, Error> {
+    broker_addresses(key, &text).map(|_| text)
+}
+
+/// Parses at least one address. As in Kafka, each may start with its protocol.
+pub(super) fn broker_addresses(key: &str, text: &str) -> Result<Vec<BrokerAddress>, Error> {
+    let parse = |part: &str| {
+        let address = part.trim().trim_start_matches("PLAINTEXT://").parse();
+        address.map_err(|_| invalid(key, format!("`{part}` is not host:port")))
+    };
+    text.trim_end_matches(',').split(',').map(parse).collect()
 }

@@ -31,7 +31,7 @@ pub(crate) use nearest_key::find as nearest;
 
 pub use broker_address_map::BrokerAddressMap;
 pub use choices::{
-    AutoOffsetReset, ConsumedOn, IsolationLevel, OffsetsStorage, OnBadMessage,
+    AutoOffsetReset, ConsumedOn, GroupCoordination, IsolationLevel, OffsetsStorage, OnBadMessage,
     PartitionAssignmentStrategy, RoundRobinVersion, SecurityProtocol,
 };
 pub use consumer_config::ConsumerConfig;

@@ -6,15 +6,13 @@
 const LEAST_SIMILARITY: f64 = 0.75;
 
 /// Keys of the later consumer with their equivalents here.
-const EQUIVALENTS: [(&str, &str); 8] = [
-    ("bootstrap.servers", "zookeeper.connect"),
+const EQUIVALENTS: [(&str, &str); 6] = [
     ("enable.auto.commit", "auto.commit.enable"),
     ("fetch.max.wait.ms", "fetch.wait.max.ms"),
     ("max.partition.fetch.bytes", "fetch.message.max.bytes"),
     ("receive.buffer.bytes", "socket.receive.buffer.bytes"),
     ("request.timeout.ms", "socket.timeout.ms"),
     ("retry.backoff.ms", "refresh.leader.backoff.ms"),
-    ("session.timeout.ms", "zookeeper.session.timeout.ms"),
 ];
 
 /// Returns the equivalent of a key of the later consumer.
@@ -30,6 +28,13 @@ pub(crate) fn find<'a>(key: &str, keys: impl IntoIterator<Item = &'a str>) -> Op
         .filter(|(similarity, _)| *similarity >= LEAST_SIMILARITY)
         .max_by(|(one, _), (other, _)| one.total_cmp(other))
         .map(|(_, nearest)| nearest)
+}
+
+/// Returns the end of the error for a missing key. Empty unless one of `given` is similar.
+pub(super) fn typo_hint<'a>(key: &str, given: impl Iterator<Item = &'a String>) -> String {
+    find(key, given.map(String::as_str))
+        .map(|given| format!("; is `{given}` a typo?"))
+        .unwrap_or_default()
 }
 
 /// Returns the similarity, from 0 to 1, in any order of the words, as in `enable.auto.commit`.

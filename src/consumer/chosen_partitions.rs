@@ -9,9 +9,10 @@ use crate::cluster::TopicPartition;
 use crate::consumer::connector::MemberThreads;
 use crate::consumer::connector_parts::ConnectorParts;
 use crate::context::Context;
-use crate::coordination::{ConsumerThreadId, TopicRegistry, check_topic, unknown_topic};
+use crate::coordination::{ConsumerThreadId, check_topic, unknown_topic};
 use crate::error::Error;
 use crate::group::{ConnectorState, StateCell, ThreadPartition};
+use crate::offsets::GroupSession;
 use crate::stream::StreamQueues;
 use crate::thread::{ShutdownableThread, StopSignal};
 use crate::zk::{SessionEvent, ZkEvent};
@@ -58,19 +59,18 @@ impl ChosenPartitions {
     pub(crate) fn start(
         &self,
         parts: &ConnectorParts,
-        zk_events: Receiver<ZkEvent>,
+        zk_events: Option<Receiver<ZkEvent>>,
     ) -> Result<MemberThreads, Error> {
-        let zk = parts.zk.observing(&parts.closing.signal());
-        self.check_existence(&TopicRegistry::new(zk))?;
+        self.check_existence(&*parts.session, &parts.closing.signal())?;
         let queues = StreamQueues::of_all_topics(self.streams, &parts.context.config);
         let delivery = parts.delivery(queues);
         let threads = delivery
             .start(&self.threads(&parts.member_id), None, &BTreeSet::new())
             .and_then(|()| start_threads(parts, zk_events));
         match threads {
-            Ok((zk_events, auto_commit)) => Ok(MemberThreads {
+            Ok((session_events, auto_commit)) => Ok(MemberThreads {
                 delivery,
-                zk_events,
+                session_events,
                 auto_commit,
             }),
             Err(error) => {
@@ -82,10 +82,10 @@ impl ChosenPartitions {
     }
 
     /// Fails if a partition does not exist, because that is usually a typing error.
-    fn check_existence(&self, registry: &TopicRegistry) -> Result<(), Error> {
+    fn check_existence(&self, session: &dyn GroupSession, stop: &StopSignal) -> Result<(), Error> {
         let topics: BTreeSet<&str> = self.partitions.iter().map(|it| it.topic()).collect();
         let topics: Vec<String> = topics.into_iter().map(String::from).collect();
-        let existing = registry.partitions(&topics)?;
+        let existing = session.partitions(&topics, stop)?;
         for partition in &self.partitions {
             let topic = partition.topic();
             let of_topic = existing.partitions.get(topic);
@@ -93,7 +93,7 @@ impl ChosenPartitions {
                 continue;
             }
             if existing.missing.iter().any(|name| name == topic) {
-                return Err(unknown_topic(topic, &registry.topics()?));
+                return Err(unknown_topic(topic, &session.topics(stop)?));
             }
             let unusable = existing.unusable.iter().find(|(name, _)| name == topic);
             let reason = match unusable {
@@ -124,8 +124,8 @@ impl ChosenPartitions {
 
 fn start_threads(
     parts: &ConnectorParts,
-    zk_events: Receiver<ZkEvent>,
-) -> Result<(ShutdownableThread, Option<ShutdownableThread>), Error> {
+    zk_events: Option<Receiver<ZkEvent>>,
+) -> Result<(Option<ShutdownableThread>, Option<ShutdownableThread>), Error> {
     let auto_commit = parts.start_auto_commit()?;
     let owned = parts.committer.owned();
     let consuming = ConnectorState::Consuming {
@@ -134,6 +134,9 @@ fn start_threads(
     };
     // Set this before `session-events` starts, which may set a newer state.
     parts.state.set(consuming.clone());
+    let Some(zk_events) = zk_events else {
+        return Ok((None, auto_commit));
+    };
     let session = SessionEvents {
         context: parts.context.clone(),
         zk_events,
@@ -142,7 +145,7 @@ fn start_threads(
     };
     let session_events =
         ShutdownableThread::start("session-events", move |stop| session.run(&stop))?;
-    Ok((session_events, auto_commit))
+    Ok((Some(session_events), auto_commit))
 }
 
 /// Reports changes of the ZooKeeper session. The partitions do not depend on it, because they have no owner nodes.

@@ -3,24 +3,25 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, bounded};
+use crossbeam_channel::bounded;
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::consumer::connector_parts::ConnectorParts;
+use crate::consumer::group_backend::GroupBackend;
 use crate::consumer::member_owner::MemberOwner;
-use crate::coordination::{TopicCount, TopicRegistry, check_topic, invalid_filter, unknown_topic};
+use crate::context::Context;
+use crate::coordination::{TopicCount, check_topic, invalid_filter, unknown_topic};
 use crate::error::Error;
 use crate::events::{Events, event_channel};
-use crate::group::{ConnectorState, Delivery, Rebalancer};
+use crate::group::{ConnectorState, Delivery};
 use crate::offsets::Offsets;
 use crate::stats::StatsSnapshot;
 use crate::stream::StreamQueues;
 use crate::thread::{ShutdownableThread, StopSignal};
-use crate::zk::ZkEvent;
 
-/// A member of a consumer group that is coordinated in ZooKeeper.
+/// A member of a consumer group that is coordinated in ZooKeeper, or by a broker.
 ///
 /// [`connect`](Self::connect) creates it without joining the group. It joins once, with
 /// [`create_message_stream`](Self::create_message_stream), [`create_message_streams`](Self::create_message_streams)
@@ -66,8 +67,8 @@ pub(crate) struct ConnectorCore {
 
 /// The queues and threads of a member. Locked while streams are created and during the shutdown.
 pub(super) struct GroupMembership {
-    /// Taken by the rebalancer, or by [`ChosenPartitions`](crate::consumer::chosen_partitions::ChosenPartitions).
-    pub(super) zk_events: Option<Receiver<ZkEvent>>,
+    /// `None` once streams were created.
+    pub(super) backend: Option<GroupBackend>,
     /// `None` until the streams exist, and after the shutdown.
     pub(super) threads: Option<MemberThreads>,
 }
@@ -76,14 +77,14 @@ pub(super) struct GroupMembership {
 pub(crate) struct MemberThreads {
     pub(crate) delivery: Arc<Delivery>,
     /// The thread `rebalance`, or `session-events` if the member has not joined the group.
-    pub(crate) zk_events: ShutdownableThread,
+    pub(crate) session_events: Option<ShutdownableThread>,
     pub(crate) auto_commit: Option<ShutdownableThread>,
 }
 
 impl MemberThreads {
     /// Stops the threads. Returns what is left to stop.
     pub(super) fn join(self) -> Arc<Delivery> {
-        drop(self.zk_events);
+        drop(self.session_events);
         drop(self.auto_commit);
         self.delivery
     }
@@ -92,18 +93,25 @@ impl MemberThreads {
 impl ConsumerConnector {
     /// Connects to ZooKeeper, within `zookeeper.connection.timeout.ms`. Does not join the group yet.
     ///
+    /// With `group.coordination=kafka`, connects to one of `bootstrap.servers` instead.
+    ///
     /// # Errors
     /// [`Error::MissingChroot`] if the chroot of `zookeeper.connect` does not exist, [`Error::ZooKeeper`] if no
-    /// server can be reached.
+    /// server can be reached. [`Error::Broker`] if none of `bootstrap.servers` can be reached,
+    /// [`Error::UnsupportedVersion`] if it is older than Kafka 2.4.
     pub fn connect(config: ConsumerConfig) -> Result<Self, Error> {
         let (sender, events) = event_channel();
-        let (parts, zk_events) = ConnectorParts::connect(config, sender)?;
+        let (backend, parts) = GroupBackend::connect(Context {
+            config: Arc::new(config),
+            stats: Arc::default(),
+            events: sender,
+        })?;
         let core = Arc::new(ConnectorCore {
             parts,
             events,
             shutting_down: Mutex::default(),
             group: Mutex::new(GroupMembership {
-                zk_events: Some(zk_events),
+                backend: Some(backend),
                 threads: None,
             }),
         });
@@ -203,33 +211,23 @@ impl ConsumerConnector {
         if self.core.parts.context.config.stop_at_end() {
             self.check_topics(&topic_count, &stop)?;
         }
-        let zk_events = group.zk_events.take().ok_or(Error::MessageStreamsExist)?;
-        let delivery = self.core.parts.delivery(queues.clone());
-        let member = self.core.parts.member(topic_count, Arc::clone(&delivery));
-        let mut rebalancer = Rebalancer::new(member, zk_events, Arc::clone(&self.core.parts.state));
+        let parts = &self.core.parts;
+        let backend = group.backend.as_ref().ok_or(Error::MessageStreamsExist)?;
+        let delivery = parts.delivery(queues.clone());
+        let mut rebalancer = backend.rebalancer(parts, topic_count, Arc::clone(&delivery));
         // Start the threads first, because nothing may fail after the member has joined.
         let (hand_over, handed_over) = bounded(1);
-        let outcome = self
-            .core
-            .parts
-            .start_threads(handed_over)
-            .and_then(|threads| rebalancer.first().map(|()| threads));
-        match outcome {
-            Ok((rebalance, auto_commit)) => {
-                // Cannot fail, because the thread waits for it.
-                let _ = hand_over.send(rebalancer);
-                group.threads = Some(MemberThreads {
-                    delivery,
-                    zk_events: rebalance,
-                    auto_commit,
-                });
-                Ok(())
-            }
-            Err(error) => {
-                group.zk_events = Some(rebalancer.into_zk_events());
-                Err(error)
-            }
-        }
+        let (rebalance, auto_commit) = parts.start_threads(handed_over)?;
+        rebalancer.first()?;
+        // Cannot fail, because the thread waits for it.
+        let _ = hand_over.send(rebalancer);
+        group.backend = None;
+        group.threads = Some(MemberThreads {
+            delivery,
+            session_events: Some(rebalance),
+            auto_commit,
+        });
+        Ok(())
     }
 
     /// Fails if a topic does not exist, or if no topic passes the filter.
@@ -237,7 +235,7 @@ impl ConsumerConnector {
     /// Otherwise a job with a misspelt topic would end at once, without an error.
     fn check_topics(&self, topic_count: &TopicCount, stop: &StopSignal) -> Result<(), Error> {
         let parts = &self.core.parts;
-        let existing = TopicRegistry::new(parts.zk.observing(stop)).topics()?;
+        let existing = parts.session.topics(stop)?;
         let exclude_internal = parts.context.config.exclude_internal_topics();
         let unknown = match topic_count.regex() {
             None => topic_count

@@ -26,7 +26,7 @@ impl ConsumerConnector {
     ) -> Result<(), Error> {
         self.check_caller()?;
         let group = self.core.group.lock();
-        if group.zk_events.is_none() {
+        if group.backend.is_none() {
             return Err(Error::MessageStreamsExist);
         }
         let listener = with_connector(listener, &self.core);
@@ -43,6 +43,8 @@ impl ConsumerConnector {
     /// streams continue after a lost ZooKeeper session, but commits to ZooKeeper fail until it is back. A connector
     /// creates streams only once, with this method or another.
     ///
+    /// A broker rejects the commits while it coordinates members of the group, so use another `group.id` there.
+    ///
     /// To start at another offset than the stored one, call [`seek`](Self::seek) before reading the streams.
     ///
     /// # Errors
@@ -58,18 +60,12 @@ impl ConsumerConnector {
         self.check_caller()?;
         let mut group = self.core.group.lock();
         self.open()?;
-        let zk_events = group.zk_events.take().ok_or(Error::MessageStreamsExist)?;
-        match chosen.start(&self.core.parts, zk_events.clone()) {
-            Ok(started) => {
-                let streams = started.delivery.queues.streams(&self.stream_parts());
-                group.threads = Some(started);
-                Ok(streams.into_values().flatten().collect())
-            }
-            Err(error) => {
-                group.zk_events = Some(zk_events);
-                Err(error)
-            }
-        }
+        let backend = group.backend.as_ref().ok_or(Error::MessageStreamsExist)?;
+        let started = chosen.start(&self.core.parts, backend.zk_events())?;
+        let streams = started.delivery.queues.streams(&self.stream_parts());
+        group.backend = None;
+        group.threads = Some(started);
+        Ok(streams.into_values().flatten().collect())
     }
 
     /// Pauses all of these partitions until [`resume`](Self::resume).

@@ -10,7 +10,7 @@ use crate::events::Event;
 use crate::fetch::PartitionTopicInfo;
 use crate::group::ConnectorState;
 
-/// Time limit for reaching ZooKeeper during a shutdown, for the last commit.
+/// Time limit for reaching ZooKeeper or the coordinator during a shutdown, for the last commit.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 impl ConsumerConnector {
@@ -18,7 +18,7 @@ impl ConsumerConnector {
     ///
     /// The streams return nothing more. The call waits up to `drain.timeout.ms` until the application has consumed
     /// the messages that they returned before. Then it calls [`on_revoke`](crate::RebalanceListener::on_revoke),
-    /// commits if `auto.commit.enable`, and closes the ZooKeeper session, which deletes the member's nodes. The
+    /// commits if `auto.commit.enable`, and closes the session, which releases the member's partitions. The
     /// next owner repeats messages that were not consumed in time.
     ///
     /// With `consumed.on=next`, it does not wait for messages of a reading thread that itself calls `shutdown`. If the
@@ -50,22 +50,22 @@ impl ConsumerConnector {
         // A rebalance may be in `on_revoke`, which can still commit.
         parts.listener.await_return();
         // Also ends calls that already wait for ZooKeeper.
-        parts.zk.cancel_at(Instant::now() + SHUTDOWN_GRACE);
+        parts.session.cancel_at(Instant::now() + SHUTDOWN_GRACE);
         // Locked to the end, so that no streams are created.
         let mut group = self.core.group.lock();
         let delivery = group.threads.take().map(MemberThreads::join);
         if let Some(delivery) = &delivery {
             delivery.stop(PartitionTopicInfo::drain);
             // The application may commit in the meantime.
-            parts.zk.cancel_later();
+            parts.session.cancel_later();
             delivery.await_consumption(|| false);
         }
         parts.closed.stop();
-        parts.zk.cancel_at(Instant::now() + SHUTDOWN_GRACE);
-        self.await_zookeeper();
+        parts.session.cancel_at(Instant::now() + SHUTDOWN_GRACE);
+        parts.session.await_connection();
         if self.revoke_all() && parts.context.config.auto_commit_enable() {
             // `closing` has stopped, and would end the pause between attempts at once.
-            let stop = parts.zk.cancel_signal();
+            let stop = parts.session.cancel_signal();
             let owned = parts.committer.owned();
             let committer = &parts.committer;
             let outcome = committer.commit_owned(parts.context.config.commit_attempts(), &stop);
@@ -75,16 +75,14 @@ impl ConsumerConnector {
             info.revoke();
         }
         parts.committer.withdraw();
-        if parts.zk.cancel_signal().is_stopped() {
-            let reason = String::from(
-                "zookeeper did not respond in time; the member's nodes are deleted when the session ends",
-            );
+        if parts.session.cancel_signal().is_stopped() {
+            let reason = parts.session.cancel_reason().to_owned();
             parts
                 .context
                 .events
                 .send(Event::ShutdownIncomplete { reason });
         }
-        parts.zk.close();
+        parts.session.close();
         parts.state.set(ConnectorState::ShutDown);
         parts.context.events.close();
         // Last, because a program can exit when its streams have ended.
@@ -105,26 +103,21 @@ impl ConsumerConnector {
         for info in owned.infos() {
             info.revoke();
         }
-        if !parts.zk.is_leased(session) {
+        if !parts.session.is_leased(session) {
             if parts.context.config.auto_commit_enable() {
                 let outcome = Err(Error::SessionExpired);
                 parts.committer.report(&owned, outcome);
             }
             parts.committer.withdraw();
-            parts.listener.lose(&owned, &parts.zk.cancel_signal());
+            parts.listener.lose(&owned, &parts.session.cancel_signal());
             return false;
         }
         // Neither the commits of the listener nor the last one may be cut short.
-        parts.zk.cancel_later();
-        let is_ready = parts.listener.revoke(&owned, &parts.zk.cancel_signal());
-        parts.zk.cancel_at(Instant::now() + SHUTDOWN_GRACE);
+        parts.session.cancel_later();
+        let is_ready = parts
+            .listener
+            .revoke(&owned, &parts.session.cancel_signal());
+        parts.session.cancel_at(Instant::now() + SHUTDOWN_GRACE);
         is_ready
-    }
-
-    /// Waits until ZooKeeper is connected or its calls are cancelled.
-    fn await_zookeeper(&self) {
-        let zk = &self.core.parts.zk;
-        let cancelled = zk.cancel_signal();
-        while !zk.is_connected() && cancelled.pause(Duration::from_millis(20)) {}
     }
 }

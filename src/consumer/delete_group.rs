@@ -1,6 +1,6 @@
 //! Deletes a group.
 
-use crate::config::ConsumerConfig;
+use crate::config::{ConsumerConfig, GroupCoordination};
 use crate::coordination::GroupRegistry;
 use crate::error::Error;
 use crate::zk::{ZkClient, ZkConfig};
@@ -16,12 +16,16 @@ use crate::zk::{ZkClient, ZkConfig};
 ///
 /// # Errors
 /// As [`ConsumerConnector::connect`](crate::ConsumerConnector::connect). [`Error::ZooKeeper`] also if a node cannot
-/// be deleted.
+/// be deleted. [`Error::InvalidConfig`] with `group.coordination=kafka`.
 pub fn delete_group(config: &ConsumerConfig) -> Result<bool, Error> {
-    let (zk, _events) = ZkClient::connect(ZkConfig {
-        connect: config.zookeeper_connect().to_owned(),
-        session_timeout: config.zookeeper_session_timeout(),
-        connection_timeout: config.zookeeper_connection_timeout(),
-    })?;
+    if config.group_coordination() == GroupCoordination::Kafka {
+        return Err(Error::InvalidConfig {
+            key: String::from("group.coordination"),
+            reason: String::from(
+                "only groups in ZooKeeper can be deleted; brokers delete unused ones",
+            ),
+        });
+    }
+    let (zk, _events) = ZkClient::connect(ZkConfig::of(config))?;
     GroupRegistry::new(zk, config.group_id()).delete_group()
 }

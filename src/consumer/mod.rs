@@ -10,6 +10,7 @@
 //!
 //! - `connector`: the handle, commits, and how a member joins
 //! - `connector_parts`: creates the parts of a member
+//! - `group_backend`: the only place that chooses between ZooKeeper and a coordinating broker
 //! - `connector_streams`: joins the group by creating streams
 //! - `connector_control`: seek, pause, and offsets for times
 //! - `connector_shutdown`: the steps of a shutdown
@@ -26,6 +27,7 @@ mod connector_parts;
 mod connector_shutdown;
 mod connector_streams;
 mod delete_group;
+mod group_backend;
 mod member_owner;
 mod rebalance_listener;
 mod topics;

@@ -12,6 +12,9 @@ use crate::group::{Listener, ListenerMethod, ListenerResult};
 /// [`on_assign`](Self::on_assign) is followed by one [`on_revoke`](Self::on_revoke) or [`on_lost`](Self::on_lost),
 /// unless there were no partitions. A rebalance that changes nothing for this member calls nothing.
 ///
+/// With `group.coordination=kafka`, every rebalance revokes all partitions. An `on_revoke` that takes longer than
+/// `rebalance.timeout.ms` is followed by `on_lost`.
+///
 /// The calls come one at a time: from the thread that creates the streams for the first rebalance, from the thread
 /// `rebalance` for later ones, and from the thread that shuts down for the last. A slow listener delays this member's
 /// rebalance, and other members that wait for its partitions. It may wait for another thread, unless that thread waits
@@ -55,7 +58,7 @@ pub trait RebalanceListener: Send {
         Ok(())
     }
 
-    /// Called when other members may own `partitions`, because the ZooKeeper session may have ended.
+    /// Called when other members may own `partitions`, because the session may have ended.
     ///
     /// Nothing is committed, so the next owner repeats all messages after the last commit. Also called if the
     /// rebalance fails after [`on_assign`](Self::on_assign).

@@ -18,12 +18,20 @@ const MAX_LISTED: usize = 3;
 /// The partitions are ordered by hash. A thread without a subscription to the topic is skipped.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RoundRobinAssignor {
-    version: RoundRobinVersion,
+    /// `None` orders the partitions by topic and number.
+    version: Option<RoundRobinVersion>,
 }
 
 impl RoundRobinAssignor {
     pub(crate) fn new(version: RoundRobinVersion) -> Self {
-        Self { version }
+        Self {
+            version: Some(version),
+        }
+    }
+
+    /// Creates the assignor of Java's `KafkaConsumer`, which uses no hash.
+    pub(crate) fn in_order() -> Self {
+        Self { version: None }
     }
 
     /// Returns all partitions in the order of assignment.
@@ -43,7 +51,10 @@ impl RoundRobinAssignor {
     }
 
     fn hash(&self, topic: &str, partition: i32) -> i32 {
-        java_hash(&match self.version {
+        let Some(version) = self.version else {
+            return 0;
+        };
+        java_hash(&match version {
             RoundRobinVersion::V0_8_2 | RoundRobinVersion::V0_10_2 => {
                 format!("[{topic},{partition}]")
             }
@@ -62,7 +73,7 @@ impl PartitionAssignor for RoundRobinAssignor {
             .topics()
             .filter(|(_, context)| !context.consumers.is_empty())
             .collect();
-        if self.version == RoundRobinVersion::V0_8_2 {
+        if self.version == Some(RoundRobinVersion::V0_8_2) {
             check_equal(&topics)?;
         }
         let ring: BTreeSet<&ConsumerThreadId> = topics

@@ -73,16 +73,40 @@ events! {
         session: i64,
     } = Info, "ZooKeeper session {session:#x} established";
 
-    /// Delivery stopped after three quarters of the session timeout without ZooKeeper.
+    /// Delivery stopped because the member could not renew its session in time.
     ///
     /// Another member can own the partitions soon.
-    LeaseEnded = Warn, "no contact with ZooKeeper for too long; delivery stops until it is back";
+    LeaseEnded = Warn, "the session was not renewed in time; delivery stops until the member has rejoined";
 
-    /// The member was registered in `/consumers/<group>/ids`.
+    /// The member was registered in `/consumers/<group>/ids`, or got an id from the coordinator.
     Registered {
         /// Member id.
         member: String,
     } = Info, "registered as {member}";
+
+    /// The coordinator of a group without ZooKeeper has responded.
+    CoordinatorFound {
+        /// The coordinator.
+        broker: Broker,
+    } = Info, "connected to group coordinator {broker}";
+
+    /// The coordinator has failed or moved. Delivery continues until [`LeaseEnded`](Self::LeaseEnded).
+    CoordinatorLost {
+        /// Cause of the failure.
+        reason: String,
+    } = Warn, "group coordinator lost, retrying: {reason}";
+
+    /// The group has continued without this member, which lost its partitions without a commit.
+    MembershipLost {
+        /// Response of the coordinator.
+        reason: String,
+    } = Warn, "removed from the group, rejoining: {reason}";
+
+    /// The first rebalance with `group.coordination=kafka` waits for members in ZooKeeper to stop.
+    WaitingForZooKeeperMembers {
+        /// Their ids.
+        members: Vec<String>,
+    } = Warn, "waiting until the group's members in ZooKeeper have stopped: {}", Truncated(members);
 
     /// A rebalance started.
     RebalanceStarted {

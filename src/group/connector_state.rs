@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConnectorState {
-    /// Connected to ZooKeeper, but not in the group. There are no streams yet.
+    /// Connected, but not in the group. There are no streams yet.
     Created,
     /// Rebalancing, or waiting for the next attempt.
     Rebalancing {
@@ -26,12 +26,12 @@ pub enum ConnectorState {
     },
     /// Waiting for a broker to register in ZooKeeper.
     WaitingForBrokers,
-    /// Reading its partitions without a connection to ZooKeeper.
+    /// Reading its partitions without a connection to ZooKeeper or the coordinator.
     ///
     /// A member of a group continues until its session may have ended. Partitions that were chosen without joining
     /// the group have no such limit.
     Disconnected,
-    /// Waiting for ZooKeeper without partitions, because the session has ended or may have ended.
+    /// Waiting to rejoin without partitions, because the session has ended or may have ended.
     SessionLost,
     /// Shut down. This state is final.
     ShutDown,
@@ -62,8 +62,8 @@ impl fmt::Display for ConnectorState {
                 "consuming {partitions} partitions, generation {generation}"
             ),
             Self::WaitingForBrokers => f.write_str("waiting for brokers"),
-            Self::Disconnected => f.write_str("consuming, disconnected from zookeeper"),
-            Self::SessionLost => f.write_str("zookeeper session lost, waiting for zookeeper"),
+            Self::Disconnected => f.write_str("consuming, disconnected from the group"),
+            Self::SessionLost => f.write_str("session lost, waiting to rejoin"),
             Self::ShutDown => f.write_str("shut down"),
         }
     }

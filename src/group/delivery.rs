@@ -10,10 +10,9 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::{FetcherManager, PartitionTopicInfo};
 use crate::group::listener_calls::ListenerCalls;
-use crate::offsets::{Committer, OwnedPartitions, StartingPositions};
+use crate::offsets::{Committer, GroupSession, OwnedPartitions, StartingPositions};
 use crate::stream::{Drain, StreamQueues};
 use crate::thread::StopSignal;
-use crate::zk::ZkClient;
 
 /// A partition of this member, and the thread that reads it.
 pub(crate) type ThreadPartition = (TopicPartition, ConsumerThreadId);
@@ -26,7 +25,7 @@ pub(crate) struct Delivery {
     pub(crate) committer: Arc<Committer>,
     pub(crate) listener: Arc<ListenerCalls>,
     pub(crate) drain: Arc<Drain>,
-    pub(crate) zk: Arc<ZkClient>,
+    pub(crate) session: Arc<dyn GroupSession>,
     /// Stopped when a shutdown begins.
     pub(crate) stop: StopSignal,
 }
@@ -38,7 +37,7 @@ impl Delivery {
 
     /// Starts to fetch partitions at their stored offsets, as a new generation.
     ///
-    /// `session` holds the owner nodes. Without them, the listener is not called.
+    /// `session` is the claim to the partitions. Without one, the listener is not called.
     ///
     /// Stored offsets of `renewed_topics` are invalid. After an error, call [`lose`](Self::lose).
     pub(crate) fn start(
@@ -77,7 +76,7 @@ impl Delivery {
     /// Stops the delivery, commits, and releases all partitions.
     ///
     /// Waits for messages in flight and calls the listener before the commit. No other member can own the
-    /// partitions yet, because the owner nodes still exist. Fails at a shutdown, or if the session is lost.
+    /// partitions yet, because the claim still holds. Fails at a shutdown, or if the session is lost.
     pub(crate) fn revoke(&self) -> Result<(), Error> {
         self.stop(PartitionTopicInfo::drain);
         self.await_consumption(|| self.stop.is_stopped());
@@ -93,7 +92,7 @@ impl Delivery {
         }
         owned.infos().for_each(|info| info.revoke());
         // A shutdown must not cut these commits short, because it finds nothing left to commit.
-        let stop = self.zk.cancel_signal();
+        let stop = self.session.cancel_signal();
         let is_ready = self.listener.revoke(&owned, &stop);
         if is_ready && self.context.config.auto_commit_enable() {
             let attempts = self.context.config.commit_attempts();
@@ -121,7 +120,7 @@ impl Delivery {
 
     /// Returns whether no other member can own the partitions.
     pub(crate) fn is_leased(&self, owned: &OwnedPartitions) -> bool {
-        owned.session.is_none_or(|it| self.zk.is_leased(it))
+        owned.session.is_none_or(|it| self.session.is_leased(it))
     }
 
     /// Stops the fetchers and drops queued messages, after `stop` was called for each partition.

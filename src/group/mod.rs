@@ -1,7 +1,7 @@
 //! Runs the rebalances of a member.
 //!
 //! ```text
-//!  events from ZooKeeper ---> Rebalancer, thread rebalance
+//!  events from ZooKeeper ---> ZooKeeperRebalancer, thread rebalance
 //!                                  |
 //!                                  v
 //!                              Member: register, assign, claim the partitions
@@ -10,22 +10,28 @@
 //!                              Delivery ---> ListenerCalls, Committer, FetcherManager
 //! ```
 //!
-//! - `rebalancer`: decides when to rebalance, and retries
+//! - `zookeeper_rebalancer`: decides when to rebalance, and retries; `rebalancer` is its interface
 //! - `pending_rebalance`: when the next attempt is due
 //! - `member`: the steps of one attempt
 //! - `delivery`: starts and stops the delivery of partitions, and commits
 //! - `listener_calls`: calls the application's listener
 //! - `application_code`: catches panics of the application
 //! - `connector_state`: the state that the application sees
+//! - `idle_threads`: finds streams without partitions
+//! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
 
 mod application_code;
+mod broker_group;
 mod connector_state;
 mod delivery;
+mod idle_threads;
 mod listener_calls;
 mod member;
 mod pending_rebalance;
 mod rebalancer;
+mod zookeeper_rebalancer;
 
+pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
 pub use connector_state::ConnectorState;
 pub(crate) use connector_state::StateCell;
 pub(crate) use delivery::{Delivery, ThreadPartition};
@@ -33,3 +39,4 @@ pub use listener_calls::ListenerResult;
 pub(crate) use listener_calls::{Listener, ListenerCalls, ListenerMethod};
 pub(crate) use member::Member;
 pub(crate) use rebalancer::Rebalancer;
+pub(crate) use zookeeper_rebalancer::ZooKeeperRebalancer;

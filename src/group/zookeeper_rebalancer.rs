@@ -13,6 +13,7 @@ use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::delivery::Delivery;
 use crate::group::member::{Member, Rebalanced};
 use crate::group::pending_rebalance::{Obstacle, PendingRebalance, SHORTEST_BACKOFF};
+use crate::group::rebalancer::Rebalancer;
 use crate::thread::StopSignal;
 use crate::zk::{SessionEvent, ZkClient, ZkEvent};
 
@@ -25,7 +26,7 @@ const TOPICS_PAUSE: Duration = Duration::from_millis(200);
 const TOPICS_REST: (u32, Duration) = (4, Duration::from_secs(2));
 
 /// Turns ZooKeeper events into rebalances. Events that arrive together cause one rebalance.
-pub(crate) struct Rebalancer {
+pub(crate) struct ZooKeeperRebalancer {
     member: Member,
     context: Context,
     delivery: Arc<Delivery>,
@@ -41,28 +42,10 @@ pub(crate) struct Rebalancer {
     next_check: Instant,
 }
 
-impl Rebalancer {
-    pub(crate) fn new(member: Member, zk_events: Receiver<ZkEvent>, state: Arc<StateCell>) -> Self {
-        Self {
-            context: member.context.clone(),
-            delivery: Arc::clone(&member.delivery),
-            zk: Arc::clone(&member.zk),
-            stop: member.stop.clone(),
-            member,
-            zk_events,
-            state,
-            pending: None,
-            topics_changed: false,
-            topics_rest_ends: Instant::now(),
-            next_check: Instant::now(),
-        }
-    }
-
-    /// Runs the first rebalance, in the thread that creates the streams.
-    ///
+impl Rebalancer for ZooKeeperRebalancer {
     /// Fails after `rebalance.max.retries` attempts that took at least as many times `rebalance.backoff.ms`, and leaves
     /// the group. If an owner node blocks it, it also waits until the nodes of a crashed member would be deleted.
-    pub(crate) fn first(&mut self) -> Result<(), Error> {
+    fn first(&mut self) -> Result<(), Error> {
         let started = Instant::now();
         let config = &self.context.config;
         let retries = config.rebalance_max_retries();
@@ -83,6 +66,32 @@ impl Rebalancer {
                 self.leave();
                 return Err(error);
             }
+        }
+    }
+
+    fn run(mut self: Box<Self>) {
+        while !self.stop.is_stopped() {
+            if self.turn().is_err() {
+                self.report_failed();
+            }
+        }
+    }
+}
+
+impl ZooKeeperRebalancer {
+    pub(crate) fn new(member: Member, zk_events: Receiver<ZkEvent>, state: Arc<StateCell>) -> Self {
+        Self {
+            context: member.context.clone(),
+            delivery: Arc::clone(&member.delivery),
+            zk: Arc::clone(&member.zk),
+            stop: member.stop.clone(),
+            member,
+            zk_events,
+            state,
+            pending: None,
+            topics_changed: false,
+            topics_rest_ends: Instant::now(),
+            next_check: Instant::now(),
         }
     }
 
@@ -108,20 +117,6 @@ impl Rebalancer {
                 source: "disconnected".into(),
             }),
             Ok(()) | Err(_) => None,
-        }
-    }
-
-    /// Returns the receiver, for a later call.
-    pub(crate) fn into_zk_events(self) -> Receiver<ZkEvent> {
-        self.zk_events
-    }
-
-    /// The body of the thread `rebalance`. Retries forever.
-    pub(crate) fn run(mut self) {
-        while !self.stop.is_stopped() {
-            if self.turn().is_err() {
-                self.report_failed();
-            }
         }
     }
 

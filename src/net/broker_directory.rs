@@ -1,9 +1,10 @@
-//! The information from ZooKeeper that the broker clients need.
+//! The source from which clients know the brokers.
 
 use std::collections::BTreeMap;
 
 use crate::cluster::Broker;
 use crate::error::Error;
+use crate::net::protocol_version::ProtocolVersion;
 use crate::thread::StopSignal;
 
 /// The brokers that are registered in ZooKeeper.
@@ -15,7 +16,6 @@ pub(crate) struct RegisteredBrokers {
     pub(crate) versions: BTreeMap<i32, i32>,
 }
 
-#[cfg(test)]
 impl RegisteredBrokers {
     /// Registers all `brokers` in this version.
     pub(crate) fn in_version(version: i32, brokers: Vec<Broker>) -> Self {
@@ -27,7 +27,7 @@ impl RegisteredBrokers {
     }
 }
 
-/// Reads brokers and topics from ZooKeeper. Calls end soon after `stop`.
+/// Reads brokers and topics from ZooKeeper, or from earlier metadata. Calls end soon after `stop`.
 pub(crate) trait BrokerDirectory: Send + Sync {
     /// The live brokers.
     fn brokers(&self, stop: &StopSignal) -> Result<RegisteredBrokers, Error>;
@@ -41,4 +41,13 @@ pub(crate) trait BrokerDirectory: Send + Sync {
     fn is_deleting(&self, _topics: &[String], _stop: &StopSignal) -> Result<bool, Error> {
         Ok(false)
     }
+
+    /// The current version of broker `id`.
+    fn version_of(&self, id: i32, stop: &StopSignal) -> Result<ProtocolVersion, Error> {
+        let registration = self.brokers(stop)?.versions.get(&id).copied();
+        Ok(ProtocolVersion::of_registration(registration))
+    }
+
+    /// Receives the brokers of each metadata response.
+    fn update(&self, _listed: &[Broker]) {}
 }

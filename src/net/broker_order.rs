@@ -23,7 +23,8 @@ impl BrokerOrder {
         let mut brokers = brokers.to_vec();
         brokers.sort_by_cached_key(|broker| {
             let is_last = unresponsive.contains(&broker.id);
-            (is_last, random.hash_one(broker.id))
+            let is_bootstrap = broker.id < 0;
+            (is_last, is_bootstrap, random.hash_one(broker.id))
         });
         brokers
     }

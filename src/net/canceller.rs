@@ -20,6 +20,39 @@ pub(crate) struct Canceller {
     cancelled: Arc<Condvar>,
 }
 
+/// The conditions that end a call early.
+#[derive(Clone)]
+pub(crate) struct CallEnd {
+    /// Observed by every wait.
+    pub(crate) stop: StopSignal,
+    /// Whether the caller may still act for the group.
+    ///
+    /// Called before each request and every 50 ms of a wait. Must not block.
+    pub(crate) is_entitled: Arc<dyn Fn() -> bool + Send + Sync>,
+}
+
+impl CallEnd {
+    /// Ends a call only at `stop`.
+    pub(crate) fn at(stop: &StopSignal) -> Self {
+        Self::unless(stop, || true)
+    }
+
+    /// Ends a call at `stop`, and earlier unless the caller `is_entitled`.
+    pub(crate) fn unless(
+        stop: &StopSignal,
+        is_entitled: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            stop: stop.clone(),
+            is_entitled: Arc::new(is_entitled),
+        }
+    }
+
+    pub(crate) fn is_reached(&self) -> bool {
+        self.stop.is_stopped() || !(self.is_entitled)()
+    }
+}
+
 /// A condition of the caller that returns whether calls must end.
 type Reason = Box<dyn Fn() -> bool + Send + Sync>;
 

@@ -1,6 +1,6 @@
 //! Caches the metadata of the cluster and refreshes it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,18 +9,18 @@ use crossbeam_channel::select;
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
-use crate::config::BrokerAddressMap;
+use crate::config::{BrokerAddressMap, ConsumerConfig};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::broker_order::BrokerOrder;
-use crate::net::canceller::Canceller;
+use crate::net::canceller::{CallEnd, Canceller};
 use crate::net::cluster_view::ClusterView;
 use crate::net::metadata_round::MetadataRound;
 use crate::protocol::MetadataResponse;
 use crate::thread::{StopSignal, Stopper};
 
 /// How long the first request to each broker may take.
-const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The options of [`ClusterMetadata`].
 #[derive(Clone, Debug)]
@@ -35,6 +35,18 @@ pub(crate) struct ClusterMetadataOptions {
     pub(crate) max_age: Duration,
     /// `broker.address.map`.
     pub(crate) address_map: BrokerAddressMap,
+}
+
+impl ClusterMetadataOptions {
+    pub(crate) fn of(config: &ConsumerConfig) -> Self {
+        Self {
+            client_id: config.client_id().to_owned(),
+            socket_timeout: config.socket_timeout(),
+            backoff: config.refresh_leader_backoff(),
+            max_age: config.metadata_max_age(),
+            address_map: config.broker_address_map().clone(),
+        }
+    }
 }
 
 /// Brokers, partitions and leaders, as immutable [`ClusterView`]s with increasing versions.
@@ -197,6 +209,40 @@ impl ClusterMetadata {
         Err(Error::Closed)
     }
 
+    /// Requests the sorted partitions of `topics`, or of all topics. Does not change the view.
+    ///
+    /// A requested topic that does not exist has no partitions.
+    pub(crate) fn partitions(
+        &self,
+        topics: Option<&[String]>,
+        end: &CallEnd,
+    ) -> Result<BTreeMap<String, Vec<i32>>, Error> {
+        let all = [String::from("all topics")];
+        let names = topics.unwrap_or(&all);
+        if names.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let reason = end.clone();
+        let canceller = Canceller::with_reason(move || reason.is_reached());
+        let (_, response) = self.request(names, topics.is_none(), &canceller, &end.stop)?;
+        // A broker that has just started knows no brokers and no topics, which does not mean that they were deleted.
+        let mut codes = response.topics.iter().filter_map(|topic| topic.error);
+        let is_temporary =
+            |code: ErrorCode| code.is_retriable() && code != ErrorCode::UnknownTopicOrPartition;
+        if response.brokers.is_empty() || codes.any(is_temporary) {
+            return Err(Error::Metadata {
+                topics: names.to_vec(),
+                brokers: vec![String::from("a broker with complete metadata")],
+                source: None,
+            });
+        }
+        let topics = response.topics.into_iter().map(|topic| {
+            let numbers: BTreeSet<i32> = topic.partitions.iter().map(|it| it.partition).collect();
+            (topic.topic, numbers.into_iter().collect())
+        });
+        Ok(topics.collect())
+    }
+
     fn fresh_view_of(&self, partitions: &[TopicPartition]) -> Option<Arc<ClusterView>> {
         let state = self.state.lock();
         let is_young = state
@@ -299,7 +345,11 @@ impl ClusterMetadata {
                 Err(_) if round.has_timed_out && timeout < longest => {
                     timeout = (timeout * 4).min(longest);
                 }
-                response => return Ok((registered, response?)),
+                Err(error) => return Err(error),
+                Ok(response) => {
+                    self.directory.update(&response.brokers);
+                    return Ok((registered, response));
+                }
             }
         }
     }

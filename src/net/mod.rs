@@ -15,8 +15,9 @@
 //! - `simple_consumer/offset_lookup`: finds the start, the end or the offset of a time in a log
 //! - `sync_producer`: produces messages, without retries
 //! - `cluster_metadata`, `metadata_round`, `cluster_view`: leaders of partitions, their refresh, and its result
-//! - `offset_channel`: commits and fetches offsets that Kafka stores
+//! - `coordinator`: the clients of a group's coordinator, for offsets and for members
 //! - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
+//! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
 //! - `request_channel`: a connection with its requests and responses
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
 //! - `connect`, `deadline_socket`: connecting, reading and writing within a time limit
@@ -26,19 +27,20 @@
 //! Every call has a deadline for the whole response, and another thread can cancel it. No thread outlives a call,
 //! except one that resolves a host name.
 
+mod bootstrap_directory;
 mod broker_directory;
 mod broker_order;
 mod canceller;
 mod cluster_metadata;
 mod cluster_view;
 mod connect;
+mod coordinator;
 mod deadline_socket;
 #[cfg(test)]
 pub(crate) mod fake_broker;
 mod fetch_session;
 mod metadata_round;
 mod node_api_versions;
-mod offset_channel;
 mod probe;
 mod protocol_version;
 mod request_channel;
@@ -48,11 +50,13 @@ mod sync_producer;
 
 pub use crate::cluster::{Broker, BrokerAddress, java_hash};
 pub use crate::coordination::registered_brokers;
+pub(crate) use bootstrap_directory::BootstrapDirectory;
 pub(crate) use broker_directory::{BrokerDirectory, RegisteredBrokers};
+pub(crate) use canceller::CallEnd;
 pub(crate) use cluster_metadata::{ClusterMetadata, ClusterMetadataOptions, means_stale};
 pub(crate) use cluster_view::ClusterView;
+pub(crate) use coordinator::{CoordinatorOptions, Generation, GroupChannel, OffsetChannel};
 pub(crate) use fetch_session::FetchSession;
-pub(crate) use offset_channel::{CallEnd, OffsetChannel, OffsetChannelOptions};
 pub use protocol_version::ProtocolVersion;
 pub(crate) use simple_consumer::{Absence, OffsetLookup};
 pub use simple_consumer::{SimpleConsumer, SimpleConsumerOptions};

@@ -197,6 +197,19 @@ impl RequestChannel {
         })
     }
 
+    /// Like [`call`](Self::call), but with another socket timeout.
+    pub(super) fn call_within<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<Q::Response, Error> {
+        let usual = mem::replace(&mut self.options.socket_timeout, timeout);
+        let response = self.call(request, version);
+        self.options.socket_timeout = usual;
+        response
+    }
+
     /// Like [`call`](Self::call), but with a size limit and with `decode`, which reads the response while it arrives.
     pub(super) fn exchange<Q: Request, T>(
         &mut self,

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use crate::config::OffsetsStorage;
 use crate::context::Context;
 use crate::coordination::GroupRegistry;
-use crate::net::{OffsetChannel, OffsetChannelOptions};
 use crate::offsets::dual_offsets::DualOffsets;
-use crate::offsets::kafka_offsets::{KafkaOffsets, Lease};
+use crate::offsets::kafka_offsets::KafkaOffsets;
 use crate::offsets::offset_store::OffsetStore;
 use crate::offsets::zookeeper_directory::ZooKeeperDirectory;
 use crate::offsets::zookeeper_offsets::ZooKeeperOffsets;
@@ -34,29 +33,6 @@ fn zookeeper_offsets(context: &Context, zk: &Arc<ZkClient>) -> ZooKeeperOffsets 
 }
 
 fn kafka_offsets(context: &Context, zk: &Arc<ZkClient>) -> KafkaOffsets {
-    let config = &context.config;
-    let retries = config.offsets_commit_max_retries();
-    let backoff = config.offsets_channel_backoff();
     let directory = ZooKeeperDirectory::new(context.clone(), zk.within_lease());
-    let options = OffsetChannelOptions {
-        group: config.group_id().to_owned(),
-        client_id: config.client_id().to_owned(),
-        address_map: config.broker_address_map().clone(),
-        socket_timeout: config.offsets_channel_socket_timeout(),
-        backoff,
-        rounds: retries.saturating_add(1),
-    };
-    KafkaOffsets {
-        channel: OffsetChannel::new(Arc::new(directory), options),
-        lease: lease_of(zk),
-        zk: zk.within_lease(),
-        stats: Arc::clone(&context.stats),
-        retries,
-        backoff,
-    }
-}
-
-fn lease_of(zk: &Arc<ZkClient>) -> Lease {
-    let zk = Arc::clone(zk);
-    Arc::new(move |session| zk.is_leased(session))
+    KafkaOffsets::new(context, Arc::new(directory), zk.within_lease())
 }

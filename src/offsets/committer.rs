@@ -17,7 +17,7 @@ use crate::thread::StopSignal;
 /// The next offset to read of each partition.
 pub type Offsets = Vec<(TopicPartition, i64)>;
 
-/// Returns the current ZooKeeper session, or `None` between two.
+/// Returns the current session, or `None` between two.
 type PresentSession = Box<dyn Fn() -> Option<i64> + Send + Sync>;
 
 /// Commits offsets, and is the only place that changes the owned partitions.

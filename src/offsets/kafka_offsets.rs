@@ -5,32 +5,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
-use crate::coordination::TopicRegistry;
+use crate::context::Context;
 use crate::error::{Error, ErrorCode};
-use crate::net::{CallEnd, OffsetChannel};
+use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel};
+use crate::offsets::group_session::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 use crate::stats::Stats;
-use crate::zk::ZkClient;
-
-/// Returns whether a ZooKeeper session is current and certainly alive. Does not block.
-pub(crate) type Lease = Arc<dyn Fn(i64) -> bool + Send + Sync>;
 
 /// The offset store for `offsets.storage=kafka`.
 ///
 /// Writes all offsets each time, because brokers delete offsets that are not renewed (KAFKA-1510).
 ///
-/// The protocol has no conditional commits. So consumed offsets are committed only while the session of the owner
+/// Brokers cannot fence members in ZooKeeper. So consumed offsets are committed only while the session of the owner
 /// nodes is alive, and the call ends with its lease. Two risks remain: the commit may reach the log after the first
 /// one of the next owner, and another process may have deleted an owner node.
 pub(crate) struct KafkaOffsets {
-    pub(crate) channel: OffsetChannel,
-    pub(crate) lease: Lease,
-    pub(crate) zk: Arc<ZkClient>,
-    pub(crate) stats: Arc<Stats>,
+    channel: OffsetChannel,
+    session: Arc<dyn GroupSession>,
+    stats: Arc<Stats>,
     /// `offsets.commit.max.retries`.
-    pub(crate) retries: u32,
+    retries: u32,
     /// `offsets.channel.backoff.ms`.
-    pub(crate) backoff: Duration,
+    backoff: Duration,
 }
 
 /// The results of a request.
@@ -42,13 +38,25 @@ struct Fetched {
 }
 
 impl KafkaOffsets {
-    fn end(&self, call: &OffsetCall) -> CallEnd {
-        let lease = Arc::clone(&self.lease);
-        let session = call.session();
-        CallEnd {
-            stop: call.stop().clone(),
-            is_entitled: Arc::new(move || session.is_none_or(|session| lease(session))),
+    pub(crate) fn new(
+        context: &Context,
+        directory: Arc<dyn BrokerDirectory>,
+        session: Arc<dyn GroupSession>,
+    ) -> Self {
+        Self {
+            channel: OffsetChannel::new(directory, CoordinatorOptions::of(&context.config)),
+            session,
+            stats: Arc::clone(&context.stats),
+            retries: context.config.offsets_commit_max_retries(),
+            backoff: context.config.offsets_channel_backoff(),
         }
+    }
+
+    fn end(&self, call: &OffsetCall) -> CallEnd {
+        let (session, claim) = (Arc::clone(&self.session), call.session());
+        CallEnd::unless(call.stop(), move || {
+            claim.is_none_or(|claim| session.is_leased(claim))
+        })
     }
 
     /// Replaces [`Error::Closed`] if the lease has ended the call, not a shutdown.
@@ -153,8 +161,7 @@ impl KafkaOffsets {
         let mut topics: Vec<String> = partitions.iter().map(|it| it.topic().to_owned()).collect();
         topics.sort_unstable();
         topics.dedup();
-        let registry = TopicRegistry::new(self.zk.observing(call.stop()));
-        let existing = registry.partitions(&topics)?.partitions;
+        let existing = self.session.partitions(&topics, call.stop())?.partitions;
         Ok(partitions.iter().all(|it| {
             existing
                 .get(it.topic())
@@ -196,7 +203,10 @@ impl OffsetStore for KafkaOffsets {
         if offsets.is_empty() {
             return Ok(Vec::new());
         }
-        let results = self.channel.commit(offsets, &self.end(call));
+        let generation = call
+            .session()
+            .and_then(|claim| self.session.generation(claim));
+        let results = self.channel.commit(offsets, generation, &self.end(call));
         let results = results.map_err(|error| Self::explain(error, call))?;
         let stored = results.iter().filter(|result| result.is_ok()).count();
         self.stats

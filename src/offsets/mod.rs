@@ -11,6 +11,7 @@
 //! - `committer`: commits consumed offsets, one commit at a time
 //! - `auto_commit`: the thread that commits every `auto.commit.interval.ms`
 //! - `owned_partitions`: the partitions of the current generation, as an immutable snapshot
+//! - `group_session`: the session under which they are owned
 //! - `starting_positions`: where newly assigned partitions start
 //! - `offset_store`: the trait of the stores, and `built_in_store`, which chooses one
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`: the stores
@@ -20,6 +21,7 @@ mod auto_commit;
 mod built_in_store;
 mod committer;
 mod dual_offsets;
+mod group_session;
 mod kafka_offsets;
 pub(crate) mod offset_store;
 pub(crate) mod owned_partitions;
@@ -31,6 +33,8 @@ pub(crate) use auto_commit::AutoCommit;
 pub(crate) use built_in_store::built_in_store;
 pub(crate) use committer::Committer;
 pub use committer::Offsets;
+pub(crate) use group_session::GroupSession;
+pub(crate) use kafka_offsets::KafkaOffsets;
 pub(crate) use owned_partitions::OwnedPartitions;
 pub(crate) use starting_positions::StartingPositions;
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;

@@ -65,9 +65,9 @@ impl OffsetCall {
         }
     }
 
-    /// Returns the ZooKeeper session that holds the owner nodes of the partitions.
+    /// Returns the session under which the member owns the partitions.
     ///
-    /// When it has ended, other members may own them. `None` if there are no owner nodes: for a connector without
+    /// When it has ended, other members may own them. `None` outside the group: for a connector without
     /// streams, and for partitions that the application has chosen.
     pub(crate) fn session(&self) -> Option<i64> {
         self.session

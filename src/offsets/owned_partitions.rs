@@ -13,7 +13,7 @@ use crate::fetch::{ChunkQueue, PartitionTopicInfo};
 pub(crate) struct OwnedPartitions {
     /// Number of the assignment, from 1; 0 before the first.
     pub(crate) generation: u64,
-    /// The ZooKeeper session that holds the owner nodes. `None` if there are no owner nodes.
+    /// The [claim](super::GroupSession::claim) to the partitions. `None` outside the group.
     pub(crate) session: Option<i64>,
     pub(crate) partitions: BTreeMap<TopicPartition, OwnedPartition>,
     /// The previous partitions, if nothing is owned. Otherwise only deleted ones that were not read to their end,

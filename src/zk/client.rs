@@ -7,7 +7,7 @@ use async_io::Timer;
 use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
-use crate::config::ConnectString;
+use crate::config::{ConnectString, ConsumerConfig};
 use crate::error::Error;
 use crate::thread::{ShutdownableThread, StopSignal};
 use crate::zk::call::call_all;
@@ -31,6 +31,16 @@ pub(crate) struct ZkConfig {
     pub(crate) session_timeout: Duration,
     /// The limit for the first connection.
     pub(crate) connection_timeout: Duration,
+}
+
+impl ZkConfig {
+    pub(crate) fn of(config: &ConsumerConfig) -> Self {
+        Self {
+            connect: config.zookeeper_connect().unwrap_or_default().to_owned(),
+            session_timeout: config.zookeeper_session_timeout(),
+            connection_timeout: config.zookeeper_connection_timeout(),
+        }
+    }
 }
 
 /// The content and metadata of a node.

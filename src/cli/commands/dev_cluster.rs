@@ -5,7 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use kafka_zk_consumer::Error;
-use kafka_zk_consumer::embedded::{EmbeddedCluster, EmbeddedZooKeeperOptions};
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKeeperOptions};
 
 use crate::cli::embedded_arguments::DevClusterArguments;
 use crate::cli::ending::Ending;
@@ -29,8 +29,13 @@ pub(crate) fn dev_cluster(
         .map(ToString::to_string)
         .collect();
     let brokers = brokers.join(",");
+    let mut exports = format!("export BROKERS={brokers}\n");
+    let mut address = format!("--bootstrap-server {brokers}");
+    if arguments.kafka_version < BrokerVersion::V4_4 {
+        exports = format!("export ZOOKEEPER={zookeeper}\n{exports}");
+        address = format!("--zookeeper {zookeeper}");
+    }
     // One write, because a script can read the file as soon as it is not empty.
-    let exports = format!("export ZOOKEEPER={zookeeper}\nexport BROKERS={brokers}\n");
     let mut output = io::stdout();
     output
         .write_all(exports.as_bytes())
@@ -47,7 +52,7 @@ pub(crate) fn dev_cluster(
     print_status(&format!(
         "kzc: {kept}; Ctrl-C ends the cluster. In other terminals:\n\
          \x20 kzc produce --broker {brokers} --topic {topic}\n\
-         \x20 kzc consume --zookeeper {zookeeper} --topic {topic} --from-beginning"
+         \x20 kzc consume {address} --topic {topic} --from-beginning"
     ));
     while ending.pause(Duration::from_secs(3600)) {}
     Ok(())

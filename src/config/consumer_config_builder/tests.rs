@@ -401,8 +401,47 @@ fn the_error_for_a_missing_key_names_a_mistyped_one() {
             given.map(|(known, value)| (if known == key { mistyped } else { known }, value));
         let builder = ConsumerConfig::builder().properties(given);
         let text = builder.build().unwrap_err().to_string();
-        let expected = format!("`{key}`: is required, but missing; is `{mistyped}` a typo?");
+        let expected = format!("missing; is `{mistyped}` a typo?");
+        assert!(text.contains(&format!("`{key}`: is required")), "{text}");
         assert!(text.ends_with(&expected), "{text}");
+    }
+}
+
+#[test]
+fn addresses_select_the_coordination() {
+    let build = |pairs: &[(&str, &str)]| {
+        let builder = ConsumerConfig::builder()
+            .group_id("g")
+            .properties(pairs.iter().copied());
+        builder
+            .build()
+            .map(|config| config.group_coordination().to_string())
+    };
+    let zookeeper = ("zookeeper.connect", "z:1");
+    let brokers = ("bootstrap.servers", "PLAINTEXT://a:1, [::1]:2");
+    let by = |service| ("group.coordination", service);
+    assert_eq!(build(&[brokers]).unwrap(), "kafka");
+    assert_eq!(build(&[brokers, zookeeper]).unwrap(), "zookeeper");
+    assert_eq!(build(&[brokers, zookeeper, by("kafka")]).unwrap(), "kafka");
+    for pairs in [
+        &[][..],
+        &[zookeeper, by("kafka")],
+        &[brokers, by("zookeeper")],
+    ] {
+        let text = build(pairs).unwrap_err().to_string();
+        assert!(
+            text.contains(zookeeper.0) && text.contains(brokers.0),
+            "{text}"
+        );
+    }
+    for wrong in [
+        (brokers.0, ""),
+        (brokers.0, "a"),
+        ("session.timeout.ms", "3000"),
+        ("rebalance.timeout.ms", "3000"),
+    ] {
+        let text = build(&[brokers, wrong]).unwrap_err().to_string();
+        assert!(text.contains(wrong.0), "{text}");
     }
 }
 
@@ -422,7 +461,7 @@ fn a_file_can_be_combined_with_setters() {
         "# test\nzookeeper.connect=h:1,\\\n  h:2\ngroup.id : a\ngroup.id=b\nclient.id=caf\\u0065\n";
     fs::write(&path, text).unwrap();
     let config = ConsumerConfig::from_properties_file(&path).unwrap();
-    assert_eq!(config.zookeeper_connect(), "h:1,h:2");
+    assert_eq!(config.zookeeper_connect(), Some("h:1,h:2"));
     assert_eq!(config.group_id(), "b", "the last line of a key wins");
     assert_eq!(config.client_id(), "cafe");
     let config = ConsumerConfig::builder()

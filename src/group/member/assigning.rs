@@ -8,6 +8,7 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::events::Event;
+use crate::group::idle_threads::idle_threads;
 use crate::group::member::Member;
 
 impl Member {
@@ -52,7 +53,14 @@ impl Member {
         }
         let mut found = self.unusable_members(&members);
         let assignment = self.assign_partitions(&members, &mut found)?;
-        found.extend(self.idle_threads(&assignment));
+        let owned: BTreeSet<&str> = assignment.owners().keys().map(|of| of.topic()).collect();
+        let exists = |topic: &str| owned.contains(topic);
+        found.extend(idle_threads(
+            &assignment,
+            &self.id,
+            &self.topic_count,
+            exists,
+        ));
         self.report(found);
         Ok(assignment)
     }
@@ -164,32 +172,6 @@ impl Member {
             Some(Event::UnusableZnode { path, reason })
         };
         members.iter().filter_map(unusable).collect()
-    }
-
-    /// Returns an event for each thread of this member that is idle.
-    ///
-    /// Topics by name count one by one. With a filter, a thread is idle only if it gets no partition of any topic,
-    /// because many small topics have fewer partitions than there are threads.
-    fn idle_threads(&self, assignment: &Assignment) -> Vec<Event> {
-        let busy: BTreeSet<&str> = assignment.busy().map(|thread| thread.as_str()).collect();
-        let owned: BTreeSet<&str> = assignment.owners().keys().map(|of| of.topic()).collect();
-        let mut reported = BTreeSet::new();
-        let mut idle = Vec::new();
-        for (topic, thread) in assignment.idle() {
-            if thread.member() != self.id {
-                continue;
-            }
-            let topic = match self.topic_count.regex() {
-                None if owned.contains(topic.as_str()) => topic,
-                Some(regex) if !busy.contains(thread.as_str()) && reported.insert(thread) => regex,
-                _ => continue,
-            };
-            idle.push(Event::IdleThread {
-                thread: thread.to_string(),
-                topic: topic.to_owned(),
-            });
-        }
-        idle
     }
 }
 

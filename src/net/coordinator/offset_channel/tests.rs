@@ -1,16 +1,18 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::bounded;
+use parking_lot::Mutex;
 
+use crate::config::BrokerAddressMap;
 use crate::net::broker_directory::RegisteredBrokers;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Then, await_hang_up, closed_port};
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, CommittedOffset, FetchedOffset,
-    FindCoordinatorResponse, OffsetCommitResponse, OffsetFetchResponse,
+    FindCoordinatorRequest, FindCoordinatorResponse, OffsetCommitResponse, OffsetFetchResponse,
 };
-use crate::thread::Stopper;
+use crate::thread::{StopSignal, Stopper};
 
 use super::*;
 
@@ -49,7 +51,7 @@ impl Bench {
     fn with(brokers: Vec<Broker>, versions: BTreeMap<i32, i32>, socket_timeout: Duration) -> Self {
         let versions = Mutex::new(versions);
         let directory = Arc::new(Directory { brokers, versions });
-        let options = OffsetChannelOptions {
+        let options = CoordinatorOptions {
             group: "g".into(),
             client_id: "c".into(),
             address_map: BrokerAddressMap::default(),
@@ -76,7 +78,7 @@ impl Bench {
     fn lose_connection_to(&self, coordinator: &FakeBroker) {
         coordinator.hang_up();
         let deadline = Instant::now() + LONG;
-        let kept = self.channel.coordinator.lock();
+        let kept = self.channel.channel.coordinator.lock();
         let channel = &kept.as_ref().expect("a coordinator").channel;
         while !channel.is_stale() {
             assert!(
@@ -88,7 +90,7 @@ impl Bench {
     }
 
     fn commit(&self) -> Result<Vec<Result<(), Error>>, Error> {
-        self.channel.commit(&[(partition(0), 7)], &self.end())
+        self.channel.commit(&[(partition(0), 7)], None, &self.end())
     }
 
     fn fetch(&self) -> Result<Vec<Result<Option<i64>, Error>>, Error> {
@@ -482,7 +484,7 @@ fn stop_ends_search_and_wait_for_response() {
     let silent = FakeBroker::handling::<FindCoordinatorRequest>(|_, stream| await_hang_up(stream));
     for broker in [&guide, &silent] {
         let mut bench = Bench::new(vec![broker.as_broker(1)]);
-        bench.channel.options.backoff = LONG;
+        bench.channel.channel.options.backoff = LONG;
         std::thread::scope(|scope| {
             let call = scope.spawn(|| bench.commit());
             while broker.received().is_empty() {
@@ -508,7 +510,7 @@ fn call_ends_when_caller_is_no_longer_entitled() {
         stop: bench.stopper.signal(),
         is_entitled: Arc::new(move || observed.load(Ordering::Relaxed)),
     };
-    let commit = || bench.channel.commit(&[(partition(0), 7)], &end);
+    let commit = || bench.channel.commit(&[(partition(0), 7)], None, &end);
     std::thread::scope(|scope| {
         let call = scope.spawn(commit);
         while keeper.received().is_empty() {
@@ -551,7 +553,7 @@ fn returns_one_result_per_partition() {
     assert!(lacking.to_string().ends_with("lacks orders/1"), "{lacking}");
 
     let offsets = [(partition(0), 1), (partition(1), 2)];
-    let results = bench.channel.commit(&offsets, &bench.end()).unwrap();
+    let results = bench.channel.commit(&offsets, None, &bench.end()).unwrap();
     let refused = results[0].as_ref().unwrap_err();
     assert!(!refused.is_retriable(), "{refused}");
     assert!(results[1].is_ok());
@@ -569,6 +571,6 @@ fn duplicate_partition_has_its_result_twice() {
     let guide = guide(vec![named(keeper.as_broker(5))]);
     let bench = Bench::new(vec![guide.as_broker(1)]);
     let offsets = [(partition(0), 1), (partition(0), 2)];
-    let results = bench.channel.commit(&offsets, &bench.end()).unwrap();
+    let results = bench.channel.commit(&offsets, None, &bench.end()).unwrap();
     assert!(results.iter().all(Result::is_ok), "{results:?}");
 }

@@ -1,0 +1,216 @@
+//! A member of a broker-coordinated group, and one attempt to rebalance.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::cluster::TopicPartition;
+use crate::config::PartitionAssignmentStrategy;
+use crate::coordination::{
+    Assignment, AssignmentContext, PartitionAssignor, RangeAssignor, RoundRobinAssignor,
+    TopicCount, invalid_filter, nearest_topic,
+};
+use crate::error::Error;
+use crate::events::Event;
+use crate::fetch::Successor;
+use crate::group::broker_group::broker_session::BrokerSession;
+use crate::group::broker_group::membership::Status;
+use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
+use crate::group::delivery::Delivery;
+use crate::group::idle_threads::idle_threads;
+use crate::net::CallEnd;
+use crate::offsets::GroupSession;
+
+/// A member with everything that a rebalance needs.
+pub(super) struct BrokerMember {
+    /// The id in the names of its threads. The coordinator assigns another one.
+    pub(super) id: String,
+    topic_count: TopicCount,
+    session: Arc<BrokerSession>,
+    delivery: Arc<Delivery>,
+    assignor: Box<dyn PartitionAssignor>,
+    /// The topics of the last JoinGroup, by name.
+    subscribed: TopicCount,
+    /// The partitions of the whole group. Empty unless this member is the leader.
+    assigned: Partitions,
+    /// Problems that the last assignment found. Each is reported once, not by every rebalance.
+    reported: Vec<Event>,
+}
+
+impl BrokerMember {
+    pub(super) fn new(
+        id: String,
+        topic_count: TopicCount,
+        session: Arc<BrokerSession>,
+        delivery: Arc<Delivery>,
+    ) -> Self {
+        Self {
+            assignor: match delivery.context.config.partition_assignment_strategy() {
+                PartitionAssignmentStrategy::Range => Box::new(RangeAssignor),
+                PartitionAssignmentStrategy::RoundRobin => Box::new(RoundRobinAssignor::in_order()),
+            },
+            id,
+            topic_count,
+            session,
+            delivery,
+            subscribed: TopicCount::empty(),
+            assigned: Partitions::new(),
+            reported: Vec::new(),
+        }
+    }
+
+    /// Makes one attempt to rebalance. Revokes first, because new owners start as soon as all have joined.
+    pub(super) fn rebalance(&mut self) -> Result<(), Error> {
+        self.revoke()?;
+        let end = CallEnd::at(&self.delivery.stop);
+        let membership = Arc::clone(&self.session.membership);
+        self.subscribed = self.resolve_filter(&end)?;
+        let topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
+        let joined = membership.join(&topics, &end.stop)?;
+        // Only the leader receives subscriptions, so the others request and assign nothing.
+        let subscriptions = Subscriptions::of(&joined.members);
+        self.assigned = self.partitions(&subscriptions.topics(), &end)?;
+        let assignments = subscriptions.assign(&*self.assignor, &self.assigned)?;
+        let (claim, partitions) = membership.sync(joined, assignments, &end.stop)?;
+        // SyncGroup may have waited for minutes, so it cannot start the lease.
+        membership.heartbeat(claim, &end.stop)?;
+        let assignment = self.assign_to_streams(&partitions)?;
+        self.report_problems(&assignment);
+        self.delivery
+            .start(
+                &assignment.of_member(&self.id),
+                Some(claim),
+                &BTreeSet::new(),
+            )
+            .inspect_err(|_| self.delivery.lose())
+    }
+
+    /// Returns whether other topics pass the filter, or the leader finds other partitions.
+    pub(super) fn have_topics_changed(&self) -> Result<bool, Error> {
+        // A silent broker must not delay a rebalance or the end of the lease.
+        let membership = Arc::clone(&self.session.membership);
+        let end = CallEnd::unless(&self.delivery.stop, move || {
+            matches!(membership.status(), Status::Stable(_))
+        });
+        let topics: Vec<String> = self.assigned.keys().cloned().collect();
+        let has_changed = self.resolve_filter(&end)? != self.subscribed
+            || self.partitions(&topics, &end)? != self.assigned;
+        if has_changed {
+            self.mark_deleted_topics();
+        }
+        Ok(has_changed)
+    }
+
+    /// Returns whether a topic is known to be missing. Sends no request.
+    pub(super) fn lacks_topic(&self) -> bool {
+        let view = self.session.metadata.view();
+        let has_error =
+            |it: &TopicPartition| view.topic(it.topic()).is_some_and(|it| it.error.is_some());
+        self.assigned.values().any(Vec::is_empty)
+            || self.delivery.owned().partitions.keys().any(has_error)
+    }
+
+    fn revoke(&self) -> Result<(), Error> {
+        let delivery = &self.delivery;
+        if delivery.context.config.stop_at_end() || self.lacks_topic() {
+            self.mark_deleted_topics();
+        }
+        let owned = delivery.owned();
+        delivery.revoke()?;
+        // The coordinator does not wait for `on_revoke` beyond the rebalance timeout.
+        if !owned.partitions.is_empty() && !delivery.is_leased(&owned) {
+            delivery.context.stats.sessions_lost.increment();
+            delivery.listener.lose(&owned, &delivery.stop);
+        }
+        Ok(())
+    }
+
+    /// Marks partitions of deleted topics, so that commits skip them and `stop.at.end` reports them.
+    fn mark_deleted_topics(&self) {
+        let owned = self.delivery.owned();
+        let mut topics: Vec<String> = owned
+            .partitions
+            .keys()
+            .map(|it| it.topic().to_owned())
+            .collect();
+        topics.dedup();
+        let (session, claim) = (Arc::clone(&self.session), owned.session);
+        let end = CallEnd::unless(&self.delivery.stop, move || {
+            claim.is_some_and(|claim| session.is_leased(claim))
+        });
+        let existing = self.partitions(&topics, &end).unwrap_or_default();
+        for info in owned.infos() {
+            if is_missing(&existing, info.topic_partition().topic()) {
+                info.end_topic(Successor::Missing);
+            }
+        }
+    }
+
+    fn partitions(&self, topics: &[String], end: &CallEnd) -> Result<Partitions, Error> {
+        self.session.metadata.partitions(Some(topics), end)
+    }
+
+    /// Returns the topics of this member by name.
+    fn resolve_filter(&self, end: &CallEnd) -> Result<TopicCount, Error> {
+        if self.topic_count.regex().is_none() {
+            return Ok(self.topic_count.clone());
+        }
+        let all: Vec<String> = self
+            .session
+            .metadata
+            .partitions(None, end)?
+            .into_keys()
+            .collect();
+        let exclude_internal = self.delivery.context.config.exclude_internal_topics();
+        let passing = self
+            .topic_count
+            .resolve_filter(&all, exclude_internal, &|| end.is_reached());
+        if end.is_reached() {
+            return Err(Error::Closed);
+        }
+        passing.map_err(invalid_filter)
+    }
+
+    /// Distributes the member's partitions over its streams. Skips topics that it has not subscribed to.
+    fn assign_to_streams(&self, partitions: &[TopicPartition]) -> Result<Assignment, Error> {
+        let topics = self.subscribed.topics();
+        let mut by_topic: Partitions = topics.map(|topic| (topic.to_owned(), Vec::new())).collect();
+        for partition in partitions {
+            if let Some(numbers) = by_topic.get_mut(partition.topic()) {
+                numbers.push(partition.partition());
+            }
+        }
+        let member = [(self.id.as_str(), &self.subscribed)];
+        self.assignor
+            .assign(&AssignmentContext::new(by_topic, member))
+    }
+
+    fn report_problems(&mut self, assignment: &Assignment) {
+        let exists = |topic: &str| !is_missing(&self.assigned, topic);
+        let mut found = idle_threads(assignment, &self.id, &self.topic_count, exists);
+        let missing: Vec<&str> = self
+            .topic_count
+            .topics()
+            .filter(|topic| !exists(topic))
+            .collect();
+        if !missing.is_empty() {
+            let existing = self.session.topics(&self.delivery.stop).unwrap_or_default();
+            found.extend(missing.into_iter().map(|topic| Event::NoPartitions {
+                topic: topic.to_owned(),
+                nearest: nearest_topic(topic, &existing),
+            }));
+        }
+        if let (Some(regex), None) = (self.topic_count.regex(), self.subscribed.topics().next()) {
+            let regex = regex.to_owned();
+            found.push(Event::NoTopics { regex });
+        }
+        for event in found.iter().filter(|event| !self.reported.contains(event)) {
+            self.delivery.context.events.send(event.clone());
+        }
+        self.reported = found;
+    }
+}
+
+/// Returns whether `topic` was requested and does not exist.
+fn is_missing(partitions: &Partitions, topic: &str) -> bool {
+    partitions.get(topic).is_some_and(Vec::is_empty)
+}

@@ -1,0 +1,125 @@
+//! The session of a member with its coordinator.
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use crate::config::ConsumerConfig;
+use crate::context::Context;
+use crate::coordination::TopicPartitions;
+use crate::error::Error;
+use crate::group::broker_group::membership::Membership;
+use crate::net::{BrokerDirectory, CallEnd, ClusterMetadata, Generation, GroupChannel};
+use crate::offsets::GroupSession;
+use crate::thread::{ShutdownableThread, StopSignal, Stopper};
+
+/// Owns the thread `heartbeat`, which must outlast `on_revoke` and the last commit of a shutdown.
+pub(crate) struct BrokerSession {
+    pub(super) membership: Arc<Membership>,
+    pub(super) metadata: Arc<ClusterMetadata>,
+    heartbeat: Mutex<Option<ShutdownableThread>>,
+    cancel: Stopper,
+    cancel_timer: Mutex<Option<ShutdownableThread>>,
+}
+
+impl BrokerSession {
+    pub(crate) fn start(
+        context: &Context,
+        directory: Arc<dyn BrokerDirectory>,
+        metadata: Arc<ClusterMetadata>,
+    ) -> Result<Self, Error> {
+        let channel = GroupChannel::new(directory, context);
+        let membership = Arc::new(Membership::new(context.clone(), channel));
+        let (shared, config) = (Arc::clone(&membership), Arc::clone(&context.config));
+        let heartbeat = ShutdownableThread::start("heartbeat", move |stop| {
+            send_heartbeats(&shared, &config, &stop);
+        })?;
+        Ok(Self {
+            membership,
+            metadata,
+            heartbeat: Mutex::new(Some(heartbeat)),
+            cancel: Stopper::new(),
+            cancel_timer: Mutex::default(),
+        })
+    }
+}
+
+impl GroupSession for BrokerSession {
+    fn claim(&self) -> Option<i64> {
+        self.membership.claim()
+    }
+
+    fn is_leased(&self, claim: i64) -> bool {
+        self.membership.is_leased(claim)
+    }
+
+    fn generation(&self, claim: i64) -> Option<Generation> {
+        self.membership.generation(claim)
+    }
+
+    fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {
+        let all = self.metadata.partitions(None, &CallEnd::at(stop))?;
+        Ok(all.into_keys().collect())
+    }
+
+    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<TopicPartitions, Error> {
+        let partitions = self.metadata.partitions(Some(topics), &CallEnd::at(stop))?;
+        let is_missing = |topic: &&String| partitions.get(*topic).is_none_or(Vec::is_empty);
+        Ok(TopicPartitions {
+            missing: topics.iter().filter(is_missing).cloned().collect(),
+            partitions,
+            ..TopicPartitions::default()
+        })
+    }
+
+    fn cancel_at(&self, when: Instant) {
+        let cancel = self.cancel.clone();
+        let timer = ShutdownableThread::start("shutdown-timer", move |stop| {
+            if stop.pause_until(when) {
+                cancel.stop();
+            }
+        });
+        // Without the timer, the calls still end at their socket timeouts.
+        replace(&self.cancel_timer, timer.ok());
+    }
+
+    fn cancel_later(&self) {
+        replace(&self.cancel_timer, None);
+    }
+
+    fn cancel_signal(&self) -> StopSignal {
+        self.cancel.signal()
+    }
+
+    fn cancel_reason(&self) -> &'static str {
+        "the group's coordinator did not respond in time"
+    }
+
+    fn close(&self) {
+        self.cancel_later();
+        self.cancel.stop();
+        replace(&self.heartbeat, None);
+        self.membership.leave();
+    }
+}
+
+/// Replaces a thread, and joins the old one without holding the lock.
+fn replace(slot: &Mutex<Option<ShutdownableThread>>, next: Option<ShutdownableThread>) {
+    let before = mem::replace(&mut *slot.lock(), next);
+    drop(before);
+}
+
+fn send_heartbeats(membership: &Arc<Membership>, config: &ConsumerConfig, stop: &StopSignal) {
+    let mut pause = config.heartbeat_interval();
+    while stop.pause(pause) {
+        pause = config.heartbeat_interval();
+        if let Some(claim) = membership.claim()
+            && membership.heartbeat(claim, stop).is_err()
+            && !membership.is_connected()
+        {
+            pause = pause.min(config.refresh_leader_backoff());
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Finds the coordinator of a group, and sends requests to it.
+
+use std::io::ErrorKind;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::cluster::{Broker, BrokerAddress};
+use crate::config::{BrokerAddressMap, ConsumerConfig};
+use crate::error::{Error, ErrorCode};
+use crate::net::broker_directory::BrokerDirectory;
+use crate::net::broker_order::BrokerOrder;
+use crate::net::canceller::{CallEnd, Canceller};
+use crate::net::protocol_version::ProtocolVersion;
+use crate::net::request_channel::RequestChannel;
+use crate::net::simple_consumer::SimpleConsumerOptions;
+use crate::protocol::{FindCoordinatorRequest, Request};
+
+/// The only version that all brokers from 0.8.2 on support.
+const FIND_VERSION: i16 = 0;
+
+/// The options of [`CoordinatorChannel`].
+#[derive(Clone, Debug)]
+pub(crate) struct CoordinatorOptions {
+    /// `group.id`.
+    pub(crate) group: String,
+    /// `client.id`.
+    pub(crate) client_id: String,
+    /// `broker.address.map`.
+    pub(crate) address_map: BrokerAddressMap,
+    /// `offsets.channel.socket.timeout.ms`: for connecting to one broker, and again for its response.
+    pub(crate) socket_timeout: Duration,
+    /// `offsets.channel.backoff.ms`: between two rounds of the search for the coordinator.
+    pub(crate) backoff: Duration,
+    /// The number of rounds of a search, at least 1.
+    pub(crate) rounds: u32,
+}
+
+impl CoordinatorOptions {
+    pub(crate) fn of(config: &ConsumerConfig) -> Self {
+        Self {
+            group: config.group_id().to_owned(),
+            client_id: config.client_id().to_owned(),
+            address_map: config.broker_address_map().clone(),
+            socket_timeout: config.offsets_channel_socket_timeout(),
+            backoff: config.offsets_channel_backoff(),
+            rounds: config.commit_attempts(),
+        }
+    }
+}
+
+/// A client of the coordinator of one group, which any live broker can name.
+///
+/// Calls run one at a time over one connection. Each call sends its request once; the
+/// caller retries. After a lost connection or a move of the coordinator, the next call searches for it again.
+///
+/// Each connection uses the versions of the coordinator's current registration, which a rolling upgrade changes.
+///
+/// Unlike Kafka 0.8.2.2, the search is limited, and commits do not use its connections.
+pub(super) struct CoordinatorChannel {
+    directory: Arc<dyn BrokerDirectory>,
+    pub(super) options: CoordinatorOptions,
+    canceller: Canceller,
+    order: BrokerOrder,
+    /// Held for a whole call.
+    pub(super) coordinator: Mutex<Option<Coordinator>>,
+}
+
+pub(super) struct Coordinator {
+    broker: Broker,
+    pub(super) channel: RequestChannel,
+}
+
+impl CoordinatorChannel {
+    pub(super) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
+        Self {
+            directory,
+            options,
+            canceller: Canceller::with_reason(|| false),
+            order: BrokerOrder::default(),
+            coordinator: Mutex::new(None),
+        }
+    }
+
+    /// Makes the next call search for the coordinator.
+    pub(super) fn forget(&self) {
+        *self.coordinator.lock() = None;
+    }
+
+    /// Returns the coordinator and its response. `timeout` replaces the socket timeout for this response.
+    pub(super) fn call<Q: Request>(
+        &self,
+        request: &Q,
+        versions: RangeInclusive<i16>,
+        timeout: Option<Duration>,
+        end: &CallEnd,
+    ) -> Result<(Broker, Q::Response), Error> {
+        let mut slot = self.coordinator.lock();
+        if end.is_reached() {
+            return Err(Error::Closed);
+        }
+        let reason = end.clone();
+        self.canceller.replace_reason(move || reason.is_reached());
+        let mut coordinator = match slot.take() {
+            Some(coordinator) => coordinator,
+            None => self.find(end)?,
+        };
+        if coordinator.channel.is_stale() {
+            coordinator = self.coordinator(coordinator.broker, end)?;
+        }
+        let version = coordinator.channel.common_version::<Q>(versions)?;
+        let broker = coordinator.broker.clone();
+        log::debug!("sending {} v{version} to coordinator {broker}", Q::API);
+        let timeout = timeout.unwrap_or(self.options.socket_timeout);
+        let response = coordinator.channel.call_within(request, version, timeout);
+        self.order.note(coordinator.broker.id, &response);
+        let response = response?;
+        *slot = Some(coordinator);
+        Ok((broker, response))
+    }
+
+    /// Searches for the coordinator in rounds.
+    fn find(&self, end: &CallEnd) -> Result<Coordinator, Error> {
+        let mut left = self.options.rounds;
+        loop {
+            left = left.saturating_sub(1);
+            let error = match self.request_from_any(end) {
+                Ok(broker) => {
+                    let group = &self.options.group;
+                    log::info!("broker {broker} is the coordinator of group {group}");
+                    return self.coordinator(broker, end);
+                }
+                Err(error) => error,
+            };
+            if left == 0 || !error.is_retriable() {
+                return Err(error);
+            }
+            log::debug!("{}", error.chain());
+            if !self.canceller.pause(self.options.backoff) {
+                return Err(Error::Closed);
+            }
+        }
+    }
+
+    /// Sends the request to one broker after the other until one responds. An error code is a response, too.
+    fn request_from_any(&self, end: &CallEnd) -> Result<Broker, Error> {
+        let registered = self.directory.brokers(&end.stop)?;
+        let may_be_old = registered.versions.values().all(|version| *version <= 1);
+        let brokers = self.order.sort(&registered.brokers);
+        let mut last = None;
+        for broker in &brokers {
+            let response = self.request_from(&broker.address);
+            self.order.note(broker.id, &response);
+            match response {
+                Ok(coordinator) => return coordinator,
+                Err(Error::Closed) => return Err(Error::Closed),
+                Err(error) => last = Some(error),
+            }
+        }
+        let reason = match &last {
+            None => "no broker is registered in ZooKeeper",
+            Some(error) if may_be_old && is_hang_up(error) => {
+                "no broker responded; brokers before Kafka 0.8.2 cannot store offsets, \
+                 set offsets.storage=zookeeper for them"
+            }
+            Some(_) => "no broker responded",
+        };
+        Err(self.not_found(reason.into(), None, last.map(Box::new)))
+    }
+
+    /// Requests the coordinator from one broker. The inner error is the broker's.
+    fn request_from(&self, address: &BrokerAddress) -> Result<Result<Broker, Error>, Error> {
+        let request = FindCoordinatorRequest {
+            group: self.options.group.clone(),
+        };
+        let response = self
+            .connection(address, ProtocolVersion::V0_8)
+            .call(&request, FIND_VERSION)?;
+        Ok(match (response.coordinator, response.error) {
+            (Some(broker), None) => Ok(broker),
+            (_, Some(code)) => {
+                let reason = format!("broker {address} returned {code}");
+                Err(self.not_found(reason, Some(code), None))
+            }
+            (None, None) => {
+                let reason = format!("broker {address} returned one without a valid port");
+                Err(self.not_found(reason, None, None))
+            }
+        })
+    }
+
+    /// Creates an unconnected client of the coordinator, for the version of its current registration.
+    fn coordinator(&self, broker: Broker, end: &CallEnd) -> Result<Coordinator, Error> {
+        let version = self.directory.version_of(broker.id, &end.stop)?;
+        Ok(Coordinator {
+            channel: self.connection(&broker.address, version.without_probe()),
+            broker,
+        })
+    }
+
+    fn connection(&self, address: &BrokerAddress, version: ProtocolVersion) -> RequestChannel {
+        let options = SimpleConsumerOptions {
+            socket_timeout: self.options.socket_timeout,
+            receive_buffer_bytes: 0,
+            client_id: self.options.client_id.clone(),
+            broker_version: version,
+            address_map: self.options.address_map.clone(),
+        };
+        RequestChannel::new(address.clone(), options, self.canceller.clone())
+    }
+
+    fn not_found(
+        &self,
+        reason: String,
+        code: Option<ErrorCode>,
+        source: Option<Box<Error>>,
+    ) -> Error {
+        Error::Coordinator {
+            group: self.options.group.clone(),
+            reason,
+            code,
+            source,
+        }
+    }
+}
+
+/// Whether the broker is not the coordinator.
+pub(super) fn is_elsewhere(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator
+    )
+}
+
+fn is_hang_up(error: &Error) -> bool {
+    matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::UnexpectedEof)
+}

@@ -1,0 +1,134 @@
+//! Sends the requests of a member to the coordinator of its group.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::cluster::{Broker, TopicPartition};
+use crate::context::Context;
+use crate::error::{Error, ErrorCode};
+use crate::events::{Event, EventSender};
+use crate::net::broker_directory::BrokerDirectory;
+use crate::net::broker_order::is_timeout;
+use crate::net::canceller::CallEnd;
+use crate::net::coordinator::coordinator_channel::{
+    CoordinatorChannel, CoordinatorOptions, is_elsewhere,
+};
+use crate::protocol::Request;
+use crate::protocol::group::consumer_protocol::decode_assignment;
+use crate::protocol::group::{
+    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
+};
+
+/// Time for a response that the coordinator sends at the end of the rebalance timeout.
+const RESPONSE_TIME: Duration = Duration::from_secs(5);
+
+/// A connection for JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Error codes become [`Error::Refused`].
+pub(crate) struct GroupChannel {
+    channel: CoordinatorChannel,
+    /// The timeout of requests that wait for other members.
+    long_timeout: Duration,
+    events: EventSender,
+    /// `None` if the last request did not reach the coordinator.
+    coordinator: Mutex<Option<Broker>>,
+}
+
+impl GroupChannel {
+    pub(crate) fn new(directory: Arc<dyn BrokerDirectory>, context: &Context) -> Self {
+        let config = &context.config;
+        let mut options = CoordinatorOptions::of(config);
+        // After a silent coordinator, enough of the lease must remain to find the next one.
+        options.socket_timeout = options.socket_timeout.min(config.heartbeat_lease() / 3);
+        options.rounds = 1;
+        Self {
+            channel: CoordinatorChannel::new(directory, options),
+            long_timeout: config.rebalance_timeout() + RESPONSE_TIME,
+            events: context.events.clone(),
+            coordinator: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        self.coordinator.lock().is_some()
+    }
+
+    /// Waits for the next generation. [`ErrorCode::MemberIdRequired`] stays in the response, which has the id.
+    pub(crate) fn join(
+        &self,
+        request: &JoinGroupRequest,
+        end: &CallEnd,
+    ) -> Result<JoinGroupResponse, Error> {
+        let code =
+            |it: &JoinGroupResponse| it.error.filter(|code| *code != ErrorCode::MemberIdRequired);
+        Ok(self.call(request, Some(self.long_timeout), end, code)?.1)
+    }
+
+    /// Waits for the partitions of this member.
+    pub(crate) fn sync(
+        &self,
+        request: &SyncGroupRequest,
+        end: &CallEnd,
+    ) -> Result<Vec<TopicPartition>, Error> {
+        let (broker, response) = self.call(request, Some(self.long_timeout), end, |it| it.error)?;
+        decode_assignment(&response.assignment).map_err(|source| Error::Response {
+            address: broker.address,
+            api: SyncGroupRequest::API,
+            source: source.into(),
+        })
+    }
+
+    pub(crate) fn heartbeat(&self, request: &HeartbeatRequest, end: &CallEnd) -> Result<(), Error> {
+        self.call(request, None, end, |it| it.error).map(drop)
+    }
+
+    pub(crate) fn leave(&self, request: &LeaveGroupRequest, end: &CallEnd) -> Result<(), Error> {
+        self.call(request, None, end, |it| it.error).map(drop)
+    }
+
+    /// Repeats the request after each `wait`, because other members may have longer rebalance timeouts.
+    fn call<Q: Request>(
+        &self,
+        request: &Q,
+        wait: Option<Duration>,
+        end: &CallEnd,
+        code: impl Fn(&Q::Response) -> Option<ErrorCode>,
+    ) -> Result<(Broker, Q::Response), Error> {
+        let (broker, response) = loop {
+            let sent = Instant::now();
+            let has_waited = || wait.is_some_and(|wait| sent.elapsed() >= wait);
+            match self.channel.call(request, Q::VERSIONS, wait, end) {
+                Err(error) if is_timeout(&error) && has_waited() => {}
+                result => break result.inspect_err(|error| self.report_lost(error))?,
+            }
+        };
+        let Some(code) = code(&response) else {
+            self.report_found(&broker);
+            return Ok((broker, response));
+        };
+        let (address, api) = (broker.address.clone(), Q::API);
+        let error = Error::Refused { address, api, code };
+        if is_elsewhere(code) {
+            self.channel.forget();
+            self.report_lost(&error);
+        } else {
+            self.report_found(&broker);
+        }
+        Err(error)
+    }
+
+    fn report_found(&self, broker: &Broker) {
+        let before = self.coordinator.lock().replace(broker.clone());
+        if before.as_ref() != Some(broker) {
+            let broker = broker.clone();
+            self.events.send(Event::CoordinatorFound { broker });
+        }
+    }
+
+    fn report_lost(&self, error: &Error) {
+        if !matches!(error, Error::Closed) && self.coordinator.lock().take().is_some() {
+            let reason = error.chain();
+            self.events.send(Event::CoordinatorLost { reason });
+        }
+    }
+}

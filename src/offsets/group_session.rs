@@ -1,0 +1,89 @@
+//! The session under which a member owns partitions and commits.
+
+use std::time::{Duration, Instant};
+
+use crate::coordination::{TopicPartitions, TopicRegistry};
+use crate::error::Error;
+use crate::net::Generation;
+use crate::thread::StopSignal;
+use crate::zk::ZkClient;
+
+/// The session of a member with the service that coordinates its group.
+pub(crate) trait GroupSession: Send + Sync {
+    /// Returns the id under which partitions are owned now. `None` between two sessions.
+    fn claim(&self) -> Option<i64>;
+
+    /// Returns whether no other member can own the partitions of `claim`. Does not block.
+    fn is_leased(&self, claim: i64) -> bool;
+
+    /// Returns the identity for commits under `claim`, if the broker checks one.
+    fn generation(&self, _claim: i64) -> Option<Generation> {
+        None
+    }
+
+    /// Returns all topics, sorted.
+    fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error>;
+
+    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<TopicPartitions, Error>;
+
+    /// Waits until the last commit can be sent, or calls are cancelled.
+    fn await_connection(&self) {}
+
+    /// Stops the [`cancel_signal`](Self::cancel_signal) at that time.
+    fn cancel_at(&self, when: Instant);
+
+    /// Revokes a pending [`cancel_at`](Self::cancel_at).
+    fn cancel_later(&self);
+
+    /// Returns the signal that ends the last calls of a shutdown.
+    fn cancel_signal(&self) -> StopSignal;
+
+    /// Describes a shutdown whose calls were cancelled.
+    fn cancel_reason(&self) -> &'static str;
+
+    /// Ends the session, so that other members get the partitions at once.
+    fn close(&self);
+}
+
+impl GroupSession for ZkClient {
+    fn claim(&self) -> Option<i64> {
+        self.session_id()
+    }
+
+    fn is_leased(&self, claim: i64) -> bool {
+        self.is_leased(claim)
+    }
+
+    fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {
+        TopicRegistry::new(self.observing(stop)).topics()
+    }
+
+    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<TopicPartitions, Error> {
+        TopicRegistry::new(self.observing(stop)).partitions(topics)
+    }
+
+    fn await_connection(&self) {
+        let cancelled = self.cancel_signal();
+        while !self.is_connected() && cancelled.pause(Duration::from_millis(20)) {}
+    }
+
+    fn cancel_at(&self, when: Instant) {
+        self.cancel_at(when);
+    }
+
+    fn cancel_later(&self) {
+        self.cancel_later();
+    }
+
+    fn cancel_signal(&self) -> StopSignal {
+        self.cancel_signal()
+    }
+
+    fn cancel_reason(&self) -> &'static str {
+        "zookeeper did not respond in time; the member's nodes are deleted when the session ends"
+    }
+
+    fn close(&self) {
+        self.close();
+    }
+}
