@@ -2,7 +2,7 @@
 # Installs missing packages, then checks and tests everything. Stops at the first failure.
 #
 # --quick        skips the tests that need Java
-# --all-brokers  also runs the tests on later versions of Kafka
+# --all-brokers  also runs the tests on Kafka 0.10 to 4.0
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # Plain `cargo test` uses a shorter random run.
@@ -35,8 +35,7 @@ main() {
     step cargo test --features real-brokers --test integration -- --test-threads=4
     step cargo test --features real-brokers --doc
     step tests/readme.sh
-    # Each test runs several JVMs.
-    step cargo test --features real-brokers --test real -- --test-threads=2
+    real_brokers
     [ -z "$all_brokers" ] || later_brokers
 }
 
@@ -51,16 +50,21 @@ examples() {
     done
 }
 
-# Runs the tests on the later versions that setup.sh has installed.
 later_brokers() {
+    real_brokers --ignored broker_groups:: every_broker:: mixed_filters:: mixed_groups:: mixed_round_robin:: \
+        producing:: upgrades::
+}
+
+# Runs tests on the versions that setup.sh has installed. Two at a time, because each runs several JVMs.
+real_brokers() {
     local name version skipped=() not_there=${KZC_COMPONENTS:-target/real-components}/brokers-not-there
     while read -r version; do
         name=${version//./_}
         skipped+=(--skip "::on_${name}::" --skip "ours_on_$name" --skip "::members_of_${name}_")
         skipped+=(--skip "::filters_of_${name}_" --skip brokers_upgraded)
+        [[ $version != tools-* ]] || skipped+=(--skip shares_groups_with_java)
     done <"$not_there"
-    step cargo test --features real-brokers --test real -- --ignored --test-threads=2 "${skipped[@]}" \
-        every_broker:: mixed_filters:: mixed_groups:: mixed_round_robin:: producing:: upgrades::
+    step cargo test --features real-brokers --test real -- --test-threads=2 "${skipped[@]}" "$@"
     while read -r version; do
         echo "=== not run: the tests on Kafka $version, which tests/setup.sh could not fetch"
     done <"$not_there"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the packages and jars for the tests on real servers. Verifies what is already installed.
 #
-# With --all-brokers, also installs later versions of Kafka. Versions that cannot be fetched are reported and
+# With --all-brokers, also installs Kafka 0.10 to 4.0. Versions that Maven cannot fetch are reported and
 # listed in the file brokers-not-there beside the jars.
 #
 # The jars are stored in $KZC_COMPONENTS, by default target/real-components.
@@ -33,11 +33,18 @@ main() {
         9a221dc8e247c8ea707d15dcfd39a48561bc92da39ba3d16f39c3b9336d82fc1 kafka_2.11-0.9.0.1.jar \
         4b75aaf899f4dcf04da68f5f199da0d3aa9e0c0aeb828f4b0241c61b1c10dba0 kafka-clients-0.9.0.1.jar \
         8a375a1ef98cbc0e1f6e9dfd0d96d914b74d37ad00b4bf81beb77fa8f34d33ae zookeeper-3.4.6.jar
+    : >"$not_there"
+    kafka_of_maven 4.4.0 kafka_2.13 \
+        76d3314f873571677ff98620ab9a431e508e3687f921a3df4f70d692a970475e kafka_2.13-4.4.0.jar \
+        1ab07317eb6633241392449d329dbdc5d9251e6ffc4926860f42dd966e88bdf9 kafka-clients-4.4.0.jar \
+        5f5456c2976203525080220212639f7033274b94458ceabf44197f4800bd615c kafka-server-4.4.0.jar
+    kafka_of_maven tools-4.4.0 kafka-tools \
+        4eb9a7fbfd63badfd8d1a677aa2d54b47b2b2d442ff7d68fd223972afea1954c kafka-tools-4.4.0.jar \
+        1ab07317eb6633241392449d329dbdc5d9251e6ffc4926860f42dd966e88bdf9 kafka-clients-4.4.0.jar
     [ -z "$all_brokers" ] || later_brokers
 }
 
 later_brokers() {
-    : >"$not_there"
     # Kafka 0.10 and 0.11 need classes that Java 11 removed. ZooKeeper 3.4.14 of Kafka 2.3 cannot connect on Java 14
     # and later (ZOOKEEPER-3779).
     kafka_of_maven 0.10.2.2 kafka_2.11 \
@@ -66,10 +73,10 @@ later_brokers() {
         dddf49b18c931301fece0048a76d6b0956c36c8b1d1fc721bfed318aa6ee3e4f kafka_2.13-3.9.2.jar \
         014b4ef36884478a932641818b080c36a8f8e2e92dc771e800c9d2694f4f83d8 kafka-clients-3.9.2.jar \
         2d77b152039e7f85dc5438a9304febff86a2f3e55c88976a8be309af39028e97 zookeeper-3.8.4.jar
-    kafka_of_maven 4.4.0 kafka_2.13 \
-        76d3314f873571677ff98620ab9a431e508e3687f921a3df4f70d692a970475e kafka_2.13-4.4.0.jar \
-        1ab07317eb6633241392449d329dbdc5d9251e6ffc4926860f42dd966e88bdf9 kafka-clients-4.4.0.jar \
-        5f5456c2976203525080220212639f7033274b94458ceabf44197f4800bd615c kafka-server-4.4.0.jar
+    kafka_of_maven 4.0.0 kafka_2.13 \
+        b23db85319775d6c6a6755daaef8d161bc0d671c50c27273056a20a6074946b0 kafka_2.13-4.0.0.jar \
+        8a8ad0ef4f7138b3f5c138ca4a921ba3cce5be64a82e82c370a9a134f31895a2 kafka-clients-4.0.0.jar \
+        a19959f9817c326d0ac6d0add512d0c7c57cb542e4006afd1985cae04a9c4eb5 kafka-server-4.0.0.jar
 }
 
 # debian_package EVIDENCE NAME...: installs the packages unless EVIDENCE exists.
@@ -101,7 +108,7 @@ kafka_of_maven() {
     local version=$1 artifact=$2 target=$components/kafka-$1
     shift 2
     if ! verified "$target" "$@"; then
-        if ! resolve "$artifact" "$version" "$target"; then
+        if ! resolve "$artifact" "${version#tools-}" "$target"; then
             printf '%s\n' "kafka-$version: not installed, Maven could not fetch $artifact:" "$(head -n 3 <<<"$output")" >&2
             echo "$version" >>"$not_there"
             rm -rf "$work"

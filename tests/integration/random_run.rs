@@ -15,6 +15,9 @@
 //! - After each quiet period, every partition has one live owner, every acknowledged message of the present topic has
 //!   been processed, and the stored offsets are the ends of the logs.
 //! - Joining, leaving, settling, and every call of a stream or connector take no longer than the limits below.
+//!
+//! A second run has no ZooKeeper. Its coordinator moves and sends errors, and listeners report the owners.
+//! It keeps the topic and the ports, and checks the stored offsets only after each quiet period.
 
 mod brokers;
 mod claims;
@@ -22,6 +25,7 @@ mod delivery;
 mod driver;
 mod group;
 mod jobs;
+mod listener;
 mod member;
 mod observer;
 mod pool;
@@ -55,11 +59,20 @@ fn from_environment(name: &str) -> Option<u64> {
 #[test]
 fn group_survives_random_faults() {
     // Kafka 0.8.2.2: other threads saw partitions that were partly released.
+    run(true);
+}
+
+#[test]
+fn broker_group_survives_random_faults() {
+    run(false);
+}
+
+fn run(has_zookeeper: bool) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let seed = from_environment("KZC_RANDOM_SEED").unwrap_or(now.subsec_nanos().into());
     let seconds = from_environment("KZC_RANDOM_SECONDS").unwrap_or(20);
     println!("KZC_RANDOM_SEED={seed} KZC_RANDOM_SECONDS={seconds}");
-    let mut driver = Driver::start(seed);
+    let mut driver = Driver::start(seed, has_zookeeper);
     let is_sound = driver.run(Duration::from_secs(seconds));
     let record = driver.finish();
     println!("{}", record.summary());

@@ -15,6 +15,7 @@ mod scenarios;
 #[path = "../support/mod.rs"]
 mod support;
 
+mod broker_groups;
 mod brokers;
 mod every_broker;
 mod jvm_members;

@@ -19,11 +19,13 @@
 // Some helpers are used by only one of the two binaries.
 #![allow(dead_code)]
 
+pub(crate) mod broker_groups;
 pub(crate) mod busy_logs;
 pub(crate) mod connector;
 pub(crate) mod consuming;
 pub(crate) mod killed_members;
 pub(crate) mod leader_change;
+pub(crate) mod leaving_zookeeper;
 pub(crate) mod outages;
 pub(crate) mod positions;
 pub(crate) mod resuming;
@@ -104,7 +106,24 @@ macro_rules! for_one_version {
     };
 }
 
+/// Passes to `$run` the scenarios of `broker_groups`, which can share one cluster.
+macro_rules! for_broker_groups {
+    ($run:ident) => {
+        $run! {
+            reads_every_codec_with_only_bootstrap_servers,
+            hands_partitions_over_without_repeats,
+            takes_over_after_the_session_of_a_killed_member,
+            follows_new_topics_partitions_and_deletions,
+            rejects_commits_from_outside_a_live_group,
+            streams_stop_at_the_end_alone_and_in_a_group,
+            kzc_works_with_bootstrap_server,
+            survives_a_coordinator_restart_without_rebalance,
+        }
+    };
+}
+
 pub(crate) use for_both_versions;
+pub(crate) use for_broker_groups;
 pub(crate) use for_every_version;
 pub(crate) use for_one_version;
 pub(crate) use for_versions_from_0_11;

@@ -231,8 +231,8 @@ fn unknown_property_suggests_the_nearest_known_one() {
     let (_, _, stderr) = kzc(&CONSUME, &more);
     for warning in [
         "property fetch.mim.bytes is unknown, and ignored; did you mean fetch.min.bytes?",
-        "property session.timeout.ms is unknown, and ignored; \
-         the key for this consumer is zookeeper.session.timeout.ms",
+        "property session.timeout.ms has no effect on a group in ZooKeeper; \
+         set zookeeper.session.timeout.ms",
     ] {
         let line = format!("warning: {warning}\n");
         assert!(stderr.contains(&line), "no {line:?} in {stderr}");

@@ -154,3 +154,22 @@ fn interrupted_demo_prints_its_verdict() {
     assert!(lines.count() > 0);
     assert_eq!(demo.end(), 0);
 }
+
+#[test]
+fn dev_cluster_4_4_keeps_a_group_without_zookeeper() {
+    let folder = tempfile::tempdir().unwrap();
+    let words = "dev-cluster --kafka-version 4.4 --broker-port 0 --topic orders:1 --data-dir";
+    let words: Vec<&str> = words.split(' ').chain(folder.path().to_str()).collect();
+    for line in ["first\n", "after a restart\n"] {
+        let mut cluster = Running::start(&words);
+        let export = cluster.lines().next().unwrap().unwrap();
+        let to = [
+            "--bootstrap-server",
+            export.strip_prefix("export BROKERS=").unwrap(),
+        ];
+        assert_eq!(produce(to, "orders", &[], line).0, 0);
+        let consume = "consume --topic orders --group g --from-beginning --exit-at-end";
+        let (status, stdout, stderr) = kzc(&consume.split(' ').chain(to).collect::<Vec<_>>(), "");
+        assert_eq!((status, stdout.as_str()), (0, line), "{stderr}");
+    }
+}

@@ -13,6 +13,7 @@ use crate::random_run::world::World;
 use crate::support::*;
 
 pub(super) const BROKERS: i32 = 3;
+const OFFSETS: &str = "__consumer_offsets";
 const MOST_PARTITIONS: i32 = 10;
 
 pub(super) struct Brokers {
@@ -36,7 +37,7 @@ impl Brokers {
         let is_one_in_two = self.random.is_one_in(2);
         if self.dead.remove(&broker) {
             self.world.note(format!("broker {broker} starts"));
-            match is_one_in_two {
+            match is_one_in_two || !self.world.has_zookeeper {
                 true => cluster.restart(broker).unwrap(),
                 false => cluster.restart_on_new_port(broker).unwrap(),
             }
@@ -95,6 +96,38 @@ impl Brokers {
             .note(format!("broker {broker}, next {api:?}: {fault:?}"));
         let cluster = &self.world.cluster;
         cluster.spoil_response(broker, api, fault).unwrap();
+    }
+
+    pub(super) fn damage_group_response(&mut self) {
+        let cluster = &self.world.cluster;
+        let Some(broker) = cluster
+            .describe()
+            .partition(OFFSETS, 0)
+            .and_then(|it| it.leader)
+        else {
+            return;
+        };
+        let apis = [
+            Api::JoinGroup,
+            Api::SyncGroup,
+            Api::Heartbeat,
+            Api::LeaveGroup,
+            Api::OffsetCommit,
+        ];
+        let api = *self.random.choice(&apis).unwrap();
+        let code = *self.random.choice(&[0, 0, 14, 15, 16, 22, 25, 27]).unwrap();
+        let fault =
+            ErrorCode::from_wire(code).map_or(ResponseFault::HalfFrame, ResponseFault::Error);
+        self.world
+            .note(format!("broker {broker}, next {api:?}: {fault:?}"));
+        cluster.spoil_response(broker, api, fault).unwrap();
+    }
+
+    pub(super) fn move_coordinator(&mut self) {
+        let broker = self.choose();
+        if self.world.cluster.move_leader(OFFSETS, 0, broker).is_ok() {
+            self.world.note(format!("broker {broker} coordinates"));
+        }
     }
 
     pub(super) fn move_leader(&mut self) {

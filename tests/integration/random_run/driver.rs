@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use kafka_zk_consumer::embedded::BrokerVersion;
 use parking_lot::RwLock;
 
 use crate::members::*;
@@ -32,13 +33,18 @@ pub(super) struct Driver {
 }
 
 impl Driver {
-    pub(super) fn start(seed: u64) -> Self {
+    pub(super) fn start(seed: u64, has_zookeeper: bool) -> Self {
         let mut random = Random::new(seed);
-        let cluster = quick_cluster().brokers(BROKERS).start().unwrap();
+        let mut builder = quick_cluster().brokers(BROKERS);
+        if !has_zookeeper {
+            builder = builder.version(BrokerVersion::V4_4).offsets_topic(1, 3);
+        }
+        let cluster = builder.start().unwrap();
         let topic = Topic::create(&cluster, 0, FIRST_PARTITIONS, BROKERS).unwrap();
         let record = Arc::new(Record::new());
         let world = Arc::new(World {
             cluster,
+            has_zookeeper,
             jobs: Jobs::new(Arc::clone(&record)),
             record,
             topic: RwLock::new(topic),
@@ -98,6 +104,8 @@ impl Driver {
 
     fn act(&mut self) {
         match self.random.below(26) {
+            6..=8 | 22 if !self.world.has_zookeeper => self.brokers.damage_group_response(),
+            18 | 23.. if !self.world.has_zookeeper => self.brokers.move_coordinator(),
             0..=3 => self.group.join(),
             4 => self.group.leave(),
             5 => self.group.crash(),

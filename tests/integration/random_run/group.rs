@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_zk_consumer::ConsumedOn;
+use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder};
 use parking_lot::Mutex;
 
 use crate::members::*;
 use crate::random_run::member::Member;
+use crate::random_run::topic::Log;
 use crate::random_run::world::World;
 use crate::random_run::{GROUP, JOIN_LIMIT, LEAVE_LIMIT, TOPIC};
 use crate::support::*;
@@ -59,7 +60,8 @@ impl Group {
         let mode = *self.random.choice(&modes).unwrap();
         let name = format!("{id} joins with {streams} streams, consumed.on={mode}");
         // The shortest session that ZooKeeper grants, so that sessions also expire by themselves.
-        let config = quick_config(&self.world.cluster, GROUP)
+        let config = self
+            .base_config()
             .consumer_id(id)
             .consumed_on(mode)
             .ack_max_pending(50)
@@ -69,7 +71,9 @@ impl Group {
             .queued_max_message_chunks(1 + self.random.below(10))
             .fetch_message_max_bytes(4000);
         let (record, members) = (Arc::clone(&self.world.record), Arc::clone(&self.members));
-        self.world.jobs.start(name.clone(), JOIN_LIMIT, move || {
+        // A coordinator also waits for the sessions of members that have dropped their ids.
+        let limit = JOIN_LIMIT * if self.world.has_zookeeper { 1 } else { 3 };
+        self.world.jobs.start(name.clone(), limit, move || {
             let joined = Member::join(config, streams, pace, &record);
             let mut members = members.lock();
             members.joining -= 1;
@@ -184,17 +188,21 @@ impl Group {
         }
         let topic = self.world.topic.read();
         for partition in 0..topic.partitions {
-            let path = format!("/consumers/{GROUP}/owners/{TOPIC}/{partition}");
-            let Ok((node, _)) = session.get(&path) else {
-                return Some(format!("{partition} has no owner"));
-            };
-            let node = String::from_utf8_lossy(&node).into_owned();
             let owner = owners.get(&partition);
-            if owner.is_none_or(|owner| !node.starts_with(&format!("{owner}-"))) {
-                return Some(format!("{path} holds {node}, the owner is {owner:?}"));
+            if self.world.has_zookeeper {
+                let path = format!("/consumers/{GROUP}/owners/{TOPIC}/{partition}");
+                let Ok((node, _)) = session.get(&path) else {
+                    return Some(format!("{partition} has no owner"));
+                };
+                let node = String::from_utf8_lossy(&node).into_owned();
+                if owner.is_none_or(|owner| !node.starts_with(&format!("{owner}-"))) {
+                    return Some(format!("{path} holds {node}, the owner is {owner:?}"));
+                }
+            } else if owner.is_none() {
+                return Some(format!("{partition} has no owner"));
             }
             let end = description.partition(TOPIC, partition).unwrap().log_end;
-            let stored = self.world.record.stored_offset(topic.log(partition));
+            let stored = self.stored_offset(topic.log(partition));
             if end > 0 && stored != Some(end) {
                 return Some(format!("{partition} is consumed to {stored:?} of {end}"));
             }
@@ -203,6 +211,31 @@ impl Group {
         Some(format!(
             "{count} messages are missing, the first is {log}@{offset}"
         ))
+    }
+
+    fn base_config(&self) -> ConsumerConfigBuilder {
+        if self.world.has_zookeeper {
+            return quick_config(&self.world.cluster, GROUP);
+        }
+        broker_config(&self.world.cluster.servers(), GROUP)
+            .session_timeout(Duration::from_secs(3))
+            .rebalance_timeout(Duration::from_secs(3))
+            .rebalance_backoff(Duration::from_millis(200))
+            .drain_timeout(Duration::from_millis(200))
+            .metadata_max_age(Duration::from_millis(500))
+    }
+
+    fn stored_offset(&self, log: Log) -> Option<i64> {
+        if self.world.has_zookeeper {
+            return self.world.record.stored_offset(log);
+        }
+        coordinated_offsets(
+            &self.world.cluster.servers(),
+            GROUP,
+            TOPIC,
+            log.partition + 1,
+        )
+        .pop()?
     }
 
     fn choose(&mut self) -> Option<Arc<Member>> {

@@ -13,6 +13,7 @@ use kafka_zk_consumer::{
 use parking_lot::Mutex;
 
 use crate::random_run::delivery::Delivery;
+use crate::random_run::listener::ClaimListener;
 use crate::random_run::pool::Work;
 use crate::random_run::record::Record;
 use crate::random_run::{CALL_LIMIT, TOPIC};
@@ -58,7 +59,15 @@ impl Member {
             config.consumer_id().unwrap_or_default()
         );
         let has_pool = config.consumed_on() == ConsumedOn::Ack;
+        let has_zookeeper = config.zookeeper_connect().is_some();
         let connector = ConsumerConnector::connect(config)?;
+        if !has_zookeeper {
+            connector.set_rebalance_listener(ClaimListener {
+                thread: format!("{id}-0"),
+                claim: 0,
+                record: Arc::clone(record),
+            })?;
+        }
         let orders = Arc::new(Orders {
             is_stalled: (0..streams).map(|_| AtomicBool::new(false)).collect(),
             ..Orders::default()

@@ -12,7 +12,7 @@ use crate::random_run::{GROUP, TOPIC};
 /// Reads all owners and offsets again and again until the run is over.
 pub(super) fn observe(world: &World) {
     let session = world.cluster.zookeeper().local_session();
-    while !world.is_over.load(Ordering::Relaxed) {
+    while world.has_zookeeper && !world.is_over.load(Ordering::Relaxed) {
         let topic = world.topic.read();
         for partition in 0..topic.partitions {
             observe_partition(world, &session, &topic, partition);

@@ -12,6 +12,7 @@ use crate::random_run::topic::Topic;
 
 pub(super) struct World {
     pub(super) cluster: EmbeddedCluster,
+    pub(super) has_zookeeper: bool,
     pub(super) record: Arc<Record>,
     pub(super) jobs: Jobs,
     /// Locked for reading by code that needs to know the topic of a message or node.

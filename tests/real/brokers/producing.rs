@@ -35,7 +35,7 @@ mod on_4_4_0 {
     #[test]
     #[ignore = "for tests/run.sh --all-brokers"]
     fn kzc_produces_what_the_broker_can_store() {
-        let node = crate::support::KRaftNode::start();
+        let node = crate::support::KRaftNode::start("4.4.0");
         super::check(&node.address(), None, true, true);
     }
 }

@@ -5,9 +5,14 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use crate::support::LIMIT;
+
 const PRODUCE: i16 = 0;
 const METADATA: i16 = 3;
 const OFFSET_FETCH: i16 = 9;
+const CREATE_TOPICS: i16 = 19;
+const DELETE_TOPICS: i16 = 20;
+const CREATE_PARTITIONS: i16 = 37;
 const REPLICA_NOT_AVAILABLE: i16 = 9;
 /// Errors of a broker that does not lead the partition yet, or no longer.
 const NOT_THE_LEADER: [i16; 3] = [3, 5, 6];
@@ -105,6 +110,13 @@ impl BrokerConnection {
         read_produce(self.exchange(PRODUCE, 3, &body)?)
     }
 
+    /// Appends a batch to partition 0, with the first version of Produce that allows zstd.
+    pub fn produce_zstd(&mut self, topic: &str, batch: &[u8]) -> io::Result<i64> {
+        let mut body = (-1_i16).to_be_bytes().to_vec();
+        put_produce(&mut body, topic, 0, batch);
+        read_produce(self.exchange(PRODUCE, 7, &body)?)
+    }
+
     /// Returns the offsets that a group has stored in Kafka for partitions 0, 1, and so on.
     /// `None` without an offset, or if this broker is not the group's coordinator.
     pub fn offsets_in_kafka(
@@ -151,6 +163,37 @@ impl BrokerConnection {
             WantedOffsets::Of(topic, partition) => put_topic(&mut body, topic, *partition),
         }
         Ok(self.exchange(OFFSET_FETCH, version, &body)?.bytes)
+    }
+
+    /// Creates a topic with one replica. Needs Kafka 1.0 or later, like the next two methods.
+    pub fn create_topic(&mut self, topic: &str, partitions: i32) -> io::Result<()> {
+        // One replica, no assignment, no settings.
+        let fields = [&partitions.to_be_bytes()[..], &[0, 1], &[0; 8]].concat();
+        self.administer(CREATE_TOPICS, 2, topic, &fields)
+    }
+
+    pub fn add_partitions(&mut self, topic: &str, total: i32) -> io::Result<()> {
+        let fields = [total, -1].map(i32::to_be_bytes).concat();
+        self.administer(CREATE_PARTITIONS, 0, topic, &fields)
+    }
+
+    pub fn delete_topic(&mut self, topic: &str) -> io::Result<()> {
+        self.administer(DELETE_TOPICS, 1, topic, &[])
+    }
+
+    fn administer(&mut self, key: i16, version: i16, topic: &str, fields: &[u8]) -> io::Result<()> {
+        let mut body = 1_i32.to_be_bytes().to_vec();
+        put_string(&mut body, topic);
+        body.extend_from_slice(fields);
+        body.extend_from_slice(&100_000_i32.to_be_bytes());
+        // `validate_only`
+        body.extend((key != DELETE_TOPICS).then_some(0));
+        self.socket.set_read_timeout(Some(LIMIT))?;
+        let mut reply = self.exchange(key, version, &body)?;
+        reply.i32()?;
+        reply.i32()?;
+        reply.string()?;
+        check(reply.i16()?)
     }
 
     pub(super) fn exchange(

@@ -7,12 +7,14 @@
 //!   member, journal        members of one test, and all their deliveries in order
 //!   process                members in other processes
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
+//!   broker_group           a group without ZooKeeper, and the clusters for it
 //!   events                 waits for reports of a connector
 //! ```
 
 // No binary uses all of them.
 #![allow(dead_code)]
 
+mod broker_group;
 mod embedded;
 mod events;
 mod journal;
@@ -26,6 +28,7 @@ mod reader;
 mod settings;
 mod watch;
 
+pub(crate) use broker_group::*;
 pub(crate) use embedded::*;
 pub(crate) use events::*;
 pub(crate) use journal::*;

@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::numbered;
-use crate::support::{BrokerConnection, Cluster, LIMIT, wait_until};
+use crate::support::{BrokerConnection, Cluster, LIMIT, RecordBatch, wait_until};
 
 /// Appends numbered messages to each partition, one at a time, each acknowledged by all in-sync replicas.
 ///
@@ -48,6 +48,38 @@ impl NumberedProducer {
         first: i32,
         pause: Duration,
     ) -> Self {
+        Self::run(
+            || Leader::new(brokers.clone(), false),
+            topic,
+            partitions,
+            first,
+            pause,
+        )
+    }
+
+    /// Writes message format 2, the only one that Kafka 4 accepts.
+    pub(crate) fn start_with_batches(
+        brokers: &[String],
+        topic: &'static str,
+        partitions: i32,
+        pause: Duration,
+    ) -> Self {
+        Self::run(
+            || Leader::new(brokers.to_vec(), true),
+            topic,
+            partitions,
+            0,
+            pause,
+        )
+    }
+
+    fn run(
+        leader: impl Fn() -> Leader,
+        topic: &'static str,
+        partitions: i32,
+        first: i32,
+        pause: Duration,
+    ) -> Self {
         let mut producer = Self {
             stop: Vec::new(),
             threads: Vec::new(),
@@ -57,7 +89,7 @@ impl NumberedProducer {
             let (stop, stopped) = mpsc::channel();
             let sent = Arc::new(AtomicI64::new(0));
             producer.sent.push(Arc::clone(&sent));
-            let mut leader = Leader::new(brokers.clone());
+            let mut leader = leader();
             let body = move || {
                 while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
                     let value = numbered(first + partition, sent.load(Ordering::SeqCst));
@@ -89,17 +121,24 @@ impl NumberedProducer {
     }
 }
 
+/// Appends the number 0 to a partition, in message format 2.
+pub(crate) fn produce_first(brokers: Vec<String>, topic: &str, partition: i32) {
+    Leader::new(brokers, true).append(topic, partition, &numbered(partition, 0));
+}
+
 /// Finds the leader of a partition by trial.
 struct Leader {
     brokers: Vec<String>,
+    has_batches: bool,
     tried: usize,
     connection: Option<BrokerConnection>,
 }
 
 impl Leader {
-    fn new(brokers: Vec<String>) -> Self {
+    fn new(brokers: Vec<String>, has_batches: bool) -> Self {
         Self {
             brokers,
+            has_batches,
             tried: 0,
             connection: None,
         }
@@ -113,6 +152,12 @@ impl Leader {
                 self.connection = BrokerConnection::open(address).ok();
             }
             let appended = self.connection.as_mut().is_some_and(|connection| {
+                if self.has_batches {
+                    let batch = RecordBatch::of(&[value]).encode(None);
+                    return connection
+                        .produce_batch(topic, partition, None, &batch)
+                        .is_ok();
+                }
                 let message = (None, value.as_bytes());
                 connection.produce(topic, partition, &[message]).is_ok()
             });

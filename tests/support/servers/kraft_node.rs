@@ -1,4 +1,4 @@
-//! A real Kafka 4.4 node without ZooKeeper.
+//! A real Kafka node without ZooKeeper.
 
 use std::fs;
 use std::net::TcpStream;
@@ -12,14 +12,15 @@ const START_LIMIT: Duration = Duration::from_secs(180);
 
 /// A combined broker and controller. Creates topics with one partition on request.
 pub struct KRaftNode {
+    version: &'static str,
     port: u16,
-    _process: JavaProcess,
-    _folder: TempDir,
+    process: JavaProcess,
+    folder: TempDir,
 }
 
 impl KRaftNode {
     /// Formats and starts a node, and waits until it accepts connections.
-    pub fn start() -> Self {
+    pub fn start(version: &'static str) -> Self {
         let folder = tempfile::Builder::new()
             .prefix("kzc-kraft-")
             .tempdir()
@@ -35,35 +36,53 @@ impl KRaftNode {
              listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
              log.dirs={}\n\
              auto.create.topics.enable=true\n\
+             group.initial.rebalance.delay.ms=0\n\
+             group.consumer.min.heartbeat.interval.ms=200\n\
+             group.consumer.heartbeat.interval.ms=200\n\
              num.partitions=1\n\
              offsets.topic.num.partitions=1\n\
              offsets.topic.replication.factor=1\n",
             logs.display()
         );
         fs::write(folder.path().join("server.properties"), properties).expect("write a file");
-        let kafka = Components::kafka("4.4.0", "kafka_2.13-4.4.0.jar");
-        let class_path = format!("{kafka}:{}", Components::logger());
-        let java = |name, main_class| JavaCommand::new(name, &class_path, main_class).heap("400m");
-        java("storage", "kafka.tools.StorageTool")
+        java(version, "storage", "kafka.tools.StorageTool")
             .arguments(["format", "--cluster-id", "MkU3OEVBNTcwNTJENDM2Qk"])
             .arguments(["--config", "server.properties"])
             .run(folder.path(), START_LIMIT);
-        let mut process = java("kafka", "kafka.Kafka")
-            .arguments(["server.properties"])
-            .start(folder.path());
-        wait_until(START_LIMIT, "a node to serve", || {
-            assert!(process.is_running(), "ended:\n{}", process.log_tail());
-            TcpStream::connect(("127.0.0.1", port)).is_ok()
-        });
         Self {
+            version,
             port,
-            _process: process,
-            _folder: folder,
+            process: serve(version, port, &folder),
+            folder,
         }
+    }
+
+    /// Stops the node, and starts it with the same ports and data.
+    pub fn restart(&mut self) {
+        self.process.terminate();
+        self.process.wait_for_exit(START_LIMIT);
+        self.process = serve(self.version, self.port, &self.folder);
     }
 
     /// `127.0.0.1:<port>`
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
+}
+
+fn serve(version: &str, port: u16, folder: &TempDir) -> JavaProcess {
+    let mut process = java(version, "kafka", "kafka.Kafka")
+        .arguments(["server.properties"])
+        .start(folder.path());
+    wait_until(START_LIMIT, "a node to serve", || {
+        assert!(process.is_running(), "ended:\n{}", process.log_tail());
+        TcpStream::connect(("127.0.0.1", port)).is_ok()
+    });
+    process
+}
+
+fn java(version: &str, name: &str, main_class: &str) -> JavaCommand {
+    let kafka = Components::kafka(version, &format!("kafka_2.13-{version}.jar"));
+    let class_path = format!("{kafka}:{}", Components::logger());
+    JavaCommand::new(name, &class_path, main_class).heap("400m")
 }

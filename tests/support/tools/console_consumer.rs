@@ -8,7 +8,7 @@ use std::{fs, thread};
 
 use tempfile::TempDir;
 
-use crate::support::{JavaCommand, JavaProcess, KafkaVersion, POLL};
+use crate::support::{Components, JavaCommand, JavaProcess, KafkaVersion, POLL, wait_until};
 
 const STOP_LIMIT: Duration = Duration::from_secs(90);
 
@@ -41,17 +41,6 @@ impl ConsoleConsumer {
         selector: [&str; 2],
         options: &ConsoleConsumerOptions<'_>,
     ) -> Self {
-        let folder = tempfile::Builder::new()
-            .prefix("kzc-console-consumer-")
-            .tempdir()
-            .expect("temporary folder");
-        let properties = options
-            .properties
-            .iter()
-            .map(|(key, value)| format!("{key}={value}\n"))
-            .collect::<String>();
-        fs::write(folder.path().join("consumer.properties"), properties)
-            .expect("write consumer.properties");
         let command = JavaCommand::new(
             "console-consumer",
             &version.class_path(),
@@ -62,6 +51,39 @@ impl ConsoleConsumer {
         .arguments(["--consumer.config", "consumer.properties"])
         .arguments(options.from_beginning.then_some("--from-beginning"))
         .arguments(options.arguments);
+        Self::run(command, options.properties)
+    }
+
+    /// Consumes a topic with the `KafkaConsumer` of Kafka 4.4, in a group that a broker coordinates.
+    pub fn start_without_zookeeper(
+        servers: &str,
+        topic: &str,
+        properties: &[(&str, &str)],
+    ) -> Self {
+        let tools = Components::kafka("tools-4.4.0", "kafka-tools-4.4.0.jar");
+        let class_path = format!("{tools}:{}", Components::logger());
+        let main_class = "org.apache.kafka.tools.consumer.ConsoleConsumer";
+        let command = JavaCommand::new("console-consumer", &class_path, main_class)
+            .arguments(["--bootstrap-server", servers, "--topic", topic])
+            .arguments([
+                "--from-beginning",
+                "--command-config",
+                "consumer.properties",
+            ]);
+        Self::run(command, properties)
+    }
+
+    fn run(command: JavaCommand, properties: &[(&str, &str)]) -> Self {
+        let folder = tempfile::Builder::new()
+            .prefix("kzc-console-consumer-")
+            .tempdir()
+            .expect("temporary folder");
+        let properties = properties
+            .iter()
+            .map(|(key, value)| format!("{key}={value}\n"))
+            .collect::<String>();
+        fs::write(folder.path().join("consumer.properties"), properties)
+            .expect("write consumer.properties");
         let mut process = command.piped().start(folder.path());
         let lines = Arc::new(Mutex::new(Vec::new()));
         collect(
@@ -103,6 +125,9 @@ impl ConsoleConsumer {
     pub fn stop(&mut self) {
         self.process.terminate();
         self.process.wait_for_exit(STOP_LIMIT);
+        wait_until(STOP_LIMIT, "the last line", || {
+            Arc::strong_count(&self.lines) == 1
+        });
     }
 
     /// Sends SIGKILL. The ephemeral nodes remain until the session expires.

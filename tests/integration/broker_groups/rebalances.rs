@@ -1,0 +1,229 @@
+//! The steps of a rebalance.
+
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use std::time::Duration;
+
+use kafka_zk_consumer::embedded::Api;
+use kafka_zk_consumer::{
+    ConsumerConfigBuilder, ConsumerConnector, Error, Event, ListenerResult, RebalanceListener,
+    StreamError, TopicPartition,
+};
+
+use super::{kafka_4, requests, wait_for_requests};
+use crate::members::*;
+use crate::support::*;
+
+const SHORT: Duration = Duration::from_secs(4);
+
+#[test]
+fn stops_revokes_commits_and_joins_despite_a_slow_listener() {
+    let cluster = kafka_4().start().unwrap();
+    let group = BrokerGroup::start(&cluster, TOPIC);
+    let config = group
+        .config("a")
+        .session_timeout(SHORT)
+        .auto_commit_interval(2 * LIMIT);
+    let (connector, calls, release) = blocking_in("revoke", config);
+    let slow = group.join_with("a", connector);
+    group.wait_for_owners(&[&slow]);
+    let steps = || requests(&cluster, "a", &[Api::OffsetCommit, Api::JoinGroup]);
+    let other = thread::scope(|scope| {
+        let other = scope.spawn(|| group.join("b"));
+        expect_calls(&calls, &["assign", "revoke"]);
+        let delivered = group.journal.len();
+        steps();
+        assert!(calls.recv_timeout(2 * SHORT).is_err());
+        assert_eq!((group.journal.len(), steps()), (delivered, vec![]));
+        drop(release);
+        other.join().unwrap()
+    });
+    expect_calls(&calls, &["assign"]);
+    assert_eq!(steps(), [Api::OffsetCommit, Api::JoinGroup]);
+    group.wait_for_owners(&[&slow, &other]);
+    group.finish([slow, other]).assert_without_repeats();
+}
+
+#[test]
+fn listener_beyond_the_rebalance_timeout_ends_in_on_lost() {
+    let cluster = kafka_4().start().unwrap();
+    let group = BrokerGroup::start(&cluster, TOPIC);
+    let config = |id| group.config(id).rebalance_timeout(SHORT);
+    let (connector, calls, release) = blocking_in("revoke", config("a"));
+    let slow = group.join_with("a", connector);
+    let since = std::time::Instant::now();
+    let other = group.join_with("b", connect(config("b")));
+    group.wait_for_owners(&[&other]);
+    slow.wait_for_event(since, "the removal", |it| {
+        matches!(it, Event::MembershipLost { .. })
+    });
+    drop(release);
+    expect_calls(&calls, &["assign", "revoke", "lost", "assign"]);
+    group.wait_for_owners(&[&slow, &other]);
+    group.finish([slow, other]);
+}
+
+#[test]
+fn join_waits_for_slow_members_until_the_shutdown() {
+    let cluster = kafka_4().start().unwrap();
+    let group = BrokerGroup::start(&cluster, TOPIC);
+    let (connector, calls, release) = blocking_in("revoke", group.config("a"));
+    let slow = group.join_with("a", connector);
+    let waiting = connect(group.config("b").rebalance_timeout(SHORT));
+    let connector = waiting.clone();
+    let joining = thread::spawn(move || connector.create_message_stream(TOPIC).err());
+    expect_calls(&calls, &["assign", "revoke"]);
+    // One for the id, one that times out, and its repetition.
+    wait_for_requests(&cluster, "b", Api::JoinGroup, 3);
+    shut_down(&waiting);
+    assert!(matches!(joining.join().unwrap(), Some(Error::Closed)));
+    drop(release);
+    group.wait_for_owners(&[&slow]);
+    group.finish([slow]).assert_without_repeats();
+}
+
+#[test]
+fn streams_share_partitions_and_a_surplus_one_is_idle() {
+    let cluster = kafka_4().topic(TOPIC, 2, 1).start().unwrap();
+    produce_numbers(&cluster, TOPIC, 2, 0..3);
+    for strategy in ["range", "roundrobin"] {
+        let config = broker_config(&cluster.servers(), strategy).consumer_id("m");
+        let connector = connect(config.set("partition.assignment.strategy", strategy));
+        let mut streams = streams(&connector, TOPIC, 3);
+        assert_eq!(take(&mut streams[0], 3), values(0, 0..3));
+        assert_eq!(take(&mut streams[1], 3), values(1, 0..3));
+        let idle = events_so_far(&connector).filter_map(|event| match event {
+            Event::IdleThread { thread, .. } => Some(thread),
+            _ => None,
+        });
+        assert_eq!(idle.collect::<Vec<_>>(), [format!("{strategy}_m-2")]);
+    }
+}
+
+#[test]
+fn only_the_leader_requests_a_thousand_partitions() {
+    let cluster = kafka_4().topic(TOPIC, 1000, 1).start().unwrap();
+    let of = |id| broker_config(&cluster.servers(), GROUP).client_id(id);
+    let first_rebalance = |config, id| {
+        let (connector, calls, release) = blocking_in("assign", config);
+        cluster.take_requests();
+        let joining = thread::spawn(move || only_stream(&connector, TOPIC));
+        let ((), took) = timed(|| expect_calls(&calls, &["assign"]));
+        let count = requests(&cluster, id, &[Api::Metadata]).len();
+        drop(release);
+        (joining.join().unwrap(), count, took)
+    };
+    cluster.zookeeper().refuse_connections(false).unwrap();
+    let (_, _, with_zookeeper) = first_rebalance(config(&cluster.connect_string(), "old"), "old");
+    let (_leader, count, took) = first_rebalance(of("a"), "a");
+    assert_eq!((count, first_rebalance(of("b"), "b").1), (1, 0));
+    println!("{took:?}, with ZooKeeper {with_zookeeper:?}");
+    assert!(took < with_zookeeper + SHORT);
+}
+
+#[test]
+fn missing_topic_is_reported_and_read_once_it_exists() {
+    let cluster = kafka_4()
+        .auto_create_topics(1, 1)
+        .topic("order", 1, 1)
+        .start()
+        .unwrap();
+    let (connector, reader) = join(broker_config(&cluster.servers(), GROUP), &[TOPIC]);
+    assert!(events_so_far(&connector).any(|it| it.to_string().ends_with("did you mean order?")));
+    cluster.create(TOPIC, 1);
+    produce_first(cluster.servers(), TOPIC, 0);
+    reader.until_count(TOPIC, 1);
+    reader.leave(&connector);
+}
+
+#[test]
+fn stop_at_end_reports_a_deleted_topic() {
+    let cluster = kafka_4().topic(TOPIC, 1, 1).start().unwrap();
+    produce_numbers(&cluster, TOPIC, 1, 0..100);
+    let config = broker_config(&cluster.servers(), GROUP).stop_at_end(true);
+    let connector = connect(config.fetch_message_max_bytes(100));
+    let mut stream = only_stream(&connector, TOPIC);
+    take(&mut stream, 1);
+    cluster.delete(TOPIC);
+    let errors = Reader::read_to_the_end([stream]).errors();
+    assert!(
+        matches!(errors[..], [StreamError::Incomplete { .. }]),
+        "{errors:?}"
+    );
+}
+
+#[test]
+fn rejected_join_names_the_key_to_change() {
+    let delay = Duration::from_secs(1);
+    let cluster = kafka_4()
+        .group_initial_rebalance_delay(delay)
+        .start()
+        .unwrap();
+    let group = BrokerGroup::start(&cluster, TOPIC);
+    let (member, took) = timed(|| group.join("a"));
+    assert!(took >= delay);
+    for (key, value) in [
+        ("partition.assignment.strategy", "roundrobin"),
+        ("session.timeout.ms", "9000000"),
+    ] {
+        let connector = connect(group.config("b").set(key, value));
+        let error = connector.create_message_stream(TOPIC).err().unwrap();
+        assert!(error.to_string().contains(key), "{error}");
+    }
+    group.finish([member]);
+}
+
+/// Connects with a listener that reports its calls, and blocks in `method` until the sender is dropped.
+fn blocking_in(
+    method: &'static str,
+    config: ConsumerConfigBuilder,
+) -> (ConsumerConnector, Receiver<&'static str>, Sender<()>) {
+    let ((report, calls), (release, released)) = (channel(), channel());
+    let connector = connect(config);
+    connector
+        .set_rebalance_listener(Blocking {
+            method,
+            report,
+            released,
+        })
+        .unwrap();
+    (connector, calls, release)
+}
+
+#[track_caller]
+fn expect_calls(calls: &Receiver<&'static str>, expected: &[&str]) {
+    for method in expected {
+        assert_eq!(calls.recv_timeout(LIMIT).unwrap(), *method);
+    }
+}
+
+struct Blocking {
+    method: &'static str,
+    report: Sender<&'static str>,
+    released: Receiver<()>,
+}
+
+impl Blocking {
+    fn call(&self, method: &'static str) {
+        let _ = self.report.send(method);
+        if method == self.method {
+            let _ = self.released.recv_timeout(LIMIT);
+        }
+    }
+}
+
+impl RebalanceListener for Blocking {
+    fn on_assign(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        self.call("assign");
+        Ok(())
+    }
+
+    fn on_revoke(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        self.call("revoke");
+        Ok(())
+    }
+
+    fn on_lost(&mut self, _: &[TopicPartition]) {
+        self.call("lost");
+    }
+}

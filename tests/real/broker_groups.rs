@@ -1,0 +1,251 @@
+//! Groups that real brokers coordinate, also with Java's `KafkaConsumer`. Scenarios share a broker to save time.
+
+use crate::members::*;
+use crate::scenarios::{broker_groups, for_broker_groups, leaving_zookeeper};
+use crate::support::*;
+
+mod on_4_4_0 {
+    use super::*;
+
+    #[test]
+    fn passes_all_scenarios() {
+        run_scenarios(&mut KRaftNode::start("4.4.0"));
+    }
+
+    #[test]
+    fn shares_groups_with_java() {
+        let node = KRaftNode::start("4.4.0");
+        mix_with_classic_protocol(&node);
+        mix_with_consumer_protocol(&node);
+    }
+}
+
+mod on_4_0_0 {
+    use super::*;
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn passes_all_scenarios_and_shares_groups_with_java() {
+        let mut node = KRaftNode::start("4.0.0");
+        run_scenarios(&mut node);
+        mix_with_classic_protocol(&node);
+        mix_with_consumer_protocol(&node);
+    }
+}
+
+mod on_3_9_2 {
+    use super::*;
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn passes_all_scenarios_and_shares_groups_with_java() {
+        let mut node = KRaftNode::start("3.9.2");
+        run_scenarios(&mut node);
+        mix_with_classic_protocol(&node);
+    }
+}
+
+mod on_2_8_2 {
+    use super::*;
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn passes_all_scenarios_and_shares_groups_with_java() {
+        let mut cluster =
+            KafkaVersion::V2_8_2.start_with(1, &[("group.initial.rebalance.delay.ms", "0")]);
+        run_scenarios(&mut cluster);
+        mix_with_classic_protocol(&cluster);
+    }
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn members_of_1_1_1_migrate_from_zookeeper() {
+        let cluster = KafkaVersion::V2_8_2.start(1);
+        leaving_zookeeper::migrates_and_rolls_back(&cluster, |topic, properties| {
+            let options = ConsoleConsumerOptions {
+                properties,
+                ..ConsoleConsumerOptions::default()
+            };
+            let (version, zookeeper) = (KafkaVersion::V1_1_1, cluster.connect_string());
+            let mut old = ConsoleConsumer::start(version, &zookeeper, ["--topic", topic], &options);
+            move || {
+                old.stop();
+                old.lines()
+            }
+        });
+        leaving_zookeeper::both_modes_at_once_lose_nothing(&cluster);
+    }
+}
+
+mod on_2_3_1 {
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn rejects_the_broker() {
+        let text = "supports LeaveGroup v0-v2, this client supports v3-v3";
+        super::assert_rejected(super::KafkaVersion::V2_3_1, text);
+    }
+}
+
+mod on_0_9_0_1 {
+    #[test]
+    fn rejects_the_broker() {
+        let text = "does not support JoinGroup, this client supports v5-v5";
+        super::assert_rejected(super::KafkaVersion::V0_9_0_1, text);
+    }
+}
+
+fn assert_rejected(version: KafkaVersion, text: &str) {
+    let cluster = version.start(1);
+    let config = broker_config(&cluster.servers(), GROUP).build().unwrap();
+    let error = kafka_zk_consumer::ConsumerConnector::connect(config).unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        format!("broker {} {text}", cluster.address(0))
+    );
+}
+
+fn run_scenarios(cluster: &mut impl Coordinators) {
+    macro_rules! run {
+        ($($scenario:ident,)*) => {
+            $(broker_groups::$scenario(cluster);)*
+        };
+    }
+    for_broker_groups!(run);
+}
+
+fn mix_with_classic_protocol(cluster: &impl Coordinators) {
+    let key = "partition.assignment.strategy";
+    // With the default of 3 s, each rebalance would take that long.
+    let heartbeat = ("heartbeat.interval.ms", "200");
+    let round_robin = (key, "org.apache.kafka.clients.consumer.RoundRobinAssignor");
+    assert!(mix(cluster, "java-range", "range", &[heartbeat]));
+    assert!(mix(
+        cluster,
+        "java-roundrobin",
+        "roundrobin",
+        &[heartbeat, round_robin]
+    ));
+
+    let group = BrokerGroup::start(cluster, "java-sticky");
+    let sticky = (
+        key,
+        "org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
+    );
+    let java = start_java(cluster, &group, &[sticky]);
+    wait_for_single_owners(&group, &java, &["java"]);
+    let connector = connect(group.config("a"));
+    let error = connector
+        .create_message_stream(group.name)
+        .err()
+        .unwrap()
+        .to_string();
+    assert!(
+        error.contains("(code 23)") && error.contains(key),
+        "{error}"
+    );
+    assert_eq!(connector.stats().rebalance_failures, 1);
+    group.stop();
+}
+
+fn mix_with_consumer_protocol(cluster: &impl Coordinators) {
+    assert!(!mix(
+        cluster,
+        "java-consumer",
+        "range",
+        &[("group.protocol", "consumer")]
+    ));
+}
+
+/// Changes the members ten times with our leader, and ten times after it has left. Returns whether Java took over.
+fn mix(
+    cluster: &impl Coordinators,
+    name: &'static str,
+    strategy: &str,
+    properties: &[(&str, &str)],
+) -> bool {
+    let group = BrokerGroup::start(cluster, name);
+    let join = |id| {
+        group.join_with(
+            id,
+            connect(
+                group
+                    .config(id)
+                    .set("partition.assignment.strategy", strategy),
+            ),
+        )
+    };
+    let change_members = |java: &ConsoleConsumer| {
+        wait_for_single_owners(&group, java, &["a", "java"]);
+        for _ in 0..5 {
+            let guest = join("b");
+            wait_for_single_owners(&group, java, &["a", "b", "java"]);
+            guest.leave();
+            wait_for_single_owners(&group, java, &["a", "java"]);
+        }
+    };
+    let has_led = |java: &mut ConsoleConsumer| java.process().log().contains("Finished assignment");
+    let leader = join("a");
+    let mut java = start_java(cluster, &group, properties);
+    change_members(&java);
+    assert!(!has_led(&mut java));
+    leader.leave();
+    wait_for_single_owners(&group, &java, &["java"]);
+    let follower = join("a");
+    change_members(&java);
+
+    cluster.grow(name, 5);
+    produce_first(cluster.servers(), name, 4);
+    let (journal, mut written) = group.stop();
+    written.push(1);
+    wait_until(LIMIT, "all messages", || {
+        // The tool also prints advice.
+        let lines = java.lines().into_iter().filter(|line| !line.contains(' '));
+        missing(
+            &[&numbers(lines), &numbers(journal_values(&journal))],
+            &written,
+        )
+        .is_empty()
+    });
+    follower.leave();
+    has_led(&mut java)
+}
+
+fn start_java(
+    cluster: &impl Coordinators,
+    group: &BrokerGroup,
+    properties: &[(&str, &str)],
+) -> ConsoleConsumer {
+    let common = [("group.id", group.name), ("metadata.max.age.ms", "500")];
+    ConsoleConsumer::start_without_zookeeper(
+        &cluster.servers()[0],
+        group.name,
+        &[properties, &common].concat(),
+    )
+}
+
+/// Waits until a new message of each partition is delivered exactly once, and each of `members` gets one.
+#[track_caller]
+fn wait_for_single_owners(group: &BrokerGroup, java: &ConsoleConsumer, members: &[&str]) {
+    let receivers = |(partition, number): (i32, i64)| {
+        let ours = group.journal.deliveries().into_iter();
+        let ours = ours.filter(|it| (it.partition, it.number) == (partition, number));
+        let value = numbered(partition, number);
+        let theirs = java.lines().into_iter().filter(|line| *line == value);
+        ours.map(|it| it.member)
+            .chain(theirs.map(|_| String::from("java")))
+            .collect::<Vec<_>>()
+    };
+    wait_until(LIMIT, &format!("single owners among {members:?}"), || {
+        let next: Vec<(i32, i64)> = (0..).zip(group.producer.sent()).collect();
+        for (partition, number) in &next {
+            wait_until(LIMIT, "a later message", || {
+                !receivers((*partition, number + 1)).is_empty()
+            });
+        }
+        let mut owners: Vec<String> = next.into_iter().flat_map(receivers).collect();
+        let count = owners.len();
+        owners.sort();
+        owners.dedup();
+        count == 4 && owners == members
+    });
+}
