@@ -166,8 +166,7 @@ impl ChunkReader {
             };
             let bytes: &[u8] = &level.buffer.bytes;
             let other = loop {
-                // Separate calls, so that marked messages stay in registers.
-                let raw = match level.cursor.next_marked(bytes) {
+                let raw = match level.cursor.next_message(bytes) {
                     Some(raw) => raw,
                     None => match level.cursor.next(bytes) {
                         Some(Ok(Entry::Message(raw))) => raw,

@@ -142,9 +142,9 @@ mod tests {
 
     fn read(set: &[u8], mut cursor: EntryCursor) -> Vec<Result<Entry, CorruptMessage>> {
         let next = || {
-            let marked = cursor.next_marked(set);
-            let marked = marked.map(|message| Ok(Entry::Message(message)));
-            marked.or_else(|| cursor.next(set))
+            let message = cursor.next_message(set);
+            let message = message.map(|message| Ok(Entry::Message(message)));
+            message.or_else(|| cursor.next(set))
         };
         std::iter::from_fn(next).collect()
     }
@@ -167,11 +167,11 @@ mod tests {
                 let (in_pieces, checked) = arrival.finish(&set);
                 assert_eq!(in_pieces, outline, "{format}, byte {at}");
                 let valid = &set[..outline.valid_bytes];
-                assert_eq!(
-                    read(valid, EntryCursor::outer().trusting(checked)),
-                    read(valid, EntryCursor::outer()),
-                    "{format}, byte {at}"
-                );
+                let mut slow = EntryCursor::outer();
+                let expected: Vec<_> = std::iter::from_fn(|| slow.next(valid)).collect();
+                for cursor in [EntryCursor::outer(), EntryCursor::outer().trusting(checked)] {
+                    assert_eq!(read(valid, cursor), expected, "{format}, byte {at}");
+                }
             }
         }
     }

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use crate::protocol::message_set::entry_cursor::FRAMING;
 use crate::protocol::message_set::outline::OuterEntry;
 use crate::protocol::message_set::raw_message::{
-    RawMessage, V0_HEADER, V1_HEADER, key_and_value, timestamp,
+    RawMessage, V0_HEADER, V1_HEADER, timestamp, uncompressed,
 };
 
 /// The minimum average size of marked entries. Marks take up at most half as much memory as their entries.
@@ -99,10 +99,10 @@ impl Checked {
     #[inline]
     fn mark(&mut self, entry: &OuterEntry<'_>, end: usize, set_size: usize) -> Option<Mark> {
         let magic = entry.magic();
-        let has_room = self.marks.len() < end / LEAST_MARKED;
-        if !has_room || magic > 1 || entry.is_compressed() {
+        if self.marks.len() >= end / LEAST_MARKED {
             return None;
         }
+        let RawMessage { key, value, .. } = uncompressed(entry)?;
         if self.marks.is_empty() {
             self.magic = magic;
             self.first_offset = entry.offset;
@@ -113,19 +113,15 @@ impl Checked {
         if magic != self.magic {
             return None;
         }
-        let header = if magic == 0 { V0_HEADER } else { V1_HEADER };
-        let fields = entry.message.get(header..)?;
-        let start = entry.position.saturating_add(FRAMING + header);
-        let (key, value) = key_and_value(start, fields).ok()?;
+        let end = u32::try_from(end).ok()?;
         // Other bytes can follow a value.
         if value.as_ref().is_some_and(|value| value.end != end) {
             return None;
         }
-        let narrow = |position| u32::try_from(position).ok();
         Some(Mark {
-            end: narrow(end)?,
-            key_end: key.and_then(|key| NonZeroU32::new(narrow(key.end)?)),
-            value_start: value.and_then(|value| NonZeroU32::new(narrow(value.start)?)),
+            end,
+            key_end: key.and_then(|key| NonZeroU32::new(key.end)),
+            value_start: value.and_then(|value| NonZeroU32::new(value.start)),
             offset: u32::try_from(entry.offset.checked_sub(self.first_offset)?).ok()?,
         })
     }

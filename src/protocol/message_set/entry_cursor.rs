@@ -36,8 +36,6 @@ pub(crate) enum Entry {
 pub(crate) struct EntryCursor {
     position: usize,
     level: Level,
-    /// Whether the buffer can contain messages of format 0 with absolute offsets.
-    has_absolute_v0: bool,
     /// The batch whose records are being read.
     batch: Option<RecordBatch>,
     /// The offset after the last batch, even if it contained no records.
@@ -136,40 +134,41 @@ impl EntryCursor {
         self.after_batch
     }
 
-    /// Returns the next message if the fetcher has marked it. If not, [`next`](Self::next) returns the rest.
-    #[inline]
-    pub(crate) fn next_marked(&mut self, set: &[u8]) -> Option<RawMessage> {
-        let (message, end) = self.checked.message(self.marks_read, self.position, set)?;
-        self.marks_read += 1;
-        self.position = end;
-        Some(message)
+    /// Returns the next entry if it is an intact, uncompressed message. If not, [`next`](Self::next) returns it.
+    ///
+    /// Faster than `next`, because the message stays in registers.
+    #[inline(always)]
+    pub(crate) fn next_message(&mut self, set: &[u8]) -> Option<RawMessage> {
+        if let Some((message, end)) = self.checked.message(self.marks_read, self.position, set) {
+            self.marks_read += 1;
+            self.position = end;
+            return Some(message);
+        }
+        if let Some(batch) = &mut self.batch {
+            let mut rest = set
+                .get(self.position..batch.end)
+                .filter(|_| !batch.is_read())?;
+            let record = batch.next(&mut rest).ok()?;
+            self.position = batch.end - rest.len();
+            return Some(record);
+        }
+        let entry = OuterEntries::at(set, self.position).next()?;
+        let (offset, inherited) = self.in_level(entry.offset, entry.magic()).ok()?;
+        let message = raw_message::uncompressed(&entry)?;
+        self.check(raw_message::check, entry.message).ok()?;
+        self.position = entry.end();
+        Some(RawMessage {
+            offset,
+            timestamp: inherited.or(message.timestamp),
+            ..message
+        })
     }
 
     /// Returns the next entry, or `None` at the end of the set.
     ///
     /// After an error, the next call continues with the next entry. It returns `None` if that cannot be found.
-    #[inline]
-    pub(crate) fn next(&mut self, set: &[u8]) -> Option<Result<Entry, CorruptMessage>> {
-        // A fast path for format 0.
-        if self.has_absolute_v0 && self.batch.is_none() {
-            let rest = set.get(self.position..)?;
-            if let Some((offset, size, rest)) = framing(rest)
-                && size >= MessageFormat::V0.least_size()
-                && let Some(message) = usize::try_from(size).ok().and_then(|size| rest.get(..size))
-                && message.get(MAGIC) == Some(&0)
-            {
-                let start = self.position.saturating_add(FRAMING);
-                let checked = self.check(raw_message::check, message);
-                self.position = start.saturating_add(message.len());
-                let entry = checked.and_then(|()| raw_message::v0(offset, start, message));
-                return Some(entry.map_err(|reason| CorruptMessage::entry(offset, reason)));
-            }
-        }
-        self.next_of_any_format(set)
-    }
-
     #[inline(never)]
-    fn next_of_any_format(&mut self, set: &[u8]) -> Option<Result<Entry, CorruptMessage>> {
+    pub(crate) fn next(&mut self, set: &[u8]) -> Option<Result<Entry, CorruptMessage>> {
         loop {
             if self.batch.is_some() {
                 match self.next_record(set) {
@@ -190,16 +189,9 @@ impl EntryCursor {
             };
             let start = self.position.saturating_add(FRAMING);
             let magic = message.get(MAGIC).copied().unwrap_or(u8::MAX);
-            let (offset, inherited) = match &self.level {
-                Level::Outer => (offset, None),
-                Level::Inner(parent) if parent.format.magic() == magic => {
-                    (parent.base.saturating_add(offset), parent.log_append_time)
-                }
-                Level::Nested(parent) if parent.format.magic() == magic => {
-                    (parent.offset, parent.log_append_time)
-                }
-                Level::Inner(parent) | Level::Nested(parent) => {
-                    let parent = *parent;
+            let (offset, inherited) = match self.in_level(offset, magic) {
+                Ok(found) => found,
+                Err(&parent) => {
                     self.position = start.saturating_add(message.len());
                     return Some(Err(foreign(parent, magic)));
                 }
@@ -225,14 +217,24 @@ impl EntryCursor {
         }
     }
 
+    /// Returns the absolute offset of an entry, and the timestamp of its wrapper. Fails if their formats differ.
+    #[inline]
+    fn in_level(&self, offset: i64, magic: u8) -> Result<(i64, Option<Timestamp>), &Parent> {
+        match &self.level {
+            Level::Outer => Ok((offset, None)),
+            Level::Inner(parent) | Level::Nested(parent) if parent.format.magic() != magic => {
+                Err(parent)
+            }
+            Level::Inner(parent) => {
+                Ok((parent.base.saturating_add(offset), parent.log_append_time))
+            }
+            Level::Nested(parent) => Ok((parent.offset, parent.log_append_time)),
+        }
+    }
+
     fn at_start(level: Level) -> Self {
         Self {
             position: 0,
-            has_absolute_v0: match level {
-                Level::Outer => true,
-                Level::Inner(parent) => parent.format == MessageFormat::V0,
-                Level::Nested(_) => false,
-            },
             level,
             batch: None,
             after_batch: -1,

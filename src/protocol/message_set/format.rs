@@ -16,6 +16,7 @@ pub enum MessageFormat {
 
 impl MessageFormat {
     /// The number on the wire.
+    #[inline]
     pub fn magic(self) -> u8 {
         match self {
             Self::V0 => 0,
@@ -25,6 +26,7 @@ impl MessageFormat {
     }
 
     /// The format with this number.
+    #[inline]
     pub(crate) fn of_magic(magic: u8) -> Option<Self> {
         match magic {
             0 => Some(Self::V0),
@@ -35,6 +37,7 @@ impl MessageFormat {
     }
 
     /// The minimum value of an entry's size field.
+    #[inline]
     pub(crate) fn least_size(self) -> i32 {
         match self {
             Self::V0 => 14,

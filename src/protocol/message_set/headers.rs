@@ -76,7 +76,7 @@ fn header<'a>(bytes: &mut &'a [u8]) -> Result<(&'a [u8], Option<&'a [u8]>), Corr
 }
 
 /// Splits a field and its length from the front of `bytes`. `None` for null.
-#[inline]
+#[inline(always)]
 pub(super) fn field<'a>(
     field: &'static str,
     bytes: &mut &'a [u8],

@@ -115,13 +115,15 @@ pub(crate) struct OuterEntry<'a> {
 
 impl OuterEntry<'_> {
     /// The size including the framing.
+    #[inline]
     pub(crate) fn size(&self) -> usize {
-        self.message.len().saturating_add(FRAMING)
+        self.message.len() + FRAMING
     }
 
     /// The position after the entry.
+    #[inline]
     pub(crate) fn end(&self) -> usize {
-        self.position.saturating_add(self.size())
+        self.position + self.size()
     }
 
     /// The last offset. In a record batch it comes from the header, and compaction may have removed its record.
@@ -222,6 +224,7 @@ impl<'a> OuterEntries<'a> {
     }
 
     /// Starts at the entry at `position`.
+    #[inline]
     pub(super) fn at(set: &'a [u8], position: usize) -> Self {
         Self {
             rest: set.get(position..).unwrap_or_default(),
@@ -280,12 +283,13 @@ impl<'a> Iterator for OuterEntries<'a> {
             return None;
         }
         self.rest = rest;
-        self.position = self.position.saturating_add(entry.size());
+        self.position = entry.end();
         Some(entry)
     }
 }
 
 /// The minimum size of the entry that starts with `message`. Unknown formats have that of format 0.
+#[inline]
 fn least_size(message: &[u8]) -> i32 {
     let magic = message.get(MAGIC).copied();
     let format = magic.and_then(MessageFormat::of_magic);

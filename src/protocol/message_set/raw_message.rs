@@ -7,8 +7,9 @@ use crc32fast::Hasher;
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
-use crate::protocol::message_set::entry_cursor::Entry;
+use crate::protocol::message_set::entry_cursor::{Entry, FRAMING};
 use crate::protocol::message_set::format::MessageFormat;
+use crate::protocol::message_set::outline::OuterEntry;
 use crate::protocol::message_set::record_batch::RecordBatch;
 use crate::protocol::message_set::timestamp::{Timestamp, TimestampType};
 
@@ -111,6 +112,26 @@ pub(super) fn v1(
     entry(offset, codec, key, value, timestamp, content)
 }
 
+/// Reads an uncompressed message of format 0 or 1. `None` for any other entry. Does not check the checksum.
+#[inline(always)]
+pub(super) fn uncompressed(entry: &OuterEntry<'_>) -> Option<RawMessage> {
+    let (header, timestamp) = match entry.magic() {
+        _ if entry.is_compressed() => return None,
+        0 => (V0_HEADER, None),
+        1 => (V1_HEADER, timestamp(entry.message.first_chunk()?)),
+        _ => return None,
+    };
+    let fields = entry.message.get(header..)?;
+    let (key, value) = key_and_value(entry.position + FRAMING + header, fields).ok()?;
+    Some(RawMessage {
+        offset: entry.offset,
+        key: key.map(narrow),
+        value: value.map(narrow),
+        timestamp,
+        headers: 0..0,
+    })
+}
+
 /// The timestamp of a message of format 1 that is not compressed.
 #[inline]
 pub(super) fn timestamp(header: &[u8; V1_HEADER]) -> Option<Timestamp> {
@@ -169,8 +190,8 @@ fn entry(
 type Field = Option<Range<usize>>;
 
 /// Finds key and value, which start at position `at`.
-#[inline]
-pub(super) fn key_and_value(mut at: usize, fields: &[u8]) -> Result<(Field, Field), CorruptReason> {
+#[inline(always)]
+fn key_and_value(mut at: usize, fields: &[u8]) -> Result<(Field, Field), CorruptReason> {
     let (key, fields) = field("key", fields, &mut at)?;
     let (value, _) = field("value", fields, &mut at)?;
     Ok((key, value))
@@ -192,7 +213,7 @@ fn field<'a>(
         });
     };
     let length = i32::from_be_bytes(*length);
-    let start = at.saturating_add(4);
+    let start = *at + 4;
     if length == -1 {
         *at = start;
         return Ok((None, rest));
@@ -208,7 +229,7 @@ fn field<'a>(
             left,
         });
     };
-    let end = start.saturating_add(rest.len().saturating_sub(after.len()));
+    let end = start + (rest.len() - after.len());
     *at = end;
     Ok((Some(start..end), after))
 }

@@ -149,14 +149,13 @@ impl RecordBatch {
         CorruptReason::RecordCount { claimed }
     }
 
-    /// Splits the next record from the front of `rest`, which ends with the batch.
-    #[inline]
+    /// Splits the next record from the front of `rest`, which ends with the batch. An error changes only `rest`.
+    #[inline(always)]
     pub(super) fn next(&mut self, rest: &mut &[u8]) -> Result<RawMessage, CorruptReason> {
         if rest.is_empty() {
             return Err(self.wrong_count());
         }
         let record = headers::field("record", rest)?.ok_or_else(|| self.wrong_count())?;
-        self.left = self.left.saturating_sub(1);
         // Positions are computed from the end of the record.
         let end = self.end.saturating_sub(rest.len());
         let mut fields = record.get(1..).unwrap_or_default();
@@ -174,6 +173,7 @@ impl RecordBatch {
                 return Err(CorruptReason::OffsetDelta { delta, last });
             }
         }
+        self.left -= 1;
         let create_time = || Timestamp::create_time(self.base_timestamp.saturating_add(timestamp));
         Ok(RawMessage {
             offset: self.base_offset.saturating_add(i64::from(delta)),
@@ -237,7 +237,7 @@ fn place(end: usize, rest: &[u8], length: Option<usize>) -> Option<Range<u32>> {
 }
 
 /// Checks the headers at the start of `fields`, and returns their position. `fields` ends at position `end`.
-#[inline]
+#[inline(always)]
 fn headers(end: usize, fields: &[u8]) -> Result<Range<u32>, CorruptReason> {
     let mut rest = fields;
     match number("header count", varint(&mut rest))? {

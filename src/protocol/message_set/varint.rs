@@ -1,7 +1,7 @@
 //! Variable-length integers: zigzag encoding, seven bits per byte, the lowest first.
 
 /// Splits a 32-bit integer from the front of `bytes`. `None` if it is cut or has more than five bytes.
-#[inline]
+#[inline(always)]
 pub(super) fn varint(bytes: &mut &[u8]) -> Option<i32> {
     // As in Kafka: excess bits are dropped.
     let bits = unsigned(bytes, 5)? & u64::from(u32::MAX);
@@ -10,30 +10,32 @@ pub(super) fn varint(bytes: &mut &[u8]) -> Option<i32> {
 }
 
 /// Splits a 64-bit integer from the front of `bytes`. `None` if it is cut or has more than ten bytes.
-#[inline]
+#[inline(always)]
 pub(super) fn varlong(bytes: &mut &[u8]) -> Option<i64> {
     let bits = unsigned(bytes, 10)?;
     Some((bits >> 1).cast_signed() ^ (bits & 1).cast_signed().wrapping_neg())
 }
 
-#[inline]
+#[inline(always)]
 fn unsigned(bytes: &mut &[u8], most: u32) -> Option<u64> {
-    let (first, rest) = bytes.split_first()?;
-    if *first < 0x80 {
-        *bytes = rest;
-        return Some(u64::from(*first));
-    }
-    longer(bytes, most)
+    let (bits, rest) = match *bytes {
+        [only @ ..0x80, rest @ ..] => (u64::from(*only), rest),
+        [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
+        _ => longer(bytes, most)?,
+    };
+    *bytes = rest;
+    Some(bits)
 }
 
-fn longer(bytes: &mut &[u8], most: u32) -> Option<u64> {
+/// Reads an integer of at most `most` bytes. Also returns the bytes after it.
+#[cold]
+fn longer(mut bytes: &[u8], most: u32) -> Option<(u64, &[u8])> {
     let mut bits = 0;
     for index in 0..most {
-        let (byte, rest) = bytes.split_first()?;
-        *bytes = rest;
+        let byte = bytes.split_off_first()?;
         bits |= u64::from(byte & 0x7f) << (7 * index);
         if *byte < 0x80 {
-            return Some(bits);
+            return Some((bits, bytes));
         }
     }
     None

@@ -154,11 +154,11 @@ impl Frame {
         let room = self.block_size.min(possible).min(left);
         lengthen(out, room, limit);
         let (before, target) = out.split_at_mut_checked(start).unwrap_or_default();
-        let window = match self.linked {
-            true => before.get(start.saturating_sub(WINDOW)..),
-            false => None,
+        let result = match before.get(start.saturating_sub(WINDOW)..) {
+            Some(window) if self.linked => block::decompress_into_with_dict(block, target, window),
+            _ => block::decompress_into(block, target),
         };
-        match block::decompress_into_with_dict(block, target, window.unwrap_or_default()) {
+        match result {
             Ok(size) => {
                 out.truncate(start.saturating_add(size));
                 Ok(())
