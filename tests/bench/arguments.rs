@@ -2,78 +2,40 @@
 
 use std::path::PathBuf;
 
-const USAGE: &str = "\
-usage: cargo bench --features real-brokers --bench end_to_end -- [OPTIONS]
-  --rounds N         rounds of each workload (default 5)
-  --messages-100 N   messages of the workloads of 100 bytes (default 5000000)
-  --messages-1000 N  messages of the workload of 1000 bytes (default 1000000)
-  --partitions N     partitions of the rebalance (default 1000)
-  --quick            a small run, to see that it works: its figures mean little
-  --only NAME        one of plain-100, plain-1000, snappy-100, rebalance; may be repeated
-  --kzc FILE         another build of kzc to measure instead of this one
-  --json FILE        write the figures of all rounds there as well";
+use clap::Parser;
 
-#[derive(Debug)]
+/// Measures this crate beside Kafka's consumer, kcat and a plain socket loop
+#[derive(Debug, Parser)]
 pub(crate) struct Arguments {
+    /// Run only benchmarks whose names contain one of these, such as v0/, gzip, latency, rebalance or scale
+    filters: Vec<String>,
+    /// Rounds of each benchmark
+    #[arg(long, value_name = "N", default_value_t = 5)]
     pub(crate) rounds: usize,
-    pub(crate) messages_100: u64,
-    pub(crate) messages_1000: u64,
-    pub(crate) partitions: i32,
-    pub(crate) kzc: PathBuf,
-    pub(crate) json: Option<PathBuf>,
-    only: Vec<String>,
+    /// Use a tenth of the messages and partitions; the results mean little
+    #[arg(long)]
+    quick: bool,
+    /// Leave out Kafka's consumer and kcat, which take most of the time
+    #[arg(long)]
+    pub(crate) no_other_clients: bool,
+    /// Another build of kzc to compare with this one
+    #[arg(long, value_name = "FILE")]
+    pub(crate) kzc: Option<PathBuf>,
+    /// Draw the speeds into an SVG file
+    #[arg(long, value_name = "FILE", conflicts_with = "no_other_clients")]
+    pub(crate) chart: Option<PathBuf>,
+    /// Passed by cargo
+    #[arg(long, hide = true)]
+    bench: bool,
 }
 
 impl Arguments {
-    /// Parses the arguments. The error is the text to print.
-    pub(crate) fn parse(words: impl Iterator<Item = String>) -> Result<Self, String> {
-        let mut arguments = Self {
-            rounds: 5,
-            messages_100: 5_000_000,
-            messages_1000: 1_000_000,
-            partitions: 1_000,
-            kzc: PathBuf::from(env!("CARGO_BIN_EXE_kzc")),
-            json: None,
-            only: Vec::new(),
-        };
-        let mut words = words;
-        while let Some(word) = words.next() {
-            let mut value = || {
-                words
-                    .next()
-                    .ok_or(format!("{word} lacks its value\n{USAGE}"))
-            };
-            match word.as_str() {
-                // Passed by cargo.
-                "--bench" => {}
-                "--quick" => arguments.shrink(),
-                "--rounds" => arguments.rounds = number(&word, &value()?)?,
-                "--messages-100" => arguments.messages_100 = number(&word, &value()?)?,
-                "--messages-1000" => arguments.messages_1000 = number(&word, &value()?)?,
-                "--partitions" => arguments.partitions = number(&word, &value()?)?,
-                "--only" => arguments.only.push(value()?),
-                "--kzc" => arguments.kzc = PathBuf::from(value()?),
-                "--json" => arguments.json = Some(PathBuf::from(value()?)),
-                _ => return Err(format!("{word} is unknown\n{USAGE}")),
-            }
-        }
-        Ok(arguments)
-    }
-
     pub(crate) fn selects(&self, name: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|wanted| wanted == name)
+        self.filters.is_empty() || self.filters.iter().any(|part| name.contains(part))
     }
 
-    fn shrink(&mut self) {
-        self.rounds = 1;
-        self.messages_100 = 400_000;
-        self.messages_1000 = 100_000;
-        self.partitions = 50;
+    /// Applies `--quick` to a number of messages or partitions.
+    pub(crate) fn scaled(&self, count: i32) -> i32 {
+        if self.quick { count / 10 } else { count }
     }
-}
-
-fn number<T: std::str::FromStr>(word: &str, value: &str) -> Result<T, String> {
-    value
-        .parse()
-        .map_err(|_| format!("{word}: {value} is not a number\n{USAGE}"))
 }

@@ -1,175 +1,293 @@
-//! Upper bound for one thread with one socket that only reads messages and checks them.
+//! The limit: one thread with one socket that only reads messages and checks them.
 //!
-//! Uses a plain socket without the crate. It reuses its buffers, and requests the next messages before it checks the
-//! current ones, so the broker works in parallel.
+//! Uses none of the crate's code. It parses responses in a small buffer while they arrive, so they stay in the cache.
 
+use std::hint::black_box;
 use std::io::{Read, Write};
+use std::mem;
 use std::net::TcpStream;
 use std::time::Instant;
 
+use bytes::{Buf, BufMut};
+use kafka_zk_consumer::protocol::MessageFormat;
 use socket2::SockRef;
 
-use crate::report::Reading;
-use crate::{FETCH_SIZE, RECEIVE_BUFFER};
+use crate::FETCH_SIZE;
+use crate::process_usage::thread_cpu_seconds;
+use crate::readers::Reading;
+use crate::workload::Workload;
 
-/// Offset and size before each message.
+/// Offset and size before each entry.
 const FRAMING: usize = 12;
 
-/// Checksum, magic, attributes, length of the null key and length of the value.
-const HEADER: usize = 14;
+/// Size of the buffers for reading and for decompression. No entry of a workload is larger.
+const BUFFER: usize = 256 * 1024;
 
-const SNAPPY: u8 = 2;
+/// Returns the `SO_RCVBUF` with which the limit is fastest. `None` lets the kernel choose.
+pub(crate) fn best_receive_buffer(address: &str, workload: &Workload) -> Option<usize> {
+    let sizes = [None, Some(512 << 10), Some(2 << 20)];
+    let speeds = sizes
+        .repeat(2)
+        .into_iter()
+        .map(|size| (size, read(address, workload, size).speed));
+    speeds.max_by(|a, b| a.1.total_cmp(&b.1))?.0
+}
 
-/// Magic and versions of the xerial framing.
-const XERIAL_HEADER: usize = 16;
-
-/// Reads `messages` messages of all partitions from their first offset.
-pub(crate) fn read(address: &str, topic: &str, partitions: usize, messages: u64) -> Reading {
-    let mut socket = TcpStream::connect(address).expect("connect to the broker");
-    socket.set_nodelay(true).expect("TCP_NODELAY");
-    SockRef::from(&socket)
-        .set_recv_buffer_size(RECEIVE_BUFFER)
-        .expect("SO_RCVBUF");
-    let mut next_offsets = vec![0; partitions];
-    let (mut response, mut sets, mut unpacked) = (Vec::new(), Vec::new(), Vec::new());
-    let mut decoder = snap::raw::Decoder::new();
+/// Reads all messages of a workload.
+pub(crate) fn read(address: &str, workload: &Workload, receive_buffer: Option<usize>) -> Reading {
+    let mut fetcher = FetchLoop::connect(address, &workload.topic, workload.partitions);
+    if workload.format != MessageFormat::V0 {
+        fetcher.version = 4;
+    }
+    if let Some(size) = receive_buffer {
+        let socket = SockRef::from(&fetcher.input.socket);
+        socket.set_recv_buffer_size(size).expect("SO_RCVBUF");
+    }
+    let (start, cpu) = (Instant::now(), thread_cpu_seconds());
     let mut read = 0;
-    let start = Instant::now();
-    send_fetch(&mut socket, topic, &next_offsets);
-    while read < messages {
-        let size = receive(&mut socket, &mut response);
-        outline(&response[..size], &mut next_offsets, &mut sets);
-        send_fetch(&mut socket, topic, &next_offsets);
-        for (from, to) in &sets {
-            read += check(&response[*from..*to], &mut decoder, &mut unpacked);
-        }
+    while read < workload.messages {
+        read += fetcher.fetch();
     }
-    let elapsed = start.elapsed().as_secs_f64();
-    assert_eq!(read, messages, "messages of {topic}");
-    let read = u32::try_from(read).expect("fewer than 2^32 messages");
+    assert_eq!(read, workload.messages, "messages of {}", workload.name);
     Reading {
-        messages_per_second: f64::from(read) / elapsed,
-        cpu_seconds_per_message: None,
-        peak_resident_bytes: None,
+        speed: f64::from(read) / start.elapsed().as_secs_f64(),
+        cpu: (thread_cpu_seconds() - cpu) / f64::from(read),
+        memory: None,
     }
 }
 
-/// Sends a Fetch v0 request.
-fn send_fetch(socket: &mut TcpStream, topic: &str, next_offsets: &[i64]) {
-    let mut frame = vec![0; 4];
-    frame.extend_from_slice(&1_i16.to_be_bytes());
-    frame.extend_from_slice(&[0, 0, 0, 0, 0, 0, 0, 0]);
-    frame.extend_from_slice(&(-1_i32).to_be_bytes());
-    frame.extend_from_slice(&100_i32.to_be_bytes());
-    frame.extend_from_slice(&1_i32.to_be_bytes());
-    frame.extend_from_slice(&1_i32.to_be_bytes());
-    frame.extend_from_slice(
-        &i16::try_from(topic.len())
-            .expect("short name")
-            .to_be_bytes(),
-    );
-    frame.extend_from_slice(topic.as_bytes());
-    frame.extend_from_slice(&wire(next_offsets.len()));
-    for (partition, offset) in next_offsets.iter().enumerate() {
-        frame.extend_from_slice(&wire(partition));
-        frame.extend_from_slice(&offset.to_be_bytes());
-        frame.extend_from_slice(&wire(FETCH_SIZE));
-    }
-    let size = wire(frame.len() - 4);
-    frame[..4].copy_from_slice(&size);
-    socket.write_all(&frame).expect("send a request");
+/// Fetches all partitions of a topic, from offset 0 on.
+pub(crate) struct FetchLoop {
+    input: Input,
+    /// The version of Fetch: 0 or 4.
+    version: i16,
+    topic: String,
+    offsets: Vec<i64>,
+    checker: Checker,
 }
 
-/// Reads a frame into `response`, which never shrinks, and returns its size.
-fn receive(socket: &mut TcpStream, response: &mut Vec<u8>) -> usize {
-    let mut size = [0; 4];
-    socket.read_exact(&mut size).expect("read a size");
-    let size = length(&size, 0);
-    if response.len() < size {
-        response.resize(size, 0);
-    }
-    socket
-        .read_exact(&mut response[..size])
-        .expect("read a response");
-    size
-}
-
-/// Finds the complete entries of each set, and advances the offsets.
-fn outline(response: &[u8], next_offsets: &mut [i64], sets: &mut Vec<(usize, usize)>) {
-    sets.clear();
-    // Correlation id, number of topics, name, number of partitions.
-    let name = usize::from(u16::from_be_bytes([response[8], response[9]]));
-    let mut at = 10 + name + 4;
-    while at < response.len() {
-        let partition = length(response, at);
-        assert_eq!(
-            response[at + 4..at + 6],
-            [0, 0],
-            "error of partition {partition}"
-        );
-        let size = length(response, at + 14);
-        let start = at + 18;
-        at = start + size;
-        let mut end = start;
-        while at - end >= FRAMING {
-            let entry = FRAMING + length(response, end + 8);
-            if entry > at - end {
-                break;
-            }
-            next_offsets[partition] = offset(response, end) + 1;
-            end += entry;
+impl FetchLoop {
+    pub(crate) fn connect(address: &str, topic: &str, partitions: i32) -> Self {
+        let socket = TcpStream::connect(address).expect("connect to the broker");
+        socket.set_nodelay(true).expect("TCP_NODELAY");
+        Self {
+            input: Input {
+                socket,
+                buffer: vec![0; BUFFER],
+                start: 0,
+                end: 0,
+            },
+            version: 0,
+            topic: topic.to_owned(),
+            offsets: vec![0; partitions as usize],
+            checker: Checker {
+                hasher: crc32fast::Hasher::new(),
+                gzip: libdeflater::Decompressor::new(),
+                content: vec![0; BUFFER],
+            },
         }
-        sets.push((start, end));
+    }
+
+    /// Sends one request, checks the messages of its response, and returns their number.
+    pub(crate) fn fetch(&mut self) -> i32 {
+        self.send_request();
+        let (throttle_time, transactions) = if self.version == 0 { (0, 0) } else { (4, 12) };
+        let input = &mut self.input;
+        // Size, correlation id, number of topics, name.
+        input.take(14 + throttle_time + self.topic.len());
+        let mut count = 0;
+        for _ in 0..input.take(4).get_i32() {
+            let mut header = input.take(18 + transactions);
+            let partition = header.get_u32() as usize;
+            assert_eq!(header.get_i16(), 0, "error of partition {partition}");
+            header.advance(8 + transactions);
+            let mut left = header.get_u32() as usize;
+            while left >= FRAMING {
+                let size = entry_size(input.peek(FRAMING));
+                if size > left {
+                    break;
+                }
+                let messages = self.checker.entry(input.take(size));
+                self.offsets[partition] += i64::from(messages);
+                count += messages;
+                left -= size;
+            }
+            input.take(left);
+        }
+        count
+    }
+
+    fn send_request(&mut self) {
+        let mut body = Vec::new();
+        body.put_i16(1);
+        body.put_i16(self.version);
+        // Correlation id and client id, then replica, maximum wait and minimum bytes.
+        body.put_bytes(0, 6);
+        body.extend([-1_i32, 100, 1].map(i32::to_be_bytes).concat());
+        if self.version > 0 {
+            // Maximum bytes and isolation level.
+            body.put_i32(i32::MAX);
+            body.put_i8(0);
+        }
+        body.put_i32(1);
+        body.put_u16(self.topic.len() as u16);
+        body.put_slice(self.topic.as_bytes());
+        body.put_u32(self.offsets.len() as u32);
+        for (partition, offset) in (0..).zip(&self.offsets) {
+            body.put_i32(partition);
+            body.put_i64(*offset);
+            body.put_u32(FETCH_SIZE as u32);
+        }
+        let frame = [&(body.len() as u32).to_be_bytes(), &body[..]].concat();
+        self.input.socket.write_all(&frame).expect("send a request");
     }
 }
 
-/// Verifies all checksums of a set, including compressed messages, and returns the number of messages.
-fn check(set: &[u8], decoder: &mut snap::raw::Decoder, unpacked: &mut Vec<u8>) -> u64 {
-    let mut count = 0;
-    let mut at = 0;
-    while at < set.len() {
-        let message = &set[at + FRAMING..at + FRAMING + length(set, at + 8)];
-        at += FRAMING + message.len();
-        let stored = u32::from_be_bytes([message[0], message[1], message[2], message[3]]);
-        assert_eq!(crc32fast::hash(&message[4..]), stored, "checksum");
-        if message[5] & 7 == SNAPPY {
-            let size = unpack(&message[HEADER..], decoder, unpacked);
-            count += check(&unpacked[..size], decoder, &mut Vec::new());
-        } else {
+/// A socket whose unread bytes are `buffer[start..end]`.
+struct Input {
+    socket: TcpStream,
+    buffer: Vec<u8>,
+    start: usize,
+    end: usize,
+}
+
+impl Input {
+    #[inline]
+    fn peek(&mut self, size: usize) -> &[u8] {
+        if self.end - self.start < size {
+            self.fill(size);
+        }
+        &self.buffer[self.start..][..size]
+    }
+
+    #[inline]
+    fn take(&mut self, size: usize) -> &[u8] {
+        self.peek(size);
+        self.start += size;
+        &self.buffer[self.start - size..self.start]
+    }
+
+    #[cold]
+    fn fill(&mut self, size: usize) {
+        self.buffer.copy_within(self.start..self.end, 0);
+        self.end -= mem::take(&mut self.start);
+        while self.end < size {
+            let read = self.socket.read(&mut self.buffer[self.end..]).unwrap();
+            assert!(read > 0, "the broker closed the connection");
+            self.end += read;
+        }
+    }
+}
+
+/// Verifies checksums, decompresses, and finds the key and value of each message.
+struct Checker {
+    hasher: crc32fast::Hasher,
+    gzip: libdeflater::Decompressor,
+    content: Vec<u8>,
+}
+
+impl Checker {
+    /// Checks an outer entry, and returns the number of its messages.
+    #[inline]
+    fn entry(&mut self, entry: &[u8]) -> i32 {
+        if entry[16] == 2 {
+            assert_eq!(crc32c::crc32c(&entry[21..]), (&entry[17..]).get_u32());
+            return match entry[22] & 7 {
+                0 => records(&entry[61..]),
+                codec => {
+                    let size = self.decompress(codec, &entry[61..]);
+                    records(&self.content[..size])
+                }
+            };
+        }
+        let (value, codec) = (self.message(entry), entry[17] & 7);
+        if codec == 0 {
+            return 1;
+        }
+        let size = self.decompress(codec, value);
+        let (mut set, mut count) = (&self.content[..size], 0);
+        while !set.is_empty() {
+            self.message(set.split_off(..entry_size(set)).unwrap());
             count += 1;
         }
+        count
+    }
+
+    /// Checks a message of format 0 or 1, and returns its value.
+    #[inline]
+    fn message<'a>(&self, entry: &'a [u8]) -> &'a [u8] {
+        let mut hasher = self.hasher.clone();
+        hasher.update(&entry[16..]);
+        assert_eq!(hasher.finalize(), (&entry[FRAMING..]).get_u32());
+        let mut fields = &entry[if entry[16] == 0 { 18 } else { 26 }..];
+        black_box(field(fields.get_i32().into(), &mut fields));
+        black_box(field(fields.get_i32().into(), &mut fields))
+    }
+
+    /// Decompresses into `content`, and returns the size.
+    fn decompress(&mut self, codec: u8, payload: &[u8]) -> usize {
+        let mut size = 0;
+        match codec {
+            1 => {
+                size = self
+                    .gzip
+                    .gzip_decompress(payload, &mut self.content)
+                    .unwrap()
+            }
+            2 => {
+                let mut blocks = &payload[16..];
+                while !blocks.is_empty() {
+                    let block = field(blocks.get_i32().into(), &mut blocks);
+                    let out = &mut self.content[size..];
+                    size += snap::raw::Decoder::new().decompress(block, out).unwrap();
+                }
+            }
+            _ => {
+                let mut blocks = &payload[7..];
+                while let length @ 1.. = blocks.get_u32_le() {
+                    let block = field(length.into(), &mut blocks);
+                    let out = &mut self.content[size..];
+                    size += lz4_flex::block::decompress_into(block, out).unwrap();
+                }
+            }
+        }
+        size
+    }
+}
+
+/// Reads the records of a batch, and returns their number.
+fn records(mut batch: &[u8]) -> i32 {
+    let mut count = 0;
+    while !batch.is_empty() {
+        let record = &mut &field(varint(&mut batch), &mut batch)[1..];
+        // Timestamp and offset, then key and value.
+        black_box((varint(record), varint(record)));
+        black_box((field(varint(record), record), field(varint(record), record)));
+        count += 1;
     }
     count
 }
 
-/// Unpacks xerial framing into `unpacked`, which never shrinks, and returns the size.
-fn unpack(framed: &[u8], decoder: &mut snap::raw::Decoder, unpacked: &mut Vec<u8>) -> usize {
-    let mut at = XERIAL_HEADER;
-    let mut size = 0;
-    while at < framed.len() {
-        let block = &framed[at + 4..at + 4 + length(framed, at)];
-        at += 4 + block.len();
-        let end = size + snap::raw::decompress_len(block).expect("size of a block");
-        if unpacked.len() < end {
-            unpacked.resize(end, 0);
+#[inline]
+fn entry_size(entry: &[u8]) -> usize {
+    FRAMING + (&entry[8..]).get_u32() as usize
+}
+
+/// Splits `length` bytes from the front of `bytes`. A null field is empty.
+#[inline]
+fn field<'a>(length: i64, bytes: &mut &'a [u8]) -> &'a [u8] {
+    bytes.split_off(..length.max(0) as usize).unwrap()
+}
+
+#[inline]
+fn varint(bytes: &mut &[u8]) -> i64 {
+    let (mut bits, mut shift) = (0, 0);
+    loop {
+        let byte = bytes.get_u8();
+        bits |= i64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return (bits >> 1) ^ -(bits & 1);
         }
-        decoder
-            .decompress(block, &mut unpacked[size..end])
-            .expect("a snappy block");
-        size = end;
+        shift += 7;
     }
-    size
-}
-
-fn wire(number: usize) -> [u8; 4] {
-    u32::try_from(number).expect("fits").to_be_bytes()
-}
-
-fn length(bytes: &[u8], at: usize) -> usize {
-    let field = bytes[at..at + 4].try_into().expect("four bytes");
-    usize::try_from(u32::from_be_bytes(field)).expect("fits")
-}
-
-fn offset(bytes: &[u8], at: usize) -> i64 {
-    i64::from_be_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }

@@ -1,20 +1,21 @@
-//! Benchmark against a real broker. See docs/benchmarks.md.
+//! Benchmarks of speed, latency, rebalances and large groups. See docs/benchmarks.md.
 //!
-//! ```text
-//!  Arguments ---> main ---> Workload: fills a topic
-//!                  |
-//!                  +--> each round, one after the other
-//!                  |      Original: kafka.tools.ConsumerPerformance, its warmed second half
-//!                  |      Ours:     kzc perf
-//!                  |      Limit:    one socket, one thread, checksums only
-//!                  |
-//!                  +--> Rebalance: a second member joins, for both consumers
-//!                  v
-//!               Report ---> table, JSON
-//! ```
+//! | file | content |
+//! |---|---|
+//! | `arguments` | the command line |
+//! | `workload` | the topics, and the goals for each |
+//! | `readers` | `kzc perf`, Kafka's consumer and kcat |
+//! | `limit` | one thread that only reads a socket and checks messages |
+//! | `latency` | the time from a producer to the application |
+//! | `rebalance` | the time until two members share a topic |
+//! | `scale` | time to join, memory and idle CPU with many partitions |
+//! | `process_usage` | CPU time and memory of a process |
+//! | `report`, `chart` | the results as a table and as a picture |
 
 // Clippy does not treat a benchmark as test code.
 #![allow(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::panic,
@@ -25,57 +26,67 @@
 mod support;
 
 mod arguments;
+mod chart;
+mod latency;
 mod limit;
-mod original;
-mod ours;
 mod process_usage;
+mod readers;
 mod rebalance;
 mod report;
+mod scale;
 mod workload;
 
-use std::{env, fs};
+use std::fs;
+
+use clap::Parser;
+use kafka_zk_consumer::protocol::MessageFormat;
 
 use arguments::Arguments;
-use rebalance::Rebalance;
 use report::Report;
 use support::{KafkaVersion, RealCluster};
 use workload::Workload;
 
-/// Fetch size per partition, the default of both tools.
+/// Fetch size per partition, the default of all readers.
 pub(crate) const FETCH_SIZE: usize = 1024 * 1024;
 
-/// Size of the socket receive buffer, the default of Kafka's tool.
-pub(crate) const RECEIVE_BUFFER: usize = 2 * 1024 * 1024;
+/// The `kzc` of this build.
+pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
 
 fn main() {
-    let arguments = Arguments::parse(env::args().skip(1)).unwrap_or_else(|error| {
-        eprintln!("{error}");
-        std::process::exit(2);
-    });
-    let mut report = Report::new(arguments.rounds);
-    let cluster = RealCluster::start_at_full_speed(
-        KafkaVersion::V0_8_2_2,
-        1,
-        &[("log.flush.interval.messages", "9223372036854775807")],
-    );
-    for workload in Workload::all(&arguments) {
-        if arguments.selects(workload.name) {
-            eprintln!("filling {}: {} messages", workload.name, workload.messages);
-            workload.fill(&cluster);
-            for round in 1..=arguments.rounds {
-                report.add_reading(&workload, round, &workload.run(&cluster, &arguments.kzc));
-            }
+    let arguments = Arguments::parse();
+    let mut report = Report::default();
+    for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
+        let mut cluster = None;
+        for workload in Workload::selected(format, &arguments) {
+            let cluster = cluster.get_or_insert_with(|| start_broker(format));
+            workload.run(cluster, &arguments, &mut report);
         }
     }
-    let rebalance = Rebalance::new(arguments.partitions);
-    if arguments.selects(Rebalance::NAME) {
-        rebalance.prepare(&cluster);
-        for round in 1..=arguments.rounds {
-            report.add_rebalance(round, &rebalance.run(&cluster, &arguments.kzc, round));
-        }
+    if arguments.selects("latency") {
+        latency::run(&start_broker(MessageFormat::V0), &arguments, &mut report);
+    }
+    if arguments.selects("rebalance") {
+        rebalance::run(&start_broker(MessageFormat::V0), &arguments, &mut report);
+    }
+    if arguments.selects("scale") {
+        scale::run(&arguments, &mut report);
     }
     println!("{}", report.table());
-    if let Some(path) = &arguments.json {
-        fs::write(path, report.json().to_string()).expect("write the JSON report");
+    if let Some(path) = &arguments.chart {
+        fs::write(path, chart::svg(&report)).expect("write the chart");
     }
+}
+
+/// Starts a broker that stores messages in `format`.
+fn start_broker(format: MessageFormat) -> RealCluster {
+    let (version, stored) = match format {
+        MessageFormat::V0 => (KafkaVersion::V0_8_2_2, "0.8.2"),
+        MessageFormat::V1 => (KafkaVersion::V2_8_2, "0.10.2"),
+        _ => (KafkaVersion::V2_8_2, "2.8"),
+    };
+    let settings = [
+        ("log.message.format.version", stored),
+        ("zookeeper.session.timeout.ms", "30000"),
+    ];
+    RealCluster::start_at_full_speed(version, 1, &settings)
 }

@@ -2,6 +2,10 @@
 
 use std::fs;
 
+use rustix::time::{ClockId, clock_gettime};
+
+pub(crate) const MEBIBYTE: f64 = 1024.0 * 1024.0;
+
 /// Clock ticks per second in /proc, constant on Linux.
 const TICKS: f64 = 100.0;
 
@@ -14,6 +18,12 @@ pub(crate) fn cpu_seconds(pid: u32) -> Option<f64> {
     let user = fields.next()?.parse::<f64>().ok()?;
     let system = fields.next()?.parse::<f64>().ok()?;
     Some((user + system) / TICKS)
+}
+
+/// CPU seconds of the calling thread, user and system.
+pub(crate) fn thread_cpu_seconds() -> f64 {
+    let time = clock_gettime(ClockId::ThreadCPUTime);
+    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
 /// Largest resident set so far, in bytes. `None` if the process has ended.

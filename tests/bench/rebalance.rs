@@ -1,74 +1,60 @@
 //! Duration of a rebalance after a second member has joined.
 
-use std::path::Path;
+use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use crate::KZC;
+use crate::arguments::Arguments;
+use crate::report::{Goal, Report};
 use crate::support::{
     Cluster, JavaCommand, JavaProcess, KafkaVersion, RealCluster, ZooKeeperShell,
 };
 
-const TOPIC: &str = "rebalance";
+pub(crate) const TOPIC: &str = "rebalance";
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// A topic with many empty partitions.
-pub(crate) struct Rebalance {
+pub(crate) fn run(cluster: &RealCluster, arguments: &Arguments, report: &mut Report) {
+    let partitions = arguments.scaled(1_000);
+    cluster.create_topic(TOPIC, partitions, 1);
+    for round in 0..arguments.rounds {
+        let group = format!("original-{round}");
+        let original = measure(cluster, partitions, &group, OriginalMember::start);
+        let group = format!("ours-{round}");
+        let ours = measure(cluster, partitions, &group, OurMember::start);
+        let mut add = |figure, goal, value| report.add("rebalance", figure, goal, value);
+        add("s, ours", Goal::Any, ours);
+        add("time, ours / original", Goal::AtMost(0.1), ours / original);
+    }
+}
+
+/// Starts two members. Returns the seconds from the registration of the second until the assignment is complete.
+fn measure<M>(
+    cluster: &RealCluster,
     partitions: i32,
-}
-
-/// Seconds for two JVM members, and for two of ours.
-pub(crate) struct RebalanceRound {
-    pub(crate) original: f64,
-    pub(crate) ours: f64,
-}
-
-impl Rebalance {
-    pub(crate) const NAME: &str = "rebalance";
-
-    pub(crate) fn new(partitions: i32) -> Self {
-        Self { partitions }
-    }
-
-    pub(crate) fn prepare(&self, cluster: &RealCluster) {
-        eprintln!("creating {} partitions", self.partitions);
-        cluster.create_topic(TOPIC, self.partitions, 1);
-    }
-
-    pub(crate) fn run(&self, cluster: &RealCluster, kzc: &Path, round: usize) -> RebalanceRound {
-        let zookeeper = cluster.connect_string();
-        RebalanceRound {
-            original: self.measure(cluster, &format!("original-{round}"), |group| {
-                OriginalMember::start(&zookeeper, group)
-            }),
-            ours: self.measure(cluster, &format!("ours-{round}"), |group| {
-                OurMember::start(kzc, &zookeeper, group)
-            }),
-        }
-    }
-
-    /// Starts two members. Returns the seconds from the registration of the second until the assignment is complete.
-    fn measure<M>(&self, cluster: &RealCluster, group: &str, start: impl Fn(&str) -> M) -> f64 {
-        let shell = cluster.shell();
-        let owned = Group {
-            shell: &shell,
-            path: format!("/consumers/{group}"),
-            partitions: self.partitions,
-        };
-        let _first = start(group);
-        poll(|| owned.members().len() == 1 && owned.is_settled());
-        let _second = start(group);
-        poll(|| owned.members().len() == 2);
-        let joined = Instant::now();
-        let mut settled = joined;
-        poll(|| {
-            settled = Instant::now();
-            owned.is_settled()
-        });
-        settled.duration_since(joined).as_secs_f64()
-    }
+    group: &str,
+    start: fn(&str, &str) -> M,
+) -> f64 {
+    let shell = cluster.shell();
+    let owned = Group {
+        shell: &shell,
+        path: format!("/consumers/{group}"),
+        partitions,
+    };
+    let _first = start(&cluster.connect_string(), group);
+    poll(|| owned.members().len() == 1 && owned.is_settled());
+    let _second = start(&cluster.connect_string(), group);
+    poll(|| owned.members().len() == 2);
+    let joined = Instant::now();
+    let mut settled = joined;
+    poll(|| {
+        settled = Instant::now();
+        owned.is_settled()
+    });
+    settled.duration_since(joined).as_secs_f64()
 }
 
 /// A group as stored in ZooKeeper.
@@ -124,7 +110,7 @@ struct OriginalMember {
 
 impl OriginalMember {
     fn start(zookeeper: &str, group: &str) -> Self {
-        let folder = folder();
+        let folder = TempDir::new().expect("temporary folder");
         let properties = format!("group.id={group}\n");
         std::fs::write(folder.path().join("consumer.properties"), properties)
             .expect("write consumer.properties");
@@ -147,26 +133,30 @@ impl OriginalMember {
 }
 
 /// A `kzc consume` with default settings.
-struct OurMember {
+pub(crate) struct OurMember {
     process: Child,
-    _folder: TempDir,
 }
 
 impl OurMember {
-    fn start(kzc: &Path, zookeeper: &str, group: &str) -> Self {
-        let folder = folder();
-        let process = Command::new(kzc)
+    pub(crate) fn start(zookeeper: &str, group: &str) -> Self {
+        let process = Command::new(KZC)
             .args(["consume", "--zookeeper", zookeeper, "--topic", TOPIC])
-            .args(["--group", group])
-            .current_dir(folder.path())
+            .args(["--group", group, "--from-beginning"])
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
+            .stdout(Stdio::piped())
             .spawn()
             .expect("run kzc");
-        Self {
-            process,
-            _folder: folder,
-        }
+        Self { process }
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.process.id()
+    }
+
+    /// Waits until the member has printed `count` messages.
+    pub(crate) fn read_lines(&mut self, count: usize) {
+        let output = BufReader::new(self.process.stdout.as_mut().unwrap());
+        assert_eq!(output.lines().take(count).count(), count);
     }
 }
 
@@ -175,11 +165,4 @@ impl Drop for OurMember {
         self.process.kill().expect("kill kzc");
         self.process.wait().expect("wait for kzc");
     }
-}
-
-fn folder() -> TempDir {
-    tempfile::Builder::new()
-        .prefix("kzc-bench-")
-        .tempdir()
-        .expect("temporary folder")
 }

@@ -1,122 +1,162 @@
 //! A topic with messages for the benchmark.
 
 use std::path::Path;
+use std::process::Command;
+use std::time::UNIX_EPOCH;
 
 use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::net::{BrokerAddress, SyncProducer, SyncProducerOptions};
 use kafka_zk_consumer::protocol::{
-    Codec, MessageSet, MessageSetBuilder, ProducePartition, ProduceRequest,
+    Codec, MessageFormat, MessageSet, MessageSetBuilder, NewMessage, ProducePartition,
+    ProduceRequest,
 };
 
 use crate::arguments::Arguments;
-use crate::report::Reading;
+use crate::process_usage::MEBIBYTE;
+use crate::report::Goal::{Any, AtLeast, AtMost};
+use crate::report::Report;
 use crate::support::{Cluster, RealCluster};
-use crate::{limit, original, ours};
+use crate::{KZC, limit, readers};
 
-const PARTITIONS: i32 = 4;
+/// Goals relative to the limit: least speed with one fetcher, least speed with two, most CPU time.
+type Goals = [f64; 3];
 
-/// Message set size in bytes, like `batch.size` of a producer tuned for throughput.
-const BATCH: usize = 64 * 1024;
+/// Value size, partitions, codec, messages and goals of each workload.
+const WORKLOADS: [(usize, i32, Option<Codec>, i32, Goals); 7] = [
+    (100, 4, None, 5_120_000, [1.0, 1.25, 1.5]),
+    (100, 64, None, 5_120_000, [1.0, 1.25, 1.5]),
+    (100, 4, Some(Codec::Snappy), 5_120_000, [1.0, 1.0, 1.2]),
+    (100, 4, Some(Codec::Gzip), 2_560_000, [1.0, 0.95, 1.2]),
+    (100, 4, Some(Codec::Lz4), 5_120_000, [1.0, 1.0, 1.2]),
+    (1_000, 4, None, 1_000_000, [1.1, 1.6, 1.2]),
+    (10_000, 4, None, 100_000, [1.1, 1.6, 1.2]),
+];
+
+/// The values of a message set have this many bytes.
+const BATCH: usize = 20_000;
 
 /// A topic with messages of one kind.
 #[derive(Debug)]
 pub(crate) struct Workload {
-    pub(crate) name: &'static str,
-    pub(crate) messages: u64,
+    /// For example `v0/100B/4p/gzip`.
+    pub(crate) name: String,
+    pub(crate) topic: String,
+    pub(crate) format: MessageFormat,
+    pub(crate) partitions: i32,
+    pub(crate) messages: i32,
     value_size: usize,
     codec: Option<Codec>,
-    /// Minimum ratios of our throughput to that of Kafka's consumer and to the limit.
-    pub(crate) goals: (f64, f64),
-}
-
-/// Results of the three readers in one round.
-pub(crate) struct Round {
-    pub(crate) original: Reading,
-    pub(crate) ours: Reading,
-    pub(crate) limit: Reading,
+    goals: Goals,
 }
 
 impl Workload {
-    pub(crate) fn all(arguments: &Arguments) -> Vec<Self> {
-        let workload = |name, messages: u64, value_size, codec, goals| Self {
-            name,
-            // Divisible by the rows of Kafka's statistics and by the partitions.
-            messages: messages.next_multiple_of(80),
-            value_size,
-            codec,
-            goals,
-        };
-        let (small, large) = (arguments.messages_100, arguments.messages_1000);
-        vec![
-            workload("plain-100", small, 100, None, (2.5, 0.7)),
-            workload("plain-1000", large, 1000, None, (1.8, 0.75)),
-            workload("snappy-100", small, 100, Some(Codec::Snappy), (3.0, 0.7)),
-        ]
-    }
-
-    /// Creates the topic and fills it.
-    pub(crate) fn fill(&self, cluster: &RealCluster) {
-        cluster.create_topic(self.name, PARTITIONS, 1);
-        let options = SyncProducerOptions::default();
-        let producer = SyncProducer::new(address(cluster), options).expect("a producer");
-        let mut values = Values::default();
-        let mut left = self.messages;
-        let mut lefts = (0..PARTITIONS)
-            .map(|_| self.messages / 4)
-            .collect::<Vec<_>>();
-        while left > 0 {
-            let mut request = ProduceRequest::default();
-            for (partition, left_here) in (0..).zip(&mut lefts) {
-                let most = u64::try_from(BATCH / (self.value_size + 26)).expect("fits");
-                let count = most.min(*left_here);
-                *left_here -= count;
-                left -= count;
-                request.partitions.push(ProducePartition {
-                    topic_partition: TopicPartition::new(self.name, partition),
-                    message_set: self.message_set(count, &mut values),
-                });
+    pub(crate) fn selected(
+        format: MessageFormat,
+        arguments: &Arguments,
+    ) -> impl Iterator<Item = Self> {
+        let all = WORKLOADS.map(|(value_size, partitions, codec, messages, goals)| {
+            let codec_name = codec.map_or("plain".to_owned(), |codec| codec.to_string());
+            let name = format!("v{format}/{value_size}B/{partitions}p/{codec_name}");
+            Self {
+                topic: name.replace('/', "-"),
+                name,
+                format,
+                partitions,
+                messages: arguments.scaled(messages),
+                value_size,
+                codec,
+                goals,
             }
-            let response = producer
-                .send(&request)
-                .expect("produce")
-                .expect("a response");
-            assert!(
-                response
-                    .partitions
-                    .iter()
-                    .all(|answer| answer.error.is_none())
-            );
+        });
+        all.into_iter().filter(|it| arguments.selects(&it.name))
+    }
+
+    /// Fills the topic, and reads it with each reader in turn.
+    pub(crate) fn run(&self, cluster: &RealCluster, arguments: &Arguments, report: &mut Report) {
+        self.fill(cluster);
+        let (zookeeper, broker) = (cluster.connect_string(), cluster.broker_list());
+        let buffer = limit::best_receive_buffer(&broker, self);
+        eprintln!(
+            "{}: the limit is fastest with SO_RCVBUF {buffer:?}",
+            self.name
+        );
+        let mut add = |figure, goal, value| report.add(&self.name, figure, goal, value);
+        let [with_one, with_two, cpu] = self.goals;
+        for _ in 0..arguments.rounds {
+            let two = readers::kzc(Path::new(KZC), &zookeeper, self, 2);
+            let limit = limit::read(&broker, self, buffer);
+            let ours = readers::kzc(Path::new(KZC), &zookeeper, self, 1);
+            let mut add_speed = |figure, goal, speed| add(figure, goal, speed / limit.speed);
+            add_speed("speed, ours / limit", AtLeast(with_one), ours.speed);
+            add_speed("speed, two fetchers / limit", AtLeast(with_two), two.speed);
+            add("CPU, ours / limit", AtMost(cpu), ours.cpu / limit.cpu);
+            add("million messages/s, ours", Any, ours.speed / 1e6);
+            add("MiB, ours", Any, ours.memory.unwrap() / MEBIBYTE);
+            if let Some(other) = &arguments.kzc {
+                let other = readers::kzc(other, &zookeeper, self, 1);
+                add("speed, ours / other build", Any, ours.speed / other.speed);
+                add("CPU, ours / other build", Any, ours.cpu / other.cpu);
+            }
+            if self.format == MessageFormat::V0 && !arguments.no_other_clients {
+                let kcat = readers::kcat(&broker, self);
+                let original = readers::original(&zookeeper, self);
+                add("speed, kcat / limit", Any, kcat / limit.speed);
+                add("speed, original / limit", Any, original.speed / limit.speed);
+                add("CPU, ours / original", Any, ours.cpu / original.cpu);
+                add("MiB, original", Any, original.memory.unwrap() / MEBIBYTE);
+            }
         }
     }
 
-    /// Reads the topic with each reader in turn.
-    pub(crate) fn run(&self, cluster: &RealCluster, kzc: &Path) -> Round {
-        let zookeeper = cluster.connect_string();
-        let partitions = usize::try_from(PARTITIONS).expect("fits");
-        Round {
-            original: original::read(&zookeeper, self.name, self.messages),
-            ours: ours::read(kzc, &zookeeper, self.name, self.messages),
-            limit: limit::read(&cluster.broker_list(), self.name, partitions, self.messages),
+    fn fill(&self, cluster: &RealCluster) {
+        cluster.create_topic(&self.topic, self.partitions, 1);
+        let producer = producer(cluster);
+        let mut values = Values::default();
+        let per_set = BATCH / self.value_size;
+        for _ in 0..(self.messages / self.partitions) as usize / per_set {
+            let set = self.message_set(per_set, &mut values);
+            for partition in 0..self.partitions {
+                produce(&producer, &self.topic, partition, set.clone());
+            }
         }
+        // Writing the logs to disk would slow the first rounds down.
+        Command::new("sync").status().expect("run sync");
     }
 
-    fn message_set(&self, count: u64, values: &mut Values) -> MessageSet {
-        let mut set = match self.codec {
-            None => MessageSetBuilder::new(),
-            Some(codec) => MessageSetBuilder::compressed(codec),
-        };
-        for offset in (0..).take(usize::try_from(count).expect("fits")) {
-            let value = values.next(self.value_size);
-            set.message(offset, None, Some(&value)).expect("a message");
+    fn message_set(&self, count: usize, values: &mut Values) -> MessageSet {
+        let set = self
+            .codec
+            .map_or_else(MessageSetBuilder::new, MessageSetBuilder::compressed);
+        let mut set = set.in_format(self.format);
+        let now = UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+        for offset in (0..).take(count) {
+            let message = NewMessage {
+                value: Some(&values.next(self.value_size)),
+                timestamp: (self.format != MessageFormat::V0).then_some(now),
+                ..NewMessage::default()
+            };
+            set.add(offset, &message).expect("a message");
         }
         set.build().expect("a message set")
     }
 }
 
-fn address(cluster: &RealCluster) -> BrokerAddress {
+pub(crate) fn producer(cluster: &RealCluster) -> SyncProducer {
     let list = cluster.broker_list();
     let (host, port) = list.split_once(':').expect("one broker");
-    BrokerAddress::new(host, port.parse().expect("a port"))
+    let address = BrokerAddress::new(host, port.parse().expect("a port"));
+    SyncProducer::new(address, SyncProducerOptions::default()).expect("a producer")
+}
+
+/// Writes a message set, and waits for the acknowledgement.
+pub(crate) fn produce(producer: &SyncProducer, topic: &str, partition: i32, set: MessageSet) {
+    let mut request = ProduceRequest::default();
+    request.partitions.push(ProducePartition {
+        topic_partition: TopicPartition::new(topic, partition),
+        message_set: set,
+    });
+    let response = producer.send(&request).unwrap().expect("a response");
+    assert_eq!(response.partitions[0].error, None);
 }
 
 /// Values like log lines, which snappy compresses to about half.
