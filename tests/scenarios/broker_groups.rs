@@ -173,10 +173,8 @@ pub(crate) fn survives_a_coordinator_restart_without_rebalance(cluster: &mut imp
     let member = group.join("a");
     group.wait_for_commits();
     let since = Instant::now();
-    cluster.bounce();
-    let lost = member.wait_for_event(since, "the loss", |it| {
-        matches!(it, Event::CoordinatorLost { .. })
-    });
+    let is_lost = |event: &Event| matches!(event, Event::CoordinatorLost { .. });
+    let lost = cluster.bounce(|| member.wait_for_event(since, "the loss", is_lost));
     member.wait_for_event(lost, "the coordinator", |it| {
         matches!(it, Event::CoordinatorFound { .. })
     });

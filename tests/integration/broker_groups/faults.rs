@@ -120,7 +120,7 @@ fn shutdown_does_not_wait_for_a_silent_coordinator() {
     assert!(events_so_far(&connector).any(|it| matches!(it, Event::ShutdownIncomplete { .. })));
 }
 
-/// Runs `test` for each error code in parallel. Code 0 stands for a lost connection.
+/// Runs `test` for each error code in parallel. Code 0 means a lost connection.
 fn for_each_fault(test: impl Fn(i16) + Copy + Send) {
     thread::scope(|scope| {
         for code in [0, 14, 15, 16, 22, 25, 27, 79] {

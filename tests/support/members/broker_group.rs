@@ -21,8 +21,8 @@ const PAUSE: Duration = Duration::from_millis(40);
 pub(crate) trait Coordinators {
     fn servers(&self) -> Vec<String>;
 
-    /// Restarts the first broker.
-    fn bounce(&mut self);
+    /// Stops the first broker, and restarts it after the call.
+    fn bounce<T>(&mut self, while_down: impl FnOnce() -> T) -> T;
 
     fn create(&self, topic: &str, partitions: i32) {
         // A broker that has just started may have no controller yet.
@@ -54,8 +54,11 @@ impl Coordinators for KRaftNode {
         vec![self.address()]
     }
 
-    fn bounce(&mut self) {
+    fn bounce<T>(&mut self, while_down: impl FnOnce() -> T) -> T {
+        self.stop();
+        let result = while_down();
         self.restart();
+        result
     }
 }
 
@@ -64,8 +67,11 @@ impl Coordinators for RealCluster {
         self.addresses()
     }
 
-    fn bounce(&mut self) {
+    fn bounce<T>(&mut self, while_down: impl FnOnce() -> T) -> T {
+        self.kill_broker(0);
+        let result = while_down();
         self.restart_broker(0);
+        result
     }
 }
 
@@ -74,8 +80,11 @@ impl Coordinators for EmbeddedCluster {
         self.addresses()
     }
 
-    fn bounce(&mut self) {
-        self.restart_broker(0);
+    fn bounce<T>(&mut self, while_down: impl FnOnce() -> T) -> T {
+        self.kill_broker(0);
+        let result = while_down();
+        self.restart(0).unwrap();
+        result
     }
 
     /// The last broker leads all partitions.
@@ -114,7 +123,7 @@ pub(crate) fn broker_config(servers: &[String], group: &str) -> ConsumerConfigBu
         .auto_offset_reset(AutoOffsetReset::Smallest)
 }
 
-/// Returns the offsets of a group from whichever broker is its coordinator.
+/// Returns the offsets of a group from its coordinator.
 pub(crate) fn coordinated_offsets(
     servers: &[String],
     group: &str,

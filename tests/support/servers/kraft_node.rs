@@ -57,10 +57,13 @@ impl KRaftNode {
         }
     }
 
-    /// Stops the node, and starts it with the same ports and data.
-    pub fn restart(&mut self) {
+    pub fn stop(&mut self) {
         self.process.terminate();
         self.process.wait_for_exit(START_LIMIT);
+    }
+
+    /// Starts a stopped node with the same ports and data.
+    pub fn restart(&mut self) {
         self.process = serve(self.version, self.port, &self.folder);
     }
 
