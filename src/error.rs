@@ -1,6 +1,7 @@
 //! The errors that callers receive.
 
 mod error_code;
+mod stream_error;
 mod truncated;
 
 use std::ops::RangeInclusive;
@@ -10,6 +11,7 @@ use std::{fmt, io};
 use crate::cluster::{BrokerAddress, TopicPartition};
 
 pub use error_code::ErrorCode;
+pub use stream_error::StreamError;
 pub(crate) use truncated::Truncated;
 
 /// The usual cause of a permanent conflict between owners.

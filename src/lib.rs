@@ -94,10 +94,10 @@ pub use config::{
 };
 pub use consumer::{ConsumerConnector, RebalanceListener, Topics, delete_group};
 pub use coordination::TopicFilter;
-pub use error::{Error, ErrorCode};
+pub use error::{Error, ErrorCode, StreamError};
 pub use events::{Event, Events};
 pub use group::{ConnectorState, ListenerResult};
 pub use offsets::Offsets;
 pub use protocol::{Header, Headers, OffsetTime, Timestamp, TimestampType};
 pub use stats::{PartitionStats, StatsSnapshot};
-pub use stream::{Acker, BatchLimits, Message, MessageStream, StreamError};
+pub use stream::{Acker, BatchLimits, Message, MessageStream};

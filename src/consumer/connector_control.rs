@@ -138,7 +138,7 @@ impl ConsumerConnector {
     /// bad message yet. The stream returns the messages before it first.
     pub fn skip_bad_message(&self, topic_partition: &TopicPartition) -> Result<(), Error> {
         let owned = self.owned("skip_bad_message", std::slice::from_ref(topic_partition))?;
-        let skipped = owned.first().and_then(|info| info.skip());
+        let skipped = owned.first().and_then(|info| info.bad_messages().skip());
         skipped.map(drop).ok_or_else(|| Error::InvalidArgument {
             name: "skip_bad_message",
             reason: format!("no bad message stops {topic_partition}"),

@@ -183,10 +183,8 @@ fn fetch_context(
     );
     let idle_bytes = usize::try_from(config.queued_max_bytes()).unwrap_or(usize::MAX);
     FetchContext {
-        config: Arc::clone(config),
+        connector: context.clone(),
         pool: BufferPool::new(idle_bytes),
-        stats: Arc::clone(&context.stats),
-        events: context.events.clone(),
         metadata: Arc::new(metadata),
         leaderless: LeaderlessPartitions::new(),
         positions_found,

@@ -42,6 +42,9 @@ pub(crate) enum Full {
 ///
 /// A fetcher reserves room before it sends a request, so pushing never blocks. A full queue holds back only the
 /// partitions that feed it. A request with several partitions of one stream may exceed the chunk limit by their number.
+///
+/// Each entry refers back to its queue, through its partition and its [`Charge`]. [`clear`](Self::clear) breaks this
+/// cycle in a rebalance. [`close`](Self::close) breaks it at shutdown, and rejects later entries.
 #[derive(Debug)]
 pub(crate) struct ChunkQueue {
     max_chunks: usize,
@@ -81,7 +84,7 @@ impl QueueState {
         }
     }
 
-    fn tell_waiting(&mut self) {
+    fn wake_waiting(&mut self) {
         for waiter in self.waiting.drain(..) {
             // A token that is already there wakes the fetcher, too.
             let _ = waiter.try_send(());
@@ -250,7 +253,7 @@ impl ChunkQueue {
         self.arrived.notify_one();
     }
 
-    /// Notes whether the stream has ended by itself. It does not read partitions that are assigned later.
+    /// Records whether the stream has ended by itself. It does not read partitions that are assigned later.
     pub(crate) fn set_finished(&self, is_finished: bool) {
         self.state.lock().finished = is_finished;
     }
@@ -259,8 +262,8 @@ impl ChunkQueue {
         self.state.lock().finished
     }
 
-    /// Notes that the drop of the stream was reported at `at`.
-    pub(crate) fn note_dropped(&self, at: Instant) {
+    /// Records that the drop of the stream was reported at `at`.
+    pub(crate) fn set_dropped(&self, at: Instant) {
         self.state.lock().dropped = Some(at);
     }
 
@@ -316,14 +319,14 @@ impl ChunkQueue {
 
     /// Wakes the fetchers that wait for this queue.
     pub(crate) fn wake_fetchers(&self) {
-        self.state.lock().tell_waiting();
+        self.state.lock().wake_waiting();
     }
 
     /// Notifies waiting fetchers if the stream has made room.
     fn made_room(&self, state: &mut QueueState) {
         if state.chunks < self.max_chunks {
             state.full_since = None;
-            state.tell_waiting();
+            state.wake_waiting();
         }
     }
 }
@@ -380,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_refuses_and_tells_when_there_is_room() {
+    fn a_full_queue_refuses_and_notifies_when_there_is_room() {
         let queue = ChunkQueue::new(2, 1000);
         let (waiter, token) = bounded(1);
         for _ in 0..2 {
@@ -487,6 +490,15 @@ mod tests {
             let deadline = Instant::now() + Duration::from_millis(1);
             assert!(matches!(queue.take(Some(deadline)), Taken::TimedOut));
         }
+    }
+
+    #[test]
+    fn a_closed_queue_is_freed_with_its_chunks() {
+        let queue = ChunkQueue::new(2, 1000);
+        let charge = queue.reserve(10, &bounded(1).0).unwrap();
+        queue.push(chunk(&queue, charge));
+        queue.close();
+        assert_eq!(Arc::strong_count(&queue), 1);
     }
 
     #[test]

@@ -11,18 +11,21 @@ use crate::net::means_stale;
 pub(crate) struct FetchFailure {
     pub(crate) reason: String,
     /// How long the partition must have failed before this is reported.
-    pub(crate) patience: Duration,
+    pub(crate) report_delay: Duration,
 }
 
 impl FetchFailure {
     /// Creates a failure from the broker's `code`. Codes that an election or a new topic can cause are reported later.
     pub(crate) fn new(code: ErrorCode, reason: String) -> Self {
-        let patience = if means_stale(code) {
+        let report_delay = if means_stale(code) {
             ELECTION_TIME
         } else {
             Duration::ZERO
         };
-        Self { reason, patience }
+        Self {
+            reason,
+            report_delay,
+        }
     }
 }
 
@@ -30,7 +33,7 @@ impl From<String> for FetchFailure {
     fn from(reason: String) -> Self {
         Self {
             reason,
-            patience: Duration::ZERO,
+            report_delay: Duration::ZERO,
         }
     }
 }

@@ -37,7 +37,7 @@ impl StoppedAt {
 
 /// Why fetching has stopped until the application decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standstill {
+pub(crate) enum StopReason {
     BadMessage(StoppedAt),
     /// There is no usable offset, and `auto.offset.reset=none` chooses none.
     NoOffset,
@@ -121,7 +121,7 @@ pub(crate) enum FetchPosition {
     EndWanted,
     /// Everything up to the end has been fetched.
     AtEnd,
-    /// Wait until the queue wakes the fetcher: paused, or at a [`Standstill`].
+    /// Wait until the queue wakes the fetcher: paused, or at a [`StopReason`].
     Waiting,
     /// The partition no longer belongs to this generation.
     Revoked,

@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 
 use crate::cluster::{Broker, TopicPartition, java_hash};
 use crate::error::Error;
-use crate::fetch::fetcher_thread::{FetchContext, FetcherThread};
+use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::fetcher_thread::FetcherThread;
 use crate::fetch::leader_finder::LeaderFinder;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::net::ProtocolVersion;
@@ -85,7 +86,10 @@ impl FetcherManager {
         version: ProtocolVersion,
     ) -> Result<(), Error> {
         let topic_partition = info.topic_partition();
-        let number = fetcher_number(topic_partition, self.context.config.num_consumer_fetchers());
+        let number = fetcher_number(
+            topic_partition,
+            self.context.config().num_consumer_fetchers(),
+        );
         let key = (broker.id, number);
         let mut outdated = None;
         let mut fetchers = self.fetchers.lock();

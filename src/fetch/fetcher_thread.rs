@@ -1,67 +1,51 @@
 //! Fetches from one broker by long polls.
 
+mod missing_offset;
 mod offsets;
 mod truncation;
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{mem, thread};
 
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 use parking_lot::Mutex;
 
 use crate::cluster::{Broker, TopicPartition};
-use crate::config::ConsumerConfig;
 use crate::error::Error;
-use crate::events::{Event, EventSender};
-use crate::fetch::buffer_pool::BufferPool;
-use crate::fetch::fetch_answers::{FetchAnswers, FetchPlan, Handled};
+use crate::events::Event;
+use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
+use crate::fetch::fetch_plan::FetchPlan;
 use crate::fetch::fetch_position::FetchPosition;
-use crate::fetch::leaderless_partitions::LeaderlessPartitions;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::pending_fetch::FetchOutcome;
 use crate::fetch::requested_partitions::RequestedPartitions;
-use crate::net::{
-    ClusterMetadata, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions,
-};
-use crate::stats::Stats;
+use crate::net::{FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
 use crate::thread::{ShutdownableThread, StopSignal};
-
-/// Shared by all fetchers of a connector.
-#[derive(Clone)]
-pub(crate) struct FetchContext {
-    pub(crate) config: Arc<ConsumerConfig>,
-    pub(crate) pool: Arc<BufferPool>,
-    pub(crate) stats: Arc<Stats>,
-    pub(crate) events: EventSender,
-    pub(crate) metadata: Arc<ClusterMetadata>,
-    pub(crate) leaderless: Arc<LeaderlessPartitions>,
-    /// Receives a message whenever start offsets were found.
-    pub(crate) positions_found: Sender<()>,
-}
 
 /// A thread that fetches its partitions from one broker until it is stopped.
 pub(crate) struct FetcherThread {
     broker: Broker,
     version: ProtocolVersion,
-    shared: Arc<Shared>,
+    shared: Arc<FetcherState>,
     thread: ShutdownableThread,
 }
 
 /// The state that the thread shares with its owner.
-struct Shared {
+struct FetcherState {
     /// In the order of requests. Partitions that delivered move to the end.
     partitions: Mutex<VecDeque<Arc<PartitionTopicInfo>>>,
     /// Partitions added since the last request.
-    newcomers: Mutex<Vec<TopicPartition>>,
+    added: Mutex<Vec<TopicPartition>>,
     requested: RequestedPartitions,
     consumer: SimpleConsumer,
     /// Wakes the thread when it has nothing to request.
     wake: Sender<()>,
 }
 
-impl Shared {
+impl FetcherState {
     fn take_partitions(&self) -> VecDeque<Arc<PartitionTopicInfo>> {
         mem::take(&mut *self.partitions.lock())
     }
@@ -88,16 +72,16 @@ impl FetcherThread {
         context: FetchContext,
     ) -> Result<Self, Error> {
         let options = SimpleConsumerOptions {
-            socket_timeout: context.config.socket_timeout(),
-            receive_buffer_bytes: context.config.socket_receive_buffer_bytes().unwrap_or(0),
-            client_id: context.config.client_id().to_owned(),
+            socket_timeout: context.config().socket_timeout(),
+            receive_buffer_bytes: context.config().socket_receive_buffer_bytes().unwrap_or(0),
+            client_id: context.config().client_id().to_owned(),
             broker_version: version,
-            address_map: context.config.broker_address_map().clone(),
+            address_map: context.config().broker_address_map().clone(),
         };
         let (wake, woken) = bounded(1);
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(FetcherState {
             partitions: Mutex::default(),
-            newcomers: Mutex::default(),
+            added: Mutex::default(),
             requested: RequestedPartitions::default(),
             consumer: SimpleConsumer::new(broker.address.clone(), options)?,
             wake,
@@ -137,10 +121,10 @@ impl FetcherThread {
 
     /// Adds a partition. The next request includes it.
     pub(crate) fn add(&self, info: Arc<PartitionTopicInfo>) {
-        info.note_leader();
+        info.leaders().record_change();
         // First, so that the request that includes the partition can start a new fetch session.
-        let newcomer = info.topic_partition().clone();
-        self.shared.newcomers.lock().push(newcomer);
+        let partition = info.topic_partition().clone();
+        self.shared.added.lock().push(partition);
         self.shared.partitions.lock().push_back(info);
         let _ = self.shared.wake.try_send(());
     }
@@ -185,24 +169,24 @@ impl Drop for FetcherThread {
     }
 }
 
-/// The state of the thread.
+/// The body of the thread.
 struct Fetcher {
     broker: Broker,
-    shared: Arc<Shared>,
+    shared: Arc<FetcherState>,
     woken: Receiver<()>,
     context: FetchContext,
 }
 
 impl Fetcher {
     fn run(&self, stop: &StopSignal) {
-        let _last_will = LastWill(self);
+        let _hand_off = HandOffOnPanic(self);
         log::debug!("fetching from broker {}", self.broker);
         let mut session = FetchSession::new();
         let mut is_verified = false;
         while !stop.is_stopped() {
             // The fetch after a verification may need a connection, too. Another verification would delay it forever.
             if !mem::take(&mut is_verified) {
-                self.notice_restart();
+                self.detect_restart();
             }
             let plan = self.plan();
             if !plan.unresolved.is_empty() {
@@ -213,26 +197,29 @@ impl Fetcher {
             } else if !plan.ends_wanted.is_empty() {
                 self.find_ends(&plan.ends_wanted, stop);
             } else if plan.is_empty() {
-                let backoff = self.context.config.refresh_leader_backoff();
+                let backoff = self.context.config().refresh_leader_backoff();
                 self.wait(backoff.max(Duration::from_millis(1)), stop);
             } else {
-                self.fetch(&mut session, plan, stop);
+                let outcome = self.fetch(&mut session, plan);
+                self.complete(outcome, stop);
             }
         }
     }
 
-    /// Notes a possible restart of the broker, which can lose the end of its logs.
-    fn notice_restart(&self) {
+    /// Records a possible restart of the broker, which can lose the end of its logs.
+    fn detect_restart(&self) {
         if self.shared.consumer.needs_connection() {
             let partitions = self.shared.partitions.lock();
-            partitions.iter().for_each(|info| info.note_leader());
+            partitions
+                .iter()
+                .for_each(|info| info.leaders().record_change());
         }
     }
 
     /// Plans the next request: every partition with a position, and with room in its stream's queue.
     fn plan(&self) -> FetchPlan {
-        let fetch_size = self.context.config.fetch_message_max_bytes();
-        let mut plan = FetchPlan::new(fetch_size, self.context.config.fetch_wait_max());
+        let fetch_size = self.context.config().fetch_message_max_bytes();
+        let mut plan = FetchPlan::new(fetch_size, self.context.config().fetch_wait_max());
         let mut partitions = self.shared.partitions.lock();
         partitions.retain(|info| match info.position_or_wake(&self.shared.wake) {
             FetchPosition::Revoked => false,
@@ -255,7 +242,7 @@ impl Fetcher {
                 true
             }
             FetchPosition::At { offset, epoch } => {
-                plan.ask(info, offset, epoch, &self.shared.wake);
+                plan.add(info, offset, epoch, &self.shared.wake);
                 true
             }
         });
@@ -270,73 +257,60 @@ impl Fetcher {
         }
     }
 
-    fn fetch(&self, session: &mut FetchSession, plan: FetchPlan, stop: &StopSignal) {
-        self.context.stats.fetch_requests.increment();
-        let asked_for = plan.asked();
-        let idle_pause = plan.idle_pause(&self.context.config);
-        let (mut wanted, asked) = plan.into_request(&self.context.config);
-        self.shared.requested.set(asked);
-        let mut answers = FetchAnswers::new(&self.shared.requested, &self.context);
-        for newcomer in self.shared.newcomers.lock().drain(..) {
-            session.restart_for(&newcomer);
+    fn fetch(&self, session: &mut FetchSession, plan: FetchPlan) -> FetchOutcome {
+        let pending = plan.into_request(self.context.config(), &self.shared.requested);
+        for partition in self.shared.added.lock().drain(..) {
+            session.restart_for(&partition);
         }
-        let begin = Instant::now();
-        let outcome = self
-            .shared
-            .consumer
-            .fetch_into(session, &mut wanted, &mut answers);
-        let handled = answers.finish(outcome.as_ref().ok().copied());
-        self.take_turns(&asked_for, &handled.delivered);
-        if outcome.is_ok() {
-            self.report_recovered(&asked_for, &handled);
+        pending.send(&self.context, |request, sink| {
+            self.shared.consumer.fetch_into(session, request, sink)
+        })
+    }
+
+    /// Releases failed partitions, resets offsets that are out of range, or pauses.
+    fn complete(&self, outcome: FetchOutcome, stop: &StopSignal) {
+        self.take_turns(&outcome);
+        if outcome.error.is_none() {
+            self.report_recovered(&outcome);
         }
-        match outcome {
-            // An early empty response must not start a busy loop.
-            Ok(_) if handled.is_nothing() => {
-                let pause = idle_pause.unwrap_or(wanted.max_wait.saturating_sub(begin.elapsed()));
-                self.wait(pause, stop);
+        match outcome.error {
+            None if outcome.partitions.is_empty() => self.wait(outcome.idle_pause, stop),
+            None => {
+                self.release(outcome.partitions.failed);
+                self.resolve(&outcome.partitions.out_of_range, stop);
             }
-            Ok(_) => {
-                self.give_up(handled.failed);
-                self.resolve(&handled.out_of_range, stop);
-            }
-            Err(_) if stop.is_stopped() => {}
-            Err(error) => {
-                self.context.stats.fetch_failures.increment();
+            Some(_) if stop.is_stopped() => {}
+            Some(error) => {
+                self.context.stats().fetch_failures.increment();
                 let all = self.shared.partitions.lock().iter().cloned().collect();
-                self.give_up_all(all, &error, stop);
+                self.release_all(all, &error, stop);
             }
         }
     }
 
-    /// Sorts the partitions for the next request: first the ones left out of the last one, last the ones that
-    /// delivered.
+    /// Moves omitted partitions to the front, and those that delivered to the end.
     ///
     /// Otherwise a partition could keep the queue's room from the others.
-    fn take_turns(
-        &self,
-        asked: &HashSet<*const PartitionTopicInfo>,
-        delivered: &[Arc<PartitionTopicInfo>],
-    ) {
-        let delivered: HashSet<*const PartitionTopicInfo> =
-            delivered.iter().map(Arc::as_ptr).collect();
+    fn take_turns(&self, outcome: &FetchOutcome) {
+        let delivered = &outcome.partitions.delivered;
+        let delivered: HashSet<_> = delivered.iter().map(Arc::as_ptr).collect();
         let mut partitions = self.shared.partitions.lock();
         partitions.make_contiguous().sort_by_key(|info| {
             let info = Arc::as_ptr(info);
-            (delivered.contains(&info), asked.contains(&info))
+            (delivered.contains(&info), outcome.requested.contains(&info))
         });
     }
 
     /// Passes partitions to the leader finder. Reports each reason with the partitions for which it is new.
-    fn give_up(&self, failed: Vec<(Arc<PartitionTopicInfo>, FetchFailure)>) {
+    fn release(&self, failed: Vec<(Arc<PartitionTopicInfo>, FetchFailure)>) {
         let failed = self.shared.remove_failed(failed);
         let count = u64::try_from(failed.len()).unwrap_or(u64::MAX);
-        self.context.stats.partition_errors.add(count);
+        self.context.stats().partition_errors.add(count);
         let leaderless = &self.context.leaderless;
         let mut by_reason: BTreeMap<&str, Vec<TopicPartition>> = BTreeMap::new();
         for (info, failure) in &failed {
             let of = info.topic_partition();
-            if leaderless.note_failure(of, &failure.reason, failure.patience) {
+            if leaderless.record_failure(of, &failure.reason, failure.report_delay) {
                 by_reason
                     .entry(&failure.reason)
                     .or_default()
@@ -344,7 +318,7 @@ impl Fetcher {
             }
         }
         for (reason, partitions) in by_reason {
-            self.context.events.send(Event::FetchFailed {
+            self.context.report(Event::FetchFailed {
                 address: self.broker.address.clone(),
                 partitions,
                 reason: reason.to_owned(),
@@ -354,34 +328,30 @@ impl Fetcher {
     }
 
     /// Passes the partitions of a failed request to the leader finder, and pauses.
-    fn give_up_all(&self, infos: Vec<Arc<PartitionTopicInfo>>, error: &Error, stop: &StopSignal) {
+    fn release_all(&self, infos: Vec<Arc<PartitionTopicInfo>>, error: &Error, stop: &StopSignal) {
         let reason = error.chain();
         self.context.metadata.request_refresh();
-        self.give_up(
-            infos
-                .into_iter()
-                .map(|info| (info, reason.clone().into()))
-                .collect(),
-        );
-        stop.pause(self.context.config.refresh_leader_backoff());
+        let failed = infos.into_iter().map(|info| (info, reason.as_str().into()));
+        self.release(failed.collect());
+        stop.pause(self.context.config().refresh_leader_backoff());
     }
 
     /// Reports partitions that are fetched again after a failure.
-    fn report_recovered(&self, asked: &HashSet<*const PartitionTopicInfo>, handled: &Handled) {
-        let failed = handled.failed.iter().map(|(info, _)| info);
-        let out_of_range = handled.out_of_range.iter().map(|(info, _)| info);
+    fn report_recovered(&self, outcome: &FetchOutcome) {
+        let failed = outcome.partitions.failed.iter().map(|(info, _)| info);
+        let out_of_range = outcome.partitions.out_of_range.iter().map(|(info, _)| info);
         let refused: HashSet<_> = failed.chain(out_of_range).map(Arc::as_ptr).collect();
         let recovered = {
             let partitions = self.shared.partitions.lock();
             let fetched = partitions.iter().filter(|info| {
                 let info = Arc::as_ptr(info);
-                asked.contains(&info) && !refused.contains(&info)
+                outcome.requested.contains(&info) && !refused.contains(&info)
             });
             let leaderless = &self.context.leaderless;
-            leaderless.note_fetched(fetched.map(|info| info.topic_partition()))
+            leaderless.record_fetched(fetched.map(|info| info.topic_partition()))
         };
         if !recovered.is_empty() {
-            self.context.events.send(Event::FetchingFrom {
+            self.context.report(Event::FetchingFrom {
                 broker: self.broker.clone(),
                 partitions: recovered,
             });
@@ -390,9 +360,9 @@ impl Fetcher {
 }
 
 /// Passes the partitions to the leader finder if the fetcher panics. The leader finder starts another fetcher.
-struct LastWill<'a>(&'a Fetcher);
+struct HandOffOnPanic<'a>(&'a Fetcher);
 
-impl Drop for LastWill<'_> {
+impl Drop for HandOffOnPanic<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
             let all = self.0.shared.take_partitions();
@@ -403,8 +373,8 @@ impl Drop for LastWill<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::fetch::ChunkQueue;
     use crate::fetch::tests::Bench;
+    use crate::fetch::{ChunkQueue, LeaderlessPartitions};
     use crate::net::fake_broker::closed_port;
 
     use super::*;
@@ -421,8 +391,8 @@ mod tests {
         let consumer = SimpleConsumer::new(address.clone(), SimpleConsumerOptions::default());
         Fetcher {
             broker: Broker { id: 0, address },
-            shared: Arc::new(Shared {
-                newcomers: Mutex::default(),
+            shared: Arc::new(FetcherState {
+                added: Mutex::default(),
                 requested: RequestedPartitions::default(),
                 partitions: Mutex::new(VecDeque::from([info])),
                 consumer: consumer.unwrap(),
@@ -442,7 +412,7 @@ mod tests {
         let (moved, present) = (info(0), info(1));
         let fetcher = fetcher_of(Arc::clone(&present), &bench);
         let failed = [moved, Arc::clone(&present)].map(|info| (info, "refused".into()));
-        fetcher.give_up(failed.into());
+        fetcher.release(failed.into());
         assert_eq!(bench.await_failed(), [present.topic_partition().clone()]);
         assert_eq!(fetcher.context.leaderless.snapshot().len(), 1);
     }
@@ -456,7 +426,7 @@ mod tests {
         let fetcher = fetcher_of(info, &bench);
         let leaderless = Arc::clone(&fetcher.context.leaderless);
         let thread = thread::spawn(move || {
-            let _last_will = LastWill(&fetcher);
+            let _hand_off = HandOffOnPanic(&fetcher);
             panic!("on purpose");
         });
         assert!(thread.join().is_err());

@@ -13,11 +13,11 @@ pub(crate) struct InFlight {
     max_unacknowledged: Option<usize>,
     /// Whether the stream must call [`enter`](Self::enter) before it returns a message. Read for each message.
     is_gated: AtomicBool,
-    state: Mutex<State>,
+    state: Mutex<InFlightState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct InFlightState {
     /// The thread that has a message, or may be about to receive one. `None` once all of them are consumed.
     reader: Option<ThreadId>,
     unacknowledged: usize,
@@ -27,7 +27,7 @@ struct State {
     is_misused: bool,
 }
 
-impl State {
+impl InFlightState {
     fn notify(&self) {
         if let Some(waiter) = &self.waiter {
             // A token that is already there wakes the waiter, too.
@@ -98,7 +98,7 @@ impl InFlight {
         is_read || state.unacknowledged > 0
     }
 
-    fn is_full(&self, state: &State) -> bool {
+    fn is_full(&self, state: &InFlightState) -> bool {
         let max = self.max_unacknowledged;
         max.is_some_and(|max| state.unacknowledged >= max)
     }

@@ -7,8 +7,8 @@ use std::time::Instant;
 use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
 use crate::events::{Event, ReportedReasons};
+use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetcher_manager::FetcherManager;
-use crate::fetch::fetcher_thread::FetchContext;
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
 use crate::fetch::partition_topic_info::{PartitionTopicInfo, REPORT_INTERVAL};
 use crate::fetch::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
@@ -49,21 +49,21 @@ impl LeaderFinder {
                 continue;
             }
             let wanted = self.context.leaderless.snapshot();
-            self.context.stats.leader_lookups.increment();
+            self.context.stats().leader_lookups.increment();
             match self.look_up(&wanted, stop) {
                 Ok(()) => reported = ReportedReasons::default(),
                 Err(_) if stop.is_stopped() => return,
                 Err(error) => {
-                    self.context.stats.leader_lookup_failures.increment();
+                    self.context.stats().leader_lookup_failures.increment();
                     let reason = error.chain();
                     if reported.is_new(&reason) {
                         let event = Event::LeaderLookupFailed { reason };
-                        self.context.events.send(event);
+                        self.context.report(event);
                     }
                 }
             }
             self.manager.shut_down_idle();
-            if !stop.pause(self.context.config.refresh_leader_backoff()) {
+            if !stop.pause(self.context.config().refresh_leader_backoff()) {
                 return;
             }
         }
@@ -73,20 +73,16 @@ impl LeaderFinder {
     fn repeat_reports(&self) {
         let now = Instant::now();
         let reports = self.infos.iter().flat_map(|info| info.due_reports(now));
-        reports.for_each(|event| self.context.events.send(event));
+        reports.for_each(|event| self.context.report(event));
         let is_due = |sent| now.saturating_duration_since(sent) >= REPORT_INTERVAL;
         let is_unread =
             |info: &&Arc<PartitionTopicInfo>| info.queue().dropped().is_some_and(is_due);
         let unread: Vec<_> = self.infos.iter().filter(is_unread).collect();
         if !unread.is_empty() {
-            unread
-                .iter()
-                .for_each(|info| info.queue().note_dropped(now));
+            unread.iter().for_each(|info| info.queue().set_dropped(now));
             let partitions = unread.iter().map(|info| info.topic_partition().clone());
             let partitions = partitions.collect();
-            self.context
-                .events
-                .send(Event::StreamDropped { partitions });
+            self.context.report(Event::StreamDropped { partitions });
         }
     }
 
@@ -108,7 +104,7 @@ impl LeaderFinder {
             let Some(broker) = view.leader(topic_partition) else {
                 let reason = why_leaderless(&view, topic_partition);
                 let failures = &self.context.leaderless;
-                if failures.note_failure(topic_partition, &reason, ELECTION_TIME) {
+                if failures.record_failure(topic_partition, &reason, ELECTION_TIME) {
                     let partitions = leaderless.entry(reason).or_default();
                     partitions.push(topic_partition.clone());
                 }
@@ -135,13 +131,10 @@ impl LeaderFinder {
         }
         for (broker, partitions) in placed {
             self.context
-                .events
-                .send(Event::FetchingFrom { broker, partitions });
+                .report(Event::FetchingFrom { broker, partitions });
         }
         for (reason, partitions) in leaderless {
-            self.context
-                .events
-                .send(Event::NoLeader { partitions, reason });
+            self.context.report(Event::NoLeader { partitions, reason });
         }
         outcome
     }

@@ -22,14 +22,14 @@ pub(crate) const ELECTION_TIME: Duration = Duration::from_secs(2);
 pub(crate) struct LeaderlessPartitions {
     partitions: Mutex<BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>>,
     /// Partitions that have not been fetched since they failed.
-    failures: Mutex<BTreeMap<TopicPartition, Failure>>,
+    failures: Mutex<BTreeMap<TopicPartition, Outage>>,
     token: Sender<()>,
     added: Receiver<()>,
 }
 
 /// Why a partition cannot be fetched.
 #[derive(Debug)]
-struct Failure {
+struct Outage {
     since: Instant,
     reported: ReportedReasons,
 }
@@ -82,21 +82,21 @@ impl LeaderlessPartitions {
         self.failures.lock().clear();
     }
 
-    /// Notes why a partition cannot be fetched. Returns whether to report it.
+    /// Records why a partition cannot be fetched. Returns whether to report it.
     ///
-    /// Reports only new reasons, and only once the partition has not been fetched for `patience`.
-    pub(crate) fn note_failure(
+    /// Reports only new reasons, and only once the partition has not been fetched for `report_delay`.
+    pub(crate) fn record_failure(
         &self,
         of: &TopicPartition,
         reason: &str,
-        patience: Duration,
+        report_delay: Duration,
     ) -> bool {
         let mut failures = self.failures.lock();
-        let failure = failures.entry(of.clone()).or_insert_with(|| Failure {
+        let failure = failures.entry(of.clone()).or_insert_with(|| Outage {
             since: Instant::now(),
             reported: ReportedReasons::default(),
         });
-        failure.since.elapsed() >= patience && failure.reported.is_new(reason)
+        failure.since.elapsed() >= report_delay && failure.reported.is_new(reason)
     }
 
     /// Whether a partition has not been fetched since it failed.
@@ -104,8 +104,8 @@ impl LeaderlessPartitions {
         self.failures.lock().contains_key(of)
     }
 
-    /// Notes that these partitions are fetched. Returns the ones that have recovered from a failure.
-    pub(crate) fn note_fetched<'a>(
+    /// Records that these partitions are fetched. Returns the ones that have recovered from a failure.
+    pub(crate) fn record_fetched<'a>(
         &self,
         partitions: impl Iterator<Item = &'a TopicPartition>,
     ) -> Vec<TopicPartition> {
@@ -191,12 +191,12 @@ mod tests {
     fn reports_each_reason_once_until_the_partition_is_fetched() {
         let set = LeaderlessPartitions::new();
         let of = TopicPartition::new("orders", 0);
-        let is_reported = |reason| set.note_failure(&of, reason, Duration::ZERO);
-        assert!(!set.note_failure(&of, "no leader", Duration::from_secs(60)));
+        let is_reported = |reason| set.record_failure(&of, reason, Duration::ZERO);
+        assert!(!set.record_failure(&of, "no leader", Duration::from_secs(60)));
         assert!(is_reported("no leader"));
         assert!(is_reported("refused"));
         assert!(!is_reported("no leader"));
-        let recovered = set.note_fetched(std::iter::once(&of));
+        let recovered = set.record_fetched(std::iter::once(&of));
         assert_eq!(recovered, std::slice::from_ref(&of));
         assert!(is_reported("refused"));
     }

@@ -1,37 +1,44 @@
 //! The position of the consumer in one partition.
 
-mod acknowledging;
-mod bad_entries;
-mod committing;
+mod acks;
+mod bad_messages;
+mod commits;
+mod consumed_marks;
 mod ending;
-mod reminding;
-mod truncation;
+mod leaders;
+mod size_estimate;
+mod skipped_entry;
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
-use std::time::Instant;
+use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::TopicPartition;
 use crate::config::AutoOffsetReset;
+use crate::error::StreamError;
 use crate::events::Event;
 use crate::fetch::chunk_queue::ChunkQueue;
-use crate::fetch::consumed_marks::ConsumedMarks;
-use crate::fetch::fetch_position::{FetchPosition, Standstill};
-use crate::fetch::partition_topic_info::acknowledging::Unacknowledged;
-use crate::fetch::partition_topic_info::committing::Commits;
-use crate::fetch::partition_topic_info::truncation::LeaderHistory;
+use crate::fetch::fetch_position::{FetchPosition, StopReason};
+use crate::fetch::partition_topic_info::acks::{Acks, Unacknowledged};
+use crate::fetch::partition_topic_info::bad_messages::{BadMessages, KnownDamage};
+use crate::fetch::partition_topic_info::commits::{CommitHistory, Commits};
+use crate::fetch::partition_topic_info::consumed_marks::ConsumedMarks;
+use crate::fetch::partition_topic_info::ending::Ending;
+use crate::fetch::partition_topic_info::leaders::{LeaderHistory, Leaders};
+use crate::fetch::partition_topic_info::size_estimate::SizeEstimate;
 use crate::fetch::queue_entry::{Chunk, Halt, QueueEntry};
-use crate::fetch::skipped_entry::SkippedEntry;
 use crate::stats::PartitionStats;
 
-pub(crate) use acknowledging::MessageId;
-pub(crate) use committing::Successor;
+pub(crate) use acks::MessageId;
+pub(crate) use commits::Successor;
 pub(crate) use ending::ReadingEnd;
-pub(crate) use reminding::REPORT_INTERVAL;
+
+/// The time between two reports, and how long a message may be unacknowledged.
+pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// "Not known" in `high_watermark`. Not used outside this file.
 const UNKNOWN: i64 = -1;
@@ -47,6 +54,9 @@ const REVOKED: u8 = 4;
 /// application and to commit.
 ///
 /// A rebalance revokes this object and creates another one for the next generation.
+///
+/// [`Acks`], [`BadMessages`], [`Commits`], [`Ending`] and [`Leaders`] borrow it for one task each. They share its lock,
+/// because a seek must change all their state at once.
 #[derive(Debug)]
 pub(crate) struct PartitionTopicInfo {
     topic_partition: TopicPartition,
@@ -63,15 +73,8 @@ pub(crate) struct PartitionTopicInfo {
     epoch: AtomicU64,
     /// [`PAUSED`], [`DRAINING`] and [`REVOKED`]. One number, because it is read for each message.
     hold: AtomicU8,
-    /// Bytes to reserve for the next response, estimated from the last one.
-    expected_bytes: AtomicUsize,
+    estimate: SizeEstimate,
 }
-
-/// No response yet.
-const UNEXPECTED: usize = usize::MAX;
-
-/// Minimum to reserve for a response, also after one without messages.
-const LEAST_EXPECTED: usize = 4096;
 
 #[derive(Debug)]
 struct Fetching {
@@ -79,22 +82,15 @@ struct Fetching {
     fetched: Option<i64>,
     /// The next offset to hand to the application when the current epoch began.
     base: Option<i64>,
-    stopped: Option<Standstill>,
+    stopped: Option<StopReason>,
     /// The event that reported the stop, and when it was last sent.
     report: Option<(Event, Instant)>,
-    /// Offset at which corruption was found once. The second time confirms it.
-    suspect: Option<i64>,
-    /// An offset at which an entry is known to begin.
-    entry_start: Option<i64>,
-    /// The last damaged entry that was skipped, while responses may begin with it.
-    skipped: Option<SkippedEntry>,
-    /// The offset before an entry whose own offset is too small, and the reason to report.
-    misplaced: Option<(i64, String)>,
+    damage: KnownDamage,
     /// Where reading ends, with `stop.at.end`.
     end: Option<ReadingEnd>,
     /// The offset that `auto.offset.reset` chose last.
     reset_to: Option<i64>,
-    commits: Commits,
+    commits: CommitHistory,
     unacknowledged: Unacknowledged,
     leaders: LeaderHistory,
 }
@@ -126,13 +122,10 @@ impl PartitionTopicInfo {
                 base: start,
                 stopped: None,
                 report: None,
-                suspect: None,
-                entry_start: None,
-                skipped: None,
-                misplaced: None,
+                damage: KnownDamage::default(),
                 end,
                 reset_to: None,
-                commits: Commits::new(start),
+                commits: CommitHistory::new(start),
                 unacknowledged: Unacknowledged::default(),
                 leaders: LeaderHistory::default(),
             }),
@@ -141,7 +134,7 @@ impl PartitionTopicInfo {
             high_watermark: AtomicI64::new(UNKNOWN),
             epoch: AtomicU64::new(0),
             hold: AtomicU8::new(0),
-            expected_bytes: AtomicUsize::new(UNEXPECTED),
+            estimate: SizeEstimate::new(),
         })
     }
 
@@ -151,6 +144,30 @@ impl PartitionTopicInfo {
 
     pub(crate) fn queue(&self) -> &Arc<ChunkQueue> {
         &self.queue
+    }
+
+    pub(crate) fn estimate(&self) -> &SizeEstimate {
+        &self.estimate
+    }
+
+    pub(crate) fn acks(&self) -> Acks<'_> {
+        Acks { info: self }
+    }
+
+    pub(crate) fn bad_messages(self: &Arc<Self>) -> BadMessages<'_> {
+        BadMessages { info: self }
+    }
+
+    pub(crate) fn commits(&self) -> Commits<'_> {
+        Commits { info: self }
+    }
+
+    pub(crate) fn ending(self: &Arc<Self>) -> Ending<'_> {
+        Ending { info: self }
+    }
+
+    pub(crate) fn leaders(&self) -> Leaders<'_> {
+        Leaders { info: self }
     }
 
     /// The next offset to commit. `None` while it is not known.
@@ -225,32 +242,16 @@ impl PartitionTopicInfo {
         self.is_draining() || self.epoch.load(Ordering::Acquire) != epoch
     }
 
-    /// Notes that the application has consumed all messages before `next`. Called by the stream's thread.
+    /// Records that the application has consumed all messages before `next`. Called by the stream's thread.
     pub(crate) fn mark_consumed(&self, next: i64, epoch: u64) {
         if self.epoch.load(Ordering::Acquire) == epoch {
             self.consumed.mark(next, epoch);
         }
     }
 
-    /// Notes that the stream has returned all messages before `next`. Called by the stream's thread.
+    /// Records that the stream has returned all messages before `next`. Called by the stream's thread.
     pub(crate) fn mark_returned(&self, next: i64, epoch: u64) {
         self.returned.mark(next, epoch);
-    }
-
-    /// Estimates the size of the next response from the last one.
-    ///
-    /// At most `fetch_size`, unless the last response was larger: from Fetch 3 on, one large message can exceed it.
-    pub(crate) fn expected_bytes(&self, fetch_size: usize) -> usize {
-        match self.expected_bytes.load(Ordering::Relaxed) {
-            UNEXPECTED => fetch_size,
-            expected => expected.min(fetch_size.max(expected / 2)),
-        }
-    }
-
-    /// Notes the size of a response. The next one may be twice as large.
-    pub(crate) fn note_response(&self, bytes: usize) {
-        let expected = bytes.saturating_mul(2).max(LEAST_EXPECTED);
-        self.expected_bytes.store(expected, Ordering::Relaxed);
     }
 
     pub(crate) fn fetch_position(&self) -> FetchPosition {
@@ -291,17 +292,15 @@ impl PartitionTopicInfo {
             drop(chunk);
             return false;
         }
-        if let Some(offset) = chunk.high_watermark {
-            self.high_watermark.store(offset, Ordering::Relaxed);
-        }
+        self.set_high_watermark(chunk.high_watermark);
         let limit = fetching.limit();
         if chunk.fetch_offset >= limit {
             fetching.finish();
             return false;
         }
         let epoch = chunk.epoch;
-        fetching.leaders.note_fetched(&chunk.message_set);
-        chunk.begins_entry = fetching.entry_start.replace(next) == Some(chunk.fetch_offset);
+        fetching.leaders.record_fetched(&chunk.message_set);
+        chunk.begins_entry = fetching.damage.entry_start.replace(next) == Some(chunk.fetch_offset);
         self.queue.push(QueueEntry::Messages(chunk));
         fetching.fetched = Some(next.min(limit));
         if next >= limit {
@@ -314,6 +313,13 @@ impl PartitionTopicInfo {
     /// The high watermark from the last response that had one.
     pub(crate) fn high_watermark(&self) -> Option<i64> {
         known(self.high_watermark.load(Ordering::Relaxed))
+    }
+
+    /// Stores the high watermark of a response, if it has one.
+    pub(crate) fn set_high_watermark(&self, offset: Option<i64>) {
+        if let Some(offset) = offset {
+            self.high_watermark.store(offset, Ordering::Relaxed);
+        }
     }
 
     /// Continues fetching at `offset`, which `auto.offset.reset` chose. Returns `false` when outdated.
@@ -333,8 +339,8 @@ impl PartitionTopicInfo {
         fetching.fetched = Some(offset);
         fetching.reset_to = Some(offset);
         fetching.leaders.forget_batch();
-        fetching.suspect = None;
-        fetching.skipped = None;
+        fetching.damage.suspect = None;
+        fetching.damage.skipped = None;
         if let Some(end) = &mut fetching.end {
             end.reopen();
         }
@@ -366,7 +372,7 @@ impl PartitionTopicInfo {
     /// Returns `false`, without effect, if the partition was revoked.
     pub(crate) fn seek(&self, offset: i64) -> bool {
         let mut fetching = self.fetching.lock();
-        fetching.skipped = None;
+        fetching.damage.skipped = None;
         self.move_to(fetching, offset, true)
     }
 
@@ -377,7 +383,7 @@ impl PartitionTopicInfo {
         }
         self.begin_epoch(&mut fetching);
         if is_seek {
-            self.forget_unacknowledged(&mut fetching);
+            self.acks().forget(&mut fetching);
         }
         fetching.fetched = Some(offset);
         fetching.base = Some(offset);
@@ -412,7 +418,7 @@ impl PartitionTopicInfo {
         if let Some(end) = &mut fetching.end {
             end.reopen();
         }
-        if let Some(skipped) = &mut fetching.skipped {
+        if let Some(skipped) = &mut fetching.damage.skipped {
             skipped.restart();
         }
         self.epoch.fetch_add(1, Ordering::AcqRel);
@@ -426,14 +432,45 @@ impl PartitionTopicInfo {
         if !self.is_current(epoch) {
             return false;
         }
-        fetching.stopped = Some(Standstill::NoOffset);
-        self.queue.push(QueueEntry::Halt(Halt::NoOffset {
+        fetching.stopped = Some(StopReason::NoOffset);
+        self.queue.push(QueueEntry::Halt(Halt {
             info: Arc::clone(self),
             epoch,
             offset: fetching.fetched,
-            log,
+            error: Box::new(StreamError::NoOffset {
+                topic_partition: self.topic_partition.clone(),
+                offset: fetching.fetched,
+                log,
+            }),
         }));
         true
+    }
+
+    /// Records that `event` was sent `at` this time because the partition has stopped.
+    pub(crate) fn set_reported(&self, event: &Event, at: Instant) {
+        let mut fetching = self.fetching.lock();
+        // The application may have continued since.
+        let is_stopped = fetching.stopped.is_some();
+        fetching.report = is_stopped.then(|| (event.clone(), at));
+    }
+
+    /// Returns the events to send at `now`, each once a minute.
+    pub(crate) fn due_reports(&self, now: Instant) -> impl Iterator<Item = Event> + use<> {
+        let mut fetching = self.fetching.lock();
+        let report = fetching.report.as_mut();
+        let report =
+            report.filter(|(_, sent)| now.saturating_duration_since(*sent) >= REPORT_INTERVAL);
+        let stopped = report.map(|(event, sent)| {
+            *sent = now;
+            event.clone()
+        });
+        let overdue = fetching.unacknowledged.overdue(now);
+        let overdue = overdue.map(|(offset, age)| Event::AckOverdue {
+            topic_partition: self.topic_partition.clone(),
+            offset,
+            age,
+        });
+        stopped.into_iter().chain(overdue)
     }
 
     pub(crate) fn stats(&self) -> PartitionStats {
@@ -449,7 +486,7 @@ impl PartitionTopicInfo {
             unacknowledged: fetching.unacknowledged.len(),
             oldest_unacknowledged: fetching.unacknowledged.oldest_age(Instant::now()),
             stopped_at: match fetching.stopped {
-                Some(Standstill::NoOffset) => fetching.fetched,
+                Some(StopReason::NoOffset) => fetching.fetched,
                 _ => fetching.reported_bad_message().map(|at| at.offset),
             },
             paused: self.is_paused(),

@@ -1,8 +1,8 @@
 //! The entries in the queue of a stream.
 
-use std::ops::Range;
 use std::sync::Arc;
 
+use crate::error::StreamError;
 use crate::fetch::buffer_pool::PooledBuffer;
 use crate::fetch::chunk_queue::Charge;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
@@ -34,31 +34,14 @@ impl Chunk {
     }
 }
 
-/// A message that a fetcher found to be undeliverable.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum BadEntry {
-    /// Larger than the fetch size. `needed` is its size in bytes, if known.
-    TooLarge { needed: Option<u64> },
-    /// Damaged.
-    Corrupt { reason: String },
-}
-
 /// Why fetching has stopped. Queued after the messages before the stop.
 #[derive(Debug)]
-pub(crate) enum Halt {
-    Bad {
-        info: Arc<PartitionTopicInfo>,
-        epoch: u64,
-        offset: i64,
-        entry: BadEntry,
-    },
-    /// The offset is outside the log, or `None` is stored.
-    NoOffset {
-        info: Arc<PartitionTopicInfo>,
-        epoch: u64,
-        offset: Option<i64>,
-        log: Option<Range<i64>>,
-    },
+pub(crate) struct Halt {
+    pub(crate) info: Arc<PartitionTopicInfo>,
+    pub(crate) epoch: u64,
+    /// The fetch position. `None` if no offset is stored.
+    pub(crate) offset: Option<i64>,
+    pub(crate) error: Box<StreamError>,
 }
 
 #[derive(Debug)]

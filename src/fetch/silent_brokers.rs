@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::Broker;
 use crate::events::Event;
+use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetcher_manager::FetcherManager;
-use crate::fetch::fetcher_thread::FetchContext;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::thread::StopSignal;
 
@@ -66,7 +66,7 @@ impl SilentBrokers {
             let last = self.last_silent.insert(broker.id, now);
             if last.is_none_or(|last| now - last > REPORT_INTERVAL) {
                 let partitions = infos.iter().map(|info| info.topic_partition().clone());
-                context.events.send(Event::BrokerSilent {
+                context.report(Event::BrokerSilent {
                     broker: broker.clone(),
                     partitions: partitions.collect(),
                 });

@@ -12,12 +12,13 @@ use parking_lot::Mutex;
 
 use crate::cluster::{Broker, TopicPartition};
 use crate::config::ConsumerConfig;
-use crate::error::{Error, ErrorCode};
+use crate::context::Context;
+use crate::error::{Error, ErrorCode, StreamError};
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
 use crate::fetch::{
-    BadEntry, BufferPool, ChunkQueue, FetchContext, FetcherManager, Halt, LeaderlessPartitions,
-    PartitionTopicInfo, QueueEntry, Taken,
+    BufferPool, ChunkQueue, FetchContext, FetcherManager, LeaderlessPartitions, PartitionTopicInfo,
+    QueueEntry, Taken,
 };
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then, await_hang_up};
 use crate::net::{
@@ -57,7 +58,7 @@ struct Cluster {
     leaders: Mutex<BTreeMap<i32, i32>>,
     brokers: Mutex<Vec<Broker>>,
     /// Requested offsets, with their partition.
-    asked: Mutex<Vec<(i32, i64)>>,
+    requested: Mutex<Vec<(i32, i64)>>,
     /// Version of the brokers' registrations. 1 by default.
     registration: Mutex<Option<i32>>,
     /// Partitions for which ListOffsets returns an error instead of offset 500.
@@ -162,12 +163,14 @@ impl Bench {
         );
         let context = FetchContext {
             pool: BufferPool::new(1_000_000),
-            stats: Arc::default(),
-            events: sender,
             metadata: Arc::new(metadata),
             leaderless: LeaderlessPartitions::new(),
             positions_found: bounded(1).0,
-            config: Arc::clone(&config),
+            connector: Context {
+                config: Arc::clone(&config),
+                stats: Arc::default(),
+                events: sender,
+            },
         };
         let new_queue = |bytes| ChunkQueue::new(config.queued_max_message_chunks(), bytes);
         let shared = shared_queue.map(new_queue);
@@ -213,8 +216,8 @@ impl Bench {
     /// Skips a bad message like a stream with `on.bad.message=skip`.
     fn skip(&self, partition: usize) {
         let info = &self.infos[partition];
-        info.note_report(&Event::NoBrokers, Instant::now());
-        assert!(info.skip().is_some());
+        info.set_reported(&Event::NoBrokers, Instant::now());
+        assert!(info.bad_messages().skip().is_some());
     }
 
     fn await_event(&self, is_it: impl Fn(&Event) -> bool) -> Event {
@@ -251,15 +254,35 @@ impl Bench {
     /// Waits until partitions have failed `errors` times.
     fn await_errors(&self, errors: u64) {
         let deadline = Instant::now() + PATIENCE;
-        while self.context.stats.partition_errors.get() < errors {
+        while self.context.stats().partition_errors.get() < errors {
             assert!(Instant::now() < deadline, "no partition fails");
             std::thread::sleep(Duration::from_millis(1));
         }
     }
 
-    fn asked(&self, partition: i32) -> Vec<i64> {
-        let asked = self.cluster.asked.lock();
-        let of_it = asked.iter().filter(|(asked, _)| *asked == partition);
+    fn next_error(&self, partition: usize) -> StreamError {
+        match self.take(partition) {
+            QueueEntry::Halt(halt) => *halt.error,
+            other => panic!("not an error: {other:?}"),
+        }
+    }
+
+    /// Returns the offset of the next bad message, and its error.
+    fn next_bad_message(&self, partition: usize) -> (i64, StreamError) {
+        match self.next_error(partition) {
+            error
+            @ (StreamError::Corrupt { offset, .. } | StreamError::TooLarge { offset, .. }) => {
+                (offset, error)
+            }
+            other => panic!("not a bad message: {other}"),
+        }
+    }
+
+    fn requested(&self, partition: i32) -> Vec<i64> {
+        let requested = self.cluster.requested.lock();
+        let of_it = requested
+            .iter()
+            .filter(|(requested, _)| *requested == partition);
         of_it.map(|(_, offset)| *offset).collect()
     }
 }
@@ -307,21 +330,23 @@ impl Cluster {
     }
 
     fn fetch(&self, request: &FetchRequest) -> FetchResponse {
-        let answers = request.partitions.iter().map(|asked| {
-            let partition = asked.topic_partition.partition();
-            self.asked.lock().push((partition, asked.fetch_offset));
-            let answer = self.next_response(partition, asked.fetch_offset);
+        let responses = request.partitions.iter().map(|requested| {
+            let partition = requested.topic_partition.partition();
+            self.requested
+                .lock()
+                .push((partition, requested.fetch_offset));
+            let response = self.next_response(partition, requested.fetch_offset);
             FetchedPartition {
-                topic_partition: asked.topic_partition.clone(),
+                topic_partition: requested.topic_partition.clone(),
                 header: PartitionHeader {
-                    error: answer.as_ref().err().copied(),
-                    high_watermark: answer.is_ok().then_some(1000),
+                    error: response.as_ref().err().copied(),
+                    high_watermark: response.is_ok().then_some(1000),
                     ..PartitionHeader::default()
                 },
-                message_set: answer.unwrap_or_default(),
+                message_set: response.unwrap_or_default(),
             }
         });
-        let partitions: Vec<_> = answers.collect();
+        let partitions: Vec<_> = responses.collect();
         let is_empty = partitions
             .iter()
             .all(|it| it.message_set.is_empty() && it.header.error.is_none());
@@ -352,15 +377,15 @@ impl Cluster {
 
     fn list_offsets(&self, request: &ListOffsetsRequest) -> ListOffsetsResponse {
         let refused = self.refused_resets.lock();
-        let answers = request.partitions.iter().map(|asked| {
-            let end = match asked.time {
+        let responses = request.partitions.iter().map(|requested| {
+            let end = match requested.time {
                 OffsetTime::Earliest => 500,
                 OffsetTime::Latest => 1000,
                 OffsetTime::Timestamp(time) => panic!("unexpected request for {time}"),
             };
-            let error = refused.get(&asked.topic_partition.partition()).copied();
+            let error = refused.get(&requested.topic_partition.partition()).copied();
             PartitionOffsets {
-                topic_partition: asked.topic_partition.clone(),
+                topic_partition: requested.topic_partition.clone(),
                 leader_epoch: None,
                 offsets: if error.is_none() {
                     vec![end]
@@ -372,7 +397,7 @@ impl Cluster {
             }
         });
         ListOffsetsResponse {
-            partitions: answers.collect(),
+            partitions: responses.collect(),
             ..ListOffsetsResponse::default()
         }
     }
@@ -472,7 +497,7 @@ fn a_reset_keeps_queued_messages() {
     );
     assert_eq!(bench.next_chunk(0), 7);
     let QueueEntry::Reposition { offset, .. } = bench.take(0) else {
-        panic!("the stream has to learn of it");
+        panic!("no report of the missing offset");
     };
     assert_eq!(offset, 500);
     assert_eq!(bench.next_chunk(0), 500);
@@ -525,14 +550,14 @@ fn a_missing_offset_without_reset_stops_only_its_partition() {
     let starts = [Some(7), None, Some(8), Some(600), Some(700)];
     let none = [("auto.offset.reset", "none")];
     let bench = Bench::start_on(cluster, vec![broker], &starts, &none);
-    let told = [
+    let reported = [
         (0, Some(7), Some(500..1000)),
         (1, None, Some(500..1000)),
         (2, Some(8), None),
     ];
-    for (partition, expected, range) in told {
-        let QueueEntry::Halt(Halt::NoOffset { offset, log, .. }) = bench.take(partition) else {
-            panic!("the stream has to learn of it");
+    for (partition, expected, range) in reported {
+        let StreamError::NoOffset { offset, log, .. } = bench.next_error(partition) else {
+            panic!("no report of the missing offset");
         };
         assert_eq!((offset, log), (expected, range), "partition {partition}");
     }
@@ -540,8 +565,8 @@ fn a_missing_offset_without_reset_stops_only_its_partition() {
     assert!(bench.await_failure(3).contains("within the log"));
     assert_eq!(bench.next_chunk(3), 600);
     assert_eq!(bench.next_chunk(4), 700);
-    assert_eq!(bench.context.stats.offset_resets.get(), 0);
-    assert_eq!(bench.asked(0), [7], "once");
+    assert_eq!(bench.context.stats().offset_resets.get(), 0);
+    assert_eq!(bench.requested(0), [7], "once");
     assert!(bench.infos[0].seek(650));
     assert_eq!(bench.next_chunk(0), 650);
 }
@@ -555,19 +580,19 @@ fn requests_exclude_only_paused_partitions() {
     assert_eq!(bench.next_chunk(0), 0);
     bench.infos[0].pause();
     // After two more responses, no request from before the pause is left.
-    let answered = |count: i64| {
+    let await_responses = |count: i64| {
         for _ in 0..count {
             bench.next_chunk(1);
         }
     };
-    answered(4);
-    let asked = bench.asked(0);
-    answered(20);
-    assert_eq!(bench.asked(0), asked);
+    await_responses(4);
+    let requested = bench.requested(0);
+    await_responses(20);
+    assert_eq!(bench.requested(0), requested);
     let fetched = bench.infos[0].fetched();
     bench.infos[0].resume();
-    answered(4);
-    let next = bench.asked(0)[asked.len()];
+    await_responses(4);
+    let next = bench.requested(0)[requested.len()];
     assert_eq!(Some(next), fetched, "it continues at its position");
 }
 
@@ -581,9 +606,9 @@ fn a_full_queue_holds_back_its_own_partition_only() {
     let held_back = bench.infos[0].queue().len();
     assert_eq!(held_back, 2, "queued.max.message.chunks");
     assert_eq!(
-        bench.asked(0).len(),
+        bench.requested(0).len(),
         held_back,
-        "asked for no more than there is room for"
+        "requests only what fits"
     );
     assert_eq!(
         [0; 5].map(|_| bench.next_chunk(0)),
@@ -599,15 +624,19 @@ fn reports_a_too_large_message_once_and_waits() {
     let cut = MessageSet::from(whole.as_bytes()[..20].to_vec());
     let script = vec![Ok(cut.clone()), Ok(cut)];
     let bench = Bench::start(&[Some(0), Some(0)], [(0, script)]);
-    let QueueEntry::Halt(Halt::Bad { offset, entry, .. }) = bench.take(0) else {
-        panic!("no report of the cut message");
-    };
+    let (offset, error) = bench.next_bad_message(0);
     let needed = u64::try_from(whole.len()).ok();
-    assert_eq!((offset, entry), (0, BadEntry::TooLarge { needed }));
+    let expected = StreamError::TooLarge {
+        topic_partition: bench.infos[0].topic_partition().clone(),
+        offset: 0,
+        fetch_size: bench.context.config().fetch_message_max_bytes(),
+        needed,
+    };
+    assert_eq!((offset, error), (0, expected));
     for _ in 0..10 {
         bench.next_chunk(1);
     }
-    assert_eq!(bench.asked(0), [0], "not asked for again");
+    assert_eq!(bench.requested(0), [0], "not requested again");
     bench.cluster.scripts.lock().clear();
     bench.skip(0);
     assert_eq!(bench.next_chunk(0), 1);
@@ -618,16 +647,14 @@ fn fetches_broken_framing_again_before_reporting_it() {
     let script = vec![Ok(broken_framing(5)), Ok(broken_framing(5))];
     let bench = Bench::start(&[Some(5), Some(0)], [(0, script)]);
     assert!(bench.await_failure(0).contains("claims a size of 3"));
-    let QueueEntry::Halt(Halt::Bad { offset, entry, .. }) = bench.take(0) else {
-        panic!("no report of the damage");
-    };
+    let (offset, error) = bench.next_bad_message(0);
     assert_eq!(offset, 5);
-    assert!(matches!(entry, BadEntry::Corrupt { .. }));
+    assert!(matches!(error, StreamError::Corrupt { .. }));
     assert_eq!(bench.next_chunk(1), 0);
 }
 
 #[test]
-fn broken_framing_behind_sound_messages_costs_none_of_them() {
+fn broken_framing_after_sound_messages_costs_none_of_them() {
     // Messages that are still in the queue must not be dropped.
     let script = vec![
         Ok(messages(5..7)),
@@ -640,10 +667,7 @@ fn broken_framing_behind_sound_messages_costs_none_of_them() {
         panic!("the sound ones come first");
     };
     assert!(chunk.info.is_current(chunk.epoch), "to be delivered");
-    let QueueEntry::Halt(Halt::Bad { offset, .. }) = bench.take(0) else {
-        panic!("then what is broken");
-    };
-    assert_eq!(offset, 7);
+    assert_eq!(bench.next_bad_message(0).0, 7);
 }
 
 #[test]
@@ -659,7 +683,7 @@ fn fetchers_do_not_decompress_damaged_sets() {
         let script = vec![Ok(MessageSet::from(damaged))];
         let bench = Bench::start(&[Some(5)], [(0, script)]);
         assert_eq!((bench.next_chunk(0), bench.next_chunk(0)), (5, 8));
-        assert_eq!(bench.asked(0)[..2], [5, 8], "{format:?}");
+        assert_eq!(bench.requested(0)[..2], [5, 8], "{format:?}");
     }
 }
 
@@ -687,12 +711,10 @@ fn a_batch_beyond_the_log_end_does_not_move_the_position() {
         failure.contains("claims to end at offset 1000000005, but the next offset is 5"),
         "{failure}"
     );
-    let QueueEntry::Halt(Halt::Bad { offset, entry, .. }) = bench.take(0) else {
-        panic!("no report of the damage");
-    };
+    let (offset, error) = bench.next_bad_message(0);
     assert_eq!(offset, 5);
-    assert!(matches!(entry, BadEntry::Corrupt { .. }));
-    assert_eq!(bench.asked(0), [5, 5], "no fetch at the claimed offset");
+    assert!(matches!(error, StreamError::Corrupt { .. }));
+    assert_eq!(bench.requested(0), [5, 5], "no fetch at the claimed offset");
 }
 
 #[test]
@@ -701,7 +723,7 @@ fn delivers_messages_before_a_batch_beyond_the_log_end() {
     let both = MessageSet::from(sets.map(|set| set.as_bytes().to_vec()).concat());
     let bench = Bench::start(&[Some(5)], [(0, vec![Ok(both), Ok(boundless_batch(7))])]);
     assert_eq!((bench.next_chunk(0), bench.next_chunk(0)), (5, 7));
-    assert_eq!(bench.asked(0)[..3], [5, 7, 7]);
+    assert_eq!(bench.requested(0)[..3], [5, 7, 7]);
 }
 
 #[test]
@@ -756,7 +778,7 @@ fn a_reset_that_leads_out_of_range_is_followed_by_a_pause() {
         );
     }
     assert_eq!(bench.next_chunk(0), 503);
-    assert_eq!(bench.asked(0)[..5], [7, 500, 501, 502, 503]);
+    assert_eq!(bench.requested(0)[..5], [7, 500, 501, 502, 503]);
 }
 
 #[test]
@@ -787,7 +809,7 @@ fn the_leader_finder_gets_partitions_missing_in_a_response() {
         .respond(move |_: MetadataRequest| of_metadata.metadata())
         .respond(move |request: FetchRequest| {
             let mut response = of_fetch.fetch(&request);
-            let is_first = of_fetch.asked.lock().len() <= 2;
+            let is_first = of_fetch.requested.lock().len() <= 2;
             response
                 .partitions
                 .retain(|it| !is_first || it.topic_partition.partition() != 0);
@@ -858,9 +880,9 @@ fn pauses_before_retrying_a_broker_that_closes_connections() {
     let began = Instant::now();
     let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &properties);
     bench.await_failure(0);
-    let failures = &bench.context.stats.fetch_failures;
+    let failures = &bench.context.stats().fetch_failures;
     while failures.get() < FAILURES.into() {
-        assert!(began.elapsed() < PATIENCE, "it is not asked again");
+        assert!(began.elapsed() < PATIENCE, "it is not requested again");
         std::thread::sleep(Duration::from_millis(1));
     }
     let took = began.elapsed();
@@ -983,13 +1005,13 @@ fn an_idle_fetcher_pauses_where_brokers_do_not() {
         cluster.silent.lock().push(0);
         let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[setting]);
         let started = Instant::now();
-        let asked = 20;
-        while bench.asked(0).len() < asked {
+        let requested = 20;
+        while bench.requested(0).len() < requested {
             assert!(started.elapsed() < PATIENCE, "it has stopped asking");
             std::thread::yield_now();
         }
         // One pause is before the start, and the new partition ends the first one early.
-        let pauses = u32::try_from(asked - 3).unwrap();
+        let pauses = u32::try_from(requested - 3).unwrap();
         assert!(started.elapsed() >= pauses * Duration::from_millis(10));
     }
 }
@@ -1018,8 +1040,8 @@ fn quiet_partitions_leave_room_for_busy_ones() {
     for round in 0..50 {
         assert_eq!(bench.next_chunk(9), 2 * round);
     }
-    let quiet = bench.asked(0).len();
-    assert!(quiet >= 3, "asked {quiet} times");
+    let quiet = bench.requested(0).len();
+    assert!(quiet >= 3, "requested {quiet} times");
 }
 
 #[test]
@@ -1028,7 +1050,7 @@ fn a_burst_of_quiet_partitions_loses_nothing() {
     cluster.silent.lock().extend(0..10);
     let bench = crowded(&cluster);
     let deadline = Instant::now() + PATIENCE;
-    while (0..10).any(|partition| bench.asked(partition).len() < 3) {
+    while (0..10).any(|partition| bench.requested(partition).len() < 3) {
         assert!(
             Instant::now() < deadline,
             "not all partitions are requested"

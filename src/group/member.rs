@@ -154,10 +154,11 @@ impl Member {
         for info in self.delivery.owned().infos() {
             let topic = info.topic_partition().topic();
             if self.renewed.contains(topic) {
-                info.end_topic(match self.created.contains_key(topic) {
-                    true => Successor::Exists,
-                    false => Successor::Missing,
-                });
+                info.commits()
+                    .end_topic(match self.created.contains_key(topic) {
+                        true => Successor::Exists,
+                        false => Successor::Missing,
+                    });
             }
         }
     }

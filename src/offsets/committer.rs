@@ -164,7 +164,7 @@ impl Committer {
             former: owned.former.iter().chain(owned.infos()).cloned().collect(),
             ..OwnedPartitions::default()
         });
-        owned.infos().for_each(|info| info.release());
+        owned.infos().for_each(|info| info.acks().release());
     }
 
     /// Repeats `attempt` until it succeeds, fails for good, or returns `None`, which keeps the previous outcome.
@@ -253,7 +253,7 @@ impl Committer {
             match result {
                 Ok(()) => {
                     if let Some(owned) = owned.partitions.get(partition) {
-                        owned.info.note_committed(*offset);
+                        owned.info.commits().set_stored(*offset);
                     }
                     committed.push((partition.clone(), *offset));
                 }

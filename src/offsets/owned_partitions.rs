@@ -89,7 +89,7 @@ impl OwnedPartitions {
         }
         let allowed = match self.partitions.get(topic_partition) {
             None => Err(format!("{topic_partition} is not owned here")),
-            Some(owned) => owned.info.allow_commit(offset),
+            Some(owned) => owned.info.commits().allow(offset),
         };
         allowed.map_err(|reason| Error::InvalidArgument {
             name: "offset",
@@ -102,6 +102,11 @@ fn to_commit<'a>(
     infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
 ) -> Vec<(TopicPartition, i64)> {
     infos
-        .filter_map(|info| Some((info.topic_partition().clone(), info.to_commit()?)))
+        .filter_map(|info| {
+            Some((
+                info.topic_partition().clone(),
+                info.commits().next_offset()?,
+            ))
+        })
         .collect()
 }

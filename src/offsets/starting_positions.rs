@@ -86,17 +86,18 @@ impl StartingPositions<'_> {
         former: &'b [Arc<PartitionTopicInfo>],
     ) -> BTreeMap<&'b TopicPartition, i64> {
         let kept = former.iter().filter(|info| !self.is_renewed(info));
-        kept.filter_map(|info| Some((info.topic_partition(), info.end()?)))
+        kept.filter_map(|info| Some((info.topic_partition(), info.ending().offset()?)))
             .collect()
     }
 
     /// Returns earlier partitions that were deleted before they were read to their end.
     fn deleted(&self, former: &[Arc<PartitionTopicInfo>]) -> Vec<Arc<PartitionTopicInfo>> {
         for info in former.iter().filter(|info| self.is_renewed(info)) {
-            info.end_topic(Successor::Missing);
+            info.commits().end_topic(Successor::Missing);
         }
-        let is_missed =
-            |info: &&Arc<PartitionTopicInfo>| info.is_deleted() && info.unread_reason().is_some();
+        let is_missed = |info: &&Arc<PartitionTopicInfo>| {
+            info.commits().is_deleted() && info.ending().unread_reason().is_some()
+        };
         former.iter().filter(is_missed).cloned().collect()
     }
 

@@ -128,7 +128,7 @@ impl ZooKeeperOffsets {
                 }
                 let written = written.next().unwrap_or(Err(Error::Closed));
                 let written = written.map(|written| {
-                    self.tell_overwritten(partition, *offset, known, written.replaced);
+                    self.report_overwritten(partition, *offset, known, written.replaced);
                     written.version
                 });
                 self.learn(partition, *offset, known, &written);
@@ -159,7 +159,7 @@ impl ZooKeeperOffsets {
         self.known.lock().insert(partition.clone(), known);
     }
 
-    fn tell_overwritten(
+    fn report_overwritten(
         &self,
         partition: &TopicPartition,
         offset: i64,

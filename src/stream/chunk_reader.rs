@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::error::StreamError;
 use crate::fetch::{Charge, Chunk, PartitionTopicInfo, PooledBuffer, StoppedAt};
 use crate::protocol::{
     CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
@@ -14,7 +15,7 @@ use crate::stream::message::{Message, MessageBuffer};
 #[derive(Debug)]
 pub(crate) struct CorruptEntry {
     pub(crate) at: StoppedAt,
-    pub(crate) reason: String,
+    pub(crate) error: Box<StreamError>,
 }
 
 /// Checks and unpacks the messages of a chunk, in the application's thread.
@@ -108,7 +109,7 @@ impl ChunkReader {
             bytes: chunk.message_set,
         };
         Self {
-            end: chunk.info.limit(),
+            end: chunk.info.ending().limit(),
             info: chunk.info,
             epoch: chunk.epoch,
             position,
@@ -216,10 +217,10 @@ impl ChunkReader {
         self.visit(&mut |lent, raw| {
             let id = message::id(&raw);
             // Before the visit, because the visitor may acknowledge the message.
-            let may_continue = info.add_unacknowledged(id, epoch, now);
+            let may_continue = info.acks().add(id, epoch, now);
             match visit(lent, raw) {
                 Visit::Leave => {
-                    info.acknowledge(id, epoch);
+                    info.acks().acknowledge(id, epoch);
                     Visit::Leave
                 }
                 Visit::TakeAndContinue if !may_continue => Visit::TakeAndStop,
@@ -283,8 +284,8 @@ impl ChunkReader {
             None => {
                 let Some(left) = self.inner.pop() else {
                     // After control records, and after records that were compacted or aborted.
-                    let behind = self.outer.cursor.after_batches();
-                    self.position = self.position.max(behind.min(self.end));
+                    let after = self.outer.cursor.after_batches();
+                    self.position = self.position.max(after.min(self.end));
                     return Some(Rest::End);
                 };
                 if let Some(offset) = left.shared_offset {
@@ -333,19 +334,23 @@ impl ChunkReader {
     fn corrupt(&mut self, corrupt: &CorruptMessage) -> CorruptEntry {
         let damaged = self.before_damaged();
         let offset = corrupt.offset().max(self.position);
-        let behind = offset.saturating_add(1);
+        let after = offset.saturating_add(1);
         let before = StoppedAt {
             offset,
             resume: match corrupt.reason() {
                 // Either this entry or the one before has a wrong offset. The messages are valid.
                 CorruptReason::Offset { .. } => offset,
-                _ => corrupt.resume_at().unwrap_or(behind).max(behind),
+                _ => corrupt.resume_at().unwrap_or(after).max(after),
             },
             damaged: None,
         };
         CorruptEntry {
             at: damaged.map_or(before, |damaged| StoppedAt { offset, ..damaged }),
-            reason: corrupt.reason().to_string(),
+            error: Box::new(StreamError::Corrupt {
+                topic_partition: self.info.topic_partition().clone(),
+                offset,
+                reason: corrupt.reason().to_string(),
+            }),
         }
     }
 

@@ -22,12 +22,7 @@ impl HandedOut {
     }
 
     /// Notes that the partition continues at `offset`.
-    pub(crate) fn note_reposition(
-        &mut self,
-        info: Arc<PartitionTopicInfo>,
-        epoch: u64,
-        offset: i64,
-    ) {
+    pub(crate) fn reposition(&mut self, info: Arc<PartitionTopicInfo>, epoch: u64, offset: i64) {
         self.before.push((info, epoch, offset));
     }
 

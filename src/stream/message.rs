@@ -123,7 +123,7 @@ impl Message {
     /// ```
     pub fn ack(&self) {
         let MessageBuffer { info, epoch, .. } = &*self.buffer;
-        info.acknowledge(id(&self.raw), *epoch);
+        info.acks().acknowledge(id(&self.raw), *epoch);
     }
 
     /// Returns a handle that acknowledges the message without keeping its bytes in memory.
@@ -142,7 +142,7 @@ impl Message {
 
     /// Takes the message back, because its batch is not returned.
     pub(crate) fn discard(&self) {
-        self.buffer.info.discard(id(&self.raw));
+        self.buffer.info.acks().discard(id(&self.raw));
     }
 
     /// Returns the number of bytes in key and value.
@@ -176,7 +176,7 @@ pub struct Acker {
 impl Acker {
     /// Acknowledges the message, as [`Message::ack`] does.
     pub fn ack(&self) {
-        self.info.acknowledge(self.id, self.epoch);
+        self.info.acks().acknowledge(self.id, self.epoch);
     }
 }
 

@@ -10,7 +10,7 @@ use std::{fmt, thread};
 
 use crate::config::ConsumedOn;
 use crate::context::Context;
-use crate::error::Error;
+use crate::error::{Error, StreamError};
 use crate::events::Event;
 use crate::fetch::{ChunkQueue, Gate, QueueEntry, Taken};
 use crate::offsets::{Committer, Offsets};
@@ -20,7 +20,6 @@ use crate::stream::demand::{Demand, Wait};
 use crate::stream::handed_out::HandedOut;
 use crate::stream::message::Message;
 use crate::stream::message_stream::reporting::Deferred;
-use crate::stream::stream_error::StreamError;
 use crate::thread::StopSignal;
 
 /// Minimum of [`MessageStream::unpacked_limit`].
@@ -124,7 +123,11 @@ impl MessageStream {
         };
         self.queue.in_flight().leave();
         let owned = self.parts.committer.owned();
-        let is_stored = || owned.last_of(&self.queue).all(|info| info.is_committed());
+        let is_stored = || {
+            owned
+                .last_of(&self.queue)
+                .all(|info| info.commits().is_committed())
+        };
         match committed {
             Err(_) if closed.is_stopped() && is_stored() => Ok(Offsets::new()),
             committed => committed,
@@ -316,7 +319,7 @@ impl MessageStream {
                 // Messages before the offset may have been dropped if their generation is over.
                 if !info.is_outdated(epoch) {
                     info.mark_returned(offset, epoch);
-                    self.handed_out.note_reposition(info, epoch, offset);
+                    self.handed_out.reposition(info, epoch, offset);
                 }
             }
             Taken::Entry(QueueEntry::Halt(halt)) => self.deferred = Some(Deferred::Halt(halt)),
@@ -400,7 +403,7 @@ impl Drop for MessageStream {
         if self.parts.closing.is_stopped() || self.unread.is_some() {
             return;
         }
-        self.queue.note_dropped(Instant::now());
+        self.queue.set_dropped(Instant::now());
         let owned = self.parts.committer.owned();
         let infos = owned.infos_of(&self.queue);
         let partitions = infos.map(|info| info.topic_partition().clone()).collect();

@@ -10,7 +10,6 @@
 //! - `message_stream`: the blocking iterator
 //! - `chunk_reader`: reads the messages of one fetched message set
 //! - `message`: a message, and the handle that acknowledges it
-//! - `stream_error`: what a stream returns instead of a message
 //! - `batch_limits`: limits of a batch
 //! - `demand`: how much a call still takes, and how long it waits
 //! - `handed_out`: messages that were returned but not consumed
@@ -24,7 +23,6 @@ mod drain;
 mod handed_out;
 mod message;
 mod message_stream;
-mod stream_error;
 mod stream_queues;
 
 pub use batch_limits::BatchLimits;
@@ -32,5 +30,4 @@ pub(crate) use drain::Drain;
 pub use message::{Acker, Message};
 pub use message_stream::MessageStream;
 pub(crate) use message_stream::{StreamOwner, StreamParts};
-pub use stream_error::StreamError;
 pub(crate) use stream_queues::{StreamQueues, queue};

@@ -49,7 +49,7 @@ impl Charge {
             state.reserved = state.reserved.saturating_sub(self.bytes);
             self.is_reservation = false;
             // The stream has taken nothing, so a full queue stays full.
-            state.tell_waiting();
+            state.wake_waiting();
         } else if bytes < self.bytes {
             self.queue.made_room(state);
         }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::TopicPartition;
 
 /// How long a partition keeps its turn without a new request for room. Its fetcher may wait for a silent broker.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The order in which partitions get room in a queue.
 ///
@@ -38,7 +38,7 @@ impl Turns {
             if waiting == partition || served < *first.key() {
                 return true;
             }
-            if last_refused.elapsed() < PATIENCE {
+            if last_refused.elapsed() < TURN_TIMEOUT {
                 return false;
             }
             let (gone, _) = first.remove();
@@ -47,7 +47,7 @@ impl Turns {
         true
     }
 
-    /// Notes that the partition got room. Returns whether it had waited.
+    /// Records that the partition got room. Returns whether it had waited.
     pub(super) fn serve(&mut self, partition: &TopicPartition) -> bool {
         let now = self.tick();
         let turn = self.partitions.entry(partition.clone()).or_default();
@@ -56,7 +56,7 @@ impl Turns {
         refused.is_some_and(|since| self.waiting.remove(&since).is_some())
     }
 
-    /// Notes that the partition got no room and waits.
+    /// Records that the partition got no room and waits.
     pub(super) fn refuse(&mut self, partition: &TopicPartition) {
         let now = self.tick();
         let turn = self.partitions.entry(partition.clone()).or_default();

@@ -7,8 +7,7 @@ use crate::config::AutoOffsetReset;
 use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::fetch_failure::FetchFailure;
-use crate::fetch::fetcher_thread::Fetcher;
-use crate::fetch::missing_offset;
+use crate::fetch::fetcher_thread::{Fetcher, missing_offset};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::net::{OffsetLookup, means_stale};
 use crate::protocol::OffsetTime;
@@ -17,7 +16,7 @@ use crate::thread::StopSignal;
 impl Fetcher {
     /// Finds positions for partitions without a usable one.
     pub(super) fn resolve(&self, partitions: &[(Arc<PartitionTopicInfo>, u64)], stop: &StopSignal) {
-        let configured = self.context.config.auto_offset_reset();
+        let configured = self.context.config().auto_offset_reset();
         let mut by_rule: BTreeMap<AutoOffsetReset, Vec<_>> = BTreeMap::new();
         for (info, epoch) in partitions {
             let of_rule = by_rule.entry(info.reset_rule(configured)).or_default();
@@ -42,8 +41,8 @@ impl Fetcher {
             AutoOffsetReset::Largest => OffsetTime::Latest,
             AutoOffsetReset::None => {
                 let consumer = &self.shared.consumer;
-                let failed = missing_offset::tell(partitions, consumer, &self.context, stop);
-                return self.give_up_and_rest(failed, stop);
+                let failed = missing_offset::report(partitions, consumer, &self.context, stop);
+                return self.release_and_pause(failed, stop);
             }
         };
         let infos = partitions.iter().map(|(info, _)| info);
@@ -60,7 +59,7 @@ impl Fetcher {
             // A full channel has a message already.
             let _ = self.context.positions_found.try_send(());
         }
-        self.give_up_and_rest(failed, stop);
+        self.release_and_pause(failed, stop);
     }
 
     /// Requests the ends of logs from this broker, the leader. Failed partitions go to the leader finder.
@@ -71,11 +70,11 @@ impl Fetcher {
         let mut failed = Vec::new();
         for (info, offset) in infos.iter().zip(offsets) {
             match offset {
-                Ok(offset) => info.found_end(offset),
+                Ok(offset) => info.ending().set_offset(offset),
                 Err(reason) => failed.push((Arc::clone(info), reason)),
             }
         }
-        self.give_up_and_rest(failed, stop);
+        self.release_and_pause(failed, stop);
     }
 
     /// Requests an offset of each log. If the request fails, returns `None` and passes `infos` to the leader finder.
@@ -85,7 +84,7 @@ impl Fetcher {
         time: OffsetTime,
         stop: &StopSignal,
     ) -> Option<Vec<Result<i64, FetchFailure>>> {
-        let isolation = self.context.config.isolation_level();
+        let isolation = self.context.config().isolation_level();
         let lookup = OffsetLookup::new(&self.shared.consumer, isolation);
         match lookup.ends(infos.clone().map(|info| info.topic_partition()), time) {
             Ok(offsets) => {
@@ -95,7 +94,7 @@ impl Fetcher {
             }
             Err(_) if stop.is_stopped() => None,
             Err(error) => {
-                self.give_up_all(infos.cloned().collect(), &error, stop);
+                self.release_all(infos.cloned().collect(), &error, stop);
                 None
             }
         }
@@ -138,14 +137,14 @@ impl Fetcher {
     }
 
     /// Passes failed partitions to the leader finder, and pauses.
-    pub(super) fn give_up_and_rest(
+    pub(super) fn release_and_pause(
         &self,
         failed: Vec<(Arc<PartitionTopicInfo>, FetchFailure)>,
         stop: &StopSignal,
     ) {
         if !failed.is_empty() {
-            self.give_up(failed);
-            stop.pause(self.context.config.refresh_leader_backoff());
+            self.release(failed);
+            stop.pause(self.context.config().refresh_leader_backoff());
         }
     }
 
@@ -154,10 +153,10 @@ impl Fetcher {
         if !info.reset(offset, epoch) {
             return;
         }
-        self.context.stats.offset_resets.increment();
+        self.context.stats().offset_resets.increment();
         let topic_partition = info.topic_partition().clone();
         match from {
-            Some(from) => self.context.events.send(Event::OffsetReset {
+            Some(from) => self.context.report(Event::OffsetReset {
                 topic_partition,
                 from,
                 to: offset,

@@ -36,12 +36,12 @@ impl Fetcher {
             Err(Error::UnsupportedVersion { .. }) => {
                 return wanted
                     .iter()
-                    .for_each(|(info, position)| info.set_verified(position));
+                    .for_each(|(info, position)| info.leaders().set_verified(position));
             }
             Err(_) if stop.is_stopped() => return,
             Err(error) => {
                 let infos = wanted.iter().map(|(info, _)| Arc::clone(info));
-                return self.give_up_all(infos.collect(), &error, stop);
+                return self.release_all(infos.collect(), &error, stop);
             }
         };
         let ends = response.partitions.into_iter();
@@ -53,7 +53,7 @@ impl Fetcher {
                 failed.push((Arc::clone(info), reason));
             }
         }
-        self.give_up_and_rest(failed, stop);
+        self.release_and_pause(failed, stop);
     }
 
     /// Continues at the end of the log that the two leaders have in common. The error is the reason for a retry.
@@ -68,7 +68,7 @@ impl Fetcher {
             None => {}
             // With ACLs, brokers up to 2.0 allow the request to other brokers only.
             Some(ErrorCode::ClusterAuthorizationFailed | ErrorCode::TopicAuthorizationFailed) => {
-                info.set_verified(position);
+                info.leaders().set_verified(position);
                 return Ok(());
             }
             Some(code) => {
@@ -80,11 +80,11 @@ impl Fetcher {
             }
         }
         let Some(offset) = position.divergence(end.leader_epoch, end.end_offset) else {
-            info.set_verified(position);
+            info.leaders().set_verified(position);
             return Ok(());
         };
-        if info.truncate(offset, position) {
-            self.context.events.send(Event::LogTruncated {
+        if info.leaders().truncate(offset, position) {
+            self.context.report(Event::LogTruncated {
                 topic_partition: info.topic_partition().clone(),
                 from: position.offset,
                 to: offset,

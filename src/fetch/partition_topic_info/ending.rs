@@ -1,9 +1,8 @@
 //! Stops reading a partition at its end, with `stop.at.end`.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use crate::fetch::fetch_position::Standstill;
+use crate::fetch::fetch_position::StopReason;
 use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
 
 /// The end of a partition, and what its leader has reported.
@@ -71,46 +70,44 @@ impl Fetching {
     }
 }
 
-impl PartitionTopicInfo {
+/// Decides whether a partition was read to its end.
+pub(crate) struct Ending<'a> {
+    pub(super) info: &'a Arc<PartitionTopicInfo>,
+}
+
+impl Ending<'_> {
     /// Returns the end, before which messages are delivered. `i64::MAX` without `stop.at.end`.
     pub(crate) fn limit(&self) -> i64 {
-        self.fetching.lock().limit()
+        self.info.fetching.lock().limit()
     }
 
     /// Returns the end of the log at the time of the assignment, with `stop.at.end`.
-    pub(crate) fn end(&self) -> Option<i64> {
-        self.fetching.lock().end?.offset
+    pub(crate) fn offset(&self) -> Option<i64> {
+        self.info.fetching.lock().end?.offset
     }
 
     /// Sets the end of the log, which the leader has reported.
-    pub(crate) fn found_end(&self, offset: i64) {
-        if let Some(end) = &mut self.fetching.lock().end {
+    pub(crate) fn set_offset(&self, offset: i64) {
+        if let Some(end) = &mut self.info.fetching.lock().end {
             end.offset = Some(offset);
         }
     }
 
-    /// Notes the offset up to which consumers can read the log.
-    pub(crate) fn note_readable(&self, offset: Option<i64>) {
-        if let Some(end) = &mut self.fetching.lock().end {
+    /// Records the offset up to which consumers can read the log.
+    pub(crate) fn set_readable(&self, offset: Option<i64>) {
+        if let Some(end) = &mut self.info.fetching.lock().end {
             end.readable = offset;
         }
     }
 
-    /// Notes the high watermark of a response without messages.
-    pub(crate) fn note_high_watermark(&self, offset: Option<i64>) {
-        if let Some(offset) = offset {
-            self.high_watermark.store(offset, Ordering::Relaxed);
-        }
-    }
-
-    /// Notes that a fetch at `offset` returned nothing. `is_complete` if no other partition has used up the response.
+    /// Records that a fetch at `offset` returned nothing. `is_complete` if no other partition has used up the response.
     ///
     /// A compacted log can end with a gap. The second empty response before the end shows that no message is left. One
     /// is not enough: the broker reads the log before the high watermark, and both can grow in between.
-    pub(crate) fn note_empty(self: &Arc<Self>, offset: i64, epoch: u64, is_complete: bool) {
-        let mut fetching = self.fetching.lock();
+    pub(crate) fn record_empty(&self, offset: i64, epoch: u64, is_complete: bool) {
+        let mut fetching = self.info.fetching.lock();
         let limit = fetching.limit();
-        let is_outdated = fetching.fetched != Some(offset) || !self.is_current(epoch);
+        let is_outdated = fetching.fetched != Some(offset) || !self.info.is_current(epoch);
         let Some(end) = fetching.end.as_mut().filter(|_| !is_outdated) else {
             return;
         };
@@ -118,42 +115,36 @@ impl PartitionTopicInfo {
             end.is_final = true;
         } else if is_complete && end.empty_at.replace(offset) == Some(offset) {
             match end.readable {
-                Some(readable) if readable >= limit => self.reposition(&mut fetching, limit, epoch),
+                Some(readable) if readable >= limit => {
+                    self.info.reposition(&mut fetching, limit, epoch)
+                }
                 _ => end.is_final = true,
             }
         }
     }
 
-    /// Notes that the leader may have changed.
-    pub(crate) fn note_leader(&self) {
-        let mut fetching = self.fetching.lock();
-        fetching.leaders.add();
-        // After an unclean election the log has other entries.
-        fetching.entry_start = None;
-    }
-
     /// Whether fetching has ended unless the application acts, with `stop.at.end`.
     pub(crate) fn is_fetched(&self) -> bool {
-        let fetching = self.fetching.lock();
+        let fetching = self.info.fetching.lock();
         fetching.end.is_some() && (fetching.stopped.is_some() || fetching.is_at_end())
     }
 
     /// Returns why the partition was not read to its end. `None` if it was, and without `stop.at.end`.
     pub(crate) fn unread_reason(&self) -> Option<String> {
-        let fetching = self.fetching.lock();
+        let fetching = self.info.fetching.lock();
         let end = fetching.end?;
-        if end.is_reached(self.consumed_of(&fetching)) {
+        if end.is_reached(self.info.consumed_of(&fetching)) {
             return None;
         }
         Some(match fetching.stopped {
-            _ if self.is_deleted_in(&fetching) => String::from("the topic was deleted"),
-            Some(Standstill::BadMessage(at)) => {
+            _ if fetching.commits.is_deleted() => String::from("the topic was deleted"),
+            Some(StopReason::BadMessage(at)) => {
                 format!(
                     "the message at offset {} is damaged or too large",
                     at.offset
                 )
             }
-            Some(Standstill::NoOffset) => {
+            Some(StopReason::NoOffset) => {
                 String::from("the start offset is missing, and auto.offset.reset is none")
             }
             None if end.is_final => String::from("the log has lost its last messages"),

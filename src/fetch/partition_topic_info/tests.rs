@@ -5,14 +5,24 @@ use std::{hint, thread};
 
 use crossbeam_channel::bounded;
 
+use crate::error::StreamError;
 use crate::fetch::buffer_pool::{BufferPool, PooledBuffer};
 use crate::fetch::chunk_queue::Taken;
 use crate::fetch::fetch_position::UnverifiedPosition;
 use crate::protocol::AbortedTransactions;
 
-use crate::fetch::{BadEntry, StoppedAt, Verdict};
+use crate::fetch::{StoppedAt, Verdict};
 
 use super::*;
+
+fn too_large(info: &PartitionTopicInfo) -> StreamError {
+    StreamError::TooLarge {
+        topic_partition: info.topic_partition().clone(),
+        offset: 5,
+        fetch_size: 10,
+        needed: Some(12),
+    }
+}
 
 fn info(start: Option<i64>) -> Arc<PartitionTopicInfo> {
     let queue = ChunkQueue::new(10, 1000);
@@ -36,14 +46,14 @@ fn chunk(info: &Arc<PartitionTopicInfo>, fetch_offset: i64, epoch: u64) -> Chunk
 #[test]
 fn expects_responses_of_the_last_size_within_the_fetch_size() {
     let info = info(Some(5));
-    assert_eq!(info.expected_bytes(1000), 1000, "nothing is known yet");
-    info.note_response(10);
-    assert_eq!(info.expected_bytes(1_000_000), LEAST_EXPECTED);
-    info.note_response(9000);
-    assert_eq!(info.expected_bytes(1_000_000), 18_000);
-    assert_eq!(info.expected_bytes(10_000), 10_000);
+    assert_eq!(info.estimate().bytes(1000), 1000, "nothing is known yet");
+    info.estimate().update(10);
+    assert_eq!(info.estimate().bytes(1_000_000), size_estimate::MIN_BYTES);
+    info.estimate().update(9000);
+    assert_eq!(info.estimate().bytes(1_000_000), 18_000);
+    assert_eq!(info.estimate().bytes(10_000), 10_000);
     // One message can be larger than the fetch size. The second attempt must reserve room for it.
-    assert_eq!(info.expected_bytes(1000), 9000);
+    assert_eq!(info.estimate().bytes(1000), 9000);
 }
 
 #[test]
@@ -61,7 +71,7 @@ fn a_chunk_moves_the_fetched_offset_once() {
 }
 
 #[test]
-fn a_reset_behind_queued_chunks_keeps_the_consumed_offset() {
+fn a_reset_after_queued_chunks_keeps_the_consumed_offset() {
     // Kafka 0.8.2.2: the consumed offset moved at once, so queued messages were lost or repeated.
     let info = info(Some(5));
     assert!(info.enqueue(chunk(&info, 5, 0), 9));
@@ -88,7 +98,7 @@ fn fetch_batch(info: &Arc<PartitionTopicInfo>) -> UnverifiedPosition {
         ..chunk(info, 5, 0)
     };
     assert!(info.enqueue(chunk, 9));
-    info.note_leader();
+    info.leaders().record_change();
     let FetchPosition::Unverified(position) = info.fetch_position() else {
         panic!("the epoch of the last batch is known");
     };
@@ -99,14 +109,14 @@ fn fetch_batch(info: &Arc<PartitionTopicInfo>) -> UnverifiedPosition {
 #[test]
 fn verifies_the_position_once_for_each_leader() {
     let info = info(Some(5));
-    info.note_leader();
+    info.leaders().record_change();
     let at = |offset| FetchPosition::At { offset, epoch: 0 };
     assert_eq!(info.fetch_position(), at(5), "nothing was fetched");
     let position = fetch_batch(&info);
-    info.set_verified(&position);
+    info.leaders().set_verified(&position);
     assert_eq!(info.fetch_position(), at(9));
-    info.note_leader();
-    info.set_verified(&position);
+    info.leaders().record_change();
+    info.leaders().set_verified(&position);
     assert!(matches!(
         info.fetch_position(),
         FetchPosition::Unverified(_)
@@ -119,10 +129,16 @@ fn truncation_drops_the_queue_and_bounds_commits() {
         let info = info(Some(5));
         let position = fetch_batch(&info);
         info.mark_consumed(consumed, 0);
-        assert!(info.truncate(7, &position));
+        assert!(info.leaders().truncate(7, &position));
         info.mark_consumed(9, 0);
-        assert_eq!((info.fetched(), info.to_commit()), (Some(next), Some(next)));
-        assert!(!info.truncate(7, &position), "it was truncated before");
+        assert_eq!(
+            (info.fetched(), info.commits().next_offset()),
+            (Some(next), Some(next))
+        );
+        assert!(
+            !info.leaders().truncate(7, &position),
+            "it was truncated before"
+        );
     }
 }
 
@@ -148,7 +164,7 @@ fn a_first_position_counts_as_consumed() {
 fn corruption_is_believed_at_the_second_sight() {
     let info = info(Some(5));
     assert!(info.enqueue(chunk(&info, 5, 0), 9));
-    assert_eq!(info.suspect(7, 6, 0), Verdict::FetchAgain);
+    assert_eq!(info.bad_messages().suspect(7, 6, 0), Verdict::FetchAgain);
     assert_eq!(
         info.fetch_position(),
         FetchPosition::At {
@@ -157,7 +173,7 @@ fn corruption_is_believed_at_the_second_sight() {
         }
     );
     assert!(!info.is_current(0), "what was queued is dropped");
-    assert_eq!(info.suspect(7, 6, 1), Verdict::Confirmed);
+    assert_eq!(info.bad_messages().suspect(7, 6, 1), Verdict::Confirmed);
 }
 
 #[test]
@@ -165,7 +181,7 @@ fn corruption_after_queued_messages_keeps_the_queue() {
     // Valid messages before the damaged one are still in the queue and must not be dropped.
     let info = info(Some(5));
     assert!(info.enqueue(chunk(&info, 5, 0), 9));
-    assert_eq!(info.suspect(9, 9, 0), Verdict::FetchAgain);
+    assert_eq!(info.bad_messages().suspect(9, 9, 0), Verdict::FetchAgain);
     assert!(info.is_current(0), "5 to 8 are still to be delivered");
     assert_eq!(
         info.fetch_position(),
@@ -174,33 +190,43 @@ fn corruption_after_queued_messages_keeps_the_queue() {
             epoch: 0
         }
     );
-    assert_eq!(info.suspect(9, 9, 0), Verdict::Confirmed);
+    assert_eq!(info.bad_messages().suspect(9, 9, 0), Verdict::Confirmed);
 }
 
 #[test]
 fn a_late_report_of_a_bad_message_stops_nothing() {
     let info = info(Some(5));
     assert!(info.enqueue(chunk(&info, 5, 0), 9));
-    assert!(!info.enqueue_bad(StoppedAt::before(5), 0, BadEntry::TooLarge { needed: None }));
+    assert!(
+        !info
+            .bad_messages()
+            .enqueue(StoppedAt::before(5), 0, too_large(&info))
+    );
     assert_eq!(info.stats().stopped_at, None);
 }
 
 #[test]
 fn a_bad_message_stops_fetching_until_it_is_skipped() {
     let info = info(Some(5));
-    let too_large = BadEntry::TooLarge { needed: Some(12) };
-    assert!(info.enqueue_bad(StoppedAt::before(5), 0, too_large));
+    assert!(
+        info.bad_messages()
+            .enqueue(StoppedAt::before(5), 0, too_large(&info))
+    );
     assert_eq!(info.fetch_position(), FetchPosition::Waiting);
-    assert_eq!(info.skip(), None, "messages before it may be queued");
-    info.note_report(&Event::NoBrokers, Instant::now());
+    assert_eq!(
+        info.bad_messages().skip(),
+        None,
+        "messages before it may be queued"
+    );
+    info.set_reported(&Event::NoBrokers, Instant::now());
     assert_eq!(info.stats().stopped_at, Some(5));
     assert_eq!(
         info.consumed(),
         Some(5),
         "a commit must not pass the bad message"
     );
-    assert_eq!(info.skip(), Some(StoppedAt::before(5)));
-    assert_eq!(info.skip(), None);
+    assert_eq!(info.bad_messages().skip(), Some(StoppedAt::before(5)));
+    assert_eq!(info.bad_messages().skip(), None);
     assert_eq!(
         info.fetch_position(),
         FetchPosition::At {
@@ -281,11 +307,16 @@ fn without_an_offset_a_partition_waits_for_a_seek() {
         assert!(info.enqueue_no_offset(0, Some(10..20)));
         assert_eq!(info.fetch_position(), FetchPosition::Waiting);
         assert_eq!(info.stats().stopped_at, expected);
-        assert_eq!(info.skip(), None, "there is no message to skip");
-        let Taken::Entry(QueueEntry::Halt(Halt::NoOffset { offset, log, .. })) =
-            info.queue.take(None)
-        else {
+        assert_eq!(
+            info.bad_messages().skip(),
+            None,
+            "there is no message to skip"
+        );
+        let Taken::Entry(QueueEntry::Halt(halt)) = info.queue.take(None) else {
             panic!("no report to the stream");
+        };
+        let StreamError::NoOffset { offset, log, .. } = *halt.error else {
+            panic!("{halt:?}");
         };
         assert_eq!((offset, log), (expected, Some(10..20)));
         assert!(info.seek(15));
@@ -302,13 +333,13 @@ fn a_skipped_message_does_not_take_back_a_commit() {
     // The application has committed more than it has acknowledged.
     let queue = ChunkQueue::with_acks(10, 1000, Some(10));
     let info = PartitionTopicInfo::new(TopicPartition::new("orders", 3), queue, Some(5));
-    info.add_unacknowledged((5, 0), 0, Instant::now());
+    info.acks().add((5, 0), 0, Instant::now());
     info.mark_consumed(6, 0);
-    info.allow_commit(9).unwrap();
-    assert!(info.stop_at(StoppedAt::before(10), 10, 0));
-    info.note_report(&Event::NoBrokers, Instant::now());
-    assert!(info.skip().is_some());
-    assert_eq!(info.to_commit(), Some(9));
+    info.commits().allow(9).unwrap();
+    assert!(info.bad_messages().stop_at(StoppedAt::before(10), 10, 0));
+    info.set_reported(&Event::NoBrokers, Instant::now());
+    assert!(info.bad_messages().skip().is_some());
+    assert_eq!(info.commits().next_offset(), Some(9));
 }
 
 #[test]
@@ -317,13 +348,13 @@ fn a_seek_is_not_undone_by_a_skip_at_the_same_time() {
     for _ in 0..2_000 {
         let info = info(Some(5));
         let at = StoppedAt::before(5);
-        assert!(info.stop_at(at, 5, 0));
-        info.note_report(&Event::NoBrokers, Instant::now());
+        assert!(info.bad_messages().stop_at(at, 5, 0));
+        info.set_reported(&Event::NoBrokers, Instant::now());
         let together = Barrier::new(2);
         thread::scope(|scope| {
             scope.spawn(|| {
                 together.wait();
-                info.skip()
+                info.bad_messages().skip()
             });
             together.wait();
             assert!(info.seek(100));
@@ -337,7 +368,7 @@ fn a_seek_is_not_undone_by_a_skip_at_the_same_time() {
 fn a_resume_wakes_the_fetcher_at_any_moment() {
     // A resume can come between the check for the pause and the registration of `wake`. It must not be missed.
     const ROUNDS: usize = 5_000;
-    let patience = Duration::from_secs(20);
+    let report_delay = Duration::from_secs(20);
     let info = info(Some(5));
     let (wake, woken) = bounded(1);
     let (seen, sights) = bounded(1);
@@ -349,7 +380,7 @@ fn a_resume_wakes_the_fetcher_at_any_moment() {
                     thread::yield_now();
                 }
                 while info.position_or_wake(&wake) == FetchPosition::Waiting {
-                    woken.recv_timeout(patience).unwrap();
+                    woken.recv_timeout(report_delay).unwrap();
                 }
                 seen.send(()).unwrap();
             }
@@ -360,7 +391,7 @@ fn a_resume_wakes_the_fetcher_at_any_moment() {
             // Varies the moment of the resume.
             (0..mine % 100).for_each(|_| hint::spin_loop());
             info.resume();
-            if sights.recv_timeout(patience).is_err() {
+            if sights.recv_timeout(report_delay).is_err() {
                 // Ends the other thread, which reports the failure.
                 round.store(ROUNDS, Ordering::Release);
                 return;

@@ -7,7 +7,7 @@ use super::*;
 /// Starts a partition that is read from `start` to 10.
 fn bench(
     start: i64,
-    answers: impl Fn(&FetchPartition, usize) -> FetchedPartition + Send + Sync + 'static,
+    responses: impl Fn(&FetchPartition, usize) -> FetchedPartition + Send + Sync + 'static,
 ) -> Bench {
     let cluster = Arc::new(Cluster::default());
     let (of_metadata, of_fetch) = (Arc::clone(&cluster), Arc::clone(&cluster));
@@ -17,10 +17,13 @@ fn bench(
             partitions: request
                 .partitions
                 .iter()
-                .map(|asked| {
-                    let mut log = of_fetch.asked.lock();
-                    log.push((asked.topic_partition.partition(), asked.fetch_offset));
-                    answers(asked, log.len())
+                .map(|requested| {
+                    let mut log = of_fetch.requested.lock();
+                    log.push((
+                        requested.topic_partition.partition(),
+                        requested.fetch_offset,
+                    ));
+                    responses(requested, log.len())
                 })
                 .collect(),
             ..FetchResponse::default()
@@ -30,12 +33,12 @@ fn bench(
             partitions: request
                 .partitions
                 .iter()
-                .map(|asked| PartitionOffsets {
-                    topic_partition: asked.topic_partition.clone(),
+                .map(|requested| PartitionOffsets {
+                    topic_partition: requested.topic_partition.clone(),
                     error: None,
                     timestamp: None,
                     leader_epoch: None,
-                    offsets: vec![if asked.time == OffsetTime::Latest {
+                    offsets: vec![if requested.time == OffsetTime::Latest {
                         10
                     } else {
                         0
@@ -53,9 +56,13 @@ fn bench(
     Bench::start_with_infos(cluster, vec![broker], &start, &properties, None, make)
 }
 
-fn response_to(asked: &FetchPartition, high_watermark: i64, set: MessageSet) -> FetchedPartition {
+fn response_to(
+    requested: &FetchPartition,
+    high_watermark: i64,
+    set: MessageSet,
+) -> FetchedPartition {
     FetchedPartition {
-        topic_partition: asked.topic_partition.clone(),
+        topic_partition: requested.topic_partition.clone(),
         header: PartitionHeader {
             high_watermark: Some(high_watermark),
             ..PartitionHeader::default()
@@ -68,7 +75,7 @@ impl Bench {
     /// Waits for the end like a stream, which its queue wakes.
     pub(super) fn await_end(&self) {
         let deadline = Instant::now() + PATIENCE;
-        while !self.infos[0].is_fetched() || !self.infos[0].queue().is_drained() {
+        while !self.infos[0].ending().is_fetched() || !self.infos[0].queue().is_drained() {
             match self.infos[0].queue().take(Some(deadline)) {
                 Taken::Nudged => {}
                 Taken::Entry(QueueEntry::Messages(chunk)) => {
@@ -86,47 +93,53 @@ impl Bench {
 #[test]
 fn a_tail_without_messages_is_the_end() {
     // Compaction and aborted transactions leave offsets without messages, so the last message may never come.
-    let bench = bench(4, |asked, _| match asked.fetch_offset {
-        4 => response_to(asked, 10, messages(4..7)),
-        _ => response_to(asked, 12, MessageSet::default()),
+    let bench = bench(4, |requested, _| match requested.fetch_offset {
+        4 => response_to(requested, 10, messages(4..7)),
+        _ => response_to(requested, 12, MessageSet::default()),
     });
     bench.await_end();
     assert_eq!(bench.infos[0].consumed(), Some(10));
-    assert_eq!(bench.asked(0), [4, 7, 7], "and nothing beyond it");
+    assert_eq!(bench.requested(0), [4, 7, 7], "and nothing beyond it");
 }
 
 #[test]
 fn a_partition_all_of_whose_messages_are_gone_is_at_its_end() {
-    let bench = bench(0, |asked, _| response_to(asked, 10, MessageSet::default()));
+    let bench = bench(0, |requested, _| {
+        response_to(requested, 10, MessageSet::default())
+    });
     bench.await_end();
     assert_eq!(bench.infos[0].consumed(), Some(10));
 }
 
 #[test]
 fn a_message_after_the_end_proves_the_end() {
-    let bench = bench(7, |asked, _| response_to(asked, 20, messages(15..17)));
+    let bench = bench(7, |requested, _| {
+        response_to(requested, 20, messages(15..17))
+    });
     bench.await_end();
     assert_eq!(bench.infos[0].consumed(), Some(10));
-    assert_eq!(bench.asked(0), [7]);
+    assert_eq!(bench.requested(0), [7]);
 }
 
 #[test]
 fn a_single_empty_response_is_not_the_end() {
     // A broker reads the log before the high watermark, and both may grow in between.
-    let bench = bench(7, |asked, number| match number {
-        1 => response_to(asked, 10, MessageSet::default()),
-        _ => response_to(asked, 10, messages(7..10)),
+    let bench = bench(7, |requested, number| match number {
+        1 => response_to(requested, 10, MessageSet::default()),
+        _ => response_to(requested, 10, messages(7..10)),
     });
     assert_eq!(bench.next_chunk(0), 7);
     bench.await_end();
-    assert_eq!(bench.asked(0), [7, 7]);
+    assert_eq!(bench.requested(0), [7, 7]);
 }
 
 #[test]
 fn ignores_messages_and_damage_after_the_end() {
     // One fetch after the end shows whether the position is within the log.
     for set in [messages(12..14), broken_framing(12), MessageSet::default()] {
-        let bench = bench(12, move |asked, _| response_to(asked, 20, set.clone()));
+        let bench = bench(12, move |requested, _| {
+            response_to(requested, 20, set.clone())
+        });
         bench.await_end();
         assert_eq!(bench.infos[0].consumed(), Some(12));
         assert_eq!(bench.infos[0].stats().stopped_at, None);
@@ -136,36 +149,43 @@ fn ignores_messages_and_damage_after_the_end() {
 
 #[test]
 fn requests_exclude_partitions_at_their_end_until_a_seek() {
-    let bench = bench(10, |asked, _| response_to(asked, 10, messages(8..10)));
+    let bench = bench(10, |requested, _| {
+        response_to(requested, 10, messages(8..10))
+    });
     bench.await_end();
-    assert!(bench.asked(0).is_empty());
+    assert!(bench.requested(0).is_empty());
     bench.infos[0].seek(8);
-    assert!(!bench.infos[0].is_fetched());
+    assert!(!bench.infos[0].ending().is_fetched());
     assert_eq!(bench.next_chunk(0), 8);
     bench.await_end();
-    assert_eq!(bench.asked(0), [8]);
+    assert_eq!(bench.requested(0), [8]);
 }
 
 #[test]
 fn a_log_that_ends_before_the_end_was_truncated() {
-    let bench = bench(6, |asked, _| response_to(asked, 6, MessageSet::default()));
+    let bench = bench(6, |requested, _| {
+        response_to(requested, 6, MessageSet::default())
+    });
     bench.await_end();
     let info = &bench.infos[0];
-    assert_eq!((info.consumed(), info.end()), (Some(6), Some(10)));
-    let reason = info.unread_reason().unwrap();
+    assert_eq!(
+        (info.consumed(), info.ending().offset()),
+        (Some(6), Some(10))
+    );
+    let reason = info.ending().unread_reason().unwrap();
     assert_eq!(reason, "the log has lost its last messages");
-    assert_eq!(bench.asked(0), [6, 6]);
+    assert_eq!(bench.requested(0), [6, 6]);
 }
 
 #[test]
 fn looks_up_the_end_of_a_paused_partition() {
-    let bench = bench(4, |asked, _| {
-        response_to(asked, 10, messages(asked.fetch_offset..10))
+    let bench = bench(4, |requested, _| {
+        response_to(requested, 10, messages(requested.fetch_offset..10))
     });
     let info = &bench.infos[0];
     info.pause();
     let deadline = Instant::now() + PATIENCE;
-    while info.limit() != 10 {
+    while info.ending().limit() != 10 {
         assert!(Instant::now() < deadline, "it is looked up");
         std::thread::yield_now();
     }

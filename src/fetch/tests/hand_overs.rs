@@ -53,7 +53,7 @@ fn failures_during_placement_neither_deadlock_nor_lose() {
     // KAFKA-937: failed partitions were lost between fetcher and leader finder.
     assert_ends("the finder and the fetchers wait for each other", || {
         let bench = start_failing();
-        while bench.context.stats.leader_lookups.get() < 100 {
+        while bench.context.stats().leader_lookups.get() < 100 {
             std::thread::sleep(Duration::from_millis(1));
         }
         bench.cluster.failing.lock().clear();
@@ -69,7 +69,7 @@ fn a_stop_while_partitions_are_handed_over_ends_at_once() {
     assert_ends("the stop and a fetcher wait for each other", || {
         let bench = start_failing();
         for _ in 0..100 {
-            bench.await_errors(bench.context.stats.partition_errors.get() + 1);
+            bench.await_errors(bench.context.stats().partition_errors.get() + 1);
             bench.manager.stop();
             assert!(bench.context.leaderless.snapshot().is_empty());
             bench.manager.start(bench.infos.clone()).unwrap();
@@ -83,23 +83,23 @@ fn a_fetcher_does_not_wait_for_the_metadata_request() {
     let cluster = Arc::new(Cluster::default());
     let not_leader = || vec![Err(ErrorCode::NotLeaderOrFollower)];
     cluster.scripts.lock().insert(0, not_leader());
-    let (asked, is_asked) = bounded(100);
-    let (answer, may_answer) = bounded::<()>(100);
+    let (requested, is_requested) = bounded(100);
+    let (response, may_respond) = bounded::<()>(100);
     let of_metadata = Arc::clone(&cluster);
     let broker = scripted(&cluster).respond(move |_: MetadataRequest| {
-        asked.send(()).unwrap();
+        requested.send(()).unwrap();
         // The channel is closed at the end of the test, which releases all responses.
-        let _ = may_answer.recv_timeout(PATIENCE);
+        let _ = may_respond.recv_timeout(PATIENCE);
         of_metadata.metadata()
     });
     let broker = broker.start();
     cluster.brokers.lock().push(broker.as_broker(0));
     let starts = [Some(0); 3];
-    answer.send(()).unwrap();
+    response.send(()).unwrap();
     let bench = Bench::start_on(Arc::clone(&cluster), vec![broker], &starts, &[]);
     bench.await_errors(1);
     for _ in 0..2 {
-        is_asked.recv_timeout(PATIENCE).unwrap();
+        is_requested.recv_timeout(PATIENCE).unwrap();
     }
     cluster.scripts.lock().insert(1, not_leader());
     read_until_errors(&bench, 1, 2);
@@ -107,7 +107,7 @@ fn a_fetcher_does_not_wait_for_the_metadata_request() {
     for round in 1..10 {
         assert_eq!(bench.next_chunk(2), first + 2 * round, "round {round}");
     }
-    drop(answer);
+    drop(response);
     for partition in 0..2 {
         bench.next_chunk(partition);
     }
@@ -141,7 +141,7 @@ fn a_new_address_applies_to_all_partitions_of_a_broker() {
 /// Reads `partition` until partitions have failed `errors` times.
 fn read_until_errors(bench: &Bench, partition: usize, errors: u64) {
     let deadline = Instant::now() + PATIENCE;
-    while bench.context.stats.partition_errors.get() < errors {
+    while bench.context.stats().partition_errors.get() < errors {
         assert!(Instant::now() < deadline, "no partition fails");
         let soon = Instant::now() + Duration::from_millis(1);
         bench.infos[partition].queue().take(Some(soon));

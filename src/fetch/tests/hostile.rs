@@ -4,10 +4,10 @@ use super::*;
 use crate::fetch::tests::sessions::serving;
 use crate::protocol::{AbortedTransaction, ApiVersionsRequest};
 
-fn one(asked: &FetchPartition, header: PartitionHeader, set: MessageSet) -> FetchResponse {
+fn one(requested: &FetchPartition, header: PartitionHeader, set: MessageSet) -> FetchResponse {
     FetchResponse {
         partitions: vec![FetchedPartition {
-            topic_partition: asked.topic_partition.clone(),
+            topic_partition: requested.topic_partition.clone(),
             header,
             message_set: set,
         }],
@@ -19,13 +19,13 @@ fn one(asked: &FetchPartition, header: PartitionHeader, set: MessageSet) -> Fetc
 fn bench_of(
     most: i16,
     properties: &[(&str, &str)],
-    answer: impl Fn(FetchRequest) -> FetchResponse + Send + Sync + 'static,
+    response: impl Fn(FetchRequest) -> FetchResponse + Send + Sync + 'static,
 ) -> Bench {
     let cluster = Arc::new(Cluster::default());
     *cluster.registration.lock() = Some(4);
     let broker = scripted(&cluster)
         .respond(move |_: ApiVersionsRequest| serving(most))
-        .respond(answer)
+        .respond(response)
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
     Bench::start_on(cluster, vec![broker], &[Some(0)], properties)
@@ -50,10 +50,10 @@ fn up_to(high_watermark: i64) -> PartitionHeader {
 fn decreasing_offsets_in_a_response_cause_no_refetch() {
     // A lower offset must not move the position back, or messages would be delivered twice.
     let bench = bench_of(4, &[], |request| {
-        let asked = &request.partitions[0];
-        let from = asked.fetch_offset;
+        let requested = &request.partitions[0];
+        let from = requested.fetch_offset;
         let set = plain([from, from + 1, from + 2, from]);
-        one(asked, up_to(1000), set)
+        one(requested, up_to(1000), set)
     });
     assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 3, 6]);
 }
@@ -64,14 +64,18 @@ fn messages_beyond_the_high_watermark_are_delivered_at_once() {
     for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
         for codec in [None, Some(Codec::Gzip)] {
             let bench = bench_of(4, &[], move |request| {
-                let asked = &request.partitions[0];
+                let requested = &request.partitions[0];
                 let builder =
                     codec.map_or_else(MessageSetBuilder::new, MessageSetBuilder::compressed);
                 let mut set = builder.in_format(format);
-                for offset in asked.fetch_offset..asked.fetch_offset + 3 {
+                for offset in requested.fetch_offset..requested.fetch_offset + 3 {
                     set.message(offset, None, Some(b"value")).unwrap();
                 }
-                one(asked, up_to(asked.fetch_offset), set.build().unwrap())
+                one(
+                    requested,
+                    up_to(requested.fetch_offset),
+                    set.build().unwrap(),
+                )
             });
             assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 3, 6]);
             assert_eq!(bench.infos[0].stats().lag(), Some(0));
@@ -86,16 +90,13 @@ fn messages_beyond_the_high_watermark_are_delivered_at_once() {
 fn one_damaged_offset_costs_that_message_only() {
     // The position must not follow the damaged offset of message 20, which would skip all messages up to there.
     let bench = bench_of(4, &[("on.bad.message", "skip")], |request| {
-        let asked = &request.partitions[0];
-        let from = asked.fetch_offset;
+        let requested = &request.partitions[0];
+        let from = requested.fetch_offset;
         let set = plain((from..30).map(|offset| if offset == 20 { 500 } else { offset }));
-        one(asked, up_to(1000), set)
+        one(requested, up_to(1000), set)
     });
     assert_eq!(bench.next_chunk(0), 0);
-    let QueueEntry::Halt(Halt::Bad { offset, .. }) = bench.take(0) else {
-        panic!("the damage is reported");
-    };
-    assert_eq!(offset, 20);
+    assert_eq!(bench.next_bad_message(0).0, 20);
     bench.skip(0);
     assert_eq!(bench.next_chunk(0), 21);
 }
@@ -108,8 +109,8 @@ fn a_damaged_batch_header_costs_that_batch_only() {
     for damage in [more_offsets, zeroes] {
         let properties = [("fetch.message.max.bytes", "700000")];
         let bench = bench_of(4, &properties, move |request| {
-            let asked = &request.partitions[0];
-            let first = asked.fetch_offset / 1000 * 1000;
+            let requested = &request.partitions[0];
+            let first = requested.fetch_offset / 1000 * 1000;
             let mut set = MessageSetBuilder::new().in_format(MessageFormat::V2);
             for offset in first..first + 1000 {
                 set.message(offset, None, Some(&[7; 600])).unwrap();
@@ -118,13 +119,10 @@ fn a_damaged_batch_header_costs_that_batch_only() {
             if first == 3000 {
                 damage(&mut set);
             }
-            one(asked, up_to(10_000), MessageSet::from(set))
+            one(requested, up_to(10_000), MessageSet::from(set))
         });
         assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 1000, 2000]);
-        let QueueEntry::Halt(Halt::Bad { offset, .. }) = bench.take(0) else {
-            panic!("the damage is reported");
-        };
-        assert_eq!(offset, 3000);
+        assert_eq!(bench.next_bad_message(0).0, 3000);
         bench.skip(0);
         let QueueEntry::Messages(chunk) = bench.take(0) else {
             panic!("the next batch");
@@ -145,10 +143,7 @@ fn an_offset_without_a_successor_is_damage() {
     });
     let reason = bench.await_failure(0);
     assert!(reason.contains("but the next offset is 0"), "{reason}");
-    match bench.take(0) {
-        QueueEntry::Halt(Halt::Bad { offset, .. }) => assert_eq!(offset, 0),
-        other => panic!("{other:?}"),
-    }
+    assert_eq!(bench.next_bad_message(0).0, 0);
 }
 
 #[test]
@@ -170,21 +165,22 @@ fn early_empty_responses_cause_no_busy_loop() {
         let properties = [("fetch.wait.max.ms", "20")];
         let _bench = bench_of(11, &properties, move |request| {
             log.lock().push(Instant::now());
-            let asked = request.partitions.iter();
-            let mut answer = FetchResponse {
+            let requested = request.partitions.iter();
+            let mut response = FetchResponse {
                 throttle_time: Some(Duration::from_millis(throttle)),
                 session_id: Some(7),
                 ..FetchResponse::default()
             };
             if throttle == 0 {
-                let empty = asked.map(|asked| one(asked, up_to(1000), MessageSet::default()));
-                answer.partitions = empty.flat_map(|it| it.partitions).collect();
+                let empty =
+                    requested.map(|requested| one(requested, up_to(1000), MessageSet::default()));
+                response.partitions = empty.flat_map(|it| it.partitions).collect();
             }
-            answer
+            response
         });
         let deadline = Instant::now() + PATIENCE;
         while requests.lock().len() < 11 {
-            assert!(Instant::now() < deadline, "it is asked no more");
+            assert!(Instant::now() < deadline, "it is requested no more");
             std::thread::yield_now();
         }
         let requests = requests.lock().clone();
@@ -202,18 +198,18 @@ fn ignores_the_preferred_read_replica() {
         .respond(|_: ApiVersionsRequest| serving(11))
         .on::<FetchRequest>(|received, stream| {
             let request: FetchRequest = received.decode();
-            let answer = match received.header.api_version {
+            let response = match received.header.api_version {
                 11 => PartitionHeader {
                     preferred_read_replica: Some(7),
                     ..up_to(1000)
                 },
                 _ => up_to(1000),
             };
-            let set = match answer.preferred_read_replica {
+            let set = match response.preferred_read_replica {
                 Some(_) => MessageSet::default(),
                 None => plain([request.partitions[0].fetch_offset]),
             };
-            received.send(stream, &one(&request.partitions[0], answer, set));
+            received.send(stream, &one(&request.partitions[0], response, set));
             Then::Continue
         })
         .start();
@@ -225,16 +221,16 @@ fn ignores_the_preferred_read_replica() {
 #[test]
 fn reports_a_leaderless_partition_once_with_the_reason() {
     // A partition that never gets a leader must not wait without a report.
-    let unlisted = |answer: &mut MetadataResponse| {
-        answer.topics[0].partitions[0].leader = Some(77);
+    let unlisted = |response: &mut MetadataResponse| {
+        response.topics[0].partitions[0].leader = Some(77);
     };
-    let none = |answer: &mut MetadataResponse| answer.topics[0].partitions[0].leader = None;
-    let lacking = |answer: &mut MetadataResponse| drop(answer.topics[0].partitions.remove(0));
-    let forbidden = |answer: &mut MetadataResponse| {
-        answer.topics[0].error = Some(ErrorCode::TopicAuthorizationFailed);
-        answer.topics[0].partitions.clear();
+    let none = |response: &mut MetadataResponse| response.topics[0].partitions[0].leader = None;
+    let lacking = |response: &mut MetadataResponse| drop(response.topics[0].partitions.remove(0));
+    let forbidden = |response: &mut MetadataResponse| {
+        response.topics[0].error = Some(ErrorCode::TopicAuthorizationFailed);
+        response.topics[0].partitions.clear();
     };
-    let silent = |answer: &mut MetadataResponse| answer.topics.clear();
+    let silent = |response: &mut MetadataResponse| response.topics.clear();
     type Spoil = fn(&mut MetadataResponse);
     let cases: [(Spoil, &str); 5] = [
         (unlisted, "name none, or one without an address"),
@@ -249,11 +245,11 @@ fn reports_a_leaderless_partition_once_with_the_reason() {
         let (of_metadata, spoilt) = (Arc::clone(&cluster), Arc::clone(&is_spoilt));
         let broker = scripted(&cluster)
             .respond(move |_: MetadataRequest| {
-                let mut answer = of_metadata.metadata();
+                let mut response = of_metadata.metadata();
                 if *spoilt.lock() {
-                    spoil(&mut answer);
+                    spoil(&mut response);
                 }
-                answer
+                response
             })
             .start();
         cluster.brokers.lock().push(broker.as_broker(0));
@@ -262,7 +258,7 @@ fn reports_a_leaderless_partition_once_with_the_reason() {
         let text = event.to_string();
         assert!(text.starts_with("no leader of orders/0: "), "{text}");
         assert!(text.contains(part), "{text}");
-        let lookups = || bench.context.stats.snapshot().leader_lookups;
+        let lookups = || bench.context.stats().snapshot().leader_lookups;
         let later = lookups() + 5;
         let deadline = Instant::now() + PATIENCE;
         while lookups() < later {
@@ -294,8 +290,8 @@ fn aborted_transactions_count_only_if_requested() {
                 aborted_transactions: Some(vec![aborted; 1000]),
                 ..up_to(1000)
             };
-            let asked = &request.partitions[0];
-            one(asked, header, plain([asked.fetch_offset]))
+            let requested = &request.partitions[0];
+            one(requested, header, plain([requested.fetch_offset]))
         });
         let QueueEntry::Messages(chunk) = bench.take(0) else {
             panic!("no messages");

@@ -9,8 +9,8 @@ type Times = Vec<Option<i64>>;
 
 /// Returns the offset found for one time, and the requested times.
 fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let (of_broker, times) = (Arc::clone(&asked), Mutex::new(times));
+    let requested = Arc::new(Mutex::new(Vec::new()));
+    let (of_broker, times) = (Arc::clone(&requested), Mutex::new(times));
     let later = Arc::default();
     let bench = sessions::start_responding(&later, move |request: ListOffsetsRequest| {
         let time = request.partitions[0].time;
@@ -38,16 +38,16 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
     let metadata = &bench.context.metadata;
     let found = metadata.offsets_for_times(&times, &options, &stopper.signal());
     let found = found.unwrap();
-    let asked = asked.lock().clone();
-    (found[&of], asked)
+    let requested = requested.lock().clone();
+    (found[&of], requested)
 }
 
 #[test]
 fn requests_the_exact_time_and_returns_the_end_without_match() {
     let time = OffsetTime::Timestamp(7_000);
     assert_eq!(look_up(vec![Some(700)]), (700, vec![time]));
-    let asked = vec![time, OffsetTime::Latest, time];
-    assert_eq!(look_up(vec![None, None]), (1000, asked));
+    let requested = vec![time, OffsetTime::Latest, time];
+    assert_eq!(look_up(vec![None, None]), (1000, requested));
 }
 
 #[test]

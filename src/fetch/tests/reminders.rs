@@ -17,10 +17,10 @@ fn reports_are_repeated_after_a_minute() {
         reason: String::from("damaged"),
     };
     let a_minute_ago = Instant::now() - REPORT_INTERVAL;
-    assert!(stopped.stop_at(StoppedAt::before(7), 7, 0));
-    stopped.note_report(&bad, a_minute_ago);
-    unacknowledged.add_unacknowledged((5, 0), 0, a_minute_ago);
-    unread.queue().note_dropped(a_minute_ago);
+    assert!(stopped.bad_messages().stop_at(StoppedAt::before(7), 7, 0));
+    stopped.set_reported(&bad, a_minute_ago);
+    unacknowledged.acks().add((5, 0), 0, a_minute_ago);
+    unread.queue().set_dropped(a_minute_ago);
     let mut reports = Vec::new();
     while reports.len() < 3 {
         let is_report = |event: &Event| {
@@ -53,9 +53,9 @@ fn reports_end_when_the_application_continues() {
         info.due_reports(sent + Duration::from_secs(seconds))
             .count()
     };
-    assert!(info.stop_at(StoppedAt::before(7), 7, 0));
-    info.note_report(&event, sent);
+    assert!(info.bad_messages().stop_at(StoppedAt::before(7), 7, 0));
+    info.set_reported(&event, sent);
     assert_eq!([59, 60, 61, 120].map(reports), [0, 1, 0, 1]);
-    assert!(info.skip().is_some());
+    assert!(info.bad_messages().skip().is_some());
     assert_eq!(reports(1000), 0);
 }

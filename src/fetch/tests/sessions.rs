@@ -141,9 +141,9 @@ impl Later {
         self.requests.lock().push(request);
         let starved = self.starved.lock();
         let mut response = cluster.fetch(&all);
-        for answer in &mut response.partitions {
-            if starved.contains(&answer.topic_partition.partition()) {
-                answer.message_set = MessageSet::default();
+        for response in &mut response.partitions {
+            if starved.contains(&response.topic_partition.partition()) {
+                response.message_set = MessageSet::default();
             }
         }
         if is_incremental {
@@ -178,7 +178,7 @@ fn partitions(request: &FetchRequest) -> Vec<i32> {
 }
 
 #[test]
-fn within_a_session_a_partition_without_news_has_not_failed() {
+fn within_a_session_a_partition_without_data_has_not_failed() {
     let later = Later::silent_in(1);
     let bench = start(11, &[Some(0), Some(0)], [], &later);
     for offset in [0, 2, 4, 6] {
@@ -191,7 +191,7 @@ fn within_a_session_a_partition_without_news_has_not_failed() {
         .filter(|it| partitions(it).contains(&1))
         .collect();
     assert_eq!(whole.len(), 1);
-    assert_eq!(bench.context.stats.snapshot().partition_errors, 0);
+    assert_eq!(bench.context.stats().snapshot().partition_errors, 0);
     bench.cluster.silent.lock().clear();
     assert_eq!(bench.next_chunk(1), 0);
 }
@@ -209,11 +209,11 @@ fn a_quiet_partition_of_a_session_keeps_no_room_from_the_others() {
         &properties,
     );
     let quiet = &bench.infos[1];
-    assert_eq!(quiet.expected_bytes(100_000), 100_000);
+    assert_eq!(quiet.estimate().bytes(100_000), 100_000);
     assert_eq!(bench.next_chunk(1), 998);
-    quiet.note_response(40_000);
+    quiet.estimate().update(40_000);
     let mut offset = 0;
-    while quiet.expected_bytes(100_000) > 10_000 {
+    while quiet.estimate().bytes(100_000) > 10_000 {
         assert!(offset < 1000, "500 responses had no effect");
         assert_eq!(bench.next_chunk(0), offset);
         offset += 2;
@@ -259,7 +259,7 @@ fn a_full_response_without_a_partition_is_no_failure() {
     for offset in [0, 2, 4] {
         assert_eq!(bench.next_chunk(0), offset);
     }
-    assert_eq!(bench.context.stats.snapshot().partition_errors, 0);
+    assert_eq!(bench.context.stats().snapshot().partition_errors, 0);
     let first = later.await_request(|_| true);
     assert_eq!(first.max_bytes, 5000, "fetch.max.bytes");
     // Partitions without data come before the ones that delivered, so the next response includes them.
@@ -393,8 +393,8 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
             }
         })
         .respond(move |request: FetchRequest| {
-            let asked = &request.partitions[0];
-            of_fetch.asked.lock().push((0, asked.fetch_offset));
+            let requested = &request.partitions[0];
+            of_fetch.requested.lock().push((0, requested.fetch_offset));
             let header = PartitionHeader {
                 high_watermark: Some(12),
                 last_stable_offset: Some(4),
@@ -402,7 +402,7 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
             };
             FetchResponse {
                 partitions: vec![FetchedPartition {
-                    topic_partition: asked.topic_partition.clone(),
+                    topic_partition: requested.topic_partition.clone(),
                     header,
                     message_set: MessageSet::default(),
                 }],
@@ -420,7 +420,7 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
     let bench = Bench::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
     bench.await_end();
     assert_eq!(bench.infos[0].consumed(), Some(4));
-    assert!(bench.infos[0].unread_reason().is_some());
+    assert!(bench.infos[0].ending().unread_reason().is_some());
 }
 
 #[test]
@@ -430,15 +430,15 @@ fn reports_the_begin_and_end_of_missing_versions_once() {
     *cluster.registration.lock() = Some(4);
     cluster.scripts.lock().insert(0, vec![Ok(messages(0..2))]);
     let questions = Arc::new(AtomicUsize::new(0));
-    let asked = Arc::clone(&questions);
+    let requested = Arc::clone(&questions);
     let broker = scripted(&cluster)
         .respond(move |_: ApiVersionsRequest| {
-            let mut answer = serving(11);
-            if asked.fetch_add(1, Ordering::Relaxed) < 10 {
-                let fetch = answer.api_versions.first_mut().unwrap();
+            let mut response = serving(11);
+            if requested.fetch_add(1, Ordering::Relaxed) < 10 {
+                let fetch = response.api_versions.first_mut().unwrap();
                 (fetch.min_version, fetch.max_version) = (12, 18);
             }
-            answer
+            response
         })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));

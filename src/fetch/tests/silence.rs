@@ -27,7 +27,7 @@ fn waits_for_a_silent_broker_that_is_still_the_leader() {
         matches!(others.as_slice(), [Event::FetchingFrom { .. }]),
         "{others:?}"
     );
-    assert_eq!(bench.asked(0)[0], 0);
+    assert_eq!(bench.requested(0)[0], 0);
 }
 
 #[test]

@@ -18,9 +18,9 @@ fn large(offset: i64) -> MessageSet {
 fn response_to(request: &FetchRequest, started: Instant) -> FetchResponse {
     let end = i64::try_from(started.elapsed().as_millis()).unwrap();
     let mut is_empty = true;
-    let answers = request.partitions.iter().map(|asked| {
-        let from = asked.fetch_offset;
-        let (set, high_watermark) = match asked.topic_partition.partition() {
+    let responses = request.partitions.iter().map(|requested| {
+        let from = requested.fetch_offset;
+        let (set, high_watermark) = match requested.topic_partition.partition() {
             // One message may be larger than the request allows, if nothing else is sent.
             0 if is_empty => (large(from), i64::MAX),
             0 => (MessageSet::default(), i64::MAX),
@@ -28,7 +28,7 @@ fn response_to(request: &FetchRequest, started: Instant) -> FetchResponse {
         };
         is_empty &= set.is_empty();
         FetchedPartition {
-            topic_partition: asked.topic_partition.clone(),
+            topic_partition: requested.topic_partition.clone(),
             header: PartitionHeader {
                 high_watermark: Some(high_watermark),
                 ..PartitionHeader::default()
@@ -36,7 +36,7 @@ fn response_to(request: &FetchRequest, started: Instant) -> FetchResponse {
             message_set: set,
         }
     });
-    let partitions = answers.collect();
+    let partitions = responses.collect();
     if is_empty {
         std::thread::sleep(request.max_wait);
     }

@@ -1,6 +1,7 @@
 //! Reads several messages in one call.
 
 use crate::config::ConsumedOn;
+use crate::error::StreamError;
 use crate::protocol::RawMessage;
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::chunk_reader::Visit;
@@ -8,7 +9,6 @@ use crate::stream::demand::{Demand, Wait};
 use crate::stream::handed_out::HandedOut;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
-use crate::stream::stream_error::StreamError;
 
 impl MessageStream {
     /// Returns the messages that are buffered, up to `max.poll.records`. `None` after the shutdown.

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::error::StreamError;
 use crate::fetch::PartitionTopicInfo;
 use crate::stream::message_stream::{MessageStream, StreamParts};
-use crate::stream::stream_error::StreamError;
 
 impl MessageStream {
     /// Returns whether the stream has received all messages, with `stop.at.end`.
@@ -19,7 +19,9 @@ impl MessageStream {
         // The order matters: a fetcher fills the queue before it marks the partition as fetched, and a rebalance
         // stops the delivery before it clears the queue.
         is_assigned
-            && owned.infos_of(&self.queue).all(|info| info.is_fetched())
+            && owned
+                .infos_of(&self.queue)
+                .all(|info| info.ending().is_fetched())
             && self.queue.is_drained()
             && !infos.any(|info| info.is_draining())
     }
@@ -76,9 +78,9 @@ impl MessageStream {
 
 fn incomplete(info: &Arc<PartitionTopicInfo>) -> Option<StreamError> {
     Some(StreamError::Incomplete {
-        reason: info.unread_reason()?,
+        reason: info.ending().unread_reason()?,
         topic_partition: info.topic_partition().clone(),
         position: info.consumed(),
-        end: info.end(),
+        end: info.ending().offset(),
     })
 }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::config::OnBadMessage;
+use crate::error::StreamError;
 use crate::events::Event;
-use crate::fetch::{BadEntry, Halt, PartitionTopicInfo, Verdict};
+use crate::fetch::{Halt, PartitionTopicInfo, Verdict};
 use crate::stream::chunk_reader::CorruptEntry;
 use crate::stream::message_stream::MessageStream;
-use crate::stream::stream_error::StreamError;
 
 /// A condition that waits until the messages before it have been returned.
 #[derive(Debug)]
@@ -30,23 +30,16 @@ impl MessageStream {
             Deferred::AckDisabled => Some(StreamError::AckDisabled),
             Deferred::Paused => self.set_aside(),
             Deferred::Corrupt(_) if self.is_paused() => self.set_aside(),
-            Deferred::Corrupt(entry) => self.corrupt(&entry),
-            Deferred::Halt(Halt::Bad {
-                info,
-                epoch,
-                offset,
-                entry,
-            }) => is_reported(&info, Some(offset), epoch).then(|| self.bad(&info, offset, entry)),
-            Deferred::Halt(Halt::NoOffset {
-                info,
-                epoch,
-                offset,
-                log,
-            }) => is_reported(&info, offset, epoch).then(|| StreamError::NoOffset {
-                topic_partition: info.topic_partition().clone(),
-                offset,
-                log,
-            }),
+            Deferred::Corrupt(entry) => self.corrupt(entry),
+            Deferred::Halt(halt) if !is_reported(&halt.info, halt.offset, halt.epoch) => None,
+            Deferred::Halt(halt) => {
+                if let StreamError::Corrupt { offset, .. } | StreamError::TooLarge { offset, .. } =
+                    *halt.error
+                {
+                    self.report_bad_message(&halt.info, offset, &halt.error);
+                }
+                Some(*halt.error)
+            }
         }
     }
 
@@ -69,7 +62,7 @@ impl MessageStream {
     /// Returns the error for a corrupt entry of the current chunk.
     ///
     /// `None` if the entry is fetched again first, or if its partition is revoked.
-    fn corrupt(&mut self, entry: &CorruptEntry) -> Option<StreamError> {
+    fn corrupt(&mut self, entry: CorruptEntry) -> Option<StreamError> {
         let (info, epoch, position) = {
             let reader = self.current.as_ref()?;
             (Arc::clone(reader.info()), reader.epoch(), reader.position())
@@ -78,48 +71,32 @@ impl MessageStream {
         self.leave_chunk();
         if entry.at.resume == position {
             // Otherwise the next response could begin with this entry, and hide that it overlaps the one before.
-            info.note_entry_start(position, epoch);
+            info.bad_messages().set_entry_start(position, epoch);
         }
-        match info.suspect(entry.at.offset, position, epoch) {
-            Verdict::FetchAgain => None,
-            Verdict::Confirmed => {
-                if !info.stop_at(entry.at, position, epoch) {
-                    return None;
-                }
-                let reason = entry.reason.clone();
-                Some(self.bad(&info, entry.at.offset, BadEntry::Corrupt { reason }))
-            }
+        let is_confirmed = info
+            .bad_messages()
+            .suspect(entry.at.offset, position, epoch)
+            == Verdict::Confirmed;
+        if !is_confirmed || !info.bad_messages().stop_at(entry.at, position, epoch) {
+            return None;
         }
+        self.report_bad_message(&info, entry.at.offset, &entry.error);
+        Some(*entry.error)
     }
 
     /// Reports the bad message at `offset`. Continues after it with `on.bad.message=skip`.
-    fn bad(&self, info: &PartitionTopicInfo, offset: i64, entry: BadEntry) -> StreamError {
-        let topic_partition = info.topic_partition().clone();
-        let error = match entry {
-            BadEntry::TooLarge { needed } => StreamError::TooLarge {
-                topic_partition: topic_partition.clone(),
-                offset,
-                fetch_size: self.context.config.fetch_message_max_bytes(),
-                needed,
-            },
-            BadEntry::Corrupt { reason } => StreamError::Corrupt {
-                topic_partition: topic_partition.clone(),
-                offset,
-                reason,
-            },
-        };
+    fn report_bad_message(&self, info: &Arc<PartitionTopicInfo>, offset: i64, error: &StreamError) {
         self.context.stats.bad_messages.increment();
         let event = Event::BadMessage {
-            topic_partition,
+            topic_partition: info.topic_partition().clone(),
             offset,
             reason: error.to_string(),
         };
-        info.note_report(&event, Instant::now());
+        info.set_reported(&event, Instant::now());
         self.context.events.send(event);
         if self.context.config.on_bad_message() == OnBadMessage::Skip {
-            info.skip();
+            info.bad_messages().skip();
         }
-        error
     }
 }
 

@@ -10,8 +10,7 @@ use crate::cluster::TopicPartition;
 use crate::coordination::ConsumerThreadId;
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::{
-    BadEntry, BufferPool, Chunk, FetchPosition, PartitionTopicInfo, PooledBuffer, ReadingEnd,
-    StoppedAt,
+    BufferPool, Chunk, FetchPosition, PartitionTopicInfo, PooledBuffer, ReadingEnd, StoppedAt,
 };
 use crate::offsets::OwnedPartitions;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
@@ -145,6 +144,19 @@ impl Bench {
             aborted,
         };
         assert!(self.info.enqueue(chunk, next));
+    }
+
+    /// Stops at a message of 2,000,000 bytes, as a fetcher does.
+    fn fetch_too_large(&self, offset: i64, epoch: u64) -> bool {
+        let error = StreamError::TooLarge {
+            topic_partition: self.info.topic_partition().clone(),
+            offset,
+            fetch_size: self.stream.context.config.fetch_message_max_bytes(),
+            needed: Some(2_000_000),
+        };
+        self.info
+            .bad_messages()
+            .enqueue(StoppedAt::before(offset), epoch, error)
     }
 
     fn position(&self) -> FetchedAt {
@@ -401,8 +413,7 @@ fn a_peeked_message_is_returned_after_a_pause() {
 fn a_peek_returns_each_error_once() {
     let mut bench = Bench::with(0, &[("consumer.timeout.ms", "1")]);
     assert!(matches!(bench.stream.peek(), Err(StreamError::Timeout)));
-    let entry = BadEntry::TooLarge { needed: None };
-    assert!(bench.info.enqueue_bad(StoppedAt::before(0), 0, entry));
+    assert!(bench.fetch_too_large(0, 0));
     let error = bench.stream.peek().unwrap_err();
     assert!(matches!(error, StreamError::TooLarge { .. }));
     assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
@@ -540,7 +551,10 @@ fn a_corrupt_message_stops_its_partition_until_it_is_skipped() {
         "reported once"
     );
     assert_eq!(bench.info.consumed(), Some(2), "a commit does not pass it");
-    assert_eq!(bench.info.skip().map(|at| at.offset), Some(2));
+    assert_eq!(
+        bench.info.bad_messages().skip().map(|at| at.offset),
+        Some(2)
+    );
     bench.fetch(damaged(2..4, 2), 4);
     assert_eq!(bench.drain(), [3]);
     assert_eq!(bench.info.consumed(), Some(4));
@@ -599,16 +613,14 @@ fn a_batch_ends_before_a_corrupt_message() {
 #[test]
 fn damage_before_a_bad_message_is_fetched_again() {
     // The fetcher has stopped at the second one. It must continue from the first.
-    let too_large = || BadEntry::TooLarge { needed: None };
     let mut bench = Bench::new(0);
     bench.fetch(damaged(0..4, 2), 4);
-    assert!(bench.info.enqueue_bad(StoppedAt::before(4), 0, too_large()));
+    assert!(bench.fetch_too_large(4, 0));
     assert_eq!(bench.drain(), [0, 1]);
     assert_eq!(bench.position().offset, 2);
     bench.fetch(plain(2..4), 4);
     let epoch = bench.position().epoch;
-    let at = StoppedAt::before(4);
-    assert!(bench.info.enqueue_bad(at, epoch, too_large()));
+    assert!(bench.fetch_too_large(4, epoch));
     assert_eq!(bench.drain(), [2, 3]);
     assert_eq!(bench.info.stats().stopped_at, Some(4));
 }
@@ -618,17 +630,16 @@ fn a_bad_message_cannot_be_skipped_before_the_stream_reports_it() {
     // The messages before it are still in the queue, and the next commit would pass them.
     let mut bench = Bench::new(0);
     bench.fetch(plain(0..4), 4);
-    let entry = BadEntry::TooLarge { needed: None };
-    assert!(bench.info.enqueue_bad(StoppedAt::before(4), 0, entry));
+    assert!(bench.fetch_too_large(4, 0));
     assert_eq!(bench.info.stats().stopped_at, None);
-    assert_eq!(bench.info.skip(), None);
+    assert_eq!(bench.info.bad_messages().skip(), None);
     for offset in 0..4 {
         assert_eq!(bench.next(), Some(Ok(offset)));
     }
     let error = bench.next().unwrap().unwrap_err();
     assert!(matches!(error, StreamError::TooLarge { offset: 4, .. }));
     assert_eq!(bench.info.stats().stopped_at, Some(4));
-    assert!(bench.info.skip().is_some());
+    assert!(bench.info.bad_messages().skip().is_some());
     assert_eq!(bench.info.consumed(), Some(5));
 }
 
@@ -645,10 +656,7 @@ fn the_position_follows_a_reset() {
 #[test]
 fn reports_the_size_of_a_message_that_is_too_large() {
     let mut bench = Bench::new(7);
-    let entry = BadEntry::TooLarge {
-        needed: Some(2_000_000),
-    };
-    assert!(bench.info.enqueue_bad(StoppedAt::before(7), 0, entry));
+    assert!(bench.fetch_too_large(7, 0));
     let Some(Err(StreamError::TooLarge {
         offset,
         fetch_size,
@@ -663,7 +671,10 @@ fn reports_the_size_of_a_message_that_is_too_large() {
         (7, 1_048_576, Some(2_000_000))
     );
     assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert_eq!(bench.info.skip().map(|at| at.offset), Some(7));
+    assert_eq!(
+        bench.info.bad_messages().skip().map(|at| at.offset),
+        Some(7)
+    );
     bench.fetch(plain([8]), 9);
     assert_eq!(bench.drain(), [8]);
 }
@@ -836,23 +847,13 @@ fn reports_a_bad_message_after_the_resume() {
     ));
 
     let mut large = Bench::new(0);
-    let too_large = || BadEntry::TooLarge { needed: None };
     let epoch = large.position().epoch;
-    assert!(
-        large
-            .info
-            .enqueue_bad(StoppedAt::before(0), epoch, too_large())
-    );
+    assert!(large.fetch_too_large(0, epoch));
     large.info.pause();
     assert_eq!(large.next(), Some(Err(StreamError::Timeout)));
     large.info.resume();
     let epoch = large.position().epoch;
-    assert!(
-        large
-            .info
-            .enqueue_bad(StoppedAt::before(0), epoch, too_large()),
-        "met again"
-    );
+    assert!(large.fetch_too_large(0, epoch), "met again");
     let error = large.next();
     assert!(matches!(
         error,
@@ -1155,7 +1156,10 @@ fn a_corrupt_batch_is_reported_once_and_skipped() {
         matches!(error, StreamError::Corrupt { offset: 6, .. }),
         "{error}"
     );
-    assert_eq!(bench.info.skip().map(|at| at.offset), Some(6));
+    assert_eq!(
+        bench.info.bad_messages().skip().map(|at| at.offset),
+        Some(6)
+    );
     // The fetcher finds the end of the batch.
     assert_eq!(bench.position().offset, 7);
     bench.fetch(batch(None, 8..9), 9);
@@ -1293,12 +1297,10 @@ fn the_end_is_reached_after_a_pause_is_over() {
 
 #[test]
 fn a_bad_message_is_reported_after_a_pause_and_at_the_end() {
-    let too_large = BadEntry::TooLarge { needed: None };
     let mut bench = Bench::with_end(0, Some(4), &[]);
     let stop = |bench: &Bench| {
-        let at = StoppedAt::before(0);
         let epoch = bench.position().epoch;
-        assert!(bench.info.enqueue_bad(at, epoch, too_large.clone()));
+        assert!(bench.fetch_too_large(0, epoch));
     };
     stop(&bench);
     bench.info.pause();

@@ -91,7 +91,7 @@ fn an_acknowledgement_after_a_seek_or_a_release_has_no_effect() {
     after[0].ack();
     assert_eq!(bench.info.consumed(), Some(1));
 
-    bench.info.release();
+    bench.info.acks().release();
     after[1].ack();
     assert_eq!(bench.info.stats().unacknowledged, 0);
     bench.fetch(plain(3..6), 6);
@@ -142,11 +142,11 @@ fn messages_with_the_same_offset_are_acknowledged_one_by_one() {
     let [message, other] = [(7, 20), (7, 40)];
     let bench = bench(0..1, &[]);
     for id in [message, other] {
-        assert!(bench.info.add_unacknowledged(id, 0, Instant::now()));
+        assert!(bench.info.acks().add(id, 0, Instant::now()));
     }
-    bench.info.acknowledge(message, 0);
+    bench.info.acks().acknowledge(message, 0);
     assert_eq!(bench.info.stats().oldest_unacknowledged.unwrap().0, 7);
-    bench.info.acknowledge(other, 0);
+    bench.info.acks().acknowledge(other, 0);
     assert_eq!(bench.info.stats().oldest_unacknowledged, None);
 }
 

@@ -6,13 +6,11 @@ use std::{env, process};
 
 use crate::config::BrokerAddressMap;
 use crate::error::Error;
-use crate::fetch::{
-    FetchAnswers, FetchContext, FetchPlan, LeaderlessPartitions, RequestedPartitions,
-};
+use crate::fetch::{FetchContext, FetchPlan, LeaderlessPartitions, RequestedPartitions};
 use crate::net::{
     Absence, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers,
 };
-use crate::protocol::{FetchSink, PartitionHeader};
+use crate::protocol::PartitionHeader;
 use crate::support::Random;
 use crate::thread::StopSignal;
 
@@ -98,21 +96,21 @@ fn fetch(
         FetchPosition::At { offset, epoch } if offset <= log.end => (offset, epoch),
         other => return Err(format!("{other:?} in a log up to {}", log.end)),
     };
-    let most = context.config.fetch_message_max_bytes();
+    let most = context.connector.config.fetch_message_max_bytes();
     let (wake, _woken) = bounded(1);
     let mut plan = FetchPlan::new(most, Duration::ZERO);
-    plan.ask(info, offset, epoch, &wake);
-    let (_, asked) = plan.into_request(&context.config);
+    plan.add(info, offset, epoch, &wake);
     let requested = RequestedPartitions::default();
-    requested.set(asked);
-    let mut answers = FetchAnswers::new(&requested, context);
+    let pending = plan.into_request(&context.connector.config, &requested);
     let (high_watermark, set) = log.fetch(offset, usize::try_from(most).unwrap());
     let header = PartitionHeader {
         high_watermark: Some(high_watermark),
         ..PartitionHeader::default()
     };
-    answers.partition("orders", 0, header, set);
-    answers.finish(Some(Absence::Failed));
+    pending.send(context, |_, sink| {
+        sink.partition("orders", 0, header, set);
+        Ok(Absence::Failed)
+    });
     Ok(())
 }
 
@@ -167,10 +165,12 @@ fn context(bench: &Bench) -> FetchContext {
         address_map: BrokerAddressMap::default(),
     };
     FetchContext {
-        config,
+        connector: Context {
+            config,
+            stats: Arc::default(),
+            events: event_channel().0,
+        },
         pool: Arc::clone(&bench.pool),
-        stats: Arc::default(),
-        events: event_channel().0,
         metadata: Arc::new(ClusterMetadata::new(Arc::new(Nowhere), options)),
         leaderless: LeaderlessPartitions::new(),
         positions_found: bounded(1).0,

@@ -161,7 +161,7 @@ impl DamagedLog {
         let begin = wanted.first().map_or(self.end, |first| first.offsets[0]);
         let has_noted = self.notes_high_watermark_first && begin >= self.gapless_from;
         let noted = begin.max(self.shown.get());
-        self.note_given(wanted, set.len());
+        self.record_served(wanted, set.len());
         (if has_noted { noted } else { self.end }, set)
     }
 
@@ -180,7 +180,7 @@ impl DamagedLog {
         indexed + self.entries[indexed..].iter().take_while(is_before).count()
     }
 
-    fn note_given(&self, wanted: &[LogEntry], size: usize) {
+    fn record_served(&self, wanted: &[LogEntry], size: usize) {
         let (mut end, mut last_whole) = (0, None);
         for entry in wanted {
             if end < size {

@@ -8,8 +8,8 @@ use std::time::Instant;
 use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
 use crate::events::Event;
+use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
-use crate::fetch::fetcher_thread::FetchContext;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::net::{OffsetLookup, SimpleConsumer};
 use crate::protocol::OffsetTime;
@@ -18,7 +18,7 @@ use crate::thread::StopSignal;
 /// Stops these partitions, each with its position epoch. Their streams report the offset ranges of the logs.
 ///
 /// Returns the partitions whose offset is within the log after all, with the reason for a retry.
-pub(super) fn tell(
+pub(super) fn report(
     partitions: &[(Arc<PartitionTopicInfo>, u64)],
     consumer: &SimpleConsumer,
     context: &FetchContext,
@@ -51,8 +51,8 @@ pub(super) fn tell(
                 offset,
                 log,
             };
-            info.note_report(&event, Instant::now());
-            context.events.send(event);
+            info.set_reported(&event, Instant::now());
+            context.report(event);
         }
     }
     failed

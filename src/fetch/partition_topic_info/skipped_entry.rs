@@ -3,7 +3,7 @@
 use crate::protocol::{EntryHead, OuterEntries};
 
 /// Maximum number of checksums per search, which limits the time for a malicious response.
-const MOST_CHECKED: usize = 100;
+const MAX_CHECKSUMS: usize = 100;
 
 /// A damaged entry that was skipped. Responses may still begin with it.
 ///
@@ -109,6 +109,6 @@ fn after_damaged(set: &[u8], position: i64, end: Option<i64>) -> Option<usize> {
     (1..set.len())
         .filter_map(|begin| Some((begin, entry_at(begin)?)))
         .filter(|(_, entry)| is_wanted(entry.last_offset()))
-        .take(MOST_CHECKED)
+        .take(MAX_CHECKSUMS)
         .find_map(|(begin, entry)| entry.check().is_ok().then_some(begin))
 }

@@ -20,7 +20,7 @@ impl LeaderHistory {
         self.leader = self.leader.wrapping_add(1);
     }
 
-    pub(super) fn note_fetched(&mut self, set: &[u8]) {
+    pub(super) fn record_fetched(&mut self, set: &[u8]) {
         self.last_batch = LastBatch::after(set, self.last_batch);
     }
 
@@ -49,24 +49,37 @@ impl LeaderHistory {
     }
 }
 
-impl PartitionTopicInfo {
+/// Keeps the position of a partition valid when its leader changes.
+pub(crate) struct Leaders<'a> {
+    pub(super) info: &'a PartitionTopicInfo,
+}
+
+impl Leaders<'_> {
+    /// Records that the leader may have changed.
+    pub(crate) fn record_change(&self) {
+        let mut fetching = self.info.fetching.lock();
+        fetching.leaders.add();
+        // After an unclean election the log has other entries.
+        fetching.damage.entry_start = None;
+    }
+
     /// Continues at `offset`, where the leader's log diverges from the fetched messages. Returns `false` when outdated.
     ///
     /// Also drops the queue and fetches it again up to `offset`. Otherwise a commit could pass `offset` before the
     /// stream does.
     pub(crate) fn truncate(&self, offset: i64, position: &UnverifiedPosition) -> bool {
-        let fetching = self.fetching.lock();
-        if !self.is_current(position.epoch) || fetching.fetched != Some(position.offset) {
+        let fetching = self.info.fetching.lock();
+        if !self.info.is_current(position.epoch) || fetching.fetched != Some(position.offset) {
             return false;
         }
-        let consumed = self.marked(&fetching);
+        let consumed = self.info.marked(&fetching);
         let next = consumed.map_or(offset, |consumed| consumed.min(offset));
-        self.move_to(fetching, next, false)
+        self.info.move_to(fetching, next, false)
     }
 
-    /// Notes that the leader's log has everything before `position`.
+    /// Records that the leader's log has everything before `position`.
     pub(crate) fn set_verified(&self, position: &UnverifiedPosition) {
-        let mut fetching = self.fetching.lock();
+        let mut fetching = self.info.fetching.lock();
         // A late response of the previous leader may have moved the position.
         if fetching.fetched == Some(position.offset) {
             fetching.leaders.verified = position.leader;

@@ -4,7 +4,7 @@ use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
 
 /// The committed offsets of a partition.
 #[derive(Debug)]
-pub(super) struct Commits {
+pub(super) struct CommitHistory {
     /// The last committed offset, and the consumed offset at that time.
     last: Option<(i64, Option<i64>)>,
     /// The last offset that is known to be stored.
@@ -22,7 +22,7 @@ pub(crate) enum Successor {
     Exists,
 }
 
-impl Commits {
+impl CommitHistory {
     pub(super) fn new(stored: Option<i64>) -> Self {
         Self {
             last: stored.map(|offset| (offset, stored)),
@@ -40,6 +40,10 @@ impl Commits {
         self.last = self.last.map(back);
     }
 
+    pub(super) fn is_deleted(&self) -> bool {
+        self.successor.is_some()
+    }
+
     pub(super) fn stored(&self) -> Option<i64> {
         self.stored
     }
@@ -51,27 +55,32 @@ impl Commits {
     }
 }
 
-impl PartitionTopicInfo {
+/// Decides which offsets of a partition may be committed.
+pub(crate) struct Commits<'a> {
+    pub(super) info: &'a PartitionTopicInfo,
+}
+
+impl Commits<'_> {
     /// Returns the next offset to commit: the consumed one, but not less than the last commit at the same position.
-    pub(crate) fn to_commit(&self) -> Option<i64> {
-        let mut fetching = self.fetching.lock();
+    pub(crate) fn next_offset(&self) -> Option<i64> {
+        let mut fetching = self.info.fetching.lock();
         match fetching.commits.successor {
             None => {}
             Some(Successor::Missing) => return None,
             Some(Successor::Exists) => return Some(0),
         }
-        let consumed = self.consumed_of(&fetching);
+        let consumed = self.info.consumed_of(&fetching);
         let offset = consumed.max(fetching.commits.least(consumed))?;
         fetching.commits.last = Some((offset, consumed));
         Some(offset)
     }
 
     /// Allows the application to commit `offset`, or returns the reason against it.
-    pub(crate) fn allow_commit(&self, offset: i64) -> Result<(), String> {
-        let mut fetching = self.fetching.lock();
-        let consumed = self.consumed_of(&fetching);
+    pub(crate) fn allow(&self, offset: i64) -> Result<(), String> {
+        let mut fetching = self.info.fetching.lock();
+        let consumed = self.info.consumed_of(&fetching);
         let Fetching { commits, .. } = &mut *fetching;
-        let partition = &self.topic_partition;
+        let partition = &self.info.topic_partition;
         match commits.least(consumed) {
             _ if commits.successor.is_some() => Err(format!("{partition} was deleted")),
             Some(committed) if committed > offset => Err(format!(
@@ -84,28 +93,24 @@ impl PartitionTopicInfo {
         }
     }
 
-    /// Notes that a commit stored `offset`.
-    pub(crate) fn note_committed(&self, offset: i64) {
-        self.fetching.lock().commits.stored = Some(offset);
+    /// Records that a commit stored `offset`.
+    pub(crate) fn set_stored(&self, offset: i64) {
+        self.info.fetching.lock().commits.stored = Some(offset);
     }
 
     /// Whether the consumed offset is stored.
     pub(crate) fn is_committed(&self) -> bool {
-        let fetching = self.fetching.lock();
-        self.consumed_of(&fetching) == fetching.commits.stored
+        let fetching = self.info.fetching.lock();
+        self.info.consumed_of(&fetching) == fetching.commits.stored
     }
 
     /// Whether the topic was deleted.
     pub(crate) fn is_deleted(&self) -> bool {
-        self.is_deleted_in(&self.fetching.lock())
+        self.info.fetching.lock().commits.is_deleted()
     }
 
-    pub(super) fn is_deleted_in(&self, fetching: &Fetching) -> bool {
-        fetching.commits.successor.is_some()
-    }
-
-    /// Notes that the topic was deleted. Called before the last commit of a revoked partition.
+    /// Records that the topic was deleted. Called before the last commit of a revoked partition.
     pub(crate) fn end_topic(&self, successor: Successor) {
-        self.fetching.lock().commits.successor = Some(successor);
+        self.info.fetching.lock().commits.successor = Some(successor);
     }
 }

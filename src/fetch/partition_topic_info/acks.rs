@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use crate::fetch::partition_topic_info::reminding::REPORT_INTERVAL;
-use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
+use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo, REPORT_INTERVAL};
 
 /// Offset of a message, and its place in the buffer.
 ///
@@ -67,26 +66,31 @@ impl Unacknowledged {
     }
 }
 
-impl PartitionTopicInfo {
-    /// Notes that the stream returns a message. Returns whether it may return another one.
-    pub(crate) fn add_unacknowledged(&self, message: MessageId, epoch: u64, at: Instant) -> bool {
-        let mut fetching = self.fetching.lock();
-        if self.epoch.load(Ordering::Relaxed) != epoch {
+/// Tracks the acknowledgements of a partition.
+pub(crate) struct Acks<'a> {
+    pub(super) info: &'a PartitionTopicInfo,
+}
+
+impl Acks<'_> {
+    /// Records that the stream returns a message. Returns whether it may return another one.
+    pub(crate) fn add(&self, message: MessageId, epoch: u64, at: Instant) -> bool {
+        let mut fetching = self.info.fetching.lock();
+        if self.info.epoch.load(Ordering::Relaxed) != epoch {
             // The message was invalidated by a seek.
             return true;
         }
         let returned = Returned { epoch, at };
         let messages = &mut fetching.unacknowledged.messages;
         let is_new = messages.insert(message, returned).is_none();
-        !is_new || self.queue.in_flight().add()
+        !is_new || self.info.queue.in_flight().add()
     }
 
     /// Acknowledges a message. No effect if it was acknowledged before, or after a seek or a release.
     pub(crate) fn acknowledge(&self, message: MessageId, epoch: u64) {
-        if !self.queue.in_flight().accept_ack() {
-            return self.queue.nudge();
+        if !self.info.queue.in_flight().accept_ack() {
+            return self.info.queue.nudge();
         }
-        let mut fetching = self.fetching.lock();
+        let mut fetching = self.info.fetching.lock();
         let messages = &mut fetching.unacknowledged.messages;
         let returned = messages.get(&message);
         if returned.is_none_or(|returned| returned.epoch != epoch) {
@@ -98,7 +102,7 @@ impl PartitionTopicInfo {
 
     /// Takes back a message of a discarded batch.
     pub(crate) fn discard(&self, message: MessageId) {
-        let unacknowledged = &mut self.fetching.lock().unacknowledged;
+        let unacknowledged = &mut self.info.fetching.lock().unacknowledged;
         if unacknowledged.messages.remove(&message).is_some() {
             let first = unacknowledged.discarded.unwrap_or(i64::MAX);
             unacknowledged.discarded = Some(first.min(message.0));
@@ -108,22 +112,22 @@ impl PartitionTopicInfo {
 
     /// Forgets all messages, because the partition is released. The last commit does not pass them.
     pub(crate) fn release(&self) {
-        let mut fetching = self.fetching.lock();
+        let mut fetching = self.info.fetching.lock();
         if fetching.unacknowledged.len() > 0 || fetching.unacknowledged.discarded.is_some() {
-            fetching.base = self.consumed_of(&fetching);
-            self.epoch.fetch_add(1, Ordering::AcqRel);
+            fetching.base = self.info.consumed_of(&fetching);
+            self.info.epoch.fetch_add(1, Ordering::AcqRel);
         }
-        self.forget_unacknowledged(&mut fetching);
+        self.forget(&mut fetching);
     }
 
-    pub(super) fn forget_unacknowledged(&self, fetching: &mut Fetching) {
+    pub(super) fn forget(&self, fetching: &mut Fetching) {
         let forgotten = std::mem::take(&mut fetching.unacknowledged);
         self.remove_in_flight(forgotten.len());
     }
 
     fn remove_in_flight(&self, messages: usize) {
-        if self.queue.in_flight().remove(messages) {
-            self.queue.nudge();
+        if self.info.queue.in_flight().remove(messages) {
+            self.info.queue.nudge();
         }
     }
 }

@@ -1,0 +1,38 @@
+//! The handles that the fetchers and the leader finder share.
+
+use std::sync::Arc;
+
+use crossbeam_channel::Sender;
+
+use crate::config::ConsumerConfig;
+use crate::context::Context;
+use crate::events::Event;
+use crate::fetch::buffer_pool::BufferPool;
+use crate::fetch::leaderless_partitions::LeaderlessPartitions;
+use crate::net::ClusterMetadata;
+use crate::stats::Stats;
+
+/// Shared by all fetchers of a connector.
+#[derive(Clone)]
+pub(crate) struct FetchContext {
+    pub(crate) connector: Context,
+    pub(crate) pool: Arc<BufferPool>,
+    pub(crate) metadata: Arc<ClusterMetadata>,
+    pub(crate) leaderless: Arc<LeaderlessPartitions>,
+    /// Receives a message whenever start offsets were found.
+    pub(crate) positions_found: Sender<()>,
+}
+
+impl FetchContext {
+    pub(super) fn config(&self) -> &ConsumerConfig {
+        &self.connector.config
+    }
+
+    pub(super) fn stats(&self) -> &Stats {
+        &self.connector.stats
+    }
+
+    pub(super) fn report(&self, event: Event) {
+        self.connector.events.send(event);
+    }
+}

@@ -1,0 +1,301 @@
+//! Processes a fetch response while it arrives.
+
+use std::sync::Arc;
+
+use crate::error::{ErrorCode, StreamError};
+use crate::fetch::buffer_pool::PooledBuffer;
+use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::fetch_failure::FetchFailure;
+use crate::fetch::fetch_position::Verdict;
+use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::queue_entry::Chunk;
+use crate::fetch::requested_partitions::{RequestedPartition, RequestedPartitions};
+use crate::net::{Absence, means_stale};
+use crate::protocol::{
+    AbortedTransactions, Arrival, CorruptReason, FetchSink, IsolationLevel, PartitionHeader, SetEnd,
+};
+
+/// The result of a response, for the fetcher.
+#[derive(Default)]
+pub(super) struct PartitionResults {
+    /// Partitions that put a chunk into a queue.
+    pub(super) delivered: Vec<Arc<PartitionTopicInfo>>,
+    /// Partitions for the leader finder, with the reason.
+    pub(super) failed: Vec<(Arc<PartitionTopicInfo>, FetchFailure)>,
+    /// Partitions whose offset is outside the log, with their epoch.
+    pub(super) out_of_range: Vec<(Arc<PartitionTopicInfo>, u64)>,
+    /// Partitions without new messages.
+    empty: Vec<RequestedPartition>,
+    /// Whether any partition had data.
+    is_filled: bool,
+}
+
+impl PartitionResults {
+    /// Whether the response contained nothing.
+    pub(super) fn is_empty(&self) -> bool {
+        !self.is_filled
+            && self.delivered.is_empty()
+            && self.failed.is_empty()
+            && self.out_of_range.is_empty()
+    }
+}
+
+/// Puts the messages of a response into the queues of their streams while they arrive.
+pub(super) struct ResponseSink<'a> {
+    context: &'a FetchContext,
+    requested: &'a RequestedPartitions,
+    results: PartitionResults,
+    /// The capacity of the buffer for the message set that arrives now.
+    capacity: usize,
+    /// The checks of that set.
+    arrival: Option<Arrival>,
+}
+
+impl<'a> ResponseSink<'a> {
+    pub(super) fn new(requested: &'a RequestedPartitions, context: &'a FetchContext) -> Self {
+        Self {
+            context,
+            requested,
+            results: PartitionResults::default(),
+            capacity: 0,
+            arrival: None,
+        }
+    }
+
+    /// Completes the result. `absence` explains missing partitions, and is `None` if the request failed.
+    pub(super) fn finish(mut self, absence: Option<Absence>) -> PartitionResults {
+        let has_response = matches!(absence, Some(Absence::Failed | Absence::Unchanged));
+        for requested in self.requested.take_all() {
+            match absence {
+                Some(Absence::Failed) => {
+                    self.context.metadata.request_refresh();
+                    let failure = FetchFailure::from("missing in the response");
+                    self.results.failed.push((requested.info, failure));
+                }
+                Some(Absence::Unchanged) => {
+                    let high_watermark = requested.info.high_watermark();
+                    self.no_messages(requested, high_watermark);
+                }
+                Some(Absence::Throttled) | None => {}
+            }
+        }
+        let is_complete = has_response && !self.results.is_filled;
+        for requested in std::mem::take(&mut self.results.empty) {
+            requested
+                .info
+                .ending()
+                .record_empty(requested.offset, requested.epoch, is_complete);
+        }
+        self.results
+    }
+
+    fn refused(&mut self, requested: RequestedPartition, code: ErrorCode) {
+        if code == ErrorCode::OffsetOutOfRange {
+            self.results
+                .out_of_range
+                .push((requested.info, requested.epoch));
+        } else {
+            if means_stale(code) {
+                self.context.metadata.request_refresh();
+            }
+            let failure = FetchFailure::new(code, reason(code));
+            self.results.failed.push((requested.info, failure));
+        }
+    }
+
+    fn fetched(
+        &mut self,
+        mut requested: RequestedPartition,
+        header: PartitionHeader,
+        mut set: Vec<u8>,
+    ) {
+        let high_watermark = header.high_watermark;
+        // With `read_uncommitted`, the application gets aborted messages, too.
+        let (readable, aborted) = match self.context.config().isolation_level() {
+            IsolationLevel::ReadCommitted => (
+                header.last_stable_offset.or(high_watermark),
+                header.aborted_transactions.unwrap_or_default(),
+            ),
+            IsolationLevel::ReadUncommitted => (high_watermark, Vec::new()),
+        };
+        let aborted = AbortedTransactions::new(aborted);
+        requested.info.ending().set_readable(readable);
+        let passed = requested.info.bad_messages().pass_damage(
+            requested.offset,
+            requested.epoch,
+            &set,
+            readable,
+        );
+        let Some((position, begin)) = passed else {
+            self.results.is_filled = true;
+            return;
+        };
+        set.drain(..begin);
+        let expected = if begin > 0 {
+            position
+        } else {
+            requested.offset
+        };
+        let arrival = self.arrival.take().filter(|_| begin == 0);
+        let arrival = arrival.unwrap_or_else(|| Arrival::new(expected, high_watermark, set.len()));
+        let (outline, checked) = arrival.finish(&set);
+        requested.offset = position;
+        if let Some(reason) = requested.info.bad_messages().take_misplaced(position, &set) {
+            self.results.is_filled = true;
+            return requested.stop_at_damage(&[], reason);
+        }
+        self.results.is_filled |= !set.is_empty();
+        if !set.is_empty() {
+            let bytes = set.len().saturating_add(checked.bytes());
+            let bytes = bytes.saturating_add(aborted.bytes());
+            requested.info.estimate().update(bytes);
+        }
+        let Some(last) = outline.last_offset else {
+            return self.no_valid_entry(requested, high_watermark, outline.end, &set);
+        };
+        // The next fetch begins with the entry that is cut off here.
+        set.truncate(outline.valid_bytes);
+        let set = PooledBuffer::checked(set, checked, &self.context.pool);
+        let next = last.saturating_add(1);
+        if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = &outline.end
+            && last < expected
+        {
+            requested
+                .info
+                .bad_messages()
+                .set_misplaced(next, reason.to_string());
+        }
+        let chunk = Chunk {
+            begins_entry: false,
+            info: requested.info,
+            epoch: requested.epoch,
+            fetch_offset: requested.offset,
+            // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
+            high_watermark: high_watermark.map(|end| end.max(next)),
+            message_set: set,
+            aborted,
+            charge: requested.charge,
+        };
+        self.deliver(chunk, next);
+    }
+
+    /// Handles a message set that does not begin with a complete and valid entry.
+    fn no_valid_entry(
+        &mut self,
+        requested: RequestedPartition,
+        high_watermark: Option<i64>,
+        end: SetEnd,
+        set: &[u8],
+    ) {
+        match end {
+            SetEnd::Whole | SetEnd::Filler => self.no_messages(requested, high_watermark),
+            SetEnd::Cut { needed, .. } => {
+                let needed = needed.and_then(|bytes| u64::try_from(bytes).ok());
+                let error = StreamError::TooLarge {
+                    topic_partition: requested.info.topic_partition().clone(),
+                    offset: requested.offset,
+                    fetch_size: self.context.config().fetch_message_max_bytes(),
+                    needed,
+                };
+                requested.stop(set, error);
+            }
+            SetEnd::TooShort { size, least, .. } => {
+                self.corrupt(requested, set, &CorruptReason::EntrySize { size, least });
+            }
+            SetEnd::Corrupt(reason) => self.corrupt(requested, set, &reason),
+        }
+    }
+
+    /// Handles a response without messages. Before the end of the log, other partitions have used it up.
+    fn no_messages(&mut self, requested: RequestedPartition, high_watermark: Option<i64>) {
+        if high_watermark.is_none_or(|end| end <= requested.offset) {
+            requested.info.estimate().update(0);
+        }
+        requested.info.set_high_watermark(high_watermark);
+        self.results.empty.push(requested);
+    }
+
+    fn deliver(&mut self, mut chunk: Chunk, next: i64) {
+        if !chunk.charge.settle(chunk.bytes()) {
+            // There is no room for more than expected. The next request reserves enough.
+            return;
+        }
+        let bytes = chunk.message_set.len();
+        let info = Arc::clone(&chunk.info);
+        if info.enqueue(chunk, next) {
+            self.context.stats().chunks.increment();
+            self.context
+                .stats()
+                .bytes
+                .add(u64::try_from(bytes).unwrap_or(0));
+            self.results.delivered.push(info);
+        }
+    }
+
+    /// Handles damage at the position itself, where `set` begins.
+    ///
+    /// Fetches it again after a pause, and reports it if it is still damaged.
+    fn corrupt(&mut self, requested: RequestedPartition, set: &[u8], reason: &CorruptReason) {
+        let reason = reason.to_string();
+        match requested.info.bad_messages().suspect(
+            requested.offset,
+            requested.offset,
+            requested.epoch,
+        ) {
+            Verdict::FetchAgain => self.results.failed.push((requested.info, reason.into())),
+            Verdict::Confirmed => requested.stop_at_damage(set, reason),
+        }
+    }
+}
+
+impl FetchSink for ResponseSink<'_> {
+    fn buffer(&mut self, _topic: &str, _partition: i32, size: usize) -> Vec<u8> {
+        self.arrival = None;
+        let fetch_size = usize::try_from(self.context.config().fetch_message_max_bytes());
+        self.capacity = size.min(fetch_size.unwrap_or(0));
+        self.context.pool.take(self.capacity)
+    }
+
+    fn arriving(&mut self, topic: &str, partition: i32, header: &PartitionHeader, front: &[u8]) {
+        if self.arrival.is_none() {
+            let offset = self.requested.offset(topic, partition);
+            let arrival = |offset| Arrival::new(offset, header.high_watermark, self.capacity);
+            self.arrival = offset.map(arrival);
+        }
+        if let Some(arrival) = &mut self.arrival {
+            arrival.advance(front);
+        }
+    }
+
+    fn partition(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: PartitionHeader,
+        message_set: Vec<u8>,
+    ) {
+        let Some(requested) = self.requested.take(topic, partition) else {
+            log::debug!("dropped a response for {topic}/{partition}: moved or not requested");
+            return;
+        };
+        match header.error {
+            Some(code) => self.refused(requested, code),
+            None => self.fetched(requested, header, message_set),
+        }
+    }
+}
+
+/// Describes why the broker returned no messages, with the cause if a retry cannot help.
+fn reason(code: ErrorCode) -> String {
+    let remedy = match code {
+        ErrorCode::UnsupportedVersion => {
+            "its messages would have to be converted for this version of Fetch, and \
+             message.downconversion.enable is false"
+        }
+        ErrorCode::UnsupportedCompressionType => {
+            "its messages are compressed with zstd, which only Fetch 10 and later carry"
+        }
+        code => return code.to_string(),
+    };
+    format!("{code}: {remedy}")
+}
