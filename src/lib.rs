@@ -72,7 +72,7 @@ mod zk;
 #[cfg(doctest)]
 mod documents {
     #[doc = include_str!("../docs/migration.md")]
-    struct Migration;
+    struct MigrationGuide;
     #[doc = include_str!("../README.md")]
     struct Readme;
 }

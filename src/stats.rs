@@ -118,8 +118,8 @@ pub struct PartitionStats {
 impl PartitionStats {
     /// Returns the high watermark minus the fetched offset, at least 0 (`ConsumerLag` in Kafka).
     pub fn lag(&self) -> Option<u64> {
-        let behind = self.high_watermark?.saturating_sub(self.fetched?);
-        Some(u64::try_from(behind).unwrap_or(0))
+        let lag = self.high_watermark?.saturating_sub(self.fetched?);
+        Some(u64::try_from(lag).unwrap_or(0))
     }
 }
 

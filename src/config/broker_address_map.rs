@@ -87,9 +87,10 @@ fn pair(entry: &str) -> Option<(BrokerAddress, BrokerAddress)> {
 fn address(text: &str) -> Option<BrokerAddress> {
     let text = text.trim();
     let address: BrokerAddress = text.parse().ok()?;
-    let is_good = match text.starts_with('[') {
-        true => is_ipv6(&address.host),
-        false => address.host.chars().all(is_name_character),
+    let is_good = if text.starts_with('[') {
+        is_ipv6(&address.host)
+    } else {
+        address.host.chars().all(is_name_character)
     };
     (is_good && address.port > 0).then_some(address)
 }

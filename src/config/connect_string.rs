@@ -78,9 +78,10 @@ fn parse_host(text: &str) -> Result<BrokerAddress, Error> {
         }
     };
     if !text.starts_with('[') && port.is_some_and(|port| port.contains(':')) {
-        return Err(malformed(match is_ipv6(text) {
-            true => "an IPv6 address needs brackets",
-            false => "not host:port; separate hosts by commas",
+        return Err(malformed(if is_ipv6(text) {
+            "an IPv6 address needs brackets"
+        } else {
+            "not host:port; separate hosts by commas"
         }));
     }
     let is_illegal = |c: char| c.is_whitespace() || c.is_control() || matches!(c, '[' | ']');

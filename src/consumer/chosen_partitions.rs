@@ -36,17 +36,19 @@ impl ChosenPartitions {
         for partition in partitions {
             check_topic(partition.topic())?;
             if partition.partition() < 0 {
-                return Err(refused(format!("the number of {partition} is negative")));
+                return Err(refused(format!(
+                    "{partition} has a negative partition number"
+                )));
             }
             if let Some(twice) = chosen.replace(partition) {
-                return Err(refused(format!("{twice} is named twice")));
+                return Err(refused(format!("{twice} is listed twice")));
             }
         }
         if chosen.is_empty() {
-            return Err(refused(String::from("none is named")));
+            return Err(refused(String::from("the list is empty")));
         }
         if streams == 0 {
-            return Err(refused(String::from("there is no stream for them")));
+            return Err(refused(String::from("no streams; request at least one")));
         }
         Ok(Self {
             partitions: chosen.into_iter().collect(),
@@ -201,14 +203,14 @@ mod tests {
     #[test]
     fn rejects_an_invalid_choice_of_partitions() {
         for (partitions, streams, part) in [
-            (&[][..], 1, "none is named"),
+            (&[][..], 1, "the list is empty"),
             (&[("orders", 0)], 0, "no stream"),
             (&[("orders", -1)], 1, "orders/-1"),
             (&[("or/ders", 0)], 1, "`or/ders`"),
             (
                 &[("orders", 0), ("orders", 0)],
                 1,
-                "orders/0 is named twice",
+                "orders/0 is listed twice",
             ),
         ] {
             let refusal = refusal(partitions, streams);

@@ -271,9 +271,10 @@ impl ConsumerConnector {
             return Ok(stop);
         }
         let stop = parts.closed.signal();
-        match stop.is_stopped() {
-            true => Err(Error::Closed),
-            false => Ok(stop),
+        if stop.is_stopped() {
+            Err(Error::Closed)
+        } else {
+            Ok(stop)
         }
     }
 }

@@ -122,13 +122,15 @@ impl ConsumerConnector {
             )));
         }
         let owned = self.core.parts.committer.owned();
-        match owned
+        if !owned
             .info(topic_partition)
             .is_some_and(|info| info.seek(offset))
         {
-            true => Ok(()),
-            false => Err(refused(format!("{topic_partition} is not owned here"))),
+            return Err(refused(format!(
+                "{topic_partition} is not owned by this consumer"
+            )));
         }
+        Ok(())
     }
 
     /// Continues after the bad message that stops a partition. Works from any thread.
@@ -196,7 +198,7 @@ impl ConsumerConnector {
             let owned = owned.filter(|owned| !owned.info.is_revoked());
             let owned = owned.ok_or_else(|| Error::InvalidArgument {
                 name: call,
-                reason: format!("{partition} is not owned here"),
+                reason: format!("{partition} is not owned by this consumer"),
             })?;
             Ok(Arc::clone(&owned.info))
         };
@@ -214,7 +216,9 @@ fn check_time((partition, time): (&TopicPartition, &OffsetTime)) -> Result<(), E
     };
     check_topic(partition.topic())?;
     match time {
-        _ if partition.partition() < 0 => refused(format!("the number of {partition} is negative")),
+        _ if partition.partition() < 0 => {
+            refused(format!("{partition} has a negative partition number"))
+        }
         OffsetTime::Timestamp(time) if *time < 0 => {
             refused(format!("{time} ms for {partition} is negative"))
         }

@@ -67,9 +67,10 @@ impl TopicRegistry {
     pub(crate) fn watch_partitions(&self, topics: &[String]) -> Result<TopicPartitions, Error> {
         let read = || TopicPartitions::read(topics, self.zk.watch_data_all(&paths(topics)));
         let first = read()?;
-        match first.unusable.is_empty() {
-            true => Ok(first),
-            false => read(),
+        if first.unusable.is_empty() {
+            Ok(first)
+        } else {
+            read()
         }
     }
 

@@ -322,12 +322,13 @@ impl EmbeddedCluster {
     ///
     /// Fails if there is no message at `offset`.
     pub fn corrupt(&self, topic: &str, partition: i32, offset: i64) -> Result<(), Error> {
-        match self.change(topic, partition, |it| it.corrupt(offset))? {
-            true => Ok(()),
-            false => Err(Error::InvalidArgument {
+        if self.change(topic, partition, |it| it.corrupt(offset))? {
+            Ok(())
+        } else {
+            Err(Error::InvalidArgument {
                 name: "offset",
                 reason: format!("{topic}/{partition} has no message at {offset}, or no leader"),
-            }),
+            })
         }
     }
 
@@ -411,11 +412,12 @@ impl EmbeddedCluster {
 }
 
 fn check_new(topic: &str, is_new: bool) -> Result<(), Error> {
-    match is_new {
-        true => Ok(()),
-        false => Err(Error::InvalidArgument {
+    if is_new {
+        Ok(())
+    } else {
+        Err(Error::InvalidArgument {
             name: "topic",
             reason: format!("{topic} exists already"),
-        }),
+        })
     }
 }

@@ -373,7 +373,7 @@ impl Drop for HandOffOnPanic<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::fetch::tests::Bench;
+    use crate::fetch::tests::FetchHarness;
     use crate::fetch::{ChunkQueue, LeaderlessPartitions};
     use crate::net::fake_broker::closed_port;
 
@@ -385,7 +385,7 @@ mod tests {
     }
 
     /// Returns a fetcher of `info` that does not run.
-    fn fetcher_of(info: Arc<PartitionTopicInfo>, bench: &Bench) -> Fetcher {
+    fn fetcher_of(info: Arc<PartitionTopicInfo>, harness: &FetchHarness) -> Fetcher {
         let address = closed_port();
         let (wake, woken) = bounded(1);
         let consumer = SimpleConsumer::new(address.clone(), SimpleConsumerOptions::default());
@@ -401,29 +401,29 @@ mod tests {
             woken,
             context: FetchContext {
                 leaderless: LeaderlessPartitions::new(),
-                ..bench.context.clone()
+                ..harness.context.clone()
             },
         }
     }
 
     #[test]
     fn ignores_the_failure_of_a_partition_that_has_moved() {
-        let bench = Bench::start(&[], []);
+        let harness = FetchHarness::start(&[], []);
         let (moved, present) = (info(0), info(1));
-        let fetcher = fetcher_of(Arc::clone(&present), &bench);
+        let fetcher = fetcher_of(Arc::clone(&present), &harness);
         let failed = [moved, Arc::clone(&present)].map(|info| (info, "refused".into()));
         fetcher.release(failed.into());
-        assert_eq!(bench.await_failed(), [present.topic_partition().clone()]);
+        assert_eq!(harness.await_failed(), [present.topic_partition().clone()]);
         assert_eq!(fetcher.context.leaderless.snapshot().len(), 1);
     }
 
     #[test]
     fn leader_finder_gets_the_partitions_after_a_panic() {
         // Kafka 0.8.2.2: a fetcher that died kept its partitions.
-        let bench = Bench::start(&[], []);
+        let harness = FetchHarness::start(&[], []);
         let info = info(0);
         let of = info.topic_partition().clone();
-        let fetcher = fetcher_of(info, &bench);
+        let fetcher = fetcher_of(info, &harness);
         let leaderless = Arc::clone(&fetcher.context.leaderless);
         let thread = thread::spawn(move || {
             let _hand_off = HandOffOnPanic(&fetcher);

@@ -34,6 +34,7 @@ use crate::thread::{StopSignal, Stopper};
 
 mod ends;
 mod hand_overs;
+mod harness;
 mod hostile;
 mod lookups;
 mod reminders;
@@ -41,393 +42,17 @@ mod sessions;
 mod silence;
 mod turns;
 
-const PATIENCE: Duration = Duration::from_secs(20);
-const TOPIC: &str = "orders";
-
-/// The responses to the next fetches of one partition. Later fetches always return messages.
-type Script = Vec<Result<MessageSet, ErrorCode>>;
-
-/// The state of a cluster of scripted brokers, which all send the same responses.
-#[derive(Default)]
-struct Cluster {
-    scripts: Mutex<HashMap<i32, Script>>,
-    /// Partitions for which Fetch always returns an error.
-    failing: Mutex<HashMap<i32, ErrorCode>>,
-    /// Partitions at the end of their log.
-    silent: Mutex<Vec<i32>>,
-    leaders: Mutex<BTreeMap<i32, i32>>,
-    brokers: Mutex<Vec<Broker>>,
-    /// Requested offsets, with their partition.
-    requested: Mutex<Vec<(i32, i64)>>,
-    /// Version of the brokers' registrations. 1 by default.
-    registration: Mutex<Option<i32>>,
-    /// Partitions for which ListOffsets returns an error instead of offset 500.
-    refused_resets: Mutex<HashMap<i32, ErrorCode>>,
-}
-
-struct Directory(Arc<Cluster>);
-
-impl BrokerDirectory for Directory {
-    fn brokers(&self, _stop: &StopSignal) -> Result<RegisteredBrokers, Error> {
-        let brokers = self.0.brokers.lock().clone();
-        let version = self.0.registration.lock().unwrap_or(1);
-        Ok(RegisteredBrokers::in_version(version, brokers))
-    }
-
-    fn existing_topics(&self, topics: &[String], _stop: &StopSignal) -> Result<Vec<String>, Error> {
-        Ok(topics.to_vec())
-    }
-}
-
-/// A fetcher manager with its partitions, connected to scripted brokers.
-pub(super) struct Bench {
-    cluster: Arc<Cluster>,
-    manager: Arc<FetcherManager>,
-    pub(super) context: FetchContext,
-    events: Events,
-    infos: Vec<Arc<PartitionTopicInfo>>,
-    /// Dropped last.
-    _brokers: Vec<FakeBroker>,
-}
-
-impl Bench {
-    /// Starts one broker that leads a partition per start offset. Each partition has its own queue.
-    pub(super) fn start(
-        starts: &[Option<i64>],
-        scripts: impl IntoIterator<Item = (i32, Script)>,
-    ) -> Self {
-        Self::start_with(starts, scripts, &[])
-    }
-
-    fn start_with(
-        starts: &[Option<i64>],
-        scripts: impl IntoIterator<Item = (i32, Script)>,
-        properties: &[(&str, &str)],
-    ) -> Self {
-        let cluster = Arc::new(Cluster::default());
-        cluster.scripts.lock().extend(scripts);
-        let broker = scripted(&cluster).start();
-        cluster.brokers.lock().push(broker.as_broker(0));
-        Self::start_on(cluster, vec![broker], starts, properties)
-    }
-
-    fn start_on(
-        cluster: Arc<Cluster>,
-        brokers: Vec<FakeBroker>,
-        starts: &[Option<i64>],
-        properties: &[(&str, &str)],
-    ) -> Self {
-        Self::start_on_queue(cluster, brokers, starts, properties, None)
-    }
-
-    /// With `shared_queue`, all partitions share one queue with room for that many bytes.
-    fn start_on_queue(
-        cluster: Arc<Cluster>,
-        brokers: Vec<FakeBroker>,
-        starts: &[Option<i64>],
-        properties: &[(&str, &str)],
-        shared_queue: Option<usize>,
-    ) -> Self {
-        let make = PartitionTopicInfo::new;
-        Self::start_with_infos(cluster, brokers, starts, properties, shared_queue, make)
-    }
-
-    fn start_with_infos(
-        cluster: Arc<Cluster>,
-        brokers: Vec<FakeBroker>,
-        starts: &[Option<i64>],
-        properties: &[(&str, &str)],
-        shared_queue: Option<usize>,
-        make: impl Fn(TopicPartition, Arc<ChunkQueue>, Option<i64>) -> Arc<PartitionTopicInfo>,
-    ) -> Self {
-        let mut config = ConsumerConfig::builder()
-            .zookeeper_connect("unused:2181")
-            .group_id("group")
-            .set("refresh.leader.backoff.ms", "20")
-            .set("fetch.message.max.bytes", "1000")
-            .set("auto.offset.reset", "smallest");
-        for (key, value) in properties {
-            config = config.set(*key, *value);
-        }
-        let config = Arc::new(config.build().unwrap());
-        let (sender, events) = event_channel();
-        let metadata = ClusterMetadata::new(
-            Arc::new(Directory(Arc::clone(&cluster))),
-            ClusterMetadataOptions {
-                client_id: String::from("test"),
-                socket_timeout: config.socket_timeout(),
-                backoff: config.refresh_leader_backoff(),
-                max_age: config.metadata_max_age(),
-                address_map: config.broker_address_map().clone(),
-            },
-        );
-        let context = FetchContext {
-            pool: BufferPool::new(1_000_000),
-            metadata: Arc::new(metadata),
-            leaderless: LeaderlessPartitions::new(),
-            positions_found: bounded(1).0,
-            connector: Context {
-                config: Arc::clone(&config),
-                stats: Arc::default(),
-                events: sender,
-            },
-        };
-        let new_queue = |bytes| ChunkQueue::new(config.queued_max_message_chunks(), bytes);
-        let shared = shared_queue.map(new_queue);
-        let infos: Vec<_> = (0..)
-            .zip(starts)
-            .map(|(partition, start)| {
-                let queue = shared.clone().unwrap_or_else(|| new_queue(1_000_000));
-                let partition = TopicPartition::new(TOPIC, partition);
-                make(partition, queue, *start)
-            })
-            .collect();
-        let manager = FetcherManager::new(context.clone());
-        manager.start(infos.clone()).unwrap();
-        Self {
-            cluster,
-            manager,
-            context,
-            events,
-            infos,
-            _brokers: brokers,
-        }
-    }
-
-    fn take(&self, partition: usize) -> QueueEntry {
-        let deadline = Some(Instant::now() + PATIENCE);
-        loop {
-            match self.infos[partition].queue().take(deadline) {
-                Taken::Entry(entry) => return entry,
-                Taken::Nudged => {}
-                other => panic!("nothing came for partition {partition}: {other:?}"),
-            }
-        }
-    }
-
-    /// Returns the requested offset of the next chunk of a partition.
-    fn next_chunk(&self, partition: usize) -> i64 {
-        match self.take(partition) {
-            QueueEntry::Messages(chunk) => chunk.fetch_offset,
-            other => panic!("no messages: {other:?}"),
-        }
-    }
-
-    /// Skips a bad message like a stream with `on.bad.message=skip`.
-    fn skip(&self, partition: usize) {
-        let info = &self.infos[partition];
-        info.set_reported(&Event::NoBrokers, Instant::now());
-        assert!(info.bad_messages().skip().is_some());
-    }
-
-    fn await_event(&self, is_it: impl Fn(&Event) -> bool) -> Event {
-        let deadline = Instant::now() + PATIENCE;
-        while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            match self.events.next_timeout(left) {
-                Some(event) if is_it(&event) => return event,
-                Some(_) => {}
-                None => break,
-            }
-        }
-        panic!("the event did not come");
-    }
-
-    /// Returns the partitions of the next `FetchFailed`.
-    pub(super) fn await_failed(&self) -> Vec<TopicPartition> {
-        match self.await_event(|event| matches!(event, Event::FetchFailed { .. })) {
-            Event::FetchFailed { partitions, .. } => partitions,
-            other => panic!("{other}"),
-        }
-    }
-
-    fn await_failure(&self, partition: i32) -> String {
-        let failed = TopicPartition::new(TOPIC, partition);
-        let event = self.await_event(
-            |event| matches!(event, Event::FetchFailed { partitions, .. } if partitions.contains(&failed)),
-        );
-        match event {
-            Event::FetchFailed { reason, .. } => reason,
-            other => panic!("{other}"),
-        }
-    }
-
-    /// Waits until partitions have failed `errors` times.
-    fn await_errors(&self, errors: u64) {
-        let deadline = Instant::now() + PATIENCE;
-        while self.context.stats().partition_errors.get() < errors {
-            assert!(Instant::now() < deadline, "no partition fails");
-            std::thread::sleep(Duration::from_millis(1));
-        }
-    }
-
-    fn next_error(&self, partition: usize) -> StreamError {
-        match self.take(partition) {
-            QueueEntry::Halt(halt) => *halt.error,
-            other => panic!("not an error: {other:?}"),
-        }
-    }
-
-    /// Returns the offset of the next bad message, and its error.
-    fn next_bad_message(&self, partition: usize) -> (i64, StreamError) {
-        match self.next_error(partition) {
-            error
-            @ (StreamError::Corrupt { offset, .. } | StreamError::TooLarge { offset, .. }) => {
-                (offset, error)
-            }
-            other => panic!("not a bad message: {other}"),
-        }
-    }
-
-    fn requested(&self, partition: i32) -> Vec<i64> {
-        let requested = self.cluster.requested.lock();
-        let of_it = requested
-            .iter()
-            .filter(|(requested, _)| *requested == partition);
-        of_it.map(|(_, offset)| *offset).collect()
-    }
-}
-
-impl Drop for Bench {
-    fn drop(&mut self) {
-        self.manager.stop();
-        assert!(self.context.leaderless.snapshot().is_empty());
-    }
-}
-
-fn scripted(cluster: &Arc<Cluster>) -> FakeBrokerBuilder {
-    let (of_metadata, of_fetch, of_offsets) = (
-        Arc::clone(cluster),
-        Arc::clone(cluster),
-        Arc::clone(cluster),
-    );
-    FakeBrokerBuilder::default()
-        .respond(move |_: MetadataRequest| of_metadata.metadata())
-        .respond(move |request: FetchRequest| of_fetch.fetch(&request))
-        .respond(move |request: ListOffsetsRequest| of_offsets.list_offsets(&request))
-}
-
-impl Cluster {
-    fn metadata(&self) -> MetadataResponse {
-        let leaders = self.leaders.lock();
-        let partitions = (0..40).map(|partition| PartitionMetadata {
-            error: None,
-            partition,
-            leader: Some(leaders.get(&partition).copied().unwrap_or(0)),
-            replicas: Vec::new(),
-            isr: Vec::new(),
-            offline_replicas: Vec::new(),
-        });
-        MetadataResponse {
-            brokers: self.brokers.lock().clone(),
-            topics: vec![TopicMetadata {
-                error: None,
-                topic: TOPIC.to_owned(),
-                is_internal: false,
-                partitions: partitions.collect(),
-            }],
-            ..MetadataResponse::default()
-        }
-    }
-
-    fn fetch(&self, request: &FetchRequest) -> FetchResponse {
-        let responses = request.partitions.iter().map(|requested| {
-            let partition = requested.topic_partition.partition();
-            self.requested
-                .lock()
-                .push((partition, requested.fetch_offset));
-            let response = self.next_response(partition, requested.fetch_offset);
-            FetchedPartition {
-                topic_partition: requested.topic_partition.clone(),
-                header: PartitionHeader {
-                    error: response.as_ref().err().copied(),
-                    high_watermark: response.is_ok().then_some(1000),
-                    ..PartitionHeader::default()
-                },
-                message_set: response.unwrap_or_default(),
-            }
-        });
-        let partitions: Vec<_> = responses.collect();
-        let is_empty = partitions
-            .iter()
-            .all(|it| it.message_set.is_empty() && it.header.error.is_none());
-        if is_empty && request.min_bytes > 0 {
-            // An empty long poll.
-            std::thread::sleep(request.max_wait);
-        }
-        FetchResponse {
-            partitions,
-            ..FetchResponse::default()
-        }
-    }
-
-    fn next_response(&self, partition: i32, offset: i64) -> Result<MessageSet, ErrorCode> {
-        if let Some(code) = self.failing.lock().get(&partition) {
-            return Err(*code);
-        }
-        if let Some(script) = self.scripts.lock().get_mut(&partition)
-            && !script.is_empty()
-        {
-            return script.remove(0);
-        }
-        if self.silent.lock().contains(&partition) {
-            return Ok(MessageSet::default());
-        }
-        Ok(messages(offset..offset + 2))
-    }
-
-    fn list_offsets(&self, request: &ListOffsetsRequest) -> ListOffsetsResponse {
-        let refused = self.refused_resets.lock();
-        let responses = request.partitions.iter().map(|requested| {
-            let end = match requested.time {
-                OffsetTime::Earliest => 500,
-                OffsetTime::Latest => 1000,
-                OffsetTime::Timestamp(time) => panic!("unexpected request for {time}"),
-            };
-            let error = refused.get(&requested.topic_partition.partition()).copied();
-            PartitionOffsets {
-                topic_partition: requested.topic_partition.clone(),
-                leader_epoch: None,
-                offsets: if error.is_none() {
-                    vec![end]
-                } else {
-                    Vec::new()
-                },
-                timestamp: None,
-                error,
-            }
-        });
-        ListOffsetsResponse {
-            partitions: responses.collect(),
-            ..ListOffsetsResponse::default()
-        }
-    }
-}
-
-fn messages(offsets: std::ops::Range<i64>) -> MessageSet {
-    let mut set = MessageSetBuilder::new();
-    for offset in offsets {
-        set.message(offset, None, Some(b"value")).unwrap();
-    }
-    set.build().unwrap()
-}
-
-/// Returns an entry whose size field is smaller than any message.
-fn broken_framing(offset: i64) -> MessageSet {
-    let mut bytes = offset.to_be_bytes().to_vec();
-    bytes.extend_from_slice(&3_i32.to_be_bytes());
-    bytes.extend_from_slice(&[0; 20]);
-    MessageSet::from(bytes)
-}
+pub(super) use harness::*;
 
 #[test]
 fn forgets_leaders_of_topics_that_are_no_longer_fetched() {
     // Otherwise the metadata of a member with a topic filter would grow with each new topic.
-    let bench = Bench::start(&[Some(0)], []);
-    bench.next_chunk(0);
-    let metadata = &bench.context.metadata;
+    let harness = FetchHarness::start(&[Some(0)], []);
+    harness.next_chunk(0);
+    let metadata = &harness.context.metadata;
     assert!(metadata.view().topic(TOPIC).is_some());
-    bench.manager.stop();
-    bench.manager.start(Vec::new()).unwrap();
+    harness.manager.stop();
+    harness.manager.start(Vec::new()).unwrap();
     let stop = Stopper::new();
     metadata
         .refresh(&[String::from("other")], &stop.signal())
@@ -437,8 +62,8 @@ fn forgets_leaders_of_topics_that_are_no_longer_fetched() {
 
 #[test]
 fn chunks_come_one_after_the_other_and_move_the_position() {
-    let bench = Bench::start(&[Some(0)], []);
-    assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 2, 4]);
+    let harness = FetchHarness::start(&[Some(0)], []);
+    assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 2, 4]);
 }
 
 #[test]
@@ -453,35 +78,35 @@ fn retriable_errors_keep_the_position() {
         ErrorCode::Other(4711),
     ] {
         let script = vec![Ok(messages(7..9)), Err(code)];
-        let bench = Bench::start(&[Some(7), Some(0)], [(0, script)]);
-        assert_eq!(bench.next_chunk(0), 7);
-        assert_eq!(bench.next_chunk(0), 9, "{code}");
-        let mut events = std::iter::from_fn(|| bench.events.next_timeout(Duration::ZERO));
+        let harness = FetchHarness::start(&[Some(7), Some(0)], [(0, script)]);
+        assert_eq!(harness.next_chunk(0), 7);
+        assert_eq!(harness.next_chunk(0), 9, "{code}");
+        let mut events = std::iter::from_fn(|| harness.events.next_timeout(Duration::ZERO));
         let is_reported = events.any(|event| matches!(event, Event::FetchFailed { .. }));
         // An election or a new topic can cause the others.
         assert_eq!(is_reported, !means_stale(code), "{code}");
-        assert_eq!(bench.next_chunk(1), 0, "the other partition continues");
+        assert_eq!(harness.next_chunk(1), 0, "the other partition continues");
     }
 }
 
 #[test]
 fn reports_a_broker_that_is_not_the_leader_after_two_seconds() {
     let began = Instant::now();
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let broker = scripted(&cluster).start();
     cluster.brokers.lock().push(broker.as_broker(0));
     let code = ErrorCode::NotLeaderOrFollower;
     cluster.failing.lock().insert(0, code);
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[]);
-    assert_eq!(bench.await_failure(0), code.to_string());
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
+    assert_eq!(harness.await_failure(0), code.to_string());
     assert!(began.elapsed() >= ELECTION_TIME);
 }
 
 #[test]
 fn a_reset_keeps_queued_messages() {
     let script = vec![Ok(messages(7..9)), Err(ErrorCode::OffsetOutOfRange)];
-    let bench = Bench::start(&[Some(7)], [(0, script)]);
-    let event = bench.await_event(|event| matches!(event, Event::OffsetReset { .. }));
+    let harness = FetchHarness::start(&[Some(7)], [(0, script)]);
+    let event = harness.await_event(|event| matches!(event, Event::OffsetReset { .. }));
     assert!(matches!(
         event,
         Event::OffsetReset {
@@ -491,53 +116,53 @@ fn a_reset_keeps_queued_messages() {
         }
     ));
     assert_eq!(
-        bench.infos[0].consumed(),
+        harness.infos[0].consumed(),
         Some(7),
         "the original jumped here"
     );
-    assert_eq!(bench.next_chunk(0), 7);
-    let QueueEntry::Reposition { offset, .. } = bench.take(0) else {
+    assert_eq!(harness.next_chunk(0), 7);
+    let QueueEntry::Reposition { offset, .. } = harness.take(0) else {
         panic!("no report of the missing offset");
     };
     assert_eq!(offset, 500);
-    assert_eq!(bench.next_chunk(0), 500);
+    assert_eq!(harness.next_chunk(0), 500);
 }
 
 #[test]
 fn a_failed_reset_does_not_delay_other_partitions() {
     // Kafka 0.8.2.2: one failed reset delayed all other partitions.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     cluster
         .refused_resets
         .lock()
         .insert(0, ErrorCode::NotLeaderOrFollower);
     let broker = scripted(&cluster).start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[None, None, None], &[]);
-    assert_eq!((bench.next_chunk(1), bench.next_chunk(2)), (500, 500));
-    assert!(bench.await_failure(0).contains("NotLeaderOrFollower"));
-    bench.cluster.refused_resets.lock().clear();
-    assert_eq!(bench.next_chunk(0), 500);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[None, None, None], &[]);
+    assert_eq!((harness.next_chunk(1), harness.next_chunk(2)), (500, 500));
+    assert!(harness.await_failure(0).contains("NotLeaderOrFollower"));
+    harness.cluster.refused_resets.lock().clear();
+    assert_eq!(harness.next_chunk(0), 500);
 }
 
 #[test]
 fn a_missing_leader_does_not_delay_other_partitions() {
     // Kafka 0.8.2.2: one failed offset request delayed all other partitions.
     // KAFKA-580: partitions were dropped, and old ones were fetched.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     cluster.leaders.lock().insert(0, 99);
     let broker = scripted(&cluster).start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0); 3], &[]);
-    assert_eq!((bench.next_chunk(1), bench.next_chunk(2)), (0, 0));
-    bench.cluster.leaders.lock().clear();
-    assert_eq!(bench.next_chunk(0), 0);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0); 3], &[]);
+    assert_eq!((harness.next_chunk(1), harness.next_chunk(2)), (0, 0));
+    harness.cluster.leaders.lock().clear();
+    assert_eq!(harness.next_chunk(0), 0);
 }
 
 #[test]
 fn a_missing_offset_without_reset_stops_only_its_partition() {
     let out_of_range = || vec![Err(ErrorCode::OffsetOutOfRange)];
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     cluster.scripts.lock().extend([
         (0, out_of_range()),
         (2, out_of_range()),
@@ -549,69 +174,69 @@ fn a_missing_offset_without_reset_stops_only_its_partition() {
     cluster.brokers.lock().push(broker.as_broker(0));
     let starts = [Some(7), None, Some(8), Some(600), Some(700)];
     let none = [("auto.offset.reset", "none")];
-    let bench = Bench::start_on(cluster, vec![broker], &starts, &none);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &starts, &none);
     let reported = [
         (0, Some(7), Some(500..1000)),
         (1, None, Some(500..1000)),
         (2, Some(8), None),
     ];
     for (partition, expected, range) in reported {
-        let StreamError::NoOffset { offset, log, .. } = bench.next_error(partition) else {
+        let StreamError::NoOffset { offset, log, .. } = harness.next_error(partition) else {
             panic!("no report of the missing offset");
         };
         assert_eq!((offset, log), (expected, range), "partition {partition}");
     }
     // The broker contradicts itself: this offset is within the log. It is fetched again after a pause.
-    assert!(bench.await_failure(3).contains("within the log"));
-    assert_eq!(bench.next_chunk(3), 600);
-    assert_eq!(bench.next_chunk(4), 700);
-    assert_eq!(bench.context.stats().offset_resets.get(), 0);
-    assert_eq!(bench.requested(0), [7], "once");
-    assert!(bench.infos[0].seek(650));
-    assert_eq!(bench.next_chunk(0), 650);
+    assert!(harness.await_failure(3).contains("within the log"));
+    assert_eq!(harness.next_chunk(3), 600);
+    assert_eq!(harness.next_chunk(4), 700);
+    assert_eq!(harness.context.stats().offset_resets.get(), 0);
+    assert_eq!(harness.requested(0), [7], "once");
+    assert!(harness.infos[0].seek(650));
+    assert_eq!(harness.next_chunk(0), 650);
 }
 
 #[test]
 fn requests_exclude_only_paused_partitions() {
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let broker = scripted(&cluster).start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0), Some(0)], &[]);
-    assert_eq!(bench.next_chunk(0), 0);
-    bench.infos[0].pause();
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0), Some(0)], &[]);
+    assert_eq!(harness.next_chunk(0), 0);
+    harness.infos[0].pause();
     // After two more responses, no request from before the pause is left.
     let await_responses = |count: i64| {
         for _ in 0..count {
-            bench.next_chunk(1);
+            harness.next_chunk(1);
         }
     };
     await_responses(4);
-    let requested = bench.requested(0);
+    let requested = harness.requested(0);
     await_responses(20);
-    assert_eq!(bench.requested(0), requested);
-    let fetched = bench.infos[0].fetched();
-    bench.infos[0].resume();
+    assert_eq!(harness.requested(0), requested);
+    let fetched = harness.infos[0].fetched();
+    harness.infos[0].resume();
     await_responses(4);
-    let next = bench.requested(0)[requested.len()];
+    let next = harness.requested(0)[requested.len()];
     assert_eq!(Some(next), fetched, "it continues at its position");
 }
 
 #[test]
 fn a_full_queue_holds_back_its_own_partition_only() {
     // Kafka 0.8.2.2: a full queue blocked the fetcher, and so all streams of the broker.
-    let bench = Bench::start(&[Some(0), Some(0)], []);
+    let harness = FetchHarness::start(&[Some(0), Some(0)], []);
     for round in 0..50 {
-        assert_eq!(bench.next_chunk(1), 2 * round);
+        assert_eq!(harness.next_chunk(1), 2 * round);
     }
-    let held_back = bench.infos[0].queue().len();
+    let held_back = harness.infos[0].queue().len();
     assert_eq!(held_back, 2, "queued.max.message.chunks");
     assert_eq!(
-        bench.requested(0).len(),
+        harness.requested(0).len(),
         held_back,
         "requests only what fits"
     );
     assert_eq!(
-        [0; 5].map(|_| bench.next_chunk(0)),
+        [0; 5].map(|_| harness.next_chunk(0)),
         [0, 2, 4, 6, 8],
         "and continues when read"
     );
@@ -623,34 +248,34 @@ fn reports_a_too_large_message_once_and_waits() {
     let whole = messages(0..1);
     let cut = MessageSet::from(whole.as_bytes()[..20].to_vec());
     let script = vec![Ok(cut.clone()), Ok(cut)];
-    let bench = Bench::start(&[Some(0), Some(0)], [(0, script)]);
-    let (offset, error) = bench.next_bad_message(0);
+    let harness = FetchHarness::start(&[Some(0), Some(0)], [(0, script)]);
+    let (offset, error) = harness.next_bad_message(0);
     let needed = u64::try_from(whole.len()).ok();
     let expected = StreamError::TooLarge {
-        topic_partition: bench.infos[0].topic_partition().clone(),
+        topic_partition: harness.infos[0].topic_partition().clone(),
         offset: 0,
-        fetch_size: bench.context.config().fetch_message_max_bytes(),
+        fetch_size: harness.context.config().fetch_message_max_bytes(),
         needed,
     };
     assert_eq!((offset, error), (0, expected));
     for _ in 0..10 {
-        bench.next_chunk(1);
+        harness.next_chunk(1);
     }
-    assert_eq!(bench.requested(0), [0], "not requested again");
-    bench.cluster.scripts.lock().clear();
-    bench.skip(0);
-    assert_eq!(bench.next_chunk(0), 1);
+    assert_eq!(harness.requested(0), [0], "not requested again");
+    harness.cluster.scripts.lock().clear();
+    harness.skip(0);
+    assert_eq!(harness.next_chunk(0), 1);
 }
 
 #[test]
 fn fetches_broken_framing_again_before_reporting_it() {
     let script = vec![Ok(broken_framing(5)), Ok(broken_framing(5))];
-    let bench = Bench::start(&[Some(5), Some(0)], [(0, script)]);
-    assert!(bench.await_failure(0).contains("claims a size of 3"));
-    let (offset, error) = bench.next_bad_message(0);
+    let harness = FetchHarness::start(&[Some(5), Some(0)], [(0, script)]);
+    assert!(harness.await_failure(0).contains("claims a size of 3"));
+    let (offset, error) = harness.next_bad_message(0);
     assert_eq!(offset, 5);
     assert!(matches!(error, StreamError::Corrupt { .. }));
-    assert_eq!(bench.next_chunk(1), 0);
+    assert_eq!(harness.next_chunk(1), 0);
 }
 
 #[test]
@@ -661,13 +286,13 @@ fn broken_framing_after_sound_messages_costs_none_of_them() {
         Ok(broken_framing(7)),
         Ok(broken_framing(7)),
     ];
-    let bench = Bench::start(&[Some(5)], [(0, script)]);
-    bench.await_failure(0);
-    let QueueEntry::Messages(chunk) = bench.take(0) else {
+    let harness = FetchHarness::start(&[Some(5)], [(0, script)]);
+    harness.await_failure(0);
+    let QueueEntry::Messages(chunk) = harness.take(0) else {
         panic!("the sound ones come first");
     };
     assert!(chunk.info.is_current(chunk.epoch), "to be delivered");
-    assert_eq!(bench.next_bad_message(0).0, 7);
+    assert_eq!(harness.next_bad_message(0).0, 7);
 }
 
 #[test]
@@ -681,9 +306,9 @@ fn fetchers_do_not_decompress_damaged_sets() {
         let mut damaged = set.build().unwrap().as_bytes().to_vec();
         *damaged.last_mut().unwrap() ^= 1;
         let script = vec![Ok(MessageSet::from(damaged))];
-        let bench = Bench::start(&[Some(5)], [(0, script)]);
-        assert_eq!((bench.next_chunk(0), bench.next_chunk(0)), (5, 8));
-        assert_eq!(bench.requested(0)[..2], [5, 8], "{format:?}");
+        let harness = FetchHarness::start(&[Some(5)], [(0, script)]);
+        assert_eq!((harness.next_chunk(0), harness.next_chunk(0)), (5, 8));
+        assert_eq!(harness.requested(0)[..2], [5, 8], "{format:?}");
     }
 }
 
@@ -705,53 +330,57 @@ fn a_batch_beyond_the_log_end_does_not_move_the_position() {
         let set = [boundless_batch(5), messages(7..9)];
         MessageSet::from(set.map(|set| set.as_bytes().to_vec()).concat())
     };
-    let bench = Bench::start(&[Some(5)], [(0, vec![Ok(damaged()), Ok(damaged())])]);
-    let failure = bench.await_failure(0);
+    let harness = FetchHarness::start(&[Some(5)], [(0, vec![Ok(damaged()), Ok(damaged())])]);
+    let failure = harness.await_failure(0);
     assert!(
         failure.contains("claims to end at offset 1000000005, but the next offset is 5"),
         "{failure}"
     );
-    let (offset, error) = bench.next_bad_message(0);
+    let (offset, error) = harness.next_bad_message(0);
     assert_eq!(offset, 5);
     assert!(matches!(error, StreamError::Corrupt { .. }));
-    assert_eq!(bench.requested(0), [5, 5], "no fetch at the claimed offset");
+    assert_eq!(
+        harness.requested(0),
+        [5, 5],
+        "no fetch at the claimed offset"
+    );
 }
 
 #[test]
 fn delivers_messages_before_a_batch_beyond_the_log_end() {
     let sets = [messages(5..7), boundless_batch(7)];
     let both = MessageSet::from(sets.map(|set| set.as_bytes().to_vec()).concat());
-    let bench = Bench::start(&[Some(5)], [(0, vec![Ok(both), Ok(boundless_batch(7))])]);
-    assert_eq!((bench.next_chunk(0), bench.next_chunk(0)), (5, 7));
-    assert_eq!(bench.requested(0)[..3], [5, 7, 7]);
+    let harness = FetchHarness::start(&[Some(5)], [(0, vec![Ok(both), Ok(boundless_batch(7))])]);
+    assert_eq!((harness.next_chunk(0), harness.next_chunk(0)), (5, 7));
+    assert_eq!(harness.requested(0)[..3], [5, 7, 7]);
 }
 
 #[test]
 fn a_response_without_progress_is_a_failure_with_a_pause() {
     // A response that does not advance the position must not cause a busy loop.
     let script = vec![Ok(messages(3..5))];
-    let bench = Bench::start(&[Some(7)], [(0, script)]);
+    let harness = FetchHarness::start(&[Some(7)], [(0, script)]);
     assert!(
-        bench
+        harness
             .await_failure(0)
             .contains("claims to end at offset 3, but the next offset is 7")
     );
-    assert_eq!(bench.next_chunk(0), 7);
+    assert_eq!(harness.next_chunk(0), 7);
 
     let script = vec![Err(ErrorCode::OffsetOutOfRange)];
-    let bench = Bench::start(&[Some(500)], [(0, script)]);
+    let harness = FetchHarness::start(&[Some(500)], [(0, script)]);
     assert!(
-        bench
+        harness
             .await_failure(0)
             .contains("offset 500 is out of range")
     );
-    assert_eq!(bench.next_chunk(0), 500);
+    assert_eq!(harness.next_chunk(0), 500);
 }
 
 #[test]
 fn a_reset_that_leads_out_of_range_is_followed_by_a_pause() {
     // Each reset returns another offset that is out of range. This must not cause a busy loop.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let refused = vec![Err(ErrorCode::OffsetOutOfRange); 4];
     cluster.scripts.lock().insert(0, refused);
     let start = Arc::new(AtomicI64::new(500));
@@ -769,23 +398,23 @@ fn a_reset_that_leads_out_of_range_is_followed_by_a_pause() {
         })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(7)], &[]);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(7)], &[]);
     for offset in 500..503 {
-        let reason = bench.await_failure(0);
+        let reason = harness.await_failure(0);
         assert!(
             reason.contains(&format!("offset {offset} is out of range")),
             "{reason}"
         );
     }
-    assert_eq!(bench.next_chunk(0), 503);
-    assert_eq!(bench.requested(0)[..5], [7, 500, 501, 502, 503]);
+    assert_eq!(harness.next_chunk(0), 503);
+    assert_eq!(harness.requested(0)[..5], [7, 500, 501, 502, 503]);
 }
 
 #[test]
 fn a_valid_response_clears_an_earlier_corrupt_one() {
     // Some old versions of Kafka's consumer stopped fetching after the first corrupt response.
-    let bench = Bench::start(&[Some(0)], [(0, vec![Ok(broken_framing(0))])]);
-    assert_eq!((bench.next_chunk(0), bench.next_chunk(0)), (0, 2));
+    let harness = FetchHarness::start(&[Some(0)], [(0, vec![Ok(broken_framing(0))])]);
+    assert_eq!((harness.next_chunk(0), harness.next_chunk(0)), (0, 2));
 }
 
 #[test]
@@ -793,17 +422,17 @@ fn fetches_an_incomplete_last_entry_again() {
     let mut bytes = messages(0..3).as_bytes().to_vec();
     let whole = bytes.len();
     bytes.extend_from_slice(broken_framing(3).as_bytes());
-    let bench = Bench::start(&[Some(0)], [(0, vec![Ok(MessageSet::from(bytes))])]);
-    let QueueEntry::Messages(chunk) = bench.take(0) else {
+    let harness = FetchHarness::start(&[Some(0)], [(0, vec![Ok(MessageSet::from(bytes))])]);
+    let QueueEntry::Messages(chunk) = harness.take(0) else {
         panic!("the whole entries are delivered");
     };
     assert_eq!(chunk.message_set.len(), whole);
-    assert_eq!(bench.next_chunk(0), 3);
+    assert_eq!(harness.next_chunk(0), 3);
 }
 
 #[test]
 fn the_leader_finder_gets_partitions_missing_in_a_response() {
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let (of_metadata, of_fetch) = (Arc::clone(&cluster), Arc::clone(&cluster));
     let broker = FakeBrokerBuilder::default()
         .respond(move |_: MetadataRequest| of_metadata.metadata())
@@ -817,31 +446,31 @@ fn the_leader_finder_gets_partitions_missing_in_a_response() {
         })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0), Some(0)], &[]);
-    assert_eq!(bench.next_chunk(1), 0);
-    assert!(bench.await_failure(0).contains("missing in the response"));
-    assert_eq!(bench.next_chunk(0), 0);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0), Some(0)], &[]);
+    assert_eq!(harness.next_chunk(1), 0);
+    assert!(harness.await_failure(0).contains("missing in the response"));
+    assert_eq!(harness.next_chunk(0), 0);
 }
 
 #[test]
 fn a_moved_leader_is_followed_and_the_position_kept() {
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let brokers = [scripted(&cluster).start(), scripted(&cluster).start()];
     *cluster.brokers.lock() = vec![brokers[0].as_broker(0), brokers[1].as_broker(1)];
     let script = vec![Ok(messages(0..2)), Err(ErrorCode::NotLeaderOrFollower)];
     cluster.scripts.lock().insert(0, script);
     cluster.leaders.lock().insert(0, 0);
-    let bench = Bench::start_on(Arc::clone(&cluster), brokers.into(), &[Some(0)], &[]);
-    assert_eq!(bench.next_chunk(0), 0);
+    let harness = FetchHarness::start_on(Arc::clone(&cluster), brokers.into(), &[Some(0)], &[]);
+    assert_eq!(harness.next_chunk(0), 0);
     cluster.leaders.lock().insert(0, 1);
-    bench
+    harness
         .await_event(|event| matches!(event, Event::FetchingFrom { broker, .. } if broker.id == 1));
-    assert_eq!(bench.next_chunk(0), 2);
+    assert_eq!(harness.next_chunk(0), 2);
 }
 
 #[test]
 fn a_broken_connection_costs_no_message() {
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let of_metadata = Arc::clone(&cluster);
     let of_fetch = Arc::clone(&cluster);
     let half = move |received: &Received, stream: &mut TcpStream| {
@@ -858,9 +487,9 @@ fn a_broken_connection_costs_no_message() {
         .on::<FetchRequest>(half)
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[]);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
     for round in 0..20 {
-        assert_eq!(bench.next_chunk(0), 2 * round);
+        assert_eq!(harness.next_chunk(0), 2 * round);
     }
 }
 
@@ -869,7 +498,7 @@ fn pauses_before_retrying_a_broker_that_closes_connections() {
     // KAFKA-1461: connection errors were retried without a pause.
     const FAILURES: u32 = 6;
     let backoff = Duration::from_millis(100);
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let of_metadata = Arc::clone(&cluster);
     let broker = FakeBrokerBuilder::default()
         .respond(move |_: MetadataRequest| of_metadata.metadata())
@@ -878,23 +507,23 @@ fn pauses_before_retrying_a_broker_that_closes_connections() {
     cluster.brokers.lock().push(broker.as_broker(0));
     let properties = [("refresh.leader.backoff.ms", "100")];
     let began = Instant::now();
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &properties);
-    bench.await_failure(0);
-    let failures = &bench.context.stats().fetch_failures;
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &properties);
+    harness.await_failure(0);
+    let failures = &harness.context.stats().fetch_failures;
     while failures.get() < FAILURES.into() {
-        assert!(began.elapsed() < PATIENCE, "it is not requested again");
+        assert!(began.elapsed() < TIMEOUT, "it is not requested again");
         std::thread::sleep(Duration::from_millis(1));
     }
     let took = began.elapsed();
     assert!(took >= backoff * (FAILURES - 1), "{took:?}");
-    let next = bench.events.next_timeout(Duration::ZERO);
+    let next = harness.events.next_timeout(Duration::ZERO);
     assert_eq!(next, None, "the same failure is reported once");
 }
 
 #[test]
 fn a_stop_ends_all_waiting_fetchers_at_once() {
     // KAFKA-4319: fetchers were stopped one after the other, each at the end of its wait.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let brokers: Vec<FakeBroker> = (0..4)
         .map(|_| {
             let of_metadata = Arc::clone(&cluster);
@@ -910,14 +539,14 @@ fn a_stop_ends_all_waiting_fetchers_at_once() {
         .collect();
     cluster.leaders.lock().extend((0..4).map(|n| (n, n)));
     let starts = [Some(0); 4];
-    let bench = Bench::start_on(cluster, brokers, &starts, &[]);
+    let harness = FetchHarness::start_on(cluster, brokers, &starts, &[]);
     for id in 0..4 {
-        bench.await_event(
+        harness.await_event(
             |event| matches!(event, Event::FetchingFrom { broker, .. } if broker.id == id),
         );
     }
     let started = Instant::now();
-    bench.manager.stop();
+    harness.manager.stop();
     let took = started.elapsed();
     assert!(
         took < Duration::from_secs(2),
@@ -928,55 +557,55 @@ fn a_stop_ends_all_waiting_fetchers_at_once() {
 #[test]
 fn spreads_partitions_over_fetchers_and_ends_idle_ones() {
     let starts = [Some(0); 4];
-    let bench = Bench::start_with(&starts, [], &[("num.consumer.fetchers", "2")]);
+    let harness = FetchHarness::start_with(&starts, [], &[("num.consumer.fetchers", "2")]);
     for partition in 0..4 {
-        bench.next_chunk(partition);
+        harness.next_chunk(partition);
     }
-    assert_eq!(bench.manager.fetcher_count(), 2);
-    for info in &bench.infos[1..] {
+    assert_eq!(harness.manager.fetcher_count(), 2);
+    for info in &harness.infos[1..] {
         info.revoke();
         info.queue().clear();
     }
     // The leader finder stops idle fetchers after each round.
-    bench
+    harness
         .cluster
         .scripts
         .lock()
         .insert(0, vec![Err(ErrorCode::LeaderNotAvailable)]);
-    let deadline = Instant::now() + PATIENCE;
-    while bench.manager.fetcher_count() != 1 {
-        bench
+    let deadline = Instant::now() + TIMEOUT;
+    while harness.manager.fetcher_count() != 1 {
+        harness
             .cluster
             .scripts
             .lock()
             .insert(0, vec![Err(ErrorCode::LeaderNotAvailable)]);
-        bench.take(0);
+        harness.take(0);
         assert!(Instant::now() < deadline, "the idle fetcher runs on");
     }
 }
 
 #[test]
 fn a_broker_on_another_port_gets_a_new_fetcher() {
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let old = scripted(&cluster).start();
     cluster.brokers.lock().push(old.as_broker(0));
     let new = scripted(&cluster).start();
     let new_broker = new.as_broker(0);
-    let bench = Bench::start_on(Arc::clone(&cluster), vec![new], &[Some(0)], &[]);
-    assert_eq!(bench.next_chunk(0), 0);
+    let harness = FetchHarness::start_on(Arc::clone(&cluster), vec![new], &[Some(0)], &[]);
+    assert_eq!(harness.next_chunk(0), 0);
     *cluster.brokers.lock() = vec![new_broker.clone()];
     drop(old);
-    bench.await_event(
+    harness.await_event(
         |event| matches!(event, Event::FetchingFrom { broker, .. } if *broker == new_broker),
     );
-    let first = bench.next_chunk(0);
-    assert_eq!(bench.next_chunk(0), first + 2);
+    let first = harness.next_chunk(0);
+    assert_eq!(harness.next_chunk(0), first + 2);
 }
 
 #[test]
 fn a_stalled_stream_delays_others_at_most_as_long_as_itself() {
     // A long poll for a silent partition must not delay one whose queue has just been emptied.
-    let bench = Bench::start_with(
+    let harness = FetchHarness::start_with(
         &[Some(0), Some(0)],
         [],
         &[
@@ -984,13 +613,13 @@ fn a_stalled_stream_delays_others_at_most_as_long_as_itself() {
             ("queued.max.message.chunks", "1"),
         ],
     );
-    bench.cluster.silent.lock().push(1);
+    harness.cluster.silent.lock().push(1);
     let started = Instant::now();
     for round in 0..50 {
-        assert_eq!(bench.next_chunk(0), 2 * round);
+        assert_eq!(harness.next_chunk(0), 2 * round);
     }
     assert!(
-        started.elapsed() < PATIENCE,
+        started.elapsed() < TIMEOUT,
         "no request may sit out fetch.wait.max.ms"
     );
 }
@@ -999,15 +628,15 @@ fn a_stalled_stream_delays_others_at_most_as_long_as_itself() {
 fn an_idle_fetcher_pauses_where_brokers_do_not() {
     // With these settings brokers respond at once, which must not cause a busy loop.
     for setting in [("fetch.wait.max.ms", "0"), ("fetch.min.bytes", "0")] {
-        let cluster = Arc::new(Cluster::default());
+        let cluster = Arc::new(ScriptedCluster::default());
         let broker = scripted(&cluster).start();
         cluster.brokers.lock().push(broker.as_broker(0));
         cluster.silent.lock().push(0);
-        let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[setting]);
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[setting]);
         let started = Instant::now();
         let requested = 20;
-        while bench.requested(0).len() < requested {
-            assert!(started.elapsed() < PATIENCE, "it has stopped asking");
+        while harness.requested(0).len() < requested {
+            assert!(started.elapsed() < TIMEOUT, "it has stopped asking");
             std::thread::yield_now();
         }
         // One pause is before the start, and the new partition ends the first one early.
@@ -1017,12 +646,12 @@ fn an_idle_fetcher_pauses_where_brokers_do_not() {
 }
 
 /// Starts one stream with ten partitions, and room for three fetches of full size.
-fn crowded(cluster: &Arc<Cluster>) -> Bench {
+fn crowded(cluster: &Arc<ScriptedCluster>) -> FetchHarness {
     let broker = scripted(cluster).start();
     cluster.brokers.lock().push(broker.as_broker(0));
     let properties = [("queued.max.message.chunks", "100")];
     let starts = [Some(0); 10];
-    Bench::start_on_queue(
+    FetchHarness::start_on_queue(
         Arc::clone(cluster),
         vec![broker],
         &starts,
@@ -1034,23 +663,23 @@ fn crowded(cluster: &Arc<Cluster>) -> Bench {
 #[test]
 fn quiet_partitions_leave_room_for_busy_ones() {
     // A quiet partition must not reserve room for a full fetch.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     cluster.silent.lock().extend(0..9);
-    let bench = crowded(&cluster);
+    let harness = crowded(&cluster);
     for round in 0..50 {
-        assert_eq!(bench.next_chunk(9), 2 * round);
+        assert_eq!(harness.next_chunk(9), 2 * round);
     }
-    let quiet = bench.requested(0).len();
+    let quiet = harness.requested(0).len();
     assert!(quiet >= 3, "requested {quiet} times");
 }
 
 #[test]
 fn a_burst_of_quiet_partitions_loses_nothing() {
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     cluster.silent.lock().extend(0..10);
-    let bench = crowded(&cluster);
-    let deadline = Instant::now() + PATIENCE;
-    while (0..10).any(|partition| bench.requested(partition).len() < 3) {
+    let harness = crowded(&cluster);
+    let deadline = Instant::now() + TIMEOUT;
+    while (0..10).any(|partition| harness.requested(partition).len() < 3) {
         assert!(
             Instant::now() < deadline,
             "not all partitions are requested"
@@ -1067,7 +696,7 @@ fn a_burst_of_quiet_partitions_loses_nothing() {
     cluster.silent.lock().clear();
     let mut next = BTreeMap::from([(0, 0)]);
     while next.len() < 10 {
-        if let QueueEntry::Messages(chunk) = bench.take(0) {
+        if let QueueEntry::Messages(chunk) = harness.take(0) {
             let partition = chunk.info.topic_partition().partition();
             let expected = next.entry(partition).or_insert(0);
             assert_eq!(chunk.fetch_offset, *expected, "partition {partition}");

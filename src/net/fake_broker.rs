@@ -45,11 +45,11 @@ pub(crate) struct FakeBroker {
 
 struct Shared {
     handlers: HashMap<i16, Handler>,
-    state: Mutex<State>,
+    state: Mutex<FakeBrokerState>,
 }
 
 #[derive(Default)]
-struct State {
+struct FakeBrokerState {
     is_closed: bool,
     /// One for each connection so far.
     streams: Vec<TcpStream>,

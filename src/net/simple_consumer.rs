@@ -359,10 +359,12 @@ fn fetch_once(
     if let Some(code) = header.error {
         return Err(channel.refused(FetchRequest::API, code));
     }
-    Ok(match is_incremental {
-        _ if is_emptied_by_quota(&header, sink) => Absence::Throttled,
-        true => Absence::Unchanged,
-        false => Absence::Failed,
+    Ok(if is_emptied_by_quota(&header, sink) {
+        Absence::Throttled
+    } else if is_incremental {
+        Absence::Unchanged
+    } else {
+        Absence::Failed
     })
 }
 

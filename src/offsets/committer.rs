@@ -211,9 +211,10 @@ impl Committer {
 
     /// Fails if the session of the owner nodes has ended, because other members may own the partitions.
     fn check_session(&self, owned: &OwnedPartitions) -> Result<(), Error> {
-        match owned.session.is_some() && owned.session != (self.session)() {
-            true => Err(Error::SessionExpired),
-            false => Ok(()),
+        if owned.session.is_some() && owned.session != (self.session)() {
+            Err(Error::SessionExpired)
+        } else {
+            Ok(())
         }
     }
 

@@ -45,7 +45,7 @@ pub(crate) trait OffsetStore: Send + Sync {
 pub(crate) struct OffsetCall {
     stop: StopSignal,
     session: Option<i64>,
-    is_given: bool,
+    is_explicit: bool,
 }
 
 impl OffsetCall {
@@ -53,14 +53,14 @@ impl OffsetCall {
         Self {
             stop: stop.clone(),
             session,
-            is_given: false,
+            is_explicit: false,
         }
     }
 
     /// Creates the context of a commit of offsets that the application has chosen.
     pub(crate) fn given(session: Option<i64>, stop: &StopSignal) -> Self {
         Self {
-            is_given: true,
+            is_explicit: true,
             ..Self::new(session, stop)
         }
     }
@@ -84,8 +84,8 @@ impl OffsetCall {
     }
 
     /// Returns whether the application has chosen the offsets. They are written even if they are stored already.
-    pub(crate) fn is_given(&self) -> bool {
-        self.is_given
+    pub(crate) fn is_explicit(&self) -> bool {
+        self.is_explicit
     }
 
     pub(crate) fn stop(&self) -> &StopSignal {

@@ -88,7 +88,7 @@ impl OwnedPartitions {
             return Ok(());
         }
         let allowed = match self.partitions.get(topic_partition) {
-            None => Err(format!("{topic_partition} is not owned here")),
+            None => Err(format!("{topic_partition} is not owned by this consumer")),
             Some(owned) => owned.info.commits().allow(offset),
         };
         allowed.map_err(|reason| Error::InvalidArgument {

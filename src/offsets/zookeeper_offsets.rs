@@ -63,9 +63,12 @@ impl ZooKeeperOffsets {
         let changed = offsets.iter().zip(&stored).filter(|(_, stored)| !**stored);
         let changed: Vec<_> = changed.map(|(offset, _)| offset.clone()).collect();
         let mut written = self.commit_any(&changed).into_iter();
-        let results = stored.into_iter().map(|is_stored| match is_stored {
-            true => Ok(()),
-            false => written.next().unwrap_or_else(|| Err(Error::Closed)),
+        let results = stored.into_iter().map(|is_stored| {
+            if is_stored {
+                Ok(())
+            } else {
+                written.next().unwrap_or_else(|| Err(Error::Closed))
+            }
         });
         results.collect()
     }
@@ -235,7 +238,7 @@ impl OffsetStore for ZooKeeperOffsets {
     ) -> Result<Results, Error> {
         Ok(match call.session() {
             Some(session) => self.commit_owned(offsets, session),
-            None if call.is_given() => self.commit_any(offsets),
+            None if call.is_explicit() => self.commit_any(offsets),
             None => self.commit_unowned(offsets),
         })
     }
@@ -257,7 +260,7 @@ mod tests {
     use super::*;
 
     /// A store whose session owns partition 0.
-    struct Bench {
+    struct StoreHarness {
         store: ZooKeeperOffsets,
         call: OffsetCall,
         events: Events,
@@ -267,7 +270,7 @@ mod tests {
         _server: Box<dyn TestZooKeeper>,
     }
 
-    impl Bench {
+    impl StoreHarness {
         fn new() -> Self {
             let server = ServerKind::Embedded.start();
             let time = Duration::from_secs(20);
@@ -318,7 +321,7 @@ mod tests {
 
     #[test]
     fn recognizes_its_own_write_after_a_lost_response() {
-        let bench = Bench::new();
+        let bench = StoreHarness::new();
         assert_eq!(bench.fetch(), None);
         bench.commit(5);
         // As if the response to a commit of 6 was lost.
@@ -342,7 +345,7 @@ mod tests {
     #[test]
     fn forgets_partitions_of_an_earlier_assignment() {
         // Otherwise the map would grow with each topic that passes a filter.
-        let bench = Bench::new();
+        let bench = StoreHarness::new();
         for partition in [partition(), TopicPartition::new("bills", 3)] {
             let fetched = bench
                 .store
@@ -356,7 +359,7 @@ mod tests {
 
     #[test]
     fn owner_writes_an_offset_that_was_never_fetched() {
-        let bench = Bench::new();
+        let bench = StoreHarness::new();
         bench.put("3");
         bench.commit(4);
         assert_eq!(bench.events.next_timeout(Duration::ZERO), None);
@@ -365,7 +368,7 @@ mod tests {
 
     #[test]
     fn reports_and_overwrites_an_unusable_offset() {
-        let bench = Bench::new();
+        let bench = StoreHarness::new();
         bench.put("earliest");
         let nowhere = StartOffset::Unusable;
         assert_eq!(bench.fetch(), Some(nowhere));

@@ -50,18 +50,20 @@ pub(crate) trait Response: Field {
 
 fn check_encoded<Q: Request>(version: i16) -> Result<(), EncodeError> {
     let api = Q::API;
-    match Q::VERSIONS.contains(&version) {
-        true => Ok(()),
-        false => Err(EncodeError::Version { api, version }),
+    if Q::VERSIONS.contains(&version) {
+        Ok(())
+    } else {
+        Err(EncodeError::Version { api, version })
     }
 }
 
 /// Fails for an unsupported version.
 pub(super) fn check_decoded<Q: Request>(version: i16) -> Result<(), DecodeError> {
     let api = Q::API;
-    match Q::VERSIONS.contains(&version) {
-        true => Ok(()),
-        false => Err(DecodeError::Version { api, version }),
+    if Q::VERSIONS.contains(&version) {
+        Ok(())
+    } else {
+        Err(DecodeError::Version { api, version })
     }
 }
 

@@ -95,7 +95,7 @@ impl MessageStream {
     /// Returns each error once, as `next` does.
     pub fn peek(&mut self) -> Result<Option<&Message>, StreamError> {
         self.mark_consumed();
-        let mut demand = Demand::new(self.patience(), false);
+        let mut demand = Demand::new(self.consumer_timeout(), false);
         let found = self.fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
             lent.move_to(raw);
             Visit::Leave
@@ -117,9 +117,10 @@ impl MessageStream {
             committer, closed, ..
         } = &self.parts;
         let attempts = self.context.config.commit_attempts();
-        let committed = match closed.is_stopped() {
-            true => Err(Error::Closed),
-            false => committer.commit_stream(&self.queue, attempts, closed),
+        let committed = if closed.is_stopped() {
+            Err(Error::Closed)
+        } else {
+            committer.commit_stream(&self.queue, attempts, closed)
         };
         self.queue.in_flight().leave();
         let owned = self.parts.committer.owned();
@@ -140,7 +141,7 @@ impl MessageStream {
         self.handed_out.mark_consumed(self.current.as_ref());
     }
 
-    fn patience(&self) -> Wait {
+    fn consumer_timeout(&self) -> Wait {
         Wait::within_or_forever(self.context.config.consumer_timeout())
     }
 
@@ -290,9 +291,10 @@ impl MessageStream {
         // Entries without messages, such as control records, count as consumed at once.
         self.mark_consumed();
         self.queue.in_flight().leave();
-        match self.is_over() {
-            true => Opened::Closed,
-            false => self.open_next(wait),
+        if self.is_over() {
+            Opened::Closed
+        } else {
+            self.open_next(wait)
         }
     }
 
@@ -378,7 +380,7 @@ impl Iterator for MessageStream {
         };
         // Fast path, because most messages come from the current chunk.
         if !self.visit_chunk(&mut keep).is_stopped {
-            let mut demand = Demand::new(self.patience(), false);
+            let mut demand = Demand::new(self.consumer_timeout(), false);
             if let Err(error) = self.fill(&mut demand, &mut keep).transpose()? {
                 return Some(Err(error));
             }

@@ -58,11 +58,12 @@ impl StreamQueues {
             .by_thread
             .iter()
             .filter(|((name, _), _)| is_of_topic(name));
-        match queue.is_finished() {
-            false => Some(queue),
-            true => others
+        if queue.is_finished() {
+            others
                 .find(|(_, other)| !other.is_finished())
-                .map_or(Some(queue), |(_, other)| Some(other)),
+                .map_or(Some(queue), |(_, other)| Some(other))
+        } else {
+            Some(queue)
         }
     }
 

@@ -10,7 +10,7 @@ use crate::tests::own_process;
 use crate::tests::own_process::MEMORY;
 
 /// Time limit for one decoding on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Bytes that a decoder may allocate for any input.
 const LEAST_MEMORY: usize = 4 << 20;
@@ -71,7 +71,7 @@ fn watch(first: u64) {
             if seed != last.0 {
                 last = (seed, Instant::now());
             }
-            if last.1.elapsed() > PATIENCE {
+            if last.1.elapsed() > TIMEOUT {
                 println!("hangs: KZC_MUTATION_SEED={seed}");
                 process::exit(1);
             }

@@ -29,9 +29,10 @@ pub(super) fn call_all<R: ZkRequest>(
     let mut uncertain = false;
     let mut failed = None;
     // A write must not move to a later session, where its node may belong to another member.
-    let mut fence = match writes {
-        true => caller.session.or_else(|| session.id()),
-        false => None,
+    let mut fence = if writes {
+        caller.session.or_else(|| session.id())
+    } else {
+        None
     };
     let stop = loop {
         if todo.is_empty() {

@@ -34,8 +34,8 @@ enum Diagnosis {
 
 impl ConnectFailures {
     /// Connects to the server again to find out why it opened no session.
-    pub(super) async fn add(&mut self, server: &BrokerAddress, patience: Duration) {
-        let diagnosis = match diagnose(server, patience).await {
+    pub(super) async fn add(&mut self, server: &BrokerAddress, timeout: Duration) {
+        let diagnosis = match diagnose(server, timeout).await {
             Ok(diagnosis) => diagnosis,
             // An earlier failure is more exact than a timeout, which may have been too short.
             Err(error) if error.kind() == io::ErrorKind::TimedOut && self.has(server) => return,
@@ -74,8 +74,8 @@ impl fmt::Display for ConnectFailures {
     }
 }
 
-async fn diagnose(server: &BrokerAddress, patience: Duration) -> io::Result<Diagnosis> {
-    let deadline = Instant::now() + patience;
+async fn diagnose(server: &BrokerAddress, timeout: Duration) -> io::Result<Diagnosis> {
+    let deadline = Instant::now() + timeout;
     let connect = TcpStream::connect((server.host.as_str(), server.port));
     let mut stream = future::or(connect, time_out(deadline)).await?;
     let mut response = Vec::new();

@@ -47,13 +47,13 @@ pub(super) enum OpenError {
 
 /// Connects to one server, to resume the session `info` or to open a new one.
 ///
-/// `patience` limits the connection and the server's response together.
+/// `connect_timeout` limits the connection and the server's response together.
 pub(super) async fn open(
     server: &BrokerAddress,
     session: &ZkSession,
     info: Option<SessionInfo>,
     generation: u64,
-    patience: Duration,
+    connect_timeout: Duration,
 ) -> Result<OwnedLink, OpenError> {
     let opened = Instant::now();
     // Servers 3.4 close the connection at any request of a later version.
@@ -70,7 +70,7 @@ pub(super) async fn open(
     let connected = future::or(
         async { Some(spawner.scope(connector.connect(&cluster)).await) },
         async {
-            Timer::after(patience).await;
+            Timer::after(connect_timeout).await;
             None
         },
     );

@@ -143,7 +143,7 @@ impl ZkSession {
         deadline: Instant,
         caller: &Caller,
     ) -> Result<Arc<Link>, Stop> {
-        let patience = deadline.min(Instant::now() + SAME_LINK_AFTER);
+        let reuse_at = deadline.min(Instant::now() + SAME_LINK_AFTER);
         let mut state = self.state.lock();
         loop {
             if state.cancelled || caller.stop.is_stopped() {
@@ -155,10 +155,10 @@ impl ZkSession {
             let now = Instant::now();
             let mut until = deadline;
             if let Some(link) = &state.link {
-                if Some(link.generation) != failed || now >= patience {
+                if Some(link.generation) != failed || now >= reuse_at {
                     return Ok(Arc::clone(link));
                 }
-                until = patience;
+                until = reuse_at;
             }
             let lease_ends = state.lease_ends();
             if now >= deadline || (caller.within_lease && now >= lease_ends) {

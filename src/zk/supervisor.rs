@@ -94,8 +94,8 @@ impl Supervisor {
                 Err(OpenError::Failed { server, .. })
                     if time >= SHORTEST_TURN || !failures.has(&server) =>
                 {
-                    let patience = remaining(deadline).min(SLOW_PACE);
-                    failures.add(&server, patience).await;
+                    let max_wait = remaining(deadline).min(SLOW_PACE);
+                    failures.add(&server, max_wait).await;
                 }
                 // An attempt with too little time has a less exact reason than the earlier one.
                 Err(OpenError::Failed { .. } | OpenError::SessionRefused) => {}
@@ -109,9 +109,10 @@ impl Supervisor {
             pause(PACE).await;
         }
         Err(Error::ZooKeeper {
-            doing: match failures.are_final(servers) {
-                true => String::from("cannot connect"),
-                false => format!("cannot connect within {} ms", limit.as_millis()),
+            doing: if failures.are_final(servers) {
+                String::from("cannot connect")
+            } else {
+                format!("cannot connect within {} ms", limit.as_millis())
             },
             source: format!("{failures}; check zookeeper.connect").into(),
         })
@@ -241,16 +242,16 @@ impl Supervisor {
         // Every host gets its turn before the session expires, even if all of them hang.
         let turns = u32::try_from(self.session.connect.len()).unwrap_or(u32::MAX);
         let turn = timeout / turns.saturating_add(1);
-        let mut patience = turn.max(SHORTEST_TURN);
+        let mut max_wait = turn.max(SHORTEST_TURN);
         if info.is_some() {
-            patience = patience.min(timeout * 2 / 5);
+            max_wait = max_wait.min(timeout * 2 / 5);
         }
-        let patience = patience.min(limit);
-        open(&server, &self.session, info, self.generation, patience).await
+        let max_wait = max_wait.min(limit);
+        open(&server, &self.session, info, self.generation, max_wait).await
     }
 
     /// Returns `None` if the connection broke.
-    async fn has_chroot(&self, owned: &OwnedLink, patience: Duration) -> Option<bool> {
+    async fn has_chroot(&self, owned: &OwnedLink, max_wait: Duration) -> Option<bool> {
         let check = async {
             match owned.link.client.check_stat("/").await {
                 Ok(stat) => Some(stat.is_some()),
@@ -260,7 +261,7 @@ impl Supervisor {
             }
         };
         let late = async {
-            pause(patience).await;
+            pause(max_wait).await;
             None
         };
         future::or(check, late).await

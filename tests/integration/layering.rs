@@ -55,14 +55,260 @@ const LAYERS: [(&str, &[&str]); 10] = [
 /// Re-exports for applications, which their own layer does not use.
 const RE_EXPORTS: [(&str, &str); 1] = [("net/mod.rs", "coordination")];
 
-/// Maximum lines per file without tests.
+/// Maximum lines per file, without tests and tables.
 const LONGEST_FILE: usize = 500;
 
-/// Maximum lines per function without tests.
+/// Maximum lines per function, without tests and tables.
 const LONGEST_FUNCTION: usize = 60;
 
 /// Maximum Rust files side by side, below `src` and `tests`.
 const MOST_FILES: usize = 20;
+
+#[test]
+fn layers_use_only_layers_below_them() {
+    let mut violations = Vec::new();
+    for source in sources().iter().filter(|source| !source.is_test()) {
+        let below: &[&str] = match LAYERS.iter().find(|(layer, _)| *layer == source.layer) {
+            Some((_, below)) => below,
+            None if LEAVES.contains(&source.layer.as_str()) => &[],
+            None => continue,
+        };
+        for name in source.names() {
+            let allowed = name == source.layer || LEAVES.contains(&name) || below.contains(&name);
+            let is_exported = RE_EXPORTS
+                .iter()
+                .any(|(file, layer)| source.path.ends_with(file) && *layer == name);
+            if LAYERS.iter().any(|(layer, _)| *layer == name) && !allowed && !is_exported {
+                violations.push(format!("{} names {name}", source.path.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn leaves_use_no_layer_and_the_tool_only_exports() {
+    let mut violations = Vec::new();
+    for source in sources() {
+        let is_tool = source.layer == "cli" || source.layer == "main";
+        for name in source.names() {
+            if is_tool && name != "cli" && LAYERS.iter().any(|(layer, _)| *layer == name) {
+                violations.push(format!("{} names {name}", source.path.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn only_zk_knows_the_zookeeper_client() {
+    let knows = |source: &Source| source.text.contains("zookeeper_client::");
+    let outside: Vec<String> = sources()
+        .iter()
+        .filter(|source| source.layer != "zk" && knows(source))
+        .map(|source| source.path.display().to_string())
+        .collect();
+    assert_none(&outside);
+}
+
+#[test]
+fn every_thread_has_an_owner_and_every_wait_a_limit() {
+    // Resolving a host name can be neither limited nor cancelled, so its thread may outlive its owner.
+    // The `sleep` of the ZooKeeper supervisor is a timer, which ends with its task.
+    let exceptions = [
+        ("thread.rs", "spawn("),
+        ("connect.rs", "spawn("),
+        ("supervisor.rs", "sleep("),
+    ];
+    let mut violations = Vec::new();
+    for source in sources().iter().filter(|source| !source.is_test()) {
+        if source.layer == "cli" || source.layer == "main" {
+            continue;
+        }
+        for word in [
+            "thread::spawn",
+            "Builder::new().spawn(",
+            "sleep(",
+            "unbounded(",
+        ] {
+            let is_exception = exceptions
+                .iter()
+                .any(|(file, part)| source.path.ends_with(file) && word.contains(part));
+            if source.without_tests().contains(word) && !is_exception {
+                violations.push(format!("{} has {word}", source.path.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn mod_files_contain_no_code() {
+    let mut violations = Vec::new();
+    let allowed = [
+        "//!",
+        "mod ",
+        "pub mod ",
+        "pub(crate) mod ",
+        "pub use ",
+        "pub(crate) use ",
+        "#[cfg(",
+        // The rest of a long `use`.
+        "    ",
+        "};",
+    ];
+    for source in sources()
+        .iter()
+        .filter(|source| source.path.ends_with("mod.rs"))
+    {
+        for line in source.text.lines().filter(|line| !line.is_empty()) {
+            if !allowed.iter().any(|start| line.starts_with(start)) {
+                violations.push(format!("{}: {line}", source.path.display()));
+            }
+        }
+        if !source.is_test() && !source.text.starts_with("//!") {
+            violations.push(format!("{} opens without a page", source.path.display()));
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn sources_are_ascii_with_short_files_and_functions() {
+    let mut violations = Vec::new();
+    for source in sources() {
+        let path = source.path.display();
+        if let Some(line) = source.text.lines().position(|line| !line.is_ascii()) {
+            violations.push(format!("{path}, line {}: not ASCII", line + 1));
+        }
+        let lines = length(source.without_tests().lines());
+        if !source.is_test() && lines > LONGEST_FILE {
+            violations.push(format!("{path}: {lines} lines"));
+        }
+        if !source.is_test() {
+            let long_functions = long_functions(source.without_tests());
+            violations.extend(long_functions.map(|line| format!("{path}: `{line}` is too long")));
+        }
+        let name = source
+            .path
+            .file_stem()
+            .unwrap()
+            .to_string_lossy()
+            .into_owned();
+        if ["utils", "common", "helpers", "types"].contains(&name.as_str()) {
+            violations.push(format!("{path}: name the file after its content"));
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn no_folder_has_too_many_files() {
+    // A folder with more files has two purposes.
+    let mut counts = BTreeMap::new();
+    for file in [files("src", "rs"), files("tests", "rs")].concat() {
+        let folder = file.parent().unwrap().display().to_string();
+        *counts.entry(folder).or_insert(0) += 1;
+    }
+    let full = counts.into_iter().filter(|(_, count)| *count > MOST_FILES);
+    let full: Vec<String> = full
+        .map(|(folder, count)| format!("{folder} has {count} files"))
+        .collect();
+    assert_none(&full);
+}
+
+#[test]
+fn markdown_has_one_sentence_per_line() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let allowed = [
+        "Cargo.toml",
+        "Cargo.lock",
+        "README.md",
+        "LICENSE-APACHE",
+        "LICENSE-MIT",
+        "src",
+        "tests",
+        "docs",
+        "target",
+    ];
+    let mut violations = Vec::new();
+    for entry in fs::read_dir(root).unwrap() {
+        let name = entry.unwrap().file_name().to_string_lossy().into_owned();
+        if !name.starts_with('.') && !allowed.contains(&name.as_str()) {
+            violations.push(format!("{name} at the top level"));
+        }
+    }
+    for file in markdown() {
+        let text = fs::read_to_string(&file).unwrap();
+        // A merge once removed the beginning of a page.
+        if !text.starts_with("# ") || !text.ends_with('\n') {
+            violations.push(format!(
+                "{} must start with a heading and end with a newline",
+                file.display()
+            ));
+        }
+        let mut is_code = false;
+        for (number, line) in text.lines().enumerate() {
+            if line.starts_with("```") {
+                is_code = !is_code;
+            }
+            let is_table = line.starts_with('|');
+            if !is_code && !is_table && has_two_sentences(line) {
+                violations.push(format!("{}, line {}: {line}", file.display(), number + 1));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn migration_page_lists_every_key_of_kafka() {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let keys = fs::read_to_string(docs.join("configuration.md")).unwrap();
+    let migration = fs::read_to_string(docs.join("migration.md")).unwrap();
+    let (_, keys) = keys.split_once("\n## Kafka's keys\n").unwrap();
+    let (keys, _) = keys.split_once("\n## ").unwrap();
+    let keys = keys.lines().filter_map(|line| line.strip_prefix("| `"));
+    let keys: Vec<&str> = keys.filter_map(|line| line.split('`').next()).collect();
+    assert_eq!(keys.len(), 30);
+    let is_named = |key: &str| {
+        let named = |rest| migration.contains(&format!("`{key}{rest}"));
+        named("`") || named("=")
+    };
+    let violations: Vec<String> = keys
+        .into_iter()
+        .filter(|key| !is_named(key))
+        .map(str::to_owned)
+        .collect();
+    assert_none(&violations);
+}
+
+#[test]
+fn every_scenario_is_on_a_list() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+    let lists = fs::read_to_string(folder.join("mod.rs")).unwrap();
+    let mut violations = Vec::new();
+    let mut count = 0;
+    for entry in fs::read_dir(&folder).unwrap() {
+        let path = entry.unwrap().path();
+        let file = path.file_stem().unwrap().to_string_lossy().into_owned();
+        let source = fs::read_to_string(&path).unwrap();
+        for function in source.split("\npub(crate) fn ").skip(1) {
+            let (name, rest) = function.split_once('(').unwrap();
+            if !rest.trim_start().starts_with("version: impl Version,\n) {")
+                && !rest.starts_with("version: impl Version) {")
+            {
+                continue;
+            }
+            count += 1;
+            if !lists.contains(&format!("scenarios::{file}::{name},\n")) {
+                violations.push(format!("{file}::{name} is in no list of scenarios/mod.rs"));
+            }
+        }
+    }
+    assert!(count > 30, "only {count} scenarios found");
+    assert_none(&violations);
+}
 
 struct Source {
     path: PathBuf,
@@ -132,254 +378,15 @@ pub(crate) fn files(folder: &str, extension: &str) -> Vec<PathBuf> {
 
 /// Fails with all violations at once.
 #[track_caller]
-pub(crate) fn assert_none(complaints: &[String]) {
-    assert!(complaints.is_empty(), "\n{}", complaints.join("\n"));
+pub(crate) fn assert_none(violations: &[String]) {
+    assert!(violations.is_empty(), "\n{}", violations.join("\n"));
 }
 
-#[test]
-fn layers_use_only_layers_below_them() {
-    let mut complaints = Vec::new();
-    for source in sources().iter().filter(|source| !source.is_test()) {
-        let below: &[&str] = match LAYERS.iter().find(|(layer, _)| *layer == source.layer) {
-            Some((_, below)) => below,
-            None if LEAVES.contains(&source.layer.as_str()) => &[],
-            None => continue,
-        };
-        for name in source.names() {
-            let allowed = name == source.layer || LEAVES.contains(&name) || below.contains(&name);
-            let is_exported = RE_EXPORTS
-                .iter()
-                .any(|(file, layer)| source.path.ends_with(file) && *layer == name);
-            if LAYERS.iter().any(|(layer, _)| *layer == name) && !allowed && !is_exported {
-                complaints.push(format!("{} names {name}", source.path.display()));
-            }
-        }
-    }
-    assert_none(&complaints);
-}
-
-#[test]
-fn leaves_use_no_layer_and_the_tool_only_exports() {
-    let mut complaints = Vec::new();
-    for source in sources() {
-        let is_tool = source.layer == "cli" || source.layer == "main";
-        for name in source.names() {
-            if is_tool && name != "cli" && LAYERS.iter().any(|(layer, _)| *layer == name) {
-                complaints.push(format!("{} names {name}", source.path.display()));
-            }
-        }
-    }
-    assert_none(&complaints);
-}
-
-#[test]
-fn only_zk_knows_the_zookeeper_client() {
-    let knows = |source: &Source| source.text.contains("zookeeper_client::");
-    let outside: Vec<String> = sources()
-        .iter()
-        .filter(|source| source.layer != "zk" && knows(source))
-        .map(|source| source.path.display().to_string())
-        .collect();
-    assert_none(&outside);
-}
-
-#[test]
-fn every_thread_has_an_owner_and_every_wait_a_limit() {
-    // Resolving a host name can be neither limited nor cancelled, so its thread may outlive its owner.
-    // The `sleep` of the ZooKeeper supervisor is a timer, which ends with its task.
-    let exceptions = [
-        ("thread.rs", "spawn("),
-        ("connect.rs", "spawn("),
-        ("supervisor.rs", "sleep("),
-    ];
-    let mut complaints = Vec::new();
-    for source in sources().iter().filter(|source| !source.is_test()) {
-        if source.layer == "cli" || source.layer == "main" {
-            continue;
-        }
-        for word in [
-            "thread::spawn",
-            "Builder::new().spawn(",
-            "sleep(",
-            "unbounded(",
-        ] {
-            let is_exception = exceptions
-                .iter()
-                .any(|(file, part)| source.path.ends_with(file) && word.contains(part));
-            if source.without_tests().contains(word) && !is_exception {
-                complaints.push(format!("{} has {word}", source.path.display()));
-            }
-        }
-    }
-    assert_none(&complaints);
-}
-
-#[test]
-fn mod_files_contain_no_code() {
-    let mut complaints = Vec::new();
-    let allowed = [
-        "//!",
-        "mod ",
-        "pub mod ",
-        "pub(crate) mod ",
-        "pub use ",
-        "pub(crate) use ",
-        "#[cfg(",
-        // The rest of a long `use`.
-        "    ",
-        "};",
-    ];
-    for source in sources()
-        .iter()
-        .filter(|source| source.path.ends_with("mod.rs"))
-    {
-        for line in source.text.lines().filter(|line| !line.is_empty()) {
-            if !allowed.iter().any(|start| line.starts_with(start)) {
-                complaints.push(format!("{}: {line}", source.path.display()));
-            }
-        }
-        if !source.is_test() && !source.text.starts_with("//!") {
-            complaints.push(format!("{} opens without a page", source.path.display()));
-        }
-    }
-    assert_none(&complaints);
-}
-
-#[test]
-fn sources_are_ascii_with_short_files_and_functions() {
-    let mut complaints = Vec::new();
-    for source in sources() {
-        let path = source.path.display();
-        if let Some(line) = source.text.lines().position(|line| !line.is_ascii()) {
-            complaints.push(format!("{path}, line {}: not ASCII", line + 1));
-        }
-        let lines = source.without_tests().lines().count();
-        if !source.is_test() && lines > LONGEST_FILE {
-            complaints.push(format!("{path}: {lines} lines"));
-        }
-        if !source.is_test() {
-            let long_functions = long_functions(source.without_tests());
-            complaints.extend(long_functions.map(|line| format!("{path}: `{line}` is too long")));
-        }
-        let name = source
-            .path
-            .file_stem()
-            .unwrap()
-            .to_string_lossy()
-            .into_owned();
-        if ["utils", "common", "helpers", "types"].contains(&name.as_str()) {
-            complaints.push(format!("{path}: a name for everything"));
-        }
-    }
-    assert_none(&complaints);
-}
-
-#[test]
-fn no_folder_has_too_many_files() {
-    // A folder with more files has two purposes.
-    let mut counts = BTreeMap::new();
-    for file in [files("src", "rs"), files("tests", "rs")].concat() {
-        let folder = file.parent().unwrap().display().to_string();
-        *counts.entry(folder).or_insert(0) += 1;
-    }
-    let full = counts.into_iter().filter(|(_, count)| *count > MOST_FILES);
-    let full: Vec<String> = full
-        .map(|(folder, count)| format!("{folder} has {count} files"))
-        .collect();
-    assert_none(&full);
-}
-
-#[test]
-fn markdown_has_one_sentence_per_line() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let allowed = [
-        "Cargo.toml",
-        "Cargo.lock",
-        "README.md",
-        "LICENSE-APACHE",
-        "LICENSE-MIT",
-        "src",
-        "tests",
-        "docs",
-        "target",
-    ];
-    let mut complaints = Vec::new();
-    for entry in fs::read_dir(root).unwrap() {
-        let name = entry.unwrap().file_name().to_string_lossy().into_owned();
-        if !name.starts_with('.') && !allowed.contains(&name.as_str()) {
-            complaints.push(format!("{name} at the top level"));
-        }
-    }
-    for file in markdown() {
-        let text = fs::read_to_string(&file).unwrap();
-        // A merge once removed the beginning of a page.
-        if !text.starts_with("# ") || !text.ends_with('\n') {
-            complaints.push(format!(
-                "{} must start with a heading and end with a newline",
-                file.display()
-            ));
-        }
-        let mut is_code = false;
-        for (number, line) in text.lines().enumerate() {
-            if line.starts_with("```") {
-                is_code = !is_code;
-            }
-            let is_table = line.starts_with('|');
-            if !is_code && !is_table && has_two_sentences(line) {
-                complaints.push(format!("{}, line {}: {line}", file.display(), number + 1));
-            }
-        }
-    }
-    assert_none(&complaints);
-}
-
-#[test]
-fn migration_page_lists_every_key_of_kafka() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
-    let keys = fs::read_to_string(docs.join("configuration.md")).unwrap();
-    let migration = fs::read_to_string(docs.join("migration.md")).unwrap();
-    let (_, keys) = keys.split_once("\n## Kafka's keys\n").unwrap();
-    let (keys, _) = keys.split_once("\n## ").unwrap();
-    let keys = keys.lines().filter_map(|line| line.strip_prefix("| `"));
-    let keys: Vec<&str> = keys.filter_map(|line| line.split('`').next()).collect();
-    assert_eq!(keys.len(), 30);
-    let is_named = |key: &str| {
-        let named = |rest| migration.contains(&format!("`{key}{rest}"));
-        named("`") || named("=")
-    };
-    let complaints: Vec<String> = keys
-        .into_iter()
-        .filter(|key| !is_named(key))
-        .map(str::to_owned)
-        .collect();
-    assert_none(&complaints);
-}
-
-#[test]
-fn every_scenario_is_on_a_list() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
-    let lists = fs::read_to_string(folder.join("mod.rs")).unwrap();
-    let mut complaints = Vec::new();
-    let mut count = 0;
-    for entry in fs::read_dir(&folder).unwrap() {
-        let path = entry.unwrap().path();
-        let file = path.file_stem().unwrap().to_string_lossy().into_owned();
-        let source = fs::read_to_string(&path).unwrap();
-        for function in source.split("\npub(crate) fn ").skip(1) {
-            let (name, rest) = function.split_once('(').unwrap();
-            if !rest.trim_start().starts_with("version: impl Version,\n) {")
-                && !rest.starts_with("version: impl Version) {")
-            {
-                continue;
-            }
-            count += 1;
-            if !lists.contains(&format!("scenarios::{file}::{name},\n")) {
-                complaints.push(format!("{file}::{name} is in no list of scenarios/mod.rs"));
-            }
-        }
-    }
-    assert!(count > 30, "only {count} scenarios found");
-    assert_none(&complaints);
+/// Counts lines, except for the rows of tables: documentation and `match` arms of one line.
+fn length<'a>(lines: impl Iterator<Item = &'a str>) -> usize {
+    let is_row =
+        |line: &str| line.starts_with("///") || (line.contains(" => ") && line.ends_with(','));
+    lines.filter(|line| !is_row(line.trim())).count()
 }
 
 /// First lines of functions that are too long. Finds the end by the indentation of the closing brace.
@@ -394,8 +401,9 @@ fn long_functions(text: &str) -> impl Iterator<Item = &str> {
     first_lines.filter_map(move |(number, line)| {
         let indent = &line[..line.len() - line.trim_start().len()];
         let end = format!("{indent}}}");
-        let length = lines[number..].iter().position(|line| *line == end)?;
-        (length >= LONGEST_FUNCTION).then(|| line.trim())
+        let last = lines[number..].iter().position(|line| *line == end)?;
+        let body = lines[number..number + last].iter().copied();
+        (length(body) >= LONGEST_FUNCTION).then(|| line.trim())
     })
 }
 

@@ -13,7 +13,7 @@ const OWNERS: [&str; 4] = ["a", "a", "b", "b"];
 const NOISE: Duration = Duration::from_secs(1);
 
 /// Two members, a producer, and checks of the whole run.
-struct Group<C> {
+struct OutageGroup<C> {
     cluster: C,
     session: Duration,
     journal: Journal,
@@ -25,7 +25,7 @@ struct Group<C> {
     offsets: Watch,
 }
 
-impl<C: Cluster> Group<C> {
+impl<C: Cluster> OutageGroup<C> {
     fn start(version: impl Version<Cluster = C>, session: Duration) -> Self {
         // The broker must keep its session during the outages.
         let overrides = [("zookeeper.session.timeout.ms", "60000")];
@@ -110,7 +110,7 @@ impl<C: Cluster> Group<C> {
 }
 
 pub(crate) fn reclaims_partitions_after_session_expiry(version: impl Version) {
-    let mut group = Group::start(version, Duration::from_secs(3));
+    let mut group = OutageGroup::start(version, Duration::from_secs(3));
     // After a forced expiry, others can claim the partitions before the member notices.
     group.ownership = None;
     let zookeeper = group.cluster.connect_string();
@@ -140,7 +140,7 @@ pub(crate) fn reclaims_partitions_after_session_expiry(version: impl Version) {
 }
 
 pub(crate) fn consumes_through_a_short_zookeeper_hang(version: impl Version) {
-    let mut group = Group::start(version, Duration::from_secs(20));
+    let mut group = OutageGroup::start(version, Duration::from_secs(20));
     let rebalances = group.a.rebalances() + group.b.rebalances();
     let generations = [&group.a, &group.b].map(|member| member.connector.state());
     group.cluster.pause_zookeeper();
@@ -160,7 +160,7 @@ pub(crate) fn consumes_through_a_short_zookeeper_hang(version: impl Version) {
 }
 
 pub(crate) fn consumes_through_a_short_zookeeper_restart(version: impl Version) {
-    let mut group = Group::start(version, Duration::from_secs(30));
+    let mut group = OutageGroup::start(version, Duration::from_secs(30));
     let generations = [&group.a, &group.b].map(|member| member.connector.state());
     let since = Instant::now();
     group.cluster.kill_zookeeper();
@@ -187,7 +187,7 @@ pub(crate) fn consumes_through_a_short_zookeeper_restart(version: impl Version) 
 
 pub(crate) fn stops_delivery_while_zookeeper_is_down(version: impl Version) {
     // Kafka 0.8.2.2: the list of owned partitions was wrong after an expired session.
-    let mut group = Group::start(version, Duration::from_secs(3));
+    let mut group = OutageGroup::start(version, Duration::from_secs(3));
     for _ in 0..2 {
         let since = Instant::now();
         group.cluster.kill_zookeeper();
@@ -202,7 +202,7 @@ pub(crate) fn stops_delivery_while_zookeeper_is_down(version: impl Version) {
 
 pub(crate) fn stops_delivery_while_zookeeper_hangs(version: impl Version) {
     // Kafka 0.8.2.2: calls never returned while ZooKeeper was unreachable.
-    let mut group = Group::start(version, Duration::from_secs(3));
+    let mut group = OutageGroup::start(version, Duration::from_secs(3));
     for _ in 0..4 {
         let since = Instant::now();
         group.cluster.pause_zookeeper();
@@ -217,7 +217,7 @@ pub(crate) fn stops_delivery_while_zookeeper_hangs(version: impl Version) {
 
 /// Waits until both members have stopped delivery, at most one session timeout after the last contact.
 #[track_caller]
-fn wait_for_leases_to_end(group: &Group<impl Cluster>, since: Instant) -> Instant {
+fn wait_for_leases_to_end(group: &OutageGroup<impl Cluster>, since: Instant) -> Instant {
     let over = since + group.session + NOISE;
     let ends = [&group.a, &group.b].map(|member| {
         let is_end = |event: &Event| *event == Event::LeaseEnded;
@@ -242,7 +242,7 @@ fn wait_for_leases_to_end(group: &Group<impl Cluster>, since: Instant) -> Instan
 }
 
 #[track_caller]
-fn assert_owned_by_live_sessions(group: &Group<impl Cluster>) {
+fn assert_owned_by_live_sessions(group: &OutageGroup<impl Cluster>) {
     let dump = {
         let shell = group.cluster.shell();
         (0..PARTITIONS)

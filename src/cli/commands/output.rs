@@ -25,9 +25,9 @@ impl Output<Stdout> {
     pub(crate) fn is_closed(&self) -> bool {
         let sink = self.sink.lock();
         let gone = PollFlags::ERR | PollFlags::HUP;
-        let mut asked = [PollFd::new(&*sink, PollFlags::empty())];
-        match poll(&mut asked, Some(&Timespec::default())) {
-            Ok(_) => asked.iter().any(|fd| fd.revents().intersects(gone)),
+        let mut polled = [PollFd::new(&*sink, PollFlags::empty())];
+        match poll(&mut polled, Some(&Timespec::default())) {
+            Ok(_) => polled.iter().any(|fd| fd.revents().intersects(gone)),
             Err(_) => false,
         }
     }

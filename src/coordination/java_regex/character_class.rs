@@ -98,11 +98,12 @@ impl Translator {
 
 impl OpenClass {
     fn check_not_negated(&self) -> Outcome {
-        match self.negated {
-            true => Err(String::from(
+        if self.negated {
+            Err(String::from(
                 "a negated character class with a nested one, unsupported",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

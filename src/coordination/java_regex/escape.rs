@@ -106,9 +106,10 @@ impl Translator {
             Some(set) => String::from(set),
             None => format!(r"\p{{{}}}", category(&name)?),
         };
-        Ok(Escape::Set(match negated {
-            true => format!("[^{set}]"),
-            false => format!("[{set}]"),
+        Ok(Escape::Set(if negated {
+            format!("[^{set}]")
+        } else {
+            format!("[{set}]")
         }))
     }
 }
@@ -158,8 +159,9 @@ fn category(name: &str) -> Result<&str, String> {
         "So", "Z", "Zl", "Zp", "Zs",
     ];
     let short = name.strip_prefix("Is").unwrap_or(name);
-    match CATEGORIES.contains(&short) {
-        true => Ok(short),
-        false => Err(format!("unknown or unsupported property `{name}`")),
+    if CATEGORIES.contains(&short) {
+        Ok(short)
+    } else {
+        Err(format!("unknown or unsupported property `{name}`"))
     }
 }

@@ -206,9 +206,10 @@ impl Translator {
     pub(super) fn group_name(&mut self) -> Result<String, String> {
         let name = self.take_while(|c| c.is_ascii_alphanumeric());
         let is_legal = name.starts_with(|c: char| c.is_ascii_alphabetic());
-        match is_legal && self.next_if('>') {
-            true => Ok(name),
-            false => Err(String::from("invalid group name")),
+        if is_legal && self.next_if('>') {
+            Ok(name)
+        } else {
+            Err(String::from("invalid group name"))
         }
     }
 
@@ -254,9 +255,10 @@ impl Translator {
             count.push_str(&self.take_while(|c| c.is_ascii_digit()));
         }
         is_legal &= self.next_if('}');
-        match is_legal {
-            true => self.repeat(&format!("{{{count}}}")),
-            false => Err(String::from("illegal repetition")),
+        if is_legal {
+            self.repeat(&format!("{{{count}}}"))
+        } else {
+            Err(String::from("illegal repetition"))
         }
     }
 

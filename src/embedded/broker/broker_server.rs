@@ -28,11 +28,11 @@ pub(crate) struct BrokerServer {
     port: ReservedPort,
     handler: Arc<RequestHandler>,
     acceptor: Option<Acceptor>,
-    connections: Arc<Mutex<Vec<BrokerConnection>>>,
+    connections: Arc<Mutex<Vec<ClientConnection>>>,
 }
 
 #[derive(Debug)]
-struct BrokerConnection {
+struct ClientConnection {
     stream: TcpStream,
     thread: ShutdownableThread,
 }
@@ -127,13 +127,13 @@ fn reserve(port: u16) -> Result<ReservedPort, Error> {
     })
 }
 
-fn connect(stream: TcpStream, handler: &Arc<RequestHandler>) -> io::Result<BrokerConnection> {
+fn connect(stream: TcpStream, handler: &Arc<RequestHandler>) -> io::Result<ClientConnection> {
     let served = stream.try_clone()?;
     let handler = Arc::clone(handler);
     let name = format!("embedded-connection-{}", handler.id);
     let thread = ShutdownableThread::start(name, move |stop| serve(&served, &handler, &stop));
     let thread = thread.map_err(io::Error::other)?;
-    Ok(BrokerConnection { stream, thread })
+    Ok(ClientConnection { stream, thread })
 }
 
 /// Serves the requests of one connection until either side closes it.
@@ -141,7 +141,7 @@ fn serve(stream: &TcpStream, handler: &RequestHandler, stop: &StopSignal) {
     if let Err(error) = serve_requests(stream, handler, stop) {
         log::debug!("broker {} lost a connection: {error}", handler.id);
     }
-    // Dropping the stream does not close it, because `BrokerConnection` holds a clone.
+    // Dropping the stream does not close it, because `ClientConnection` holds a clone.
     let _ = stream.shutdown(Shutdown::Both);
 }
 

@@ -4,12 +4,116 @@ use crate::fetch::ReadingEnd;
 
 use super::*;
 
+#[test]
+fn a_tail_without_messages_is_the_end() {
+    // Compaction and aborted transactions leave offsets without messages, so the last message may never come.
+    let harness = harness(4, |requested, _| match requested.fetch_offset {
+        4 => response_to(requested, 10, messages(4..7)),
+        _ => response_to(requested, 12, MessageSet::default()),
+    });
+    harness.await_end();
+    assert_eq!(harness.infos[0].consumed(), Some(10));
+    assert_eq!(harness.requested(0), [4, 7, 7], "and nothing beyond it");
+}
+
+#[test]
+fn a_partition_all_of_whose_messages_are_gone_is_at_its_end() {
+    let harness = harness(0, |requested, _| {
+        response_to(requested, 10, MessageSet::default())
+    });
+    harness.await_end();
+    assert_eq!(harness.infos[0].consumed(), Some(10));
+}
+
+#[test]
+fn a_message_after_the_end_proves_the_end() {
+    let harness = harness(7, |requested, _| {
+        response_to(requested, 20, messages(15..17))
+    });
+    harness.await_end();
+    assert_eq!(harness.infos[0].consumed(), Some(10));
+    assert_eq!(harness.requested(0), [7]);
+}
+
+#[test]
+fn a_single_empty_response_is_not_the_end() {
+    // A broker reads the log before the high watermark, and both may grow in between.
+    let harness = harness(7, |requested, number| match number {
+        1 => response_to(requested, 10, MessageSet::default()),
+        _ => response_to(requested, 10, messages(7..10)),
+    });
+    assert_eq!(harness.next_chunk(0), 7);
+    harness.await_end();
+    assert_eq!(harness.requested(0), [7, 7]);
+}
+
+#[test]
+fn ignores_messages_and_damage_after_the_end() {
+    // One fetch after the end shows whether the position is within the log.
+    for set in [messages(12..14), broken_framing(12), MessageSet::default()] {
+        let harness = harness(12, move |requested, _| {
+            response_to(requested, 20, set.clone())
+        });
+        harness.await_end();
+        assert_eq!(harness.infos[0].consumed(), Some(12));
+        assert_eq!(harness.infos[0].stats().stopped_at, None);
+        assert_eq!(harness.infos[0].queue().len(), 0);
+    }
+}
+
+#[test]
+fn requests_exclude_partitions_at_their_end_until_a_seek() {
+    let harness = harness(10, |requested, _| {
+        response_to(requested, 10, messages(8..10))
+    });
+    harness.await_end();
+    assert!(harness.requested(0).is_empty());
+    harness.infos[0].seek(8);
+    assert!(!harness.infos[0].ending().is_fetched());
+    assert_eq!(harness.next_chunk(0), 8);
+    harness.await_end();
+    assert_eq!(harness.requested(0), [8]);
+}
+
+#[test]
+fn a_log_that_ends_before_the_end_was_truncated() {
+    let harness = harness(6, |requested, _| {
+        response_to(requested, 6, MessageSet::default())
+    });
+    harness.await_end();
+    let info = &harness.infos[0];
+    assert_eq!(
+        (info.consumed(), info.ending().offset()),
+        (Some(6), Some(10))
+    );
+    let reason = info.ending().unread_reason().unwrap();
+    assert_eq!(reason, "the log has lost its last messages");
+    assert_eq!(harness.requested(0), [6, 6]);
+}
+
+#[test]
+fn looks_up_the_end_of_a_paused_partition() {
+    let harness = harness(4, |requested, _| {
+        response_to(requested, 10, messages(requested.fetch_offset..10))
+    });
+    let info = &harness.infos[0];
+    info.pause();
+    let deadline = Instant::now() + TIMEOUT;
+    while info.ending().limit() != 10 {
+        assert!(Instant::now() < deadline, "it is looked up");
+        std::thread::yield_now();
+    }
+    info.resume();
+    harness.await_end();
+    assert_eq!(info.consumed(), Some(10));
+}
+
 /// Starts a partition that is read from `start` to 10.
-fn bench(
+fn harness(
     start: i64,
     responses: impl Fn(&FetchPartition, usize) -> FetchedPartition + Send + Sync + 'static,
-) -> Bench {
-    let cluster = Arc::new(Cluster::default());
+) -> FetchHarness {
+    let cluster = Arc::new(ScriptedCluster::default());
     let (of_metadata, of_fetch) = (Arc::clone(&cluster), Arc::clone(&cluster));
     let broker = FakeBrokerBuilder::default()
         .respond(move |_: MetadataRequest| of_metadata.metadata())
@@ -53,7 +157,7 @@ fn bench(
         PartitionTopicInfo::with_end(partition, queue, start, None, Some(ReadingEnd::new(None)))
     };
     let properties = [("fetch.wait.max.ms", "10")];
-    Bench::start_with_infos(cluster, vec![broker], &start, &properties, None, make)
+    FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make)
 }
 
 fn response_to(
@@ -71,10 +175,10 @@ fn response_to(
     }
 }
 
-impl Bench {
+impl FetchHarness {
     /// Waits for the end like a stream, which its queue wakes.
     pub(super) fn await_end(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !self.infos[0].ending().is_fetched() || !self.infos[0].queue().is_drained() {
             match self.infos[0].queue().take(Some(deadline)) {
                 Taken::Nudged => {}
@@ -88,108 +192,4 @@ impl Bench {
             }
         }
     }
-}
-
-#[test]
-fn a_tail_without_messages_is_the_end() {
-    // Compaction and aborted transactions leave offsets without messages, so the last message may never come.
-    let bench = bench(4, |requested, _| match requested.fetch_offset {
-        4 => response_to(requested, 10, messages(4..7)),
-        _ => response_to(requested, 12, MessageSet::default()),
-    });
-    bench.await_end();
-    assert_eq!(bench.infos[0].consumed(), Some(10));
-    assert_eq!(bench.requested(0), [4, 7, 7], "and nothing beyond it");
-}
-
-#[test]
-fn a_partition_all_of_whose_messages_are_gone_is_at_its_end() {
-    let bench = bench(0, |requested, _| {
-        response_to(requested, 10, MessageSet::default())
-    });
-    bench.await_end();
-    assert_eq!(bench.infos[0].consumed(), Some(10));
-}
-
-#[test]
-fn a_message_after_the_end_proves_the_end() {
-    let bench = bench(7, |requested, _| {
-        response_to(requested, 20, messages(15..17))
-    });
-    bench.await_end();
-    assert_eq!(bench.infos[0].consumed(), Some(10));
-    assert_eq!(bench.requested(0), [7]);
-}
-
-#[test]
-fn a_single_empty_response_is_not_the_end() {
-    // A broker reads the log before the high watermark, and both may grow in between.
-    let bench = bench(7, |requested, number| match number {
-        1 => response_to(requested, 10, MessageSet::default()),
-        _ => response_to(requested, 10, messages(7..10)),
-    });
-    assert_eq!(bench.next_chunk(0), 7);
-    bench.await_end();
-    assert_eq!(bench.requested(0), [7, 7]);
-}
-
-#[test]
-fn ignores_messages_and_damage_after_the_end() {
-    // One fetch after the end shows whether the position is within the log.
-    for set in [messages(12..14), broken_framing(12), MessageSet::default()] {
-        let bench = bench(12, move |requested, _| {
-            response_to(requested, 20, set.clone())
-        });
-        bench.await_end();
-        assert_eq!(bench.infos[0].consumed(), Some(12));
-        assert_eq!(bench.infos[0].stats().stopped_at, None);
-        assert_eq!(bench.infos[0].queue().len(), 0);
-    }
-}
-
-#[test]
-fn requests_exclude_partitions_at_their_end_until_a_seek() {
-    let bench = bench(10, |requested, _| {
-        response_to(requested, 10, messages(8..10))
-    });
-    bench.await_end();
-    assert!(bench.requested(0).is_empty());
-    bench.infos[0].seek(8);
-    assert!(!bench.infos[0].ending().is_fetched());
-    assert_eq!(bench.next_chunk(0), 8);
-    bench.await_end();
-    assert_eq!(bench.requested(0), [8]);
-}
-
-#[test]
-fn a_log_that_ends_before_the_end_was_truncated() {
-    let bench = bench(6, |requested, _| {
-        response_to(requested, 6, MessageSet::default())
-    });
-    bench.await_end();
-    let info = &bench.infos[0];
-    assert_eq!(
-        (info.consumed(), info.ending().offset()),
-        (Some(6), Some(10))
-    );
-    let reason = info.ending().unread_reason().unwrap();
-    assert_eq!(reason, "the log has lost its last messages");
-    assert_eq!(bench.requested(0), [6, 6]);
-}
-
-#[test]
-fn looks_up_the_end_of_a_paused_partition() {
-    let bench = bench(4, |requested, _| {
-        response_to(requested, 10, messages(requested.fetch_offset..10))
-    });
-    let info = &bench.infos[0];
-    info.pause();
-    let deadline = Instant::now() + PATIENCE;
-    while info.ending().limit() != 10 {
-        assert!(Instant::now() < deadline, "it is looked up");
-        std::thread::yield_now();
-    }
-    info.resume();
-    bench.await_end();
-    assert_eq!(info.consumed(), Some(10));
 }

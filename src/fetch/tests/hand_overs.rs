@@ -12,8 +12,8 @@ const PARTITIONS: i32 = 40;
 /// Starts two brokers with two fetchers each, and very short pauses.
 ///
 /// Each fetch fails, with a different code per partition, so each partition goes to the leader finder separately.
-fn start_failing() -> Bench {
-    let cluster = Arc::new(Cluster::default());
+fn start_failing() -> FetchHarness {
+    let cluster = Arc::new(ScriptedCluster::default());
     let code = |partition| ErrorCode::Other(4000 + i16::try_from(partition).unwrap());
     let failing = (0..PARTITIONS).map(|partition| (partition, code(partition)));
     cluster.failing.lock().extend(failing);
@@ -29,7 +29,7 @@ fn start_failing() -> Bench {
         ("num.consumer.fetchers", "2"),
         ("fetch.wait.max.ms", "1"),
     ];
-    Bench::start_on(cluster, brokers, &starts, &properties)
+    FetchHarness::start_on(cluster, brokers, &starts, &properties)
 }
 
 /// Fails if `work` does not end in time. Its thread is left running, since it may be deadlocked.
@@ -39,7 +39,7 @@ fn assert_ends(what: &str, work: impl FnOnce() + Send + 'static) {
         let _end = end;
         work();
     });
-    let outcome = ended.recv_timeout(PATIENCE);
+    let outcome = ended.recv_timeout(TIMEOUT);
     assert!(
         outcome.is_err_and(|error| error.is_disconnected()),
         "{what}"
@@ -52,13 +52,13 @@ fn failures_during_placement_neither_deadlock_nor_lose() {
     // KAFKA-618: the leader finder and a fetcher deadlocked when a broker failed.
     // KAFKA-937: failed partitions were lost between fetcher and leader finder.
     assert_ends("the finder and the fetchers wait for each other", || {
-        let bench = start_failing();
-        while bench.context.stats().leader_lookups.get() < 100 {
+        let harness = start_failing();
+        while harness.context.stats().leader_lookups.get() < 100 {
             std::thread::sleep(Duration::from_millis(1));
         }
-        bench.cluster.failing.lock().clear();
-        for partition in 0..bench.infos.len() {
-            assert_eq!(bench.next_chunk(partition), 0);
+        harness.cluster.failing.lock().clear();
+        for partition in 0..harness.infos.len() {
+            assert_eq!(harness.next_chunk(partition), 0);
         }
     });
 }
@@ -67,12 +67,12 @@ fn failures_during_placement_neither_deadlock_nor_lose() {
 fn a_stop_while_partitions_are_handed_over_ends_at_once() {
     // KAFKA-916: a stop and a failed partition deadlocked.
     assert_ends("the stop and a fetcher wait for each other", || {
-        let bench = start_failing();
+        let harness = start_failing();
         for _ in 0..100 {
-            bench.await_errors(bench.context.stats().partition_errors.get() + 1);
-            bench.manager.stop();
-            assert!(bench.context.leaderless.snapshot().is_empty());
-            bench.manager.start(bench.infos.clone()).unwrap();
+            harness.await_errors(harness.context.stats().partition_errors.get() + 1);
+            harness.manager.stop();
+            assert!(harness.context.leaderless.snapshot().is_empty());
+            harness.manager.start(harness.infos.clone()).unwrap();
         }
     });
 }
@@ -80,7 +80,7 @@ fn a_stop_while_partitions_are_handed_over_ends_at_once() {
 #[test]
 fn a_fetcher_does_not_wait_for_the_metadata_request() {
     // Kafka 0.8.2.2: slow metadata stopped all fetchers.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let not_leader = || vec![Err(ErrorCode::NotLeaderOrFollower)];
     cluster.scripts.lock().insert(0, not_leader());
     let (requested, is_requested) = bounded(100);
@@ -89,62 +89,62 @@ fn a_fetcher_does_not_wait_for_the_metadata_request() {
     let broker = scripted(&cluster).respond(move |_: MetadataRequest| {
         requested.send(()).unwrap();
         // The channel is closed at the end of the test, which releases all responses.
-        let _ = may_respond.recv_timeout(PATIENCE);
+        let _ = may_respond.recv_timeout(TIMEOUT);
         of_metadata.metadata()
     });
     let broker = broker.start();
     cluster.brokers.lock().push(broker.as_broker(0));
     let starts = [Some(0); 3];
     response.send(()).unwrap();
-    let bench = Bench::start_on(Arc::clone(&cluster), vec![broker], &starts, &[]);
-    bench.await_errors(1);
+    let harness = FetchHarness::start_on(Arc::clone(&cluster), vec![broker], &starts, &[]);
+    harness.await_errors(1);
     for _ in 0..2 {
-        is_requested.recv_timeout(PATIENCE).unwrap();
+        is_requested.recv_timeout(TIMEOUT).unwrap();
     }
     cluster.scripts.lock().insert(1, not_leader());
-    read_until_errors(&bench, 1, 2);
-    let first = bench.next_chunk(2);
+    read_until_errors(&harness, 1, 2);
+    let first = harness.next_chunk(2);
     for round in 1..10 {
-        assert_eq!(bench.next_chunk(2), first + 2 * round, "round {round}");
+        assert_eq!(harness.next_chunk(2), first + 2 * round, "round {round}");
     }
     drop(response);
     for partition in 0..2 {
-        bench.next_chunk(partition);
+        harness.next_chunk(partition);
     }
 }
 
 #[test]
 fn a_new_address_applies_to_all_partitions_of_a_broker() {
     // KAFKA-937: failed partitions were lost between fetcher and leader finder.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let brokers = vec![scripted(&cluster).start(), scripted(&cluster).start()];
     cluster.brokers.lock().push(brokers[0].as_broker(0));
     let moved = brokers[1].as_broker(0);
-    let bench = Bench::start_on(Arc::clone(&cluster), brokers, &[Some(0); 3], &[]);
+    let harness = FetchHarness::start_on(Arc::clone(&cluster), brokers, &[Some(0); 3], &[]);
     for partition in 1..3 {
-        assert_eq!(bench.next_chunk(partition), 0);
+        assert_eq!(harness.next_chunk(partition), 0);
     }
     *cluster.brokers.lock() = vec![moved.clone()];
     let not_leader = vec![Err(ErrorCode::NotLeaderOrFollower)];
     cluster.scripts.lock().insert(0, not_leader);
-    read_until_errors(&bench, 0, 1);
+    read_until_errors(&harness, 0, 1);
     let is_placed =
         |event: &Event| matches!(event, Event::FetchingFrom { broker, .. } if *broker == moved);
-    bench.await_event(is_placed);
+    harness.await_event(is_placed);
     for round in 1..10 {
         for partition in 1..3 {
-            assert_eq!(bench.next_chunk(partition), 2 * round);
+            assert_eq!(harness.next_chunk(partition), 2 * round);
         }
     }
 }
 
 /// Reads `partition` until partitions have failed `errors` times.
-fn read_until_errors(bench: &Bench, partition: usize, errors: u64) {
-    let deadline = Instant::now() + PATIENCE;
-    while bench.context.stats().partition_errors.get() < errors {
+fn read_until_errors(harness: &FetchHarness, partition: usize, errors: u64) {
+    let deadline = Instant::now() + TIMEOUT;
+    while harness.context.stats().partition_errors.get() < errors {
         assert!(Instant::now() < deadline, "no partition fails");
         let soon = Instant::now() + Duration::from_millis(1);
-        bench.infos[partition].queue().take(Some(soon));
+        harness.infos[partition].queue().take(Some(soon));
     }
 }
 
@@ -176,12 +176,13 @@ fn fetched_with_epoch(
 #[test]
 fn fetches_from_a_leader_without_epochs_after_one_with_them() {
     // During a rolling upgrade, some brokers still register as 0.9. Verification must not wait for them forever.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(2);
     let broker = scripted(&cluster).start();
     cluster.brokers.lock().push(broker.as_broker(0));
     let (brokers, starts) = (vec![broker], [Some(5)]);
-    let bench = Bench::start_with_infos(cluster, brokers, &starts, &[], None, fetched_with_epoch);
-    assert_eq!(bench.next_chunk(0), 5);
-    assert_eq!(bench.next_chunk(0), 6);
+    let harness =
+        FetchHarness::start_with_infos(cluster, brokers, &starts, &[], None, fetched_with_epoch);
+    assert_eq!(harness.next_chunk(0), 5);
+    assert_eq!(harness.next_chunk(0), 6);
 }

@@ -20,15 +20,15 @@ fn bench_of(
     most: i16,
     properties: &[(&str, &str)],
     response: impl Fn(FetchRequest) -> FetchResponse + Send + Sync + 'static,
-) -> Bench {
-    let cluster = Arc::new(Cluster::default());
+) -> FetchHarness {
+    let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(4);
     let broker = scripted(&cluster)
         .respond(move |_: ApiVersionsRequest| serving(most))
         .respond(response)
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    Bench::start_on(cluster, vec![broker], &[Some(0)], properties)
+    FetchHarness::start_on(cluster, vec![broker], &[Some(0)], properties)
 }
 
 fn plain(offsets: impl IntoIterator<Item = i64>) -> MessageSet {
@@ -49,13 +49,13 @@ fn up_to(high_watermark: i64) -> PartitionHeader {
 #[test]
 fn decreasing_offsets_in_a_response_cause_no_refetch() {
     // A lower offset must not move the position back, or messages would be delivered twice.
-    let bench = bench_of(4, &[], |request| {
+    let harness = bench_of(4, &[], |request| {
         let requested = &request.partitions[0];
         let from = requested.fetch_offset;
         let set = plain([from, from + 1, from + 2, from]);
         one(requested, up_to(1000), set)
     });
-    assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 3, 6]);
+    assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 3, 6]);
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn messages_beyond_the_high_watermark_are_delivered_at_once() {
     // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
     for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
         for codec in [None, Some(Codec::Gzip)] {
-            let bench = bench_of(4, &[], move |request| {
+            let harness = bench_of(4, &[], move |request| {
                 let requested = &request.partitions[0];
                 let builder =
                     codec.map_or_else(MessageSetBuilder::new, MessageSetBuilder::compressed);
@@ -77,10 +77,10 @@ fn messages_beyond_the_high_watermark_are_delivered_at_once() {
                     set.build().unwrap(),
                 )
             });
-            assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 3, 6]);
-            assert_eq!(bench.infos[0].stats().lag(), Some(0));
+            assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 3, 6]);
+            assert_eq!(harness.infos[0].stats().lag(), Some(0));
             let failure = |event: &Event| matches!(event, Event::FetchFailed { .. });
-            let mut events = std::iter::from_fn(|| bench.events.next_timeout(Duration::ZERO));
+            let mut events = std::iter::from_fn(|| harness.events.next_timeout(Duration::ZERO));
             assert!(!events.any(|event| failure(&event)), "{format} {codec:?}");
         }
     }
@@ -89,16 +89,16 @@ fn messages_beyond_the_high_watermark_are_delivered_at_once() {
 #[test]
 fn one_damaged_offset_costs_that_message_only() {
     // The position must not follow the damaged offset of message 20, which would skip all messages up to there.
-    let bench = bench_of(4, &[("on.bad.message", "skip")], |request| {
+    let harness = bench_of(4, &[("on.bad.message", "skip")], |request| {
         let requested = &request.partitions[0];
         let from = requested.fetch_offset;
         let set = plain((from..30).map(|offset| if offset == 20 { 500 } else { offset }));
         one(requested, up_to(1000), set)
     });
-    assert_eq!(bench.next_chunk(0), 0);
-    assert_eq!(bench.next_bad_message(0).0, 20);
-    bench.skip(0);
-    assert_eq!(bench.next_chunk(0), 21);
+    assert_eq!(harness.next_chunk(0), 0);
+    assert_eq!(harness.next_bad_message(0).0, 20);
+    harness.skip(0);
+    assert_eq!(harness.next_chunk(0), 21);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn a_damaged_batch_header_costs_that_batch_only() {
     let zeroes: fn(&mut [u8]) = |batch| batch[17..61].fill(0);
     for damage in [more_offsets, zeroes] {
         let properties = [("fetch.message.max.bytes", "700000")];
-        let bench = bench_of(4, &properties, move |request| {
+        let harness = bench_of(4, &properties, move |request| {
             let requested = &request.partitions[0];
             let first = requested.fetch_offset / 1000 * 1000;
             let mut set = MessageSetBuilder::new().in_format(MessageFormat::V2);
@@ -121,38 +121,38 @@ fn a_damaged_batch_header_costs_that_batch_only() {
             }
             one(requested, up_to(10_000), MessageSet::from(set))
         });
-        assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 1000, 2000]);
-        assert_eq!(bench.next_bad_message(0).0, 3000);
-        bench.skip(0);
-        let QueueEntry::Messages(chunk) = bench.take(0) else {
+        assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 1000, 2000]);
+        assert_eq!(harness.next_bad_message(0).0, 3000);
+        harness.skip(0);
+        let QueueEntry::Messages(chunk) = harness.take(0) else {
             panic!("the next batch");
         };
         assert!(chunk.message_set.starts_with(&4000_i64.to_be_bytes()));
         // Makes room in the queue for the next one.
         drop(chunk);
-        assert_eq!(bench.next_chunk(0), 5000);
+        assert_eq!(harness.next_chunk(0), 5000);
     }
 }
 
 #[test]
 fn an_offset_without_a_successor_is_damage() {
     // Without a high watermark, only the next expected offset shows the damage.
-    let bench = bench_of(4, &[], |request| {
+    let harness = bench_of(4, &[], |request| {
         let set = plain([i64::MAX]);
         one(&request.partitions[0], PartitionHeader::default(), set)
     });
-    let reason = bench.await_failure(0);
+    let reason = harness.await_failure(0);
     assert!(reason.contains("but the next offset is 0"), "{reason}");
-    assert_eq!(bench.next_bad_message(0).0, 0);
+    assert_eq!(harness.next_bad_message(0).0, 0);
 }
 
 #[test]
 fn a_response_with_more_than_was_requested_is_an_error() {
-    let bench = bench_of(4, &[], |request| {
+    let harness = bench_of(4, &[], |request| {
         let from = request.partitions[0].fetch_offset;
         one(&request.partitions[0], up_to(1000), plain(from..from + 100))
     });
-    let reason = bench.await_failure(0);
+    let reason = harness.await_failure(0);
     assert!(reason.contains("the request allows 1000"), "{reason}");
 }
 
@@ -178,7 +178,7 @@ fn early_empty_responses_cause_no_busy_loop() {
             }
             response
         });
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while requests.lock().len() < 11 {
             assert!(Instant::now() < deadline, "it is requested no more");
             std::thread::yield_now();
@@ -192,7 +192,7 @@ fn early_empty_responses_cause_no_busy_loop() {
 #[test]
 fn ignores_the_preferred_read_replica() {
     // From Fetch 11 on, a leader can redirect readers to a follower, without sending messages itself.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(4);
     let broker = scripted(&cluster)
         .respond(|_: ApiVersionsRequest| serving(11))
@@ -214,8 +214,8 @@ fn ignores_the_preferred_read_replica() {
         })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[]);
-    assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 1, 2]);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
+    assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 1, 2]);
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn reports_a_leaderless_partition_once_with_the_reason() {
         (silent, "no broker lists it"),
     ];
     for (spoil, part) in cases {
-        let cluster = Arc::new(Cluster::default());
+        let cluster = Arc::new(ScriptedCluster::default());
         let is_spoilt = Arc::new(Mutex::new(true));
         let (of_metadata, spoilt) = (Arc::clone(&cluster), Arc::clone(&is_spoilt));
         let broker = scripted(&cluster)
@@ -253,25 +253,25 @@ fn reports_a_leaderless_partition_once_with_the_reason() {
             })
             .start();
         cluster.brokers.lock().push(broker.as_broker(0));
-        let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[]);
-        let event = bench.await_event(|event| matches!(event, Event::NoLeader { .. }));
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
+        let event = harness.await_event(|event| matches!(event, Event::NoLeader { .. }));
         let text = event.to_string();
         assert!(text.starts_with("no leader of orders/0: "), "{text}");
         assert!(text.contains(part), "{text}");
-        let lookups = || bench.context.stats().snapshot().leader_lookups;
+        let lookups = || harness.context.stats().snapshot().leader_lookups;
         let later = lookups() + 5;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while lookups() < later {
             assert!(Instant::now() < deadline, "it is looked for no more");
             std::thread::yield_now();
         }
         assert_eq!(
-            bench.events.next_timeout(Duration::ZERO),
+            harness.events.next_timeout(Duration::ZERO),
             None,
             "reported once"
         );
         *is_spoilt.lock() = false;
-        assert_eq!(bench.next_chunk(0), 0);
+        assert_eq!(harness.next_chunk(0), 0);
     }
 }
 
@@ -284,7 +284,7 @@ fn aborted_transactions_count_only_if_requested() {
     };
     for (isolation, bytes) in [("read_uncommitted", 0), ("read_committed", 16_000)] {
         let properties = [("isolation.level", isolation)];
-        let bench = bench_of(4, &properties, move |request| {
+        let harness = bench_of(4, &properties, move |request| {
             let header = PartitionHeader {
                 last_stable_offset: Some(1000),
                 aborted_transactions: Some(vec![aborted; 1000]),
@@ -293,11 +293,11 @@ fn aborted_transactions_count_only_if_requested() {
             let requested = &request.partitions[0];
             one(requested, header, plain([requested.fetch_offset]))
         });
-        let QueueEntry::Messages(chunk) = bench.take(0) else {
+        let QueueEntry::Messages(chunk) = harness.take(0) else {
             panic!("no messages");
         };
         assert_eq!(chunk.aborted.bytes(), bytes, "{isolation}");
         assert_eq!(chunk.charge.bytes(), chunk.message_set.len() + bytes);
-        assert_eq!(bench.next_chunk(0), 1);
+        assert_eq!(harness.next_chunk(0), 1);
     }
 }

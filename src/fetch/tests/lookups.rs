@@ -12,7 +12,7 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
     let requested = Arc::new(Mutex::new(Vec::new()));
     let (of_broker, times) = (Arc::clone(&requested), Mutex::new(times));
     let later = Arc::default();
-    let bench = sessions::start_responding(&later, move |request: ListOffsetsRequest| {
+    let harness = sessions::start_responding(&later, move |request: ListOffsetsRequest| {
         let time = request.partitions[0].time;
         of_broker.lock().push(time);
         let offset = match time {
@@ -35,7 +35,7 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
     let of = TopicPartition::new(TOPIC, 0);
     let times = BTreeMap::from([(of.clone(), OffsetTime::Timestamp(7_000))]);
     let options = SimpleConsumerOptions::default();
-    let metadata = &bench.context.metadata;
+    let metadata = &harness.context.metadata;
     let found = metadata.offsets_for_times(&times, &options, &stopper.signal());
     let found = found.unwrap();
     let requested = requested.lock().clone();

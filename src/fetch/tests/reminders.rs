@@ -7,8 +7,8 @@ use super::*;
 
 #[test]
 fn reports_are_repeated_after_a_minute() {
-    let bench = Bench::start(&[Some(0); 3], []);
-    let [stopped, unacknowledged, unread] = &bench.infos[..] else {
+    let harness = FetchHarness::start(&[Some(0); 3], []);
+    let [stopped, unacknowledged, unread] = &harness.infos[..] else {
         panic!("three partitions");
     };
     let bad = Event::BadMessage {
@@ -30,7 +30,7 @@ fn reports_are_repeated_after_a_minute() {
                     Event::AckOverdue { .. } | Event::StreamDropped { .. }
                 )
         };
-        reports.push(bench.await_event(is_report));
+        reports.push(harness.await_event(is_report));
     }
     let partitions = vec![unread.topic_partition().clone()];
     assert!(reports.contains(&bad));
@@ -41,8 +41,8 @@ fn reports_are_repeated_after_a_minute() {
 
 #[test]
 fn reports_end_when_the_application_continues() {
-    let bench = Bench::start(&[Some(0)], []);
-    let info = &bench.infos[0];
+    let harness = FetchHarness::start(&[Some(0)], []);
+    let info = &harness.infos[0];
     let event = Event::BadMessage {
         topic_partition: info.topic_partition().clone(),
         offset: 7,

@@ -9,180 +9,12 @@ use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchMetadata, IsolationLevel, Request,
 };
 
-/// The state of a later broker, with a single fetch session.
-#[derive(Default)]
-pub(super) struct Later {
-    /// Positions by partition.
-    session: Mutex<BTreeMap<i32, i64>>,
-    requests: Mutex<Vec<FetchRequest>>,
-    /// Partitions that get no room in responses.
-    starved: Mutex<BTreeSet<i32>>,
-    /// Partitions without messages.
-    silent: Vec<i32>,
-}
-
-impl Later {
-    fn silent_in(partition: i32) -> Arc<Self> {
-        Arc::new(Self {
-            silent: vec![partition],
-            ..Self::default()
-        })
-    }
-}
-
-/// Starts a broker that supports Fetch up to `most`, registered like 0.10.2 to 2.6.
-fn start(
-    most: i16,
-    starts: &[Option<i64>],
-    scripts: impl IntoIterator<Item = (i32, Script)>,
-    later: &Arc<Later>,
-) -> Bench {
-    start_with(most, starts, scripts, later, &[])
-}
-
-fn start_with(
-    most: i16,
-    starts: &[Option<i64>],
-    scripts: impl IntoIterator<Item = (i32, Script)>,
-    later: &Arc<Later>,
-    properties: &[(&str, &str)],
-) -> Bench {
-    start_with_infos(
-        most,
-        starts,
-        scripts,
-        later,
-        properties,
-        PartitionTopicInfo::new,
-    )
-}
-
-fn start_with_infos(
-    most: i16,
-    starts: &[Option<i64>],
-    scripts: impl IntoIterator<Item = (i32, Script)>,
-    later: &Arc<Later>,
-    properties: &[(&str, &str)],
-    make: impl Fn(TopicPartition, Arc<ChunkQueue>, Option<i64>) -> Arc<PartitionTopicInfo>,
-) -> Bench {
-    let cluster = Arc::new(Cluster::default());
-    cluster.scripts.lock().extend(scripts);
-    cluster.silent.lock().extend(&later.silent);
-    *cluster.registration.lock() = Some(4);
-    let (of_fetch, later) = (Arc::clone(&cluster), Arc::clone(later));
-    let broker = scripted(&cluster)
-        .respond(move |_: ApiVersionsRequest| serving(most))
-        .respond(move |request: FetchRequest| later.fetch(&of_fetch, request))
-        .start();
-    cluster.brokers.lock().push(broker.as_broker(0));
-    let limits = [("fetch.max.bytes", "5000"), ("fetch.wait.max.ms", "5")];
-    let properties = [&limits[..], properties].concat();
-    Bench::start_with_infos(cluster, vec![broker], starts, &properties, None, make)
-}
-
-/// Starts a later broker without messages, which responds to ListOffsets with `respond`.
-pub(super) fn start_responding(
-    later: &Arc<Later>,
-    respond: impl Fn(ListOffsetsRequest) -> ListOffsetsResponse + Send + Sync + 'static,
-) -> Bench {
-    let cluster = Arc::new(Cluster::default());
-    *cluster.registration.lock() = Some(4);
-    cluster.silent.lock().push(0);
-    let (of_fetch, later) = (Arc::clone(&cluster), Arc::clone(later));
-    let broker = scripted(&cluster)
-        .respond(move |_: ApiVersionsRequest| serving(11))
-        .respond(move |request: FetchRequest| later.fetch(&of_fetch, request))
-        .respond(respond)
-        .start();
-    cluster.brokers.lock().push(broker.as_broker(0));
-    Bench::start_on(cluster, vec![broker], &[Some(0)], &[])
-}
-
-pub(super) fn serving(most: i16) -> ApiVersionsResponse {
-    let api = |api_key, max_version| ApiVersion {
-        api_key,
-        min_version: 0,
-        max_version,
-    };
-    ApiVersionsResponse {
-        throttle_time: None,
-        error: None,
-        api_versions: vec![
-            api(FetchRequest::KEY, most),
-            api(ListOffsetsRequest::KEY, 2),
-            api(MetadataRequest::KEY, 5),
-        ],
-    }
-}
-
-impl Later {
-    /// Responds like brokers from 1.1 on: within a session, only with partitions that have changed.
-    fn fetch(&self, cluster: &Cluster, request: FetchRequest) -> FetchResponse {
-        let is_incremental = request.metadata.is_incremental();
-        let mut session = self.session.lock();
-        if !is_incremental {
-            session.clear();
-        }
-        for wanted in &request.partitions {
-            session.insert(wanted.topic_partition.partition(), wanted.fetch_offset);
-        }
-        for forgotten in &request.forgotten {
-            assert!(session.remove(&forgotten.partition()).is_some());
-        }
-        let mut all = FetchRequest {
-            max_wait: request.max_wait,
-            min_bytes: request.min_bytes,
-            ..FetchRequest::default()
-        };
-        for (partition, offset) in &*session {
-            all = all.fetch(TopicPartition::new(TOPIC, *partition), *offset, 1000);
-        }
-        let has_session = request.metadata != FetchMetadata::default();
-        self.requests.lock().push(request);
-        let starved = self.starved.lock();
-        let mut response = cluster.fetch(&all);
-        for response in &mut response.partitions {
-            if starved.contains(&response.topic_partition.partition()) {
-                response.message_set = MessageSet::default();
-            }
-        }
-        if is_incremental {
-            response
-                .partitions
-                .retain(|it| it.header.error.is_some() || !it.message_set.is_empty());
-        }
-        response.session_id = has_session.then_some(7);
-        response
-    }
-
-    fn requests(&self) -> Vec<FetchRequest> {
-        self.requests.lock().clone()
-    }
-
-    /// Waits for a request for which `is_it` returns `true`.
-    fn await_request(&self, is_it: impl Fn(&FetchRequest) -> bool) -> FetchRequest {
-        let deadline = Instant::now() + PATIENCE;
-        while Instant::now() < deadline {
-            if let Some(request) = self.requests().into_iter().find(&is_it) {
-                return request;
-            }
-            std::thread::yield_now();
-        }
-        panic!("no such request: {:?}", self.requests());
-    }
-}
-
-fn partitions(request: &FetchRequest) -> Vec<i32> {
-    let wanted = request.partitions.iter();
-    wanted.map(|it| it.topic_partition.partition()).collect()
-}
-
 #[test]
 fn within_a_session_a_partition_without_data_has_not_failed() {
     let later = Later::silent_in(1);
-    let bench = start(11, &[Some(0), Some(0)], [], &later);
+    let harness = start(11, &[Some(0), Some(0)], [], &later);
     for offset in [0, 2, 4, 6] {
-        assert_eq!(bench.next_chunk(0), offset);
+        assert_eq!(harness.next_chunk(0), offset);
     }
     // Partition 1 was requested once, and its leader was not looked up again.
     let whole: Vec<_> = later
@@ -191,9 +23,9 @@ fn within_a_session_a_partition_without_data_has_not_failed() {
         .filter(|it| partitions(it).contains(&1))
         .collect();
     assert_eq!(whole.len(), 1);
-    assert_eq!(bench.context.stats().snapshot().partition_errors, 0);
-    bench.cluster.silent.lock().clear();
-    assert_eq!(bench.next_chunk(1), 0);
+    assert_eq!(harness.context.stats().snapshot().partition_errors, 0);
+    harness.cluster.silent.lock().clear();
+    assert_eq!(harness.next_chunk(1), 0);
 }
 
 #[test]
@@ -201,21 +33,21 @@ fn a_quiet_partition_of_a_session_keeps_no_room_from_the_others() {
     // Responses within a session omit the partition. It must not keep reserving room for a full fetch.
     let script = vec![Ok(messages(998..1000))];
     let properties = [("fetch.message.max.bytes", "100000")];
-    let bench = start_with(
+    let harness = start_with(
         11,
         &[Some(0), Some(998)],
         [(1, script)],
         &Later::silent_in(1),
         &properties,
     );
-    let quiet = &bench.infos[1];
+    let quiet = &harness.infos[1];
     assert_eq!(quiet.estimate().bytes(100_000), 100_000);
-    assert_eq!(bench.next_chunk(1), 998);
+    assert_eq!(harness.next_chunk(1), 998);
     quiet.estimate().update(40_000);
     let mut offset = 0;
     while quiet.estimate().bytes(100_000) > 10_000 {
         assert!(offset < 1000, "500 responses had no effect");
-        assert_eq!(bench.next_chunk(0), offset);
+        assert_eq!(harness.next_chunk(0), offset);
         offset += 2;
     }
 }
@@ -223,19 +55,19 @@ fn a_quiet_partition_of_a_session_keeps_no_room_from_the_others() {
 #[test]
 fn a_full_queue_removes_only_its_partition_from_the_session() {
     let later: Arc<Later> = Arc::default();
-    let bench = start(11, &[Some(0), Some(0)], [], &later);
+    let harness = start(11, &[Some(0), Some(0)], [], &later);
     // The queue of partition 1 is not read and fills up. Partition 0 continues.
     let mut offset = 0;
     let is_forgotten = || later.requests().iter().any(|it| !it.forgotten.is_empty());
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !is_forgotten() {
         assert!(Instant::now() < deadline, "partition 1 was never left out");
-        assert_eq!(bench.next_chunk(0), offset);
+        assert_eq!(harness.next_chunk(0), offset);
         offset += 2;
     }
     let held = later.await_request(|it| !it.forgotten.is_empty());
     assert!(held.metadata.is_incremental());
-    assert_eq!(bench.next_chunk(1), 0);
+    assert_eq!(harness.next_chunk(1), 0);
     // Now there is room, and the partition returns to the same session.
     later.requests.lock().clear();
     while !later
@@ -244,7 +76,7 @@ fn a_full_queue_removes_only_its_partition_from_the_session() {
         .any(|it| partitions(it).contains(&1))
     {
         assert!(Instant::now() < deadline, "partition 1 did not return");
-        bench.next_chunk(0);
+        harness.next_chunk(0);
     }
     let again = later.await_request(|it| partitions(it).contains(&1));
     assert!(again.metadata.is_incremental());
@@ -255,18 +87,18 @@ fn a_full_response_without_a_partition_is_no_failure() {
     // Kafka 0.8.2.2: `fetch.max.bytes` had no effect.
     let later: Arc<Later> = Arc::default();
     later.starved.lock().insert(1);
-    let bench = start(3, &[Some(0), Some(0)], [], &later);
+    let harness = start(3, &[Some(0), Some(0)], [], &later);
     for offset in [0, 2, 4] {
-        assert_eq!(bench.next_chunk(0), offset);
+        assert_eq!(harness.next_chunk(0), offset);
     }
-    assert_eq!(bench.context.stats().snapshot().partition_errors, 0);
+    assert_eq!(harness.context.stats().snapshot().partition_errors, 0);
     let first = later.await_request(|_| true);
     assert_eq!(first.max_bytes, 5000, "fetch.max.bytes");
     // Partitions without data come before the ones that delivered, so the next response includes them.
     let turned = later.await_request(|it| partitions(it) == [1, 0]);
     assert_eq!(turned.metadata, FetchMetadata::default());
     later.starved.lock().clear();
-    assert_eq!(bench.next_chunk(1), 0);
+    assert_eq!(harness.next_chunk(1), 0);
 }
 
 #[test]
@@ -276,11 +108,11 @@ fn reports_why_a_version_cannot_carry_a_message() {
         (ErrorCode::UnsupportedCompressionType, "zstd"),
     ];
     for (code, part) in cases {
-        let bench = start(3, &[Some(0)], [(0, vec![Err(code)])], &Arc::default());
-        let reason = bench.await_failure(0);
+        let harness = start(3, &[Some(0)], [(0, vec![Err(code)])], &Arc::default());
+        let reason = harness.await_failure(0);
         assert!(reason.starts_with(&code.to_string()), "{reason}");
         assert!(reason.contains(part), "{reason}");
-        assert_eq!(bench.next_chunk(0), 0, "it is tried again");
+        assert_eq!(harness.next_chunk(0), 0, "it is tried again");
     }
 }
 
@@ -299,8 +131,8 @@ fn a_partition_that_failed_leaves_the_session_and_returns_to_it() {
         // Long enough for a request without the partition. Otherwise a new session would start.
         let properties = [("refresh.leader.backoff.ms", "300")];
         let start = [Some(0), Some(0)];
-        let bench = start_with(11, &start, [(1, script)], &later, &properties);
-        assert_eq!(bench.next_chunk(1), 0);
+        let harness = start_with(11, &start, [(1, script)], &later, &properties);
+        assert_eq!(harness.next_chunk(1), 0);
         let mut offset = 0;
         let failed = TopicPartition::new(TOPIC, 1);
         while !later
@@ -308,10 +140,10 @@ fn a_partition_that_failed_leaves_the_session_and_returns_to_it() {
             .iter()
             .any(|it| it.forgotten.contains(&failed))
         {
-            assert_eq!(bench.next_chunk(0), offset);
+            assert_eq!(harness.next_chunk(0), offset);
             offset += 2;
         }
-        assert_eq!(bench.next_chunk(1), 2);
+        assert_eq!(harness.next_chunk(1), 2);
         let requests = later.requests();
         let whole = requests.iter().filter(|it| !it.metadata.is_incremental());
         assert_eq!(whole.count(), 1, "{code}: the session continues");
@@ -324,33 +156,33 @@ fn delivers_a_complete_message_above_the_fetch_size() {
     let mut set = MessageSetBuilder::new();
     set.message(0, None, Some(&[b'x'; 3000])).unwrap();
     let script = vec![Ok(set.build().unwrap())];
-    let bench = start(11, &[Some(0)], [(0, script)], &Arc::default());
-    let QueueEntry::Messages(chunk) = bench.take(0) else {
+    let harness = start(11, &[Some(0)], [(0, script)], &Arc::default());
+    let QueueEntry::Messages(chunk) = harness.take(0) else {
         panic!("no messages");
     };
     assert!(chunk.message_set.len() > 3000);
-    assert_eq!(bench.next_chunk(0), 1);
+    assert_eq!(harness.next_chunk(0), 1);
 }
 
 #[test]
 fn a_new_registration_version_starts_a_new_session() {
     let later: Arc<Later> = Arc::default();
-    let bench = start(11, &[Some(0)], [], &later);
+    let harness = start(11, &[Some(0)], [], &later);
     let mut offset = 0;
-    assert_eq!(bench.next_chunk(0), offset);
+    assert_eq!(harness.next_chunk(0), offset);
     // First an older broker, which does not support ApiVersions, then a newer one again.
     for registration in [1, 5] {
         later.requests.lock().clear();
-        *bench.cluster.registration.lock() = Some(registration);
+        *harness.cluster.registration.lock() = Some(registration);
         let failure = vec![Err(ErrorCode::NotLeaderOrFollower)];
-        bench.cluster.scripts.lock().insert(0, failure);
+        harness.cluster.scripts.lock().insert(0, failure);
         let is_of_old = |it: &FetchRequest| it.metadata == FetchMetadata::default();
         let is_it = |it: &FetchRequest| is_of_old(it) == (registration == 1);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !later.requests().last().is_some_and(is_it) {
             assert!(Instant::now() < deadline, "{registration}");
             offset += 2;
-            assert_eq!(bench.next_chunk(0), offset, "nothing is lost or repeated");
+            assert_eq!(harness.next_chunk(0), offset, "nothing is lost or repeated");
         }
     }
 }
@@ -364,16 +196,16 @@ fn an_empty_tail_is_the_end_within_a_session() {
         let end = Some(ReadingEnd::new(Some(10)));
         PartitionTopicInfo::with_end(partition, queue, start, None, end)
     };
-    let bench = start_with_infos(11, &[Some(4)], [(0, script)], &later, &[], make);
-    bench.await_end();
-    assert_eq!(bench.infos[0].consumed(), Some(10));
+    let harness = start_with_infos(11, &[Some(4)], [(0, script)], &later, &[], make);
+    harness.await_end();
+    assert_eq!(harness.infos[0].consumed(), Some(10));
     later.await_request(|request| request.metadata.is_incremental());
 }
 
 #[test]
 fn an_open_transaction_before_the_end_is_not_a_gap() {
     // A new leader can consider a finished transaction open. Its high watermark is after the end nevertheless.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(4);
     let (of_metadata, of_fetch) = (Arc::clone(&cluster), Arc::clone(&cluster));
     let broker = FakeBrokerBuilder::default()
@@ -417,16 +249,17 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
     };
     let properties = [("isolation.level", "read_committed")];
     let start = [Some(4)];
-    let bench = Bench::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
-    bench.await_end();
-    assert_eq!(bench.infos[0].consumed(), Some(4));
-    assert!(bench.infos[0].ending().unread_reason().is_some());
+    let harness =
+        FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
+    harness.await_end();
+    assert_eq!(harness.infos[0].consumed(), Some(4));
+    assert!(harness.infos[0].ending().unread_reason().is_some());
 }
 
 #[test]
 fn reports_the_begin_and_end_of_missing_versions_once() {
     // A broker that no longer supports the old requests must not cause a report per attempt.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(4);
     cluster.scripts.lock().insert(0, vec![Ok(messages(0..2))]);
     let questions = Arc::new(AtomicUsize::new(0));
@@ -443,15 +276,15 @@ fn reports_the_begin_and_end_of_missing_versions_once() {
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
     let properties = [("refresh.leader.backoff.ms", "10")];
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &properties);
-    assert_eq!(bench.next_chunk(0), 0);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &properties);
+    assert_eq!(harness.next_chunk(0), 0);
     assert!(questions.load(Ordering::Relaxed) > 10);
     let text = "supports Fetch v12-v18, this client supports v0-v11";
     let mut events = Vec::new();
     let is_found = |event: &&Event| matches!(event, Event::FetchingFrom { .. });
     while !events.last().is_some_and(|it| is_found(&it)) || events.len() < 3 {
         // The first `FetchingFrom` is omitted if the failure comes first.
-        match bench.events.next_timeout(Duration::from_millis(500)) {
+        match harness.events.next_timeout(Duration::from_millis(500)) {
             Some(event) => events.push(event),
             None => break,
         }
@@ -462,4 +295,172 @@ fn reports_the_begin_and_end_of_missing_versions_once() {
         [Event::FetchFailed { reason, .. }] => assert!(reason.ends_with(text), "{reason}"),
         other => panic!("{other:?}"),
     }
+}
+
+/// The state of a later broker, with a single fetch session.
+#[derive(Default)]
+pub(super) struct Later {
+    /// Positions by partition.
+    session: Mutex<BTreeMap<i32, i64>>,
+    requests: Mutex<Vec<FetchRequest>>,
+    /// Partitions that get no room in responses.
+    starved: Mutex<BTreeSet<i32>>,
+    /// Partitions without messages.
+    silent: Vec<i32>,
+}
+
+impl Later {
+    fn silent_in(partition: i32) -> Arc<Self> {
+        Arc::new(Self {
+            silent: vec![partition],
+            ..Self::default()
+        })
+    }
+}
+
+/// Starts a broker that supports Fetch up to `most`, registered like 0.10.2 to 2.6.
+fn start(
+    most: i16,
+    starts: &[Option<i64>],
+    scripts: impl IntoIterator<Item = (i32, Script)>,
+    later: &Arc<Later>,
+) -> FetchHarness {
+    start_with(most, starts, scripts, later, &[])
+}
+
+fn start_with(
+    most: i16,
+    starts: &[Option<i64>],
+    scripts: impl IntoIterator<Item = (i32, Script)>,
+    later: &Arc<Later>,
+    properties: &[(&str, &str)],
+) -> FetchHarness {
+    start_with_infos(
+        most,
+        starts,
+        scripts,
+        later,
+        properties,
+        PartitionTopicInfo::new,
+    )
+}
+
+fn start_with_infos(
+    most: i16,
+    starts: &[Option<i64>],
+    scripts: impl IntoIterator<Item = (i32, Script)>,
+    later: &Arc<Later>,
+    properties: &[(&str, &str)],
+    make: impl Fn(TopicPartition, Arc<ChunkQueue>, Option<i64>) -> Arc<PartitionTopicInfo>,
+) -> FetchHarness {
+    let cluster = Arc::new(ScriptedCluster::default());
+    cluster.scripts.lock().extend(scripts);
+    cluster.silent.lock().extend(&later.silent);
+    *cluster.registration.lock() = Some(4);
+    let (of_fetch, later) = (Arc::clone(&cluster), Arc::clone(later));
+    let broker = scripted(&cluster)
+        .respond(move |_: ApiVersionsRequest| serving(most))
+        .respond(move |request: FetchRequest| later.fetch(&of_fetch, request))
+        .start();
+    cluster.brokers.lock().push(broker.as_broker(0));
+    let limits = [("fetch.max.bytes", "5000"), ("fetch.wait.max.ms", "5")];
+    let properties = [&limits[..], properties].concat();
+    FetchHarness::start_with_infos(cluster, vec![broker], starts, &properties, None, make)
+}
+
+/// Starts a later broker without messages, which responds to ListOffsets with `respond`.
+pub(super) fn start_responding(
+    later: &Arc<Later>,
+    respond: impl Fn(ListOffsetsRequest) -> ListOffsetsResponse + Send + Sync + 'static,
+) -> FetchHarness {
+    let cluster = Arc::new(ScriptedCluster::default());
+    *cluster.registration.lock() = Some(4);
+    cluster.silent.lock().push(0);
+    let (of_fetch, later) = (Arc::clone(&cluster), Arc::clone(later));
+    let broker = scripted(&cluster)
+        .respond(move |_: ApiVersionsRequest| serving(11))
+        .respond(move |request: FetchRequest| later.fetch(&of_fetch, request))
+        .respond(respond)
+        .start();
+    cluster.brokers.lock().push(broker.as_broker(0));
+    FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[])
+}
+
+pub(super) fn serving(most: i16) -> ApiVersionsResponse {
+    let api = |api_key, max_version| ApiVersion {
+        api_key,
+        min_version: 0,
+        max_version,
+    };
+    ApiVersionsResponse {
+        throttle_time: None,
+        error: None,
+        api_versions: vec![
+            api(FetchRequest::KEY, most),
+            api(ListOffsetsRequest::KEY, 2),
+            api(MetadataRequest::KEY, 5),
+        ],
+    }
+}
+
+impl Later {
+    /// Responds like brokers from 1.1 on: within a session, only with partitions that have changed.
+    fn fetch(&self, cluster: &ScriptedCluster, request: FetchRequest) -> FetchResponse {
+        let is_incremental = request.metadata.is_incremental();
+        let mut session = self.session.lock();
+        if !is_incremental {
+            session.clear();
+        }
+        for wanted in &request.partitions {
+            session.insert(wanted.topic_partition.partition(), wanted.fetch_offset);
+        }
+        for forgotten in &request.forgotten {
+            assert!(session.remove(&forgotten.partition()).is_some());
+        }
+        let mut all = FetchRequest {
+            max_wait: request.max_wait,
+            min_bytes: request.min_bytes,
+            ..FetchRequest::default()
+        };
+        for (partition, offset) in &*session {
+            all = all.fetch(TopicPartition::new(TOPIC, *partition), *offset, 1000);
+        }
+        let has_session = request.metadata != FetchMetadata::default();
+        self.requests.lock().push(request);
+        let starved = self.starved.lock();
+        let mut response = cluster.fetch(&all);
+        for response in &mut response.partitions {
+            if starved.contains(&response.topic_partition.partition()) {
+                response.message_set = MessageSet::default();
+            }
+        }
+        if is_incremental {
+            response
+                .partitions
+                .retain(|it| it.header.error.is_some() || !it.message_set.is_empty());
+        }
+        response.session_id = has_session.then_some(7);
+        response
+    }
+
+    fn requests(&self) -> Vec<FetchRequest> {
+        self.requests.lock().clone()
+    }
+
+    /// Waits for a request for which `is_it` returns `true`.
+    fn await_request(&self, is_it: impl Fn(&FetchRequest) -> bool) -> FetchRequest {
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
+            if let Some(request) = self.requests().into_iter().find(&is_it) {
+                return request;
+            }
+            std::thread::yield_now();
+        }
+        panic!("no such request: {:?}", self.requests());
+    }
+}
+
+fn partitions(request: &FetchRequest) -> Vec<i32> {
+    let wanted = request.partitions.iter();
+    wanted.map(|it| it.topic_partition.partition()).collect()
 }

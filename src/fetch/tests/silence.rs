@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn waits_for_a_silent_broker_that_is_still_the_leader() {
     // Brokers up to 1.1 delay the response to a client that is over its quota.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let of_fetch = Arc::clone(&cluster);
     let broker = scripted(&cluster)
         .on::<FetchRequest>(move |received, stream| {
@@ -17,9 +17,9 @@ fn waits_for_a_silent_broker_that_is_still_the_leader() {
         })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[]);
-    assert_eq!(bench.next_chunk(0), 0);
-    let events = std::iter::from_fn(|| bench.events.next_timeout(Duration::ZERO));
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
+    assert_eq!(harness.next_chunk(0), 0);
+    let events = std::iter::from_fn(|| harness.events.next_timeout(Duration::ZERO));
     let (silent, others): (Vec<Event>, Vec<Event>) =
         events.partition(|event| matches!(event, Event::BrokerSilent { .. }));
     assert_eq!(silent.len(), 1, "one report of one silence");
@@ -27,13 +27,13 @@ fn waits_for_a_silent_broker_that_is_still_the_leader() {
         matches!(others.as_slice(), [Event::FetchingFrom { .. }]),
         "{others:?}"
     );
-    assert_eq!(bench.requested(0)[0], 0);
+    assert_eq!(harness.requested(0)[0], 0);
 }
 
 #[test]
 fn releases_the_room_of_a_partition_that_left_a_silent_broker() {
     // Partition 1 cannot move, so the request continues until `socket.timeout.ms`. It must not reserve the whole queue.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     let of_fetch = Arc::clone(&cluster);
     let silent = scripted(&cluster)
         .on::<FetchRequest>(move |_, stream| {
@@ -44,6 +44,6 @@ fn releases_the_room_of_a_partition_that_left_a_silent_broker() {
     let brokers = vec![silent, scripted(&cluster).start()];
     *cluster.brokers.lock() = vec![brokers[0].as_broker(0), brokers[1].as_broker(1)];
     let starts = [Some(0), Some(0)];
-    let bench = Bench::start_on_queue(cluster, brokers, &starts, &[], Some(1000));
-    assert_eq!(bench.next_chunk(0), 0);
+    let harness = FetchHarness::start_on_queue(cluster, brokers, &starts, &[], Some(1000));
+    assert_eq!(harness.next_chunk(0), 0);
 }

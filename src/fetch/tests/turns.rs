@@ -50,7 +50,7 @@ fn response_to(request: &FetchRequest, started: Instant) -> FetchResponse {
 fn serves_a_partition_with_large_messages_as_often_as_others() {
     // Short message sets must not always take the room first.
     for brokers in [1, 2] {
-        let cluster = Arc::new(Cluster::default());
+        let cluster = Arc::new(ScriptedCluster::default());
         *cluster.registration.lock() = Some(4);
         let started = Instant::now();
         let brokers: Vec<FakeBroker> = (0..brokers)
@@ -68,11 +68,12 @@ fn serves_a_partition_with_large_messages_as_often_as_others() {
         let size = ROOM.to_string();
         let properties = [("fetch.message.max.bytes", size.as_str())];
         let starts = [Some(0), Some(0)];
-        let bench = Bench::start_on_queue(cluster, brokers, &starts, &properties, Some(ROOM));
+        let harness =
+            FetchHarness::start_on_queue(cluster, brokers, &starts, &properties, Some(ROOM));
         let mut overtaken = 0;
         for _ in 0..20 {
             let mut others = 0;
-            while let QueueEntry::Messages(chunk) = bench.take(0) {
+            while let QueueEntry::Messages(chunk) = harness.take(0) {
                 // The message takes room while the application processes it.
                 std::thread::sleep(Duration::from_millis(1));
                 if chunk.info.topic_partition().partition() == 0 {

@@ -17,12 +17,12 @@ use super::*;
 const LONG: Duration = Duration::from_secs(20);
 
 /// Brokers, and the versions of their registrations.
-struct Directory {
+struct ChannelDirectory {
     brokers: Vec<Broker>,
     versions: Mutex<BTreeMap<i32, i32>>,
 }
 
-impl BrokerDirectory for Directory {
+impl BrokerDirectory for ChannelDirectory {
     fn brokers(&self, _stop: &StopSignal) -> Result<RegisteredBrokers, Error> {
         Ok(RegisteredBrokers {
             brokers: self.brokers.clone(),
@@ -35,20 +35,20 @@ impl BrokerDirectory for Directory {
     }
 }
 
-struct Bench {
-    directory: Arc<Directory>,
+struct ChannelHarness {
+    directory: Arc<ChannelDirectory>,
     channel: OffsetChannel,
     stopper: Stopper,
 }
 
-impl Bench {
+impl ChannelHarness {
     fn new(brokers: Vec<Broker>) -> Self {
         Self::with(brokers, BTreeMap::new(), LONG)
     }
 
     fn with(brokers: Vec<Broker>, versions: BTreeMap<i32, i32>, socket_timeout: Duration) -> Self {
         let versions = Mutex::new(versions);
-        let directory = Arc::new(Directory { brokers, versions });
+        let directory = Arc::new(ChannelDirectory { brokers, versions });
         let options = OffsetChannelOptions {
             group: "g".into(),
             client_id: "c".into(),
@@ -207,7 +207,7 @@ fn keys(broker: &FakeBroker) -> Vec<(i16, i16)> {
 fn finds_coordinator_once_and_keeps_its_connection() {
     let keeper = coordinator(|_| None);
     let guide = guide(vec![named(keeper.as_broker(5))]);
-    let bench = Bench::new(vec![guide.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     for _ in 0..3 {
         assert!(bench.commit().unwrap()[0].is_ok());
     }
@@ -232,7 +232,7 @@ fn search_and_commit_use_separate_connections() {
         .respond(|request: OffsetCommitRequest| committed(&request, None))
         .start();
     *itself.lock() = Some(broker.as_broker(1));
-    let bench = Bench::new(vec![broker.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![broker.as_broker(1)]);
     assert!(bench.commit().unwrap()[0].is_ok());
     assert_eq!(keys(&broker), [(10, 0), (8, 1)]);
     // Correlation ids start at 0 on each connection.
@@ -254,7 +254,7 @@ fn uses_versions_of_coordinators_registration() {
         let guide = guide(vec![named(keeper.as_broker(5))]);
         let registration = registration.map(|version| (5, version));
         let versions = registration.into_iter().chain([(1, 2)]).collect();
-        let bench = Bench::with(vec![guide.as_broker(1)], versions, LONG);
+        let bench = ChannelHarness::with(vec![guide.as_broker(1)], versions, LONG);
         assert!(bench.commit().unwrap()[0].is_ok());
         assert!(matches!(
             bench.fetch().unwrap()[..],
@@ -270,7 +270,7 @@ fn uses_new_version_after_upgrade_or_move() {
     // ApiVersions must not reach a broker that was downgraded to 0.9.0: it would drop requests of other clients.
     let keeper_of_both = keeper(2, 2);
     let guide_to_it = guide(vec![named(keeper_of_both.as_broker(5))]);
-    let bench = Bench::with(
+    let bench = ChannelHarness::with(
         vec![guide_to_it.as_broker(1)],
         BTreeMap::from([(5, 2)]),
         LONG,
@@ -289,7 +289,7 @@ fn uses_new_version_after_upgrade_or_move() {
     ];
     let guide = guide(vec![named(old.as_broker(5)), named(new.as_broker(6))]);
     let versions = BTreeMap::from([(5, 2), (6, 4)]);
-    let bench = Bench::with(vec![guide.as_broker(1)], versions, LONG);
+    let bench = ChannelHarness::with(vec![guide.as_broker(1)], versions, LONG);
     assert!(bench.commit().unwrap()[0].is_err());
     assert!(bench.fetch().unwrap()[0].is_ok());
     assert_eq!(
@@ -302,7 +302,7 @@ fn uses_new_version_after_upgrade_or_move() {
 fn fails_if_coordinator_supports_only_zookeeper_offsets() {
     let keeper = keeper(0, 0);
     let guide = guide(vec![named(keeper.as_broker(5))]);
-    let bench = Bench::with(vec![guide.as_broker(1)], BTreeMap::from([(5, 3)]), LONG);
+    let bench = ChannelHarness::with(vec![guide.as_broker(1)], BTreeMap::from([(5, 3)]), LONG);
     for error in [bench.commit().unwrap_err(), bench.fetch().unwrap_err()] {
         assert!(matches!(error, Error::UnsupportedVersion { .. }), "{error}");
     }
@@ -319,7 +319,7 @@ fn group_error_keeps_code_and_finds_moved_coordinator() {
     ] {
         let (old, new) = (refusing(move |_| Some(code)), keeper(3, 3));
         let guide = guide(vec![named(old.as_broker(5)), named(new.as_broker(6))]);
-        let bench = Bench::with(vec![guide.as_broker(1)], versions(), LONG);
+        let bench = ChannelHarness::with(vec![guide.as_broker(1)], versions(), LONG);
         let refused = bench.fetch().unwrap_err();
         assert!(refused.is_retriable(), "{refused}");
         assert!(bench.fetch().unwrap()[1].is_ok());
@@ -332,7 +332,7 @@ fn group_error_keeps_code_and_finds_moved_coordinator() {
     ] {
         let keeper = refusing(move |before| (before == 0).then_some(code));
         let guide = guide(vec![named(keeper.as_broker(5))]);
-        let bench = Bench::with(vec![guide.as_broker(1)], versions(), LONG);
+        let bench = ChannelHarness::with(vec![guide.as_broker(1)], versions(), LONG);
         let refused = bench.fetch().unwrap_err();
         let text = format!("refused OffsetFetch: {code}");
         assert!(refused.to_string().ends_with(&text), "{refused}");
@@ -351,7 +351,7 @@ fn commits_without_generation_member_and_retention() {
     });
     let guide = guide(vec![named(keeper.as_broker(5))]);
     let versions = BTreeMap::from([(5, 2)]);
-    let bench = Bench::with(vec![guide.as_broker(1)], versions, LONG);
+    let bench = ChannelHarness::with(vec![guide.as_broker(1)], versions, LONG);
     assert!(bench.commit().unwrap()[0].is_ok());
     let request = requests.recv().unwrap();
     assert_eq!((request.generation, request.retention), (None, None));
@@ -368,7 +368,7 @@ fn next_call_finds_moved_coordinator() {
         let old = coordinator(move |_| Some(code));
         let new = coordinator(|_| None);
         let guide = guide(vec![named(old.as_broker(5)), named(new.as_broker(6))]);
-        let bench = Bench::new(vec![guide.as_broker(1)]);
+        let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
         let refused = bench.commit().unwrap().remove(0).unwrap_err();
         assert!(refused.is_retriable(), "{refused}");
         assert!(bench.commit().unwrap()[0].is_ok());
@@ -381,7 +381,7 @@ fn keeps_connection_while_coordinator_loads_its_log() {
     let loading = ErrorCode::CoordinatorLoadInProgress;
     let keeper = coordinator(move |before| (before == 0).then_some(loading));
     let guide = guide(vec![named(keeper.as_broker(5))]);
-    let bench = Bench::new(vec![guide.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     assert!(bench.commit().unwrap()[0].is_err());
     assert!(bench.commit().unwrap()[0].is_ok());
     assert_eq!(keys(&guide).len(), 1);
@@ -400,7 +400,7 @@ fn finds_new_coordinator_after_lost_or_silent_one() {
         let new = coordinator(|_| None);
         let guide = guide(vec![named(old), named(new.as_broker(6))]);
         let timeout = Duration::from_millis(300);
-        let bench = Bench::with(vec![guide.as_broker(1)], BTreeMap::new(), timeout);
+        let bench = ChannelHarness::with(vec![guide.as_broker(1)], BTreeMap::new(), timeout);
         let lost = bench.commit().unwrap_err();
         assert!(matches!(lost, Error::Broker { .. }), "{lost}");
         assert!(bench.commit().unwrap()[0].is_ok());
@@ -411,7 +411,7 @@ fn finds_new_coordinator_after_lost_or_silent_one() {
 fn reconnects_to_same_coordinator_after_idle_close() {
     let keeper = coordinator(|_| None);
     let guide = guide(vec![named(keeper.as_broker(5))]);
-    let bench = Bench::new(vec![guide.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     assert!(bench.commit().unwrap()[0].is_ok());
     bench.lose_connection_to(&keeper);
     assert!(bench.commit().unwrap()[0].is_ok());
@@ -423,7 +423,7 @@ fn search_waits_between_rounds_and_is_limited() {
     // Kafka 0.8.2.2: the search for the coordinator never ended.
     let creating = no_coordinator(ErrorCode::CoordinatorNotAvailable);
     let guide = guide(vec![creating]);
-    let bench = Bench::new(vec![guide.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     let begun = Instant::now();
     let error = bench.commit().unwrap_err();
     assert!(error.is_retriable());
@@ -434,7 +434,7 @@ fn search_waits_between_rounds_and_is_limited() {
     assert_eq!(keys(&guide).len(), 3);
     assert!(begun.elapsed() >= Duration::from_millis(20));
 
-    let error = Bench::new(Vec::new()).commit().unwrap_err();
+    let error = ChannelHarness::new(Vec::new()).commit().unwrap_err();
     assert!(error.is_retriable());
     assert!(
         error
@@ -452,7 +452,7 @@ fn searches_with_next_broker_if_one_is_down() {
         id: 2,
         address: closed_port(),
     };
-    let bench = Bench::new(vec![guide.as_broker(1), gone]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1), gone]);
     for _ in 0..10 {
         assert!(bench.commit().unwrap()[0].is_ok());
         bench.channel.forget();
@@ -462,7 +462,7 @@ fn searches_with_next_broker_if_one_is_down() {
 #[test]
 fn does_not_repeat_search_after_fatal_error() {
     let guide = guide(vec![no_coordinator(ErrorCode::GroupAuthorizationFailed)]);
-    let bench = Bench::new(vec![guide.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     let error = bench.commit().unwrap_err();
     assert!(!error.is_retriable());
     assert_eq!(keys(&guide).len(), 1);
@@ -471,7 +471,7 @@ fn does_not_repeat_search_after_fatal_error() {
 #[test]
 fn reports_brokers_before_0_8_2() {
     let too_old = FakeBrokerBuilder::default().start();
-    let bench = Bench::new(vec![too_old.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![too_old.as_broker(1)]);
     let error = bench.commit().unwrap_err();
     assert!(error.to_string().contains("before Kafka 0.8.2"), "{error}");
 }
@@ -481,7 +481,7 @@ fn stop_ends_search_and_wait_for_response() {
     let guide = guide(vec![no_coordinator(ErrorCode::CoordinatorNotAvailable)]);
     let silent = FakeBroker::handling::<FindCoordinatorRequest>(|_, stream| await_hang_up(stream));
     for broker in [&guide, &silent] {
-        let mut bench = Bench::new(vec![broker.as_broker(1)]);
+        let mut bench = ChannelHarness::new(vec![broker.as_broker(1)]);
         bench.channel.options.backoff = LONG;
         std::thread::scope(|scope| {
             let call = scope.spawn(|| bench.commit());
@@ -501,7 +501,7 @@ fn stop_ends_search_and_wait_for_response() {
 fn call_ends_when_caller_is_no_longer_entitled() {
     let keeper = FakeBroker::handling::<OffsetCommitRequest>(|_, stream| await_hang_up(stream));
     let guide = guide(vec![named(keeper.as_broker(5))]);
-    let bench = Bench::new(vec![guide.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     let is_entitled = Arc::new(AtomicBool::new(true));
     let observed = Arc::clone(&is_entitled);
     let end = CallEnd {
@@ -544,7 +544,7 @@ fn returns_one_result_per_partition() {
         })
         .start();
     let guide = guide(vec![named(keeper.as_broker(5))]);
-    let bench = Bench::new(vec![guide.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     let fetched = bench.fetch().unwrap();
     assert!(matches!(fetched[0], Ok(None)));
     let lacking = fetched[1].as_ref().unwrap_err();
@@ -567,7 +567,7 @@ fn duplicate_partition_has_its_result_twice() {
         })
         .start();
     let guide = guide(vec![named(keeper.as_broker(5))]);
-    let bench = Bench::new(vec![guide.as_broker(1)]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     let offsets = [(partition(0), 1), (partition(0), 2)];
     let results = bench.channel.commit(&offsets, &bench.end()).unwrap();
     assert!(results.iter().all(Result::is_ok), "{results:?}");

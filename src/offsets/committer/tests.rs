@@ -56,7 +56,7 @@ impl OffsetStore for Notebook {
     }
 }
 
-struct Bench {
+struct CommitHarness {
     committer: Arc<Committer>,
     notebook: Arc<Notebook>,
     session: Arc<Mutex<Option<i64>>>,
@@ -64,7 +64,7 @@ struct Bench {
     stop: Stopper,
 }
 
-impl Bench {
+impl CommitHarness {
     fn new() -> Self {
         let notebook = Arc::new(Notebook::default());
         let session = Arc::new(Mutex::new(Some(SESSION)));
@@ -141,7 +141,7 @@ fn owning(session: Option<i64>, offset: i64) -> OwnedPartitions {
 #[test]
 fn writes_unchanged_positions_again() {
     // KAFKA-1510: brokers forget offsets that are not written again.
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     bench.own();
     for _ in 0..2 {
         assert_eq!(bench.commit_owned(1).unwrap(), [(partition(0), 5)]);
@@ -151,7 +151,7 @@ fn writes_unchanged_positions_again() {
 
 #[test]
 fn commits_again_only_after_a_retriable_error() {
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     bench.own();
     bench.fail(Err(unreachable_store()));
     let error = bench.commit_owned(1).unwrap_err();
@@ -168,7 +168,7 @@ fn commits_again_only_after_a_retriable_error() {
 
 #[test]
 fn each_partition_has_its_own_result() {
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     let both = [(partition(0), 1), (partition(1), 2)];
     bench.fail(Ok(vec![Ok(()), Err(unreachable_store())]));
     let Err(Error::CommitFailed { committed, failed }) = bench.commit(&both) else {
@@ -182,7 +182,7 @@ fn each_partition_has_its_own_result() {
 #[test]
 fn only_a_seek_moves_a_committed_offset_back() {
     // A late commit of one worker must not undo those of the others.
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     let info = bench.own();
     bench.commit(&[(partition(0), 9)]).unwrap();
     let late = [(partition(0), 7), (partition(1), 7)];
@@ -207,7 +207,7 @@ fn only_a_seek_moves_a_committed_offset_back() {
 #[test]
 fn each_attempt_commits_the_current_offsets() {
     // Kafka 0.8.2.2: a retried commit stored old offsets.
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     let info = bench.own();
     info.mark_consumed(6, 0);
     for _ in 0..2 {
@@ -228,7 +228,7 @@ fn each_attempt_commits_the_current_offsets() {
 fn a_rebalance_does_not_hide_a_failed_commit() {
     // The second attempt finds nothing to commit. It must not hide the failure of the first.
     for owned_next in [OwnedPartitions::default(), owning(Some(SESSION), 3)] {
-        let bench = Bench::new();
+        let bench = CommitHarness::new();
         bench.own();
         bench.fail(Err(unreachable_store()));
         let committer = Arc::clone(&bench.committer);
@@ -241,7 +241,7 @@ fn a_rebalance_does_not_hide_a_failed_commit() {
 
 #[test]
 fn commits_only_in_the_session_of_the_owner_nodes() {
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     bench.own().mark_consumed(6, 0);
     for session in [None, Some(SESSION + 1)] {
         *bench.session.lock() = session;
@@ -253,7 +253,7 @@ fn commits_only_in_the_session_of_the_owner_nodes() {
 
 #[test]
 fn commits_chosen_partitions_in_any_session() {
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     let info = bench.own_in(None);
     for (session, offset) in [(None, 6), (Some(SESSION), 7), (Some(SESSION + 1), 8)] {
         *bench.session.lock() = session;
@@ -266,7 +266,7 @@ fn commits_chosen_partitions_in_any_session() {
 #[test]
 fn commits_nothing_after_the_partitions_were_released() {
     // Kafka 0.8.2.2: a late commit moved the offset back after a rebalance.
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     let info = bench.own();
     info.mark_consumed(6, 0);
     bench.committer.commit_and_withdraw(1, &bench.stop.signal());
@@ -279,7 +279,7 @@ fn commits_nothing_after_the_partitions_were_released() {
 #[test]
 fn a_failed_last_commit_names_its_partitions() {
     // The partitions are released before the event is sent.
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     bench.own();
     bench.fail(Err(unreachable_store()));
     bench.committer.commit_and_withdraw(1, &bench.stop.signal());
@@ -296,26 +296,26 @@ fn a_failed_last_commit_names_its_partitions() {
 #[test]
 fn a_release_waits_for_the_end_of_a_commit() {
     // Kafka 0.8.2.2: a late commit moved the offset back after a rebalance.
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     bench.own();
-    let (given_up, is_given_up) = bounded(1);
-    let (committer, early) = (Arc::clone(&bench.committer), is_given_up.clone());
+    let (released, is_released) = bounded(1);
+    let (committer, early) = (Arc::clone(&bench.committer), is_released.clone());
     bench.interrupt(move || {
         thread::spawn(move || {
             committer.withdraw();
-            given_up.send(())
+            released.send(())
         });
         let quiet = Duration::from_millis(50);
         assert_eq!(early.recv_timeout(quiet), Err(RecvTimeoutError::Timeout));
     });
     bench.commit_owned(1).unwrap();
     assert_eq!(bench.written(), [(partition(0), 5)]);
-    is_given_up.recv().unwrap();
+    is_released.recv().unwrap();
     assert_eq!(bench.commit_owned(1).unwrap(), []);
 }
 
 /// The body of the thread `auto-commit`.
-fn auto_commit(bench: &Bench, interval: Duration) -> AutoCommit {
+fn auto_commit(bench: &CommitHarness, interval: Duration) -> AutoCommit {
     AutoCommit {
         committer: Arc::clone(&bench.committer),
         interval,
@@ -327,7 +327,7 @@ fn auto_commit(bench: &Bench, interval: Duration) -> AutoCommit {
 #[test]
 fn regular_commits_keep_their_pause_after_a_slow_one() {
     // Kafka 0.8.2.2: a slow commit was followed by a burst of commits.
-    let bench = Bench::new();
+    let bench = CommitHarness::new();
     bench.own();
     let interval = Duration::from_millis(20);
     bench.interrupt(move || thread::sleep(10 * interval));
@@ -352,7 +352,7 @@ fn regular_commits_keep_their_pause_after_a_slow_one() {
 fn does_not_report_a_commit_that_the_shutdown_ends() {
     // The last commit of a shutdown reports its own outcome.
     for (is_stopped, reports) in [(true, 0), (false, 1)] {
-        let bench = Arc::new(Bench::new());
+        let bench = Arc::new(CommitHarness::new());
         bench.own();
         bench.fail(Err(unreachable_store()));
         let stopping = Arc::clone(&bench);

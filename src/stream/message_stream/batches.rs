@@ -100,9 +100,10 @@ impl MessageStream {
             visit(lent);
             messages = messages.saturating_sub(1);
             bytes = bytes.saturating_sub(lent.size());
-            match messages == 0 || bytes == 0 {
-                true => Visit::TakeAndStop,
-                false => Visit::TakeAndContinue,
+            if messages == 0 || bytes == 0 {
+                Visit::TakeAndStop
+            } else {
+                Visit::TakeAndContinue
             }
         };
         match self.fill(demand, &mut lend) {

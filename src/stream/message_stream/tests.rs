@@ -29,367 +29,162 @@ use super::*;
 mod acknowledgements;
 mod damaged_logs;
 mod draining;
+mod harness;
 mod unpacking;
 
-/// A stream of the partition `orders/0`. The tests take the place of the fetcher.
-struct Bench {
-    info: Arc<PartitionTopicInfo>,
-    stream: MessageStream,
-    events: Events,
-    pool: Arc<BufferPool>,
-    store: Arc<Store>,
-    closing: Stopper,
-    closed: Stopper,
-}
-
-/// A store that keeps the committed offsets.
-#[derive(Default)]
-struct Store(Mutex<Offsets>);
-
-impl OffsetStore for Store {
-    fn fetch(
-        &self,
-        _partitions: &[TopicPartition],
-        _call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
-        Ok(HashMap::new())
-    }
-
-    fn commit(
-        &self,
-        offsets: &[(TopicPartition, i64)],
-        _call: &OffsetCall,
-    ) -> Result<Vec<Result<(), Error>>, Error> {
-        self.0.lock().extend(offsets.iter().cloned());
-        Ok(offsets.iter().map(|_| Ok(())).collect())
-    }
-}
-
-impl Bench {
-    fn new(fetched: i64) -> Self {
-        Self::with(fetched, &[])
-    }
-
-    fn with(fetched: i64, properties: &[(&str, &str)]) -> Self {
-        Self::with_end(fetched, None, properties)
-    }
-
-    /// Creates a stream that reads up to `end`, if there is one.
-    fn with_end(fetched: i64, end: Option<i64>, properties: &[(&str, &str)]) -> Self {
-        let stops = end.is_some().to_string();
-        let properties = [
-            properties,
-            &[("stop.at.end", &stops), ("offsets.channel.backoff.ms", "1")],
-        ]
-        .concat();
-        let (context, events) = Context::with(&properties);
-        let queue = ChunkQueue::with_acks(10, 1_000_000, max_unacknowledged(&context.config));
-        let partition = TopicPartition::new("orders", 0);
-        let info = PartitionTopicInfo::with_end(
-            partition.clone(),
-            Arc::clone(&queue),
-            Some(fetched),
-            None,
-            end.map(|end| ReadingEnd::new(Some(end))),
-        );
-        let owned = OwnedPartition {
-            info: Arc::clone(&info),
-            thread: ConsumerThreadId::new("group_member", 0),
-        };
-        let store = Arc::new(Store::default());
-        let of_committer: Arc<dyn OffsetStore> = store.clone();
-        let committer = Committer::new(context.clone(), of_committer, Box::new(|| Some(1)));
-        committer.publish(OwnedPartitions {
-            generation: 1,
-            session: Some(1),
-            partitions: BTreeMap::from([(partition, owned)]),
-            former: Vec::new(),
-        });
-        let (closing, closed) = (Stopper::new(), Stopper::new());
-        let parts = StreamParts {
-            context,
-            member: None,
-            committer: Arc::new(committer),
-            closing: closing.signal(),
-            closed: closed.signal(),
-        };
-        Self {
-            info,
-            stream: MessageStream::new(queue, parts),
-            events,
-            pool: BufferPool::new(1_000_000),
-            store,
-            closing,
-            closed,
-        }
-    }
-
-    /// Adds a message set to the queue, as a fetcher does after a request at the position of the partition.
-    fn fetch(&self, set: impl AsRef<[u8]>, next: i64) {
-        self.fetch_without(set, next, AbortedTransactions::default());
-    }
-
-    fn fetch_without(&self, set: impl AsRef<[u8]>, next: i64, aborted: AbortedTransactions) {
-        let (waiter, _token) = bounded(1);
-        let bytes = set.as_ref().to_vec();
-        let FetchedAt { offset, epoch } = self.position();
-        let chunk = Chunk {
-            info: Arc::clone(&self.info),
-            epoch,
-            fetch_offset: offset,
-            begins_entry: false,
-            high_watermark: Some(1000),
-            charge: self.info.queue().reserve(bytes.len(), &waiter).unwrap(),
-            message_set: PooledBuffer::new(bytes, &self.pool),
-            aborted,
-        };
-        assert!(self.info.enqueue(chunk, next));
-    }
-
-    /// Stops at a message of 2,000,000 bytes, as a fetcher does.
-    fn fetch_too_large(&self, offset: i64, epoch: u64) -> bool {
-        let error = StreamError::TooLarge {
-            topic_partition: self.info.topic_partition().clone(),
-            offset,
-            fetch_size: self.stream.context.config.fetch_message_max_bytes(),
-            needed: Some(2_000_000),
-        };
-        self.info
-            .bad_messages()
-            .enqueue(StoppedAt::before(offset), epoch, error)
-    }
-
-    fn position(&self) -> FetchedAt {
-        match self.info.fetch_position() {
-            FetchPosition::At { offset, epoch } => FetchedAt { offset, epoch },
-            other => panic!("nothing to fetch: {other:?}"),
-        }
-    }
-
-    /// Returns the next buffered message.
-    fn try_next(&mut self) -> Option<Result<Message, StreamError>> {
-        let batch = self.stream.next_batch(up_to(1)).transpose()?;
-        Some(batch.and_then(|batch| batch.into_iter().next().ok_or(StreamError::Timeout)))
-    }
-
-    /// Returns the offset of the next buffered message.
-    fn next(&mut self) -> Option<Result<i64, StreamError>> {
-        let message = self.try_next()?;
-        Some(message.map(|message| {
-            assert_eq!(message.value(), Some(value(message.offset()).as_bytes()));
-            message.offset()
-        }))
-    }
-
-    /// Returns the offsets of all buffered messages.
-    fn drain(&mut self) -> Vec<i64> {
-        std::iter::from_fn(|| self.next()?.ok()).collect()
-    }
-}
-
-/// Limits a batch to buffered messages, and to this number.
-fn up_to(messages: usize) -> BatchLimits {
-    BatchLimits {
-        wait: Duration::ZERO,
-        messages: Some(messages),
-        ..BatchLimits::default()
-    }
-}
-
-struct FetchedAt {
-    offset: i64,
-    epoch: u64,
-}
-
-fn value(offset: i64) -> String {
-    format!("value {offset}")
-}
-
-fn plain(offsets: impl IntoIterator<Item = i64>) -> MessageSet {
-    filled(MessageSetBuilder::new(), offsets)
-}
-
-fn compressed(offsets: impl IntoIterator<Item = i64>) -> MessageSet {
-    filled(MessageSetBuilder::compressed(Codec::Gzip), offsets)
-}
-
-fn filled(mut set: MessageSetBuilder, offsets: impl IntoIterator<Item = i64>) -> MessageSet {
-    for offset in offsets {
-        set.message(offset, None, Some(value(offset).as_bytes()))
-            .unwrap();
-    }
-    set.build().unwrap()
-}
-
-/// Flips the last byte of the entry at `offset`, which the checksum covers.
-fn damaged(offsets: impl IntoIterator<Item = i64>, offset: i64) -> Vec<u8> {
-    damaged_where(offsets, |one| one == offset)
-}
-
-fn damaged_where(
-    offsets: impl IntoIterator<Item = i64>,
-    is_damaged: impl Fn(i64) -> bool,
-) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    for one in offsets {
-        bytes.extend_from_slice(plain([one]).as_bytes());
-        if is_damaged(one) {
-            *bytes.last_mut().unwrap() ^= 1;
-        }
-    }
-    bytes
-}
-
-impl AsRef<[u8]> for MessageSet {
-    fn as_ref(&self) -> &[u8] {
-        self.as_bytes()
-    }
-}
+use harness::*;
 
 #[test]
 fn skips_messages_before_the_position() {
     // KAFKA-546: messages of compressed sets were returned twice.
     for set in [compressed(0..10), plain(0..10)] {
-        let mut bench = Bench::new(5);
-        bench.fetch(set, 10);
-        assert_eq!(bench.drain(), [5, 6, 7, 8, 9]);
-        bench.stream.queue.close();
-        assert!(bench.next().is_none());
-        assert!(bench.next().is_none(), "the end is final");
+        let mut harness = StreamHarness::new(5);
+        harness.fetch(set, 10);
+        assert_eq!(harness.drain(), [5, 6, 7, 8, 9]);
+        harness.stream.queue.close();
+        assert!(harness.next().is_none());
+        assert!(harness.next().is_none(), "the end is final");
     }
 }
 
 #[test]
 fn skips_a_set_before_the_position() {
     // Kafka 0.8.2.2: the last message of a chunk was returned again.
-    let mut bench = Bench::new(5);
-    bench.fetch(plain(0..5), 6);
-    bench.fetch(plain(6..8), 8);
-    assert_eq!(bench.drain(), [6, 7]);
-    assert_eq!(bench.info.consumed(), Some(8));
+    let mut harness = StreamHarness::new(5);
+    harness.fetch(plain(0..5), 6);
+    harness.fetch(plain(6..8), 8);
+    assert_eq!(harness.drain(), [6, 7]);
+    assert_eq!(harness.info.consumed(), Some(8));
 }
 
 #[test]
 fn a_message_is_consumed_at_the_next_call() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..3), 3);
-    assert_eq!(bench.next(), Some(Ok(0)));
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..3), 3);
+    assert_eq!(harness.next(), Some(Ok(0)));
     assert_eq!(
-        bench.info.consumed(),
+        harness.info.consumed(),
         Some(0),
         "a crash now repeats message 0"
     );
-    assert_eq!(bench.next(), Some(Ok(1)));
-    assert_eq!(bench.info.consumed(), Some(1));
-    bench.stream.mark_consumed();
-    assert_eq!(bench.info.consumed(), Some(2));
-    assert_eq!(bench.next(), Some(Ok(2)));
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert_eq!(bench.info.consumed(), Some(3));
+    assert_eq!(harness.next(), Some(Ok(1)));
+    assert_eq!(harness.info.consumed(), Some(1));
+    harness.stream.mark_consumed();
+    assert_eq!(harness.info.consumed(), Some(2));
+    assert_eq!(harness.next(), Some(Ok(2)));
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.info.consumed(), Some(3));
 }
 
 #[test]
 fn consumed_on_return_consumes_a_message_at_once() {
-    let mut bench = Bench::with(0, &[("consumed.on", "return")]);
-    bench.fetch(plain(0..3), 3);
-    assert_eq!(bench.next(), Some(Ok(0)));
-    assert_eq!(bench.info.consumed(), Some(1));
+    let mut harness = StreamHarness::with(0, &[("consumed.on", "return")]);
+    harness.fetch(plain(0..3), 3);
+    assert_eq!(harness.next(), Some(Ok(0)));
+    assert_eq!(harness.info.consumed(), Some(1));
 }
 
 #[test]
 fn a_batch_spans_chunks_and_is_consumed_as_a_whole() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..3), 3);
-    bench.fetch(compressed(3..6), 6);
-    let batch = bench.stream.next_batch(up_to(5)).unwrap().unwrap();
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..3), 3);
+    harness.fetch(compressed(3..6), 6);
+    let batch = harness.stream.next_batch(up_to(5)).unwrap().unwrap();
     assert_eq!(
         batch.iter().map(Message::offset).collect::<Vec<_>>(),
         [0, 1, 2, 3, 4]
     );
-    assert_eq!(bench.info.consumed(), Some(0));
-    let batch = bench.stream.next_batch(up_to(5)).unwrap().unwrap();
+    assert_eq!(harness.info.consumed(), Some(0));
+    let batch = harness.stream.next_batch(up_to(5)).unwrap().unwrap();
     assert_eq!(batch.len(), 1);
-    assert_eq!(bench.info.consumed(), Some(5));
-    let nothing = bench.stream.next_batch(up_to(5)).unwrap().unwrap();
+    assert_eq!(harness.info.consumed(), Some(5));
+    let nothing = harness.stream.next_batch(up_to(5)).unwrap().unwrap();
     assert!(nothing.is_empty());
-    assert_eq!(bench.info.consumed(), Some(6));
+    assert_eq!(harness.info.consumed(), Some(6));
 }
 
 #[test]
 fn an_empty_batch_consumes_the_one_before() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..3), 3);
-    assert_eq!(bench.stream.next_batch(up_to(2)).unwrap().unwrap().len(), 2);
-    let nothing = bench.stream.next_batch(up_to(0)).unwrap().unwrap();
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..3), 3);
+    assert_eq!(
+        harness.stream.next_batch(up_to(2)).unwrap().unwrap().len(),
+        2
+    );
+    let nothing = harness.stream.next_batch(up_to(0)).unwrap().unwrap();
     assert!(nothing.is_empty());
-    assert_eq!(bench.info.consumed(), Some(2));
-    assert_eq!(bench.drain(), [2]);
+    assert_eq!(harness.info.consumed(), Some(2));
+    assert_eq!(harness.drain(), [2]);
 }
 
 #[test]
 fn a_commit_covers_all_returned_messages() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..3), 3);
-    assert_eq!(bench.stream.next_batch(up_to(2)).unwrap().unwrap().len(), 2);
-    let stored = [(bench.info.topic_partition().clone(), 2)];
-    assert_eq!(bench.stream.commit().unwrap(), stored);
-    assert_eq!(*bench.store.0.lock(), stored);
-    bench.closed.stop();
-    assert_eq!(bench.stream.commit().unwrap(), [], "nothing is left");
-    assert_eq!(bench.next(), Some(Ok(2)));
-    assert!(matches!(bench.stream.commit(), Err(Error::Closed)));
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..3), 3);
+    assert_eq!(
+        harness.stream.next_batch(up_to(2)).unwrap().unwrap().len(),
+        2
+    );
+    let stored = [(harness.info.topic_partition().clone(), 2)];
+    assert_eq!(harness.stream.commit().unwrap(), stored);
+    assert_eq!(*harness.store.0.lock(), stored);
+    harness.closed.stop();
+    assert_eq!(harness.stream.commit().unwrap(), [], "nothing is left");
+    assert_eq!(harness.next(), Some(Ok(2)));
+    assert!(matches!(harness.stream.commit(), Err(Error::Closed)));
 }
 
 #[test]
 fn a_stream_that_is_dropped_during_a_shutdown_is_not_reported() {
     // Threads may drop their streams while the shutdown waits for them.
     for is_closing in [false, true] {
-        let bench = Bench::new(0);
+        let harness = StreamHarness::new(0);
         if is_closing {
-            bench.closing.stop();
+            harness.closing.stop();
         }
-        drop(bench.stream);
-        let event = bench.events.next_timeout(Duration::ZERO);
+        drop(harness.stream);
+        let event = harness.events.next_timeout(Duration::ZERO);
         assert_eq!(event.is_none(), is_closing, "{event:?}");
     }
 }
 
 #[test]
 fn a_commit_leaves_out_the_partitions_of_other_streams() {
-    let bench = Bench::new(0);
-    let mut other = MessageStream::new(ChunkQueue::new(1, 1), bench.stream.parts.clone());
+    let harness = StreamHarness::new(0);
+    let mut other = MessageStream::new(ChunkQueue::new(1, 1), harness.stream.parts.clone());
     assert_eq!(other.commit().unwrap(), []);
-    assert_eq!(*bench.store.0.lock(), []);
+    assert_eq!(*harness.store.0.lock(), []);
 }
 
 #[test]
 fn a_peeked_message_is_not_consumed() {
     for set in [plain(0..3), compressed(0..3)] {
-        let mut bench = Bench::new(0);
-        bench.fetch(set, 3);
-        let peek = |bench: &mut Bench| bench.stream.peek().unwrap().map(Message::offset);
-        assert_eq!(peek(&mut bench), Some(0));
-        assert_eq!(peek(&mut bench), Some(0));
-        assert_eq!(bench.stream.commit().unwrap()[0].1, 0);
-        assert_eq!(bench.next(), Some(Ok(0)));
-        assert_eq!(peek(&mut bench), Some(1));
-        assert_eq!(bench.info.consumed(), Some(1));
-        assert_eq!(bench.drain(), [1, 2]);
-        bench.stream.queue.close();
-        assert_eq!(peek(&mut bench), None);
+        let mut harness = StreamHarness::new(0);
+        harness.fetch(set, 3);
+        let peek =
+            |harness: &mut StreamHarness| harness.stream.peek().unwrap().map(Message::offset);
+        assert_eq!(peek(&mut harness), Some(0));
+        assert_eq!(peek(&mut harness), Some(0));
+        assert_eq!(harness.stream.commit().unwrap()[0].1, 0);
+        assert_eq!(harness.next(), Some(Ok(0)));
+        assert_eq!(peek(&mut harness), Some(1));
+        assert_eq!(harness.info.consumed(), Some(1));
+        assert_eq!(harness.drain(), [1, 2]);
+        harness.stream.queue.close();
+        assert_eq!(peek(&mut harness), None);
     }
 }
 
 #[test]
 fn a_peeked_message_does_not_outlive_a_seek_or_a_rebalance() {
-    let mut sought = Bench::new(0);
+    let mut sought = StreamHarness::new(0);
     sought.fetch(plain(0..3), 3);
     assert!(sought.stream.peek().unwrap().is_some());
     assert!(sought.info.seek(1));
     sought.fetch(plain(1..3), 3);
     assert_eq!(sought.drain(), [1, 2]);
 
-    let mut revoked = Bench::new(0);
+    let mut revoked = StreamHarness::new(0);
     revoked.fetch(plain(0..3), 3);
     assert!(revoked.stream.peek().unwrap().is_some());
     revoked.info.revoke();
@@ -398,95 +193,95 @@ fn a_peeked_message_does_not_outlive_a_seek_or_a_rebalance() {
 
 #[test]
 fn a_peeked_message_is_returned_after_a_pause() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..3), 3);
-    assert!(bench.stream.peek().unwrap().is_some());
-    bench.info.pause();
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    bench.info.resume();
-    assert_eq!(bench.position().offset, 0);
-    bench.fetch(plain(0..3), 3);
-    assert_eq!(bench.drain(), [0, 1, 2]);
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..3), 3);
+    assert!(harness.stream.peek().unwrap().is_some());
+    harness.info.pause();
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    harness.info.resume();
+    assert_eq!(harness.position().offset, 0);
+    harness.fetch(plain(0..3), 3);
+    assert_eq!(harness.drain(), [0, 1, 2]);
 }
 
 #[test]
 fn a_peek_returns_each_error_once() {
-    let mut bench = Bench::with(0, &[("consumer.timeout.ms", "1")]);
-    assert!(matches!(bench.stream.peek(), Err(StreamError::Timeout)));
-    assert!(bench.fetch_too_large(0, 0));
-    let error = bench.stream.peek().unwrap_err();
+    let mut harness = StreamHarness::with(0, &[("consumer.timeout.ms", "1")]);
+    assert!(matches!(harness.stream.peek(), Err(StreamError::Timeout)));
+    assert!(harness.fetch_too_large(0, 0));
+    let error = harness.stream.peek().unwrap_err();
     assert!(matches!(error, StreamError::TooLarge { .. }));
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
 }
 
 #[test]
 fn a_stream_continues_after_timeouts() {
-    let mut bench = Bench::with(0, &[("consumer.timeout.ms", "1")]);
+    let mut harness = StreamHarness::with(0, &[("consumer.timeout.ms", "1")]);
     assert_eq!(
-        bench.stream.next().unwrap().unwrap_err(),
+        harness.stream.next().unwrap().unwrap_err(),
         StreamError::Timeout
     );
     assert_eq!(
-        bench.stream.next().unwrap().unwrap_err(),
+        harness.stream.next().unwrap().unwrap_err(),
         StreamError::Timeout
     );
-    bench.fetch(plain(0..1), 1);
-    assert_eq!(bench.stream.next().unwrap().unwrap().offset(), 0);
+    harness.fetch(plain(0..1), 1);
+    assert_eq!(harness.stream.next().unwrap().unwrap().offset(), 0);
 }
 
 #[test]
 fn a_reset_moves_the_consumed_offset_when_the_stream_reaches_it() {
     // Kafka 0.8.2.2 moved it at once, with older chunks still queued.
     for (reset, rest) in [(100, vec![100, 101]), (0, vec![0, 1])] {
-        let mut bench = Bench::new(10);
-        bench.fetch(plain(10..12), 12);
-        bench.fetch(plain(12..14), 14);
-        assert!(bench.info.reset(reset, 0));
-        bench.fetch(plain(rest.clone()), rest[1] + 1);
-        assert_eq!(bench.next(), Some(Ok(10)));
-        assert_eq!(bench.info.consumed(), Some(10));
-        assert_eq!(bench.drain(), [vec![11, 12, 13], rest.clone()].concat());
-        assert_eq!(bench.info.consumed(), Some(rest[1] + 1));
+        let mut harness = StreamHarness::new(10);
+        harness.fetch(plain(10..12), 12);
+        harness.fetch(plain(12..14), 14);
+        assert!(harness.info.reset(reset, 0));
+        harness.fetch(plain(rest.clone()), rest[1] + 1);
+        assert_eq!(harness.next(), Some(Ok(10)));
+        assert_eq!(harness.info.consumed(), Some(10));
+        assert_eq!(harness.drain(), [vec![11, 12, 13], rest.clone()].concat());
+        assert_eq!(harness.info.consumed(), Some(rest[1] + 1));
     }
 }
 
 #[test]
 fn a_reset_within_a_batch_does_not_count_before_the_batch_does() {
-    let mut bench = Bench::new(10);
-    bench.fetch(plain(10..12), 12);
-    assert!(bench.info.reset(100, 0));
-    let batch = bench.stream.next_batch(up_to(10)).unwrap().unwrap();
+    let mut harness = StreamHarness::new(10);
+    harness.fetch(plain(10..12), 12);
+    assert!(harness.info.reset(100, 0));
+    let batch = harness.stream.next_batch(up_to(10)).unwrap().unwrap();
     assert_eq!(batch.len(), 2);
-    assert_eq!(bench.info.consumed(), Some(10));
-    bench.stream.mark_consumed();
-    assert_eq!(bench.info.consumed(), Some(100));
+    assert_eq!(harness.info.consumed(), Some(10));
+    harness.stream.mark_consumed();
+    assert_eq!(harness.info.consumed(), Some(100));
 }
 
 #[test]
 fn a_batch_continues_after_a_reset_backwards() {
     // The messages after the reset are before the consumed offset, but must be delivered.
-    let mut bench = Bench::new(10);
-    bench.fetch(plain(10..12), 12);
-    assert!(bench.info.reset(0, 0));
-    bench.fetch(plain(0..3), 3);
-    let batch = bench.stream.next_batch(up_to(10));
+    let mut harness = StreamHarness::new(10);
+    harness.fetch(plain(10..12), 12);
+    assert!(harness.info.reset(0, 0));
+    harness.fetch(plain(0..3), 3);
+    let batch = harness.stream.next_batch(up_to(10));
     let batch = batch.unwrap().unwrap();
     let offsets: Vec<i64> = batch.iter().map(Message::offset).collect();
     assert_eq!(offsets, [10, 11, 0, 1, 2]);
-    assert_eq!(bench.info.consumed(), Some(10));
-    bench.stream.mark_consumed();
-    assert_eq!(bench.info.consumed(), Some(3));
+    assert_eq!(harness.info.consumed(), Some(10));
+    harness.stream.mark_consumed();
+    assert_eq!(harness.info.consumed(), Some(3));
 }
 
 #[test]
 fn delivers_nothing_after_a_revocation() {
     // Kafka 0.8.2.2: messages of released partitions were returned.
-    let mut before_take = Bench::new(0);
+    let mut before_take = StreamHarness::new(0);
     before_take.fetch(plain(0..3), 3);
     before_take.info.revoke();
     assert_eq!(before_take.next(), Some(Err(StreamError::Timeout)));
 
-    let mut within_chunk = Bench::new(0);
+    let mut within_chunk = StreamHarness::new(0);
     within_chunk.fetch(plain(0..3), 3);
     assert_eq!(within_chunk.next(), Some(Ok(0)));
     within_chunk.info.revoke();
@@ -496,43 +291,43 @@ fn delivers_nothing_after_a_revocation() {
 #[test]
 fn a_marker_does_not_consume_dropped_messages() {
     // The stream drops messages after the revocation. The last commit must not skip them.
-    let bounded = Bench::with_end(0, Some(4), &[]);
+    let bounded = StreamHarness::with_end(0, Some(4), &[]);
     bounded.fetch(plain(0..4), 4);
-    let reset = Bench::new(0);
+    let reset = StreamHarness::new(0);
     reset.fetch(plain(0..4), 4);
     assert!(reset.info.reset(100, 0));
-    for mut bench in [bounded, reset] {
-        assert_eq!(bench.next(), Some(Ok(0)));
-        bench.info.revoke();
+    for mut harness in [bounded, reset] {
+        assert_eq!(harness.next(), Some(Ok(0)));
+        harness.info.revoke();
         for _ in 0..2 {
-            assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
+            assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
         }
-        assert_eq!(bench.info.consumed(), Some(1));
+        assert_eq!(harness.info.consumed(), Some(1));
     }
 }
 
 #[test]
 fn a_corrupt_message_is_fetched_a_second_time() {
-    let mut bench = Bench::new(0);
-    bench.fetch(damaged(0..4, 2), 4);
-    bench.fetch(plain(4..6), 6);
-    assert_eq!(bench.drain(), [0, 1], "the rest is fetched again from 2");
-    assert_eq!(bench.position().offset, 2);
-    bench.fetch(plain(2..4), 4);
-    assert_eq!(bench.drain(), [2, 3], "the second response was valid");
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(damaged(0..4, 2), 4);
+    harness.fetch(plain(4..6), 6);
+    assert_eq!(harness.drain(), [0, 1], "the rest is fetched again from 2");
+    assert_eq!(harness.position().offset, 2);
+    harness.fetch(plain(2..4), 4);
+    assert_eq!(harness.drain(), [2, 3], "the second response was valid");
 }
 
 #[test]
 fn a_corrupt_message_stops_its_partition_until_it_is_skipped() {
-    let mut bench = Bench::new(0);
-    bench.fetch(damaged(0..4, 2), 4);
-    assert_eq!(bench.drain(), [0, 1]);
-    bench.fetch(damaged(2..4, 2), 4);
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(damaged(0..4, 2), 4);
+    assert_eq!(harness.drain(), [0, 1]);
+    harness.fetch(damaged(2..4, 2), 4);
     let Some(Err(StreamError::Corrupt {
         topic_partition,
         offset,
         reason,
-    })) = bench.next()
+    })) = harness.next()
     else {
         panic!("the corrupt message is reported");
     };
@@ -542,51 +337,55 @@ fn a_corrupt_message_stops_its_partition_until_it_is_skipped() {
     );
     assert!(reason.contains("checksum"), "{reason}");
     assert!(matches!(
-        bench.events.next_timeout(Duration::ZERO),
+        harness.events.next_timeout(Duration::ZERO),
         Some(Event::BadMessage { offset: 2, .. })
     ));
     assert_eq!(
-        bench.next(),
+        harness.next(),
         Some(Err(StreamError::Timeout)),
         "reported once"
     );
-    assert_eq!(bench.info.consumed(), Some(2), "a commit does not pass it");
     assert_eq!(
-        bench.info.bad_messages().skip().map(|at| at.offset),
+        harness.info.consumed(),
+        Some(2),
+        "a commit does not pass it"
+    );
+    assert_eq!(
+        harness.info.bad_messages().skip().map(|at| at.offset),
         Some(2)
     );
-    bench.fetch(damaged(2..4, 2), 4);
-    assert_eq!(bench.drain(), [3]);
-    assert_eq!(bench.info.consumed(), Some(4));
+    harness.fetch(damaged(2..4, 2), 4);
+    assert_eq!(harness.drain(), [3]);
+    assert_eq!(harness.info.consumed(), Some(4));
 }
 
 #[test]
 fn on_bad_message_skip_reports_and_skips() {
-    let mut bench = Bench::with(0, &[("on.bad.message", "skip")]);
-    bench.fetch(damaged(0..4, 2), 4);
-    assert_eq!(bench.drain(), [0, 1]);
-    bench.fetch(damaged(2..4, 2), 4);
+    let mut harness = StreamHarness::with(0, &[("on.bad.message", "skip")]);
+    harness.fetch(damaged(0..4, 2), 4);
+    assert_eq!(harness.drain(), [0, 1]);
+    harness.fetch(damaged(2..4, 2), 4);
     assert!(matches!(
-        bench.next(),
+        harness.next(),
         Some(Err(StreamError::Corrupt { offset: 2, .. }))
     ));
-    bench.fetch(damaged(2..4, 2), 4);
-    assert_eq!(bench.drain(), [3]);
+    harness.fetch(damaged(2..4, 2), 4);
+    assert_eq!(harness.drain(), [3]);
 }
 
 #[test]
 fn skips_a_damaged_compressed_message_as_a_whole() {
     let mut set = compressed(0..3).as_bytes().to_vec();
     *set.last_mut().unwrap() ^= 1;
-    let mut bench = Bench::with(0, &[("on.bad.message", "skip")]);
+    let mut harness = StreamHarness::with(0, &[("on.bad.message", "skip")]);
     for _ in 0..2 {
-        bench.fetch(&set, 3);
-        if let Some(Err(StreamError::Corrupt { offset, .. })) = bench.next() {
+        harness.fetch(&set, 3);
+        if let Some(Err(StreamError::Corrupt { offset, .. })) = harness.next() {
             assert_eq!(offset, 2, "that of the compressed message");
         }
     }
     assert_eq!(
-        bench.position().offset,
+        harness.position().offset,
         1,
         "where the search for its end begins"
     );
@@ -594,75 +393,75 @@ fn skips_a_damaged_compressed_message_as_a_whole() {
 
 #[test]
 fn a_batch_ends_before_a_corrupt_message() {
-    let mut bench = Bench::new(0);
-    bench.fetch(damaged(0..3, 1), 3);
-    let batch = bench.stream.next_batch(up_to(10)).unwrap().unwrap();
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(damaged(0..3, 1), 3);
+    let batch = harness.stream.next_batch(up_to(10)).unwrap().unwrap();
     assert_eq!(batch.len(), 1);
-    let nothing = bench.stream.next_batch(up_to(10)).unwrap().unwrap();
+    let nothing = harness.stream.next_batch(up_to(10)).unwrap().unwrap();
     assert!(nothing.is_empty());
     assert_eq!(
-        bench.info.consumed(),
+        harness.info.consumed(),
         Some(1),
         "message 0 was not lost over it"
     );
-    bench.fetch(damaged(1..3, 1), 3);
-    let error = bench.stream.next_batch(up_to(10)).unwrap_err();
+    harness.fetch(damaged(1..3, 1), 3);
+    let error = harness.stream.next_batch(up_to(10)).unwrap_err();
     assert!(matches!(error, StreamError::Corrupt { offset: 1, .. }));
 }
 
 #[test]
 fn damage_before_a_bad_message_is_fetched_again() {
     // The fetcher has stopped at the second one. It must continue from the first.
-    let mut bench = Bench::new(0);
-    bench.fetch(damaged(0..4, 2), 4);
-    assert!(bench.fetch_too_large(4, 0));
-    assert_eq!(bench.drain(), [0, 1]);
-    assert_eq!(bench.position().offset, 2);
-    bench.fetch(plain(2..4), 4);
-    let epoch = bench.position().epoch;
-    assert!(bench.fetch_too_large(4, epoch));
-    assert_eq!(bench.drain(), [2, 3]);
-    assert_eq!(bench.info.stats().stopped_at, Some(4));
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(damaged(0..4, 2), 4);
+    assert!(harness.fetch_too_large(4, 0));
+    assert_eq!(harness.drain(), [0, 1]);
+    assert_eq!(harness.position().offset, 2);
+    harness.fetch(plain(2..4), 4);
+    let epoch = harness.position().epoch;
+    assert!(harness.fetch_too_large(4, epoch));
+    assert_eq!(harness.drain(), [2, 3]);
+    assert_eq!(harness.info.stats().stopped_at, Some(4));
 }
 
 #[test]
 fn a_bad_message_cannot_be_skipped_before_the_stream_reports_it() {
     // The messages before it are still in the queue, and the next commit would pass them.
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..4), 4);
-    assert!(bench.fetch_too_large(4, 0));
-    assert_eq!(bench.info.stats().stopped_at, None);
-    assert_eq!(bench.info.bad_messages().skip(), None);
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..4), 4);
+    assert!(harness.fetch_too_large(4, 0));
+    assert_eq!(harness.info.stats().stopped_at, None);
+    assert_eq!(harness.info.bad_messages().skip(), None);
     for offset in 0..4 {
-        assert_eq!(bench.next(), Some(Ok(offset)));
+        assert_eq!(harness.next(), Some(Ok(offset)));
     }
-    let error = bench.next().unwrap().unwrap_err();
+    let error = harness.next().unwrap().unwrap_err();
     assert!(matches!(error, StreamError::TooLarge { offset: 4, .. }));
-    assert_eq!(bench.info.stats().stopped_at, Some(4));
-    assert!(bench.info.bad_messages().skip().is_some());
-    assert_eq!(bench.info.consumed(), Some(5));
+    assert_eq!(harness.info.stats().stopped_at, Some(4));
+    assert!(harness.info.bad_messages().skip().is_some());
+    assert_eq!(harness.info.consumed(), Some(5));
 }
 
 #[test]
 fn the_position_follows_a_reset() {
-    let mut bench = Bench::new(10);
-    bench.fetch(plain(10..12), 12);
-    assert!(bench.info.reset(100, 0));
-    assert_eq!(bench.drain(), [10, 11]);
-    let stats = bench.info.stats();
+    let mut harness = StreamHarness::new(10);
+    harness.fetch(plain(10..12), 12);
+    assert!(harness.info.reset(100, 0));
+    assert_eq!(harness.drain(), [10, 11]);
+    let stats = harness.info.stats();
     assert_eq!((stats.position, stats.consumed), (Some(100), Some(100)));
 }
 
 #[test]
 fn reports_the_size_of_a_message_that_is_too_large() {
-    let mut bench = Bench::new(7);
-    assert!(bench.fetch_too_large(7, 0));
+    let mut harness = StreamHarness::new(7);
+    assert!(harness.fetch_too_large(7, 0));
     let Some(Err(StreamError::TooLarge {
         offset,
         fetch_size,
         needed,
         ..
-    })) = bench.next()
+    })) = harness.next()
     else {
         panic!("it is reported");
     };
@@ -670,33 +469,33 @@ fn reports_the_size_of_a_message_that_is_too_large() {
         (offset, fetch_size, needed),
         (7, 1_048_576, Some(2_000_000))
     );
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
     assert_eq!(
-        bench.info.bad_messages().skip().map(|at| at.offset),
+        harness.info.bad_messages().skip().map(|at| at.offset),
         Some(7)
     );
-    bench.fetch(plain([8]), 9);
-    assert_eq!(bench.drain(), [8]);
+    harness.fetch(plain([8]), 9);
+    assert_eq!(harness.drain(), [8]);
 }
 
 #[test]
 fn a_seek_drops_fetched_messages() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..5), 5);
-    assert_eq!(bench.next(), Some(Ok(0)));
-    assert!(bench.info.seek(50));
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert_eq!(bench.info.consumed(), Some(50));
-    assert!(bench.info.seek(3));
-    bench.fetch(plain(3..5), 5);
-    assert_eq!(bench.drain(), [3, 4]);
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..5), 5);
+    assert_eq!(harness.next(), Some(Ok(0)));
+    assert!(harness.info.seek(50));
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.info.consumed(), Some(50));
+    assert!(harness.info.seek(3));
+    harness.fetch(plain(3..5), 5);
+    assert_eq!(harness.drain(), [3, 4]);
 }
 
 #[test]
 fn a_pause_delays_messages_and_loses_none() {
     for set in [plain(0..5), compressed(0..5)] {
         // In the queue.
-        let mut queued = Bench::new(0);
+        let mut queued = StreamHarness::new(0);
         queued.fetch(&set, 5);
         queued.info.pause();
         assert_eq!(queued.next(), Some(Err(StreamError::Timeout)));
@@ -704,7 +503,7 @@ fn a_pause_delays_messages_and_loses_none() {
         queued.fetch(&set, 5);
         assert_eq!(queued.drain(), [0, 1, 2, 3, 4]);
         // Within a chunk.
-        let mut within = Bench::new(0);
+        let mut within = StreamHarness::new(0);
         within.fetch(&set, 5);
         assert_eq!(within.next(), Some(Ok(0)));
         assert_eq!(within.next(), Some(Ok(1)));
@@ -719,7 +518,7 @@ fn a_pause_delays_messages_and_loses_none() {
         within.fetch(&set, 5);
         assert_eq!(within.drain(), [2, 3, 4]);
         // Within a batch, which ends early.
-        let mut batch = Bench::new(0);
+        let mut batch = StreamHarness::new(0);
         batch.fetch(&set, 5);
         let info = Arc::clone(&batch.info);
         let visited = batch.stream.visit_batch(up_to(10), |message| {
@@ -735,7 +534,7 @@ fn a_pause_delays_messages_and_loses_none() {
         batch.fetch(&set, 5);
         assert_eq!(batch.drain(), [3, 4]);
         // A pause that ends before the stream notices it drops nothing.
-        let mut short = Bench::new(0);
+        let mut short = StreamHarness::new(0);
         short.fetch(&set, 5);
         short.info.pause();
         short.info.resume();
@@ -748,9 +547,9 @@ fn random_pauses_lose_nothing() {
     // A pause may begin or end between any two checks of the stream.
     const MESSAGES: i64 = 30_000;
     let settings = [("on.bad.message", "skip"), ("consumer.timeout.ms", "20000")];
-    let mut bench = Bench::with(0, &settings);
+    let mut harness = StreamHarness::with(0, &settings);
     let is_over = AtomicBool::new(false);
-    let (info, pool) = (Arc::clone(&bench.info), Arc::clone(&bench.pool));
+    let (info, pool) = (Arc::clone(&harness.info), Arc::clone(&harness.pool));
     let is_bad = |offset: i64| offset % 100 == 50;
     let mut delivered = Vec::new();
     let mut bad = BTreeSet::new();
@@ -787,14 +586,14 @@ fn random_pauses_lose_nothing() {
             }
         });
         while delivered.last() < Some(&MESSAGES) {
-            match bench.stream.next() {
+            match harness.stream.next() {
                 Some(Ok(message)) => delivered.push(message.offset()),
                 Some(Err(StreamError::Corrupt { offset, .. })) => {
                     bad.insert(offset);
                 }
                 other => {
                     is_over.store(true, Ordering::Relaxed);
-                    panic!("{other:?} behind {:?}", delivered.last());
+                    panic!("{other:?} after {:?}", delivered.last());
                 }
             }
         }
@@ -812,21 +611,21 @@ fn random_pauses_lose_nothing() {
 
 #[test]
 fn a_paused_partition_uses_no_room_in_the_queue() {
-    let mut bench = Bench::new(0);
+    let mut harness = StreamHarness::new(0);
     let big = vec![b'x'; 900_000];
     let mut set = MessageSetBuilder::new();
     set.message(0, None, Some(&big)).unwrap();
-    bench.fetch(set.build().unwrap(), 1);
-    bench.info.pause();
+    harness.fetch(set.build().unwrap(), 1);
+    harness.info.pause();
     let (waiter, _token) = bounded(1);
-    assert!(bench.info.queue().reserve(200_000, &waiter).is_err());
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert!(bench.info.queue().reserve(200_000, &waiter).is_ok());
+    assert!(harness.info.queue().reserve(200_000, &waiter).is_err());
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert!(harness.info.queue().reserve(200_000, &waiter).is_ok());
 }
 
 #[test]
 fn reports_a_bad_message_after_the_resume() {
-    let mut damage = Bench::new(0);
+    let mut damage = StreamHarness::new(0);
     for _ in 0..2 {
         damage.fetch(damaged(0..3, 0), 3);
         damage.info.pause();
@@ -846,7 +645,7 @@ fn reports_a_bad_message_after_the_resume() {
         Some(Err(StreamError::Corrupt { offset: 0, .. }))
     ));
 
-    let mut large = Bench::new(0);
+    let mut large = StreamHarness::new(0);
     let epoch = large.position().epoch;
     assert!(large.fetch_too_large(0, epoch));
     large.info.pause();
@@ -863,28 +662,28 @@ fn reports_a_bad_message_after_the_resume() {
 
 #[test]
 fn reports_a_missing_offset_once_unless_sought_before() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..2), 2);
-    let epoch = bench.position().epoch;
-    assert!(bench.info.enqueue_no_offset(epoch, Some(5..9)));
-    assert_eq!(bench.next(), Some(Ok(0)));
-    assert_eq!(bench.next(), Some(Ok(1)));
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..2), 2);
+    let epoch = harness.position().epoch;
+    assert!(harness.info.enqueue_no_offset(epoch, Some(5..9)));
+    assert_eq!(harness.next(), Some(Ok(0)));
+    assert_eq!(harness.next(), Some(Ok(1)));
     let error = StreamError::NoOffset {
-        topic_partition: bench.info.topic_partition().clone(),
+        topic_partition: harness.info.topic_partition().clone(),
         offset: Some(2),
         log: Some(5..9),
     };
-    assert_eq!(bench.next(), Some(Err(error)));
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert!(bench.info.seek(5));
-    bench.fetch(plain(5..6), 6);
-    assert_eq!(bench.drain(), [5]);
+    assert_eq!(harness.next(), Some(Err(error)));
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert!(harness.info.seek(5));
+    harness.fetch(plain(5..6), 6);
+    assert_eq!(harness.drain(), [5]);
 
-    let epoch = bench.position().epoch;
-    assert!(bench.info.enqueue_no_offset(epoch, None));
-    assert!(bench.info.seek(7));
+    let epoch = harness.position().epoch;
+    assert!(harness.info.enqueue_no_offset(epoch, None));
+    assert!(harness.info.seek(7));
     assert_eq!(
-        bench.next(),
+        harness.next(),
         Some(Err(StreamError::Timeout)),
         "not any more"
     );
@@ -892,16 +691,16 @@ fn reports_a_missing_offset_once_unless_sought_before() {
 
 #[test]
 fn unpacked_bytes_count_against_the_queue_until_they_are_read() {
-    let mut bench = Bench::new(0);
+    let mut harness = StreamHarness::new(0);
     let big = vec![b'x'; 900_000];
     let mut set = MessageSetBuilder::compressed(Codec::Gzip);
     set.message(0, None, Some(&big)).unwrap();
-    bench.fetch(set.build().unwrap(), 1);
-    let message = bench.try_next().unwrap().unwrap();
+    harness.fetch(set.build().unwrap(), 1);
+    let message = harness.try_next().unwrap().unwrap();
     let (waiter, _token) = bounded(1);
-    assert!(bench.info.queue().reserve(200_000, &waiter).is_err());
-    assert!(bench.next().is_some());
-    assert!(bench.info.queue().reserve(200_000, &waiter).is_ok());
+    assert!(harness.info.queue().reserve(200_000, &waiter).is_err());
+    assert!(harness.next().is_some());
+    assert!(harness.info.queue().reserve(200_000, &waiter).is_ok());
     assert_eq!(
         message.value().unwrap().len(),
         900_000,
@@ -912,15 +711,15 @@ fn unpacked_bytes_count_against_the_queue_until_they_are_read() {
 #[test]
 fn a_kept_message_keeps_only_its_own_set() {
     // Kafka 0.8.2.2: a small message kept its whole response in memory.
-    let mut bench = Bench::new(0);
-    bench.fetch(compressed(0..3), 3);
-    bench.fetch(plain(3..6), 6);
-    bench.fetch(plain(6..9), 9);
-    let all: Vec<Message> = std::iter::from_fn(|| bench.try_next()?.ok()).collect();
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(compressed(0..3), 3);
+    harness.fetch(plain(3..6), 6);
+    harness.fetch(plain(6..9), 9);
+    let all: Vec<Message> = std::iter::from_fn(|| harness.try_next()?.ok()).collect();
     assert_eq!(all.len(), 9);
     // New buffers are empty, used ones are not.
     let returned = || {
-        let of_pool = || Some(bench.pool.take(1)).filter(|buffer| !buffer.is_empty());
+        let of_pool = || Some(harness.pool.take(1)).filter(|buffer| !buffer.is_empty());
         std::iter::from_fn(of_pool).count()
     };
     assert_eq!(returned(), 1, "the compressed set");
@@ -934,9 +733,9 @@ fn a_kept_message_keeps_only_its_own_set() {
 #[test]
 fn closing_the_queue_ends_a_blocked_stream() {
     // Kafka 0.8.2.2: streams without a topic blocked after the shutdown.
-    let bench = Bench::new(0);
-    let queue = Arc::clone(bench.info.queue());
-    let mut stream = bench.stream;
+    let harness = StreamHarness::new(0);
+    let queue = Arc::clone(harness.info.queue());
+    let mut stream = harness.stream;
     let blocked = thread::spawn(move || stream.next().is_none());
     queue.close();
     assert!(blocked.join().unwrap());
@@ -947,23 +746,23 @@ fn a_null_key_is_not_an_empty_one() {
     let mut set = MessageSetBuilder::new();
     set.message(0, Some(b""), None).unwrap();
     set.message(1, None, Some(b"")).unwrap();
-    let mut bench = Bench::new(0);
-    bench.fetch(set.build().unwrap(), 2);
-    let first = bench.try_next().unwrap().unwrap();
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(set.build().unwrap(), 2);
+    let first = harness.try_next().unwrap().unwrap();
     assert_eq!((first.key(), first.value()), (Some(&b""[..]), None));
-    let second = bench.try_next().unwrap().unwrap();
+    let second = harness.try_next().unwrap().unwrap();
     assert_eq!((second.key(), second.value()), (None, Some(&b""[..])));
     assert_eq!(second.high_watermark(), Some(1000));
 }
 
 #[test]
 fn a_visit_lends_what_a_batch_would_give() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..3), 3);
-    bench.fetch(compressed(3..6), 6);
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..3), 3);
+    harness.fetch(compressed(3..6), 6);
     let mut seen = Vec::new();
     let mut visit = |max| {
-        let visited = bench.stream.visit_batch(up_to(max), |message| {
+        let visited = harness.stream.visit_batch(up_to(max), |message| {
             assert_eq!(message.value(), Some(value(message.offset()).as_bytes()));
             assert_eq!(
                 (message.key(), message.high_watermark()),
@@ -976,15 +775,15 @@ fn a_visit_lends_what_a_batch_would_give() {
     assert_eq!([visit(4), visit(4), visit(4)], [4, 2, 0]);
     let offsets: Vec<i64> = seen.iter().map(Message::offset).collect();
     assert_eq!(offsets, [0, 1, 2, 3, 4, 5], "a clone stays where it was");
-    assert_eq!(bench.info.consumed(), Some(6));
+    assert_eq!(harness.info.consumed(), Some(6));
 }
 
 #[test]
 fn a_rebalance_ends_a_visit() {
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..5), 5);
-    let info = Arc::clone(&bench.info);
-    let visited = bench.stream.visit_batch(up_to(10), |message| {
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..5), 5);
+    let info = Arc::clone(&harness.info);
+    let visited = harness.stream.visit_batch(up_to(10), |message| {
         if message.offset() == 1 {
             info.revoke();
         }
@@ -999,19 +798,23 @@ fn messages_of_a_nested_set_are_consumed_together() {
     let mut outer = MessageSetBuilder::compressed(Codec::Gzip);
     outer.entries(&inner);
     outer.message(3, None, Some(value(3).as_bytes())).unwrap();
-    let mut bench = Bench::new(0);
-    bench.fetch(outer.build().unwrap(), 4);
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(outer.build().unwrap(), 4);
     let mut seen = Vec::new();
     for _ in 0..4 {
-        let message = bench.try_next().unwrap().unwrap();
+        let message = harness.try_next().unwrap().unwrap();
         let text = String::from_utf8(message.value().unwrap().to_vec()).unwrap();
         seen.push((message.offset(), text));
     }
     let expected = [(2, value(0)), (2, value(1)), (2, value(2)), (3, value(3))];
     assert_eq!(seen, expected);
-    assert_eq!(bench.info.consumed(), Some(2), "consumed at the next call");
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert_eq!(bench.info.consumed(), Some(4));
+    assert_eq!(
+        harness.info.consumed(),
+        Some(2),
+        "consumed at the next call"
+    );
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.info.consumed(), Some(4));
 }
 
 #[test]
@@ -1019,13 +822,13 @@ fn a_half_read_nested_set_is_not_consumed() {
     let inner = filled(MessageSetBuilder::compressed(Codec::Gzip), [0, 1, 2]);
     let mut outer = MessageSetBuilder::compressed(Codec::Gzip);
     outer.entries(&inner);
-    let mut bench = Bench::new(0);
-    bench.fetch(outer.build().unwrap(), 3);
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(outer.build().unwrap(), 3);
     for _ in 0..2 {
-        assert_eq!(bench.try_next().unwrap().unwrap().offset(), 2);
+        assert_eq!(harness.try_next().unwrap().unwrap().offset(), 2);
     }
-    bench.stream.mark_consumed();
-    assert_eq!(bench.info.consumed(), Some(2));
+    harness.stream.mark_consumed();
+    assert_eq!(harness.info.consumed(), Some(2));
 }
 
 /// Returns a batch of format 2 with these offsets.
@@ -1043,13 +846,13 @@ fn transactions() -> Vec<u8> {
     ))
 }
 
-fn offsets(bench: &mut Bench) -> Vec<i64> {
-    std::iter::from_fn(|| Some(bench.try_next()?.ok()?.offset())).collect()
+fn offsets(harness: &mut StreamHarness) -> Vec<i64> {
+    std::iter::from_fn(|| Some(harness.try_next()?.ok()?.offset())).collect()
 }
 
 #[test]
 fn delivers_messages_of_every_format_in_order() {
-    let mut bench = Bench::new(0);
+    let mut harness = StreamHarness::new(0);
     let wrapper = MessageSetBuilder::compressed(Codec::Gzip).in_format(MessageFormat::V1);
     let sets = [
         plain(0..2),
@@ -1059,20 +862,20 @@ fn delivers_messages_of_every_format_in_order() {
         compressed(8..10),
     ];
     let bytes: Vec<&[u8]> = sets.iter().map(MessageSet::as_bytes).collect();
-    bench.fetch(bytes.concat(), 10);
-    assert_eq!(bench.drain(), (0..10).collect::<Vec<_>>());
+    harness.fetch(bytes.concat(), 10);
+    assert_eq!(harness.drain(), (0..10).collect::<Vec<_>>());
     // The position may be inside a batch.
     for start in [5, 7] {
-        let mut bench = Bench::new(start);
-        bench.fetch(bytes.concat(), 10);
-        assert_eq!(bench.drain(), (start..10).collect::<Vec<_>>());
+        let mut harness = StreamHarness::new(start);
+        harness.fetch(bytes.concat(), 10);
+        assert_eq!(harness.drain(), (start..10).collect::<Vec<_>>());
     }
 }
 
 #[test]
 fn returns_timestamp_and_headers() {
     for codec in [None, Some(Codec::Gzip)] {
-        let mut bench = Bench::new(0);
+        let mut harness = StreamHarness::new(0);
         let builder = codec.map_or_else(MessageSetBuilder::new, MessageSetBuilder::compressed);
         let mut builder = builder.in_format(MessageFormat::V2);
         let headers: [(&str, Option<&[u8]>); 2] = [("a", Some(b"1")), ("a", None)];
@@ -1084,8 +887,8 @@ fn returns_timestamp_and_headers() {
         };
         builder.add(0, &message).unwrap();
         builder.message(1, None, Some(b"value 1")).unwrap();
-        bench.fetch(builder.build().unwrap(), 2);
-        let message = bench.try_next().unwrap().unwrap();
+        harness.fetch(builder.build().unwrap(), 2);
+        let message = harness.try_next().unwrap().unwrap();
         let timestamp = Timestamp {
             millis: 7,
             timestamp_type: TimestampType::CreateTime,
@@ -1097,7 +900,7 @@ fn returns_timestamp_and_headers() {
             .collect();
         let a = || String::from("a");
         assert_eq!(found, [(a(), Some(&b"1"[..])), (a(), None)]);
-        let visited = bench.stream.visit_batch(up_to(1), |message| {
+        let visited = harness.stream.visit_batch(up_to(1), |message| {
             assert_eq!(message.timestamp(), None);
             assert_eq!(message.headers().len(), 0);
         });
@@ -1108,21 +911,21 @@ fn returns_timestamp_and_headers() {
 #[test]
 fn markers_are_not_delivered_and_count_as_consumed() {
     // Otherwise the position would never reach the end of a log that ends in control records.
-    let mut bench = Bench::new(0);
-    bench.fetch(transactions(), 10);
-    assert_eq!(offsets(&mut bench), [0, 1, 2, 4, 5, 6, 8]);
-    assert!(bench.try_next().unwrap().is_err());
-    assert_eq!(bench.info.consumed(), Some(10));
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(transactions(), 10);
+    assert_eq!(offsets(&mut harness), [0, 1, 2, 4, 5, 6, 8]);
+    assert!(harness.try_next().unwrap().is_err());
+    assert_eq!(harness.info.consumed(), Some(10));
 }
 
 #[test]
 fn a_set_of_only_markers_counts_as_consumed() {
-    let mut bench = Bench::new(9);
+    let mut harness = StreamHarness::new(9);
     let set = transactions();
-    bench.fetch(&set[set.len() - 78..], 10);
-    assert!(bench.try_next().unwrap().is_err());
-    assert!(bench.try_next().unwrap().is_err());
-    assert_eq!(bench.info.consumed(), Some(10));
+    harness.fetch(&set[set.len() - 78..], 10);
+    assert!(harness.try_next().unwrap().is_err());
+    assert!(harness.try_next().unwrap().is_err());
+    assert_eq!(harness.info.consumed(), Some(10));
 }
 
 #[test]
@@ -1134,59 +937,59 @@ fn skips_messages_of_aborted_transactions() {
         producer_id,
         first_offset: 4,
     };
-    let mut bench = Bench::new(0);
-    bench.fetch_without(set, 10, AbortedTransactions::new(vec![aborted]));
-    assert_eq!(offsets(&mut bench), [0, 1, 2, 5, 8]);
-    assert!(bench.try_next().unwrap().is_err());
-    assert_eq!(bench.info.consumed(), Some(10));
+    let mut harness = StreamHarness::new(0);
+    harness.fetch_without(set, 10, AbortedTransactions::new(vec![aborted]));
+    assert_eq!(offsets(&mut harness), [0, 1, 2, 5, 8]);
+    assert!(harness.try_next().unwrap().is_err());
+    assert_eq!(harness.info.consumed(), Some(10));
 }
 
 #[test]
 fn a_corrupt_batch_is_reported_once_and_skipped() {
-    let mut bench = Bench::new(6);
+    let mut harness = StreamHarness::new(6);
     let mut bad = batch(None, 5..8).as_bytes().to_vec();
     *bad.last_mut().unwrap() ^= 1;
     let set = [&bad, batch(None, 8..9).as_bytes()].concat();
-    bench.fetch(set.clone(), 9);
-    assert!(matches!(bench.next(), Some(Err(StreamError::Timeout))));
+    harness.fetch(set.clone(), 9);
+    assert!(matches!(harness.next(), Some(Err(StreamError::Timeout))));
     // The second response is corrupt, too.
-    bench.fetch(set, 9);
-    let error = bench.next().unwrap().unwrap_err();
+    harness.fetch(set, 9);
+    let error = harness.next().unwrap().unwrap_err();
     assert!(
         matches!(error, StreamError::Corrupt { offset: 6, .. }),
         "{error}"
     );
     assert_eq!(
-        bench.info.bad_messages().skip().map(|at| at.offset),
+        harness.info.bad_messages().skip().map(|at| at.offset),
         Some(6)
     );
     // The fetcher finds the end of the batch.
-    assert_eq!(bench.position().offset, 7);
-    bench.fetch(batch(None, 8..9), 9);
-    assert_eq!(bench.drain(), [8]);
+    assert_eq!(harness.position().offset, 7);
+    harness.fetch(batch(None, 8..9), 9);
+    assert_eq!(harness.drain(), [8]);
 }
 
 #[test]
 fn limits_of_a_batch_do_not_count_earlier_messages() {
     // A reset within a batch moves the position only when the batch counts as consumed.
-    let mut bench = Bench::with(0, &[("consumer.timeout.ms", "1")]);
-    bench.fetch(plain(0..3), 3);
-    assert!(bench.info.reset(20, 0));
-    bench.fetch(plain(20..22), 22);
-    let batch = bench.stream.next_batch(up_to(4)).unwrap().unwrap();
+    let mut harness = StreamHarness::with(0, &[("consumer.timeout.ms", "1")]);
+    harness.fetch(plain(0..3), 3);
+    assert!(harness.info.reset(20, 0));
+    harness.fetch(plain(20..22), 22);
+    let batch = harness.stream.next_batch(up_to(4)).unwrap().unwrap();
     let offsets: Vec<i64> = batch.iter().map(Message::offset).collect();
     assert_eq!(offsets, [0, 1, 2, 20]);
-    assert_eq!(bench.info.consumed(), Some(0));
-    assert_eq!(bench.drain(), [21]);
-    assert_eq!(bench.info.consumed(), Some(22));
+    assert_eq!(harness.info.consumed(), Some(0));
+    assert_eq!(harness.drain(), [21]);
+    assert_eq!(harness.info.consumed(), Some(22));
 }
 
 #[test]
 fn a_batch_with_only_a_time_limit_ends_in_time() {
     // Otherwise the first batch could contain the whole backlog.
-    let mut bench = Bench::new(0);
+    let mut harness = StreamHarness::new(0);
     for first in [0, 2, 4] {
-        bench.fetch(plain(first..first + 2), first + 2);
+        harness.fetch(plain(first..first + 2), first + 2);
     }
     let limits = BatchLimits {
         wait: Duration::from_nanos(1),
@@ -1194,24 +997,27 @@ fn a_batch_with_only_a_time_limit_ends_in_time() {
         messages: Some(usize::MAX),
         ..BatchLimits::default()
     };
-    let mut next = || bench.stream.next_batch(limits).unwrap().unwrap().len();
+    let mut next = || harness.stream.next_batch(limits).unwrap().unwrap().len();
     assert_eq!([next(), next(), next()], [2, 2, 2]);
 }
 
 #[test]
 fn a_batch_takes_only_what_was_queued_at_its_first_message() {
     // Fetchers may fill the queue as fast as the stream reads it.
-    let mut bench = Bench::new(0);
-    bench.fetch(plain(0..1), 1);
-    bench.fetch(plain(1..2), 2);
-    let idle = MessageStream::new(Arc::clone(bench.info.queue()), bench.stream.parts.clone());
-    let mut stream = std::mem::replace(&mut bench.stream, idle);
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..1), 1);
+    harness.fetch(plain(1..2), 2);
+    let idle = MessageStream::new(
+        Arc::clone(harness.info.queue()),
+        harness.stream.parts.clone(),
+    );
+    let mut stream = std::mem::replace(&mut harness.stream, idle);
     let mut read = Vec::new();
     for _ in 0..2 {
         let visit = |message: &Message| {
             read.push(message.offset());
-            let next = bench.position().offset;
-            bench.fetch(plain(next..next + 1), next + 1);
+            let next = harness.position().offset;
+            harness.fetch(plain(next..next + 1), next + 1);
         };
         assert_eq!(stream.visit_batch(up_to(usize::MAX), visit), Ok(Some(2)));
     }
@@ -1221,16 +1027,22 @@ fn a_batch_takes_only_what_was_queued_at_its_first_message() {
 #[test]
 fn the_last_batch_before_the_end_waits_for_nothing() {
     // No message can follow after the end.
-    let mut bench = Bench::with_end(0, Some(4), &[]);
-    bench.fetch(plain(0..2), 2);
-    bench.fetch(plain(2..6), 6);
+    let mut harness = StreamHarness::with_end(0, Some(4), &[]);
+    harness.fetch(plain(0..2), 2);
+    harness.fetch(plain(2..6), 6);
     let limits = BatchLimits {
         wait: Duration::MAX,
         fill: true,
         messages: Some(3),
         ..BatchLimits::default()
     };
-    let mut next = || bench.stream.next_batch(limits).unwrap().map(|it| it.len());
+    let mut next = || {
+        harness
+            .stream
+            .next_batch(limits)
+            .unwrap()
+            .map(|it| it.len())
+    };
     assert_eq!([next(), next(), next()], [Some(3), Some(1), None]);
 }
 
@@ -1243,29 +1055,29 @@ fn a_log_that_ends_in_markers_is_read_to_its_end() {
         (0, set.clone(), vec![0, 1, 2, 4, 5, 6, 8]),
         (9, markers_only, vec![]),
     ] {
-        let mut bench = Bench::with_end(start, Some(10), &[]);
-        bench.fetch(set, 10);
-        let read: Vec<i64> = bench
+        let mut harness = StreamHarness::with_end(start, Some(10), &[]);
+        harness.fetch(set, 10);
+        let read: Vec<i64> = harness
             .stream
             .by_ref()
             .map(|it| it.unwrap().offset())
             .collect();
         assert_eq!(read, delivered);
-        assert_eq!(bench.info.consumed(), Some(10));
+        assert_eq!(harness.info.consumed(), Some(10));
     }
 }
 
 #[test]
 fn an_end_within_a_batch_splits_it() {
     for codec in [None, Some(Codec::Gzip)] {
-        let mut bench = Bench::with_end(0, Some(5), &[]);
-        bench.fetch(batch(codec, 0..8), 8);
-        assert_eq!(offsets(&mut bench), [0, 1, 2, 3, 4]);
-        assert!(bench.stream.next().is_none());
-        assert_eq!(bench.info.consumed(), Some(5));
+        let mut harness = StreamHarness::with_end(0, Some(5), &[]);
+        harness.fetch(batch(codec, 0..8), 8);
+        assert_eq!(offsets(&mut harness), [0, 1, 2, 3, 4]);
+        assert!(harness.stream.next().is_none());
+        assert_eq!(harness.info.consumed(), Some(5));
     }
     // A batch without the messages around the end, after compaction.
-    let mut bench = Bench::with_end(0, Some(5), &[]);
+    let mut harness = StreamHarness::with_end(0, Some(5), &[]);
     let mut sparse = MessageSetBuilder::new().in_format(MessageFormat::V2);
     for offset in [0, 2, 7] {
         let value = value(offset);
@@ -1273,66 +1085,67 @@ fn an_end_within_a_batch_splits_it() {
             .message(offset, None, Some(value.as_bytes()))
             .unwrap();
     }
-    bench.fetch(sparse.build().unwrap(), 8);
-    assert_eq!(offsets(&mut bench), [0, 2]);
-    assert!(bench.stream.next().is_none());
-    assert_eq!(bench.info.consumed(), Some(5));
+    harness.fetch(sparse.build().unwrap(), 8);
+    assert_eq!(offsets(&mut harness), [0, 2]);
+    assert!(harness.stream.next().is_none());
+    assert_eq!(harness.info.consumed(), Some(5));
 }
 
 #[test]
 fn the_end_is_reached_after_a_pause_is_over() {
     // The end marker after the dropped messages must not end the stream.
-    let mut bench = Bench::with_end(0, Some(4), &[]);
-    bench.fetch(plain(0..4), 4);
-    assert_eq!(bench.next(), Some(Ok(0)));
-    bench.info.pause();
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert_eq!(bench.info.consumed(), Some(1));
-    bench.info.resume();
-    assert_eq!(bench.position().offset, 1);
-    bench.fetch(plain(0..4), 4);
-    assert_eq!(bench.drain(), [1, 2, 3]);
-    assert!(bench.stream.next().is_none());
+    let mut harness = StreamHarness::with_end(0, Some(4), &[]);
+    harness.fetch(plain(0..4), 4);
+    assert_eq!(harness.next(), Some(Ok(0)));
+    harness.info.pause();
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.info.consumed(), Some(1));
+    harness.info.resume();
+    assert_eq!(harness.position().offset, 1);
+    harness.fetch(plain(0..4), 4);
+    assert_eq!(harness.drain(), [1, 2, 3]);
+    assert!(harness.stream.next().is_none());
 }
 
 #[test]
 fn a_bad_message_is_reported_after_a_pause_and_at_the_end() {
-    let mut bench = Bench::with_end(0, Some(4), &[]);
-    let stop = |bench: &Bench| {
-        let epoch = bench.position().epoch;
-        assert!(bench.fetch_too_large(0, epoch));
+    let mut harness = StreamHarness::with_end(0, Some(4), &[]);
+    let stop = |harness: &StreamHarness| {
+        let epoch = harness.position().epoch;
+        assert!(harness.fetch_too_large(0, epoch));
     };
-    stop(&bench);
-    bench.info.pause();
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    bench.info.resume();
-    stop(&bench);
-    let error = bench.next().unwrap().unwrap_err();
+    stop(&harness);
+    harness.info.pause();
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    harness.info.resume();
+    stop(&harness);
+    let error = harness.next().unwrap().unwrap_err();
     assert!(matches!(error, StreamError::TooLarge { .. }), "{error}");
-    let error = bench.next().unwrap().unwrap_err().to_string();
+    let error = harness.next().unwrap().unwrap_err().to_string();
     let reason = "the message at offset 0 is damaged or too large";
     assert_eq!(error, format!("orders/0 was read up to 0 of 4: {reason}"));
-    assert!(bench.next().is_none() && bench.next().is_none());
+    assert!(harness.next().is_none() && harness.next().is_none());
 }
 
 #[test]
 fn a_stream_does_not_end_while_its_partitions_are_revoked() {
     // The rebalance has cleared the queue, and has not published the next assignment.
-    let mut bench = Bench::with_end(0, Some(4), &[]);
-    bench.fetch(plain(0..4), 4);
-    assert_eq!(bench.next(), Some(Ok(0)));
-    bench.info.revoke();
-    bench.info.queue().clear();
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
+    let mut harness = StreamHarness::with_end(0, Some(4), &[]);
+    harness.fetch(plain(0..4), 4);
+    assert_eq!(harness.next(), Some(Ok(0)));
+    harness.info.revoke();
+    harness.info.queue().clear();
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
 }
 
 #[test]
 fn a_stream_commits_before_it_ends() {
     for (auto_commit, committed) in [("true", vec![4]), ("false", vec![])] {
-        let mut bench = Bench::with_end(0, Some(4), &[("auto.commit.enable", auto_commit)]);
-        bench.fetch(plain(0..4), 4);
-        assert_eq!(bench.stream.by_ref().count(), 4);
-        let stored = bench.store.0.lock();
+        let mut harness =
+            StreamHarness::with_end(0, Some(4), &[("auto.commit.enable", auto_commit)]);
+        harness.fetch(plain(0..4), 4);
+        assert_eq!(harness.stream.by_ref().count(), 4);
+        let stored = harness.store.0.lock();
         let offsets: Vec<i64> = stored.iter().map(|(_, offset)| *offset).collect();
         assert_eq!(offsets, committed);
     }
@@ -1341,9 +1154,9 @@ fn a_stream_commits_before_it_ends() {
 #[test]
 fn a_waiting_stream_consumes_markers() {
     // No further message is needed to count them.
-    let mut bench = Bench::new(9);
+    let mut harness = StreamHarness::new(9);
     let set = transactions();
-    bench.fetch(&set[set.len() - 78..], 10);
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert_eq!(bench.info.consumed(), Some(10));
+    harness.fetch(&set[set.len() - 78..], 10);
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.info.consumed(), Some(10));
 }

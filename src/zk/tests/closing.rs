@@ -109,7 +109,7 @@ fn a_closed_client_frees_its_session(mut server: Box<dyn TestZooKeeper>) {
     client.watch_data("/missing").unwrap();
     let alive = Arc::downgrade(&client.session);
     server.pause();
-    let _unanswered = client.get("/");
+    let _pending = client.get("/");
     drop(client);
     server.resume();
     assert_eq!(alive.strong_count(), 0);

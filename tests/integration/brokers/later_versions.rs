@@ -94,25 +94,22 @@ fn only_old_brokers_need_a_fetch_size_for_large_messages() {
         let connector = connect(quick_config(&cluster, "g").fetch_message_max_bytes(1_000));
         let mut stream = only_stream(&connector, "orders");
         assert_eq!(next(&mut stream).unwrap().offset(), 0);
-        match version < BrokerVersion::V0_10_2 {
-            true => {
-                let error = next(&mut stream).unwrap_err();
-                let is_too_large = matches!(
-                    error,
-                    StreamError::TooLarge {
-                        offset: 1,
-                        needed: Some(5_026),
-                        ..
-                    }
-                );
-                assert!(is_too_large, "{version}: {error}");
-                connector.skip_bad_message(&orders(0)).unwrap();
-                assert_eq!(next(&mut stream).unwrap().offset(), 2);
-            }
-            false => {
-                let sizes = [0; 2].map(|_| next(&mut stream).unwrap().value().unwrap().len());
-                assert_eq!(sizes, [5_000, 4], "{version}");
-            }
+        if version < BrokerVersion::V0_10_2 {
+            let error = next(&mut stream).unwrap_err();
+            let is_too_large = matches!(
+                error,
+                StreamError::TooLarge {
+                    offset: 1,
+                    needed: Some(5_026),
+                    ..
+                }
+            );
+            assert!(is_too_large, "{version}: {error}");
+            connector.skip_bad_message(&orders(0)).unwrap();
+            assert_eq!(next(&mut stream).unwrap().offset(), 2);
+        } else {
+            let sizes = [0; 2].map(|_| next(&mut stream).unwrap().value().unwrap().len());
+            assert_eq!(sizes, [5_000, 4], "{version}");
         }
     }
 }

@@ -18,65 +18,6 @@ type Call = (&'static str, String, Vec<i32>);
 /// Code that a test runs within a call.
 type Action = Box<dyn FnMut(&ConsumerConnector, &[TopicPartition]) -> ListenerResult + Send>;
 
-/// Records each call and runs the action of the test.
-struct Recorder {
-    calls: Arc<Mutex<Vec<Call>>>,
-    on_revoke: Action,
-    on_assign: Action,
-}
-
-impl Recorder {
-    fn new() -> (Self, Arc<Mutex<Vec<Call>>>) {
-        let calls = Arc::<Mutex<Vec<Call>>>::default();
-        let recorder = Self {
-            calls: Arc::clone(&calls),
-            on_revoke: Box::new(|_, _| Ok(())),
-            on_assign: Box::new(|_, _| Ok(())),
-        };
-        (recorder, calls)
-    }
-
-    fn record(&self, call: &'static str, partitions: &[TopicPartition]) {
-        let thread = std::thread::current().name().unwrap_or("").to_owned();
-        let partitions = partitions.iter().map(TopicPartition::partition).collect();
-        self.calls.lock().unwrap().push((call, thread, partitions));
-    }
-}
-
-impl RebalanceListener for Recorder {
-    fn on_assign(
-        &mut self,
-        connector: &ConsumerConnector,
-        partitions: &[TopicPartition],
-    ) -> ListenerResult {
-        self.record("on_assign", partitions);
-        (self.on_assign)(connector, partitions)
-    }
-
-    fn on_revoke(
-        &mut self,
-        connector: &ConsumerConnector,
-        partitions: &[TopicPartition],
-    ) -> ListenerResult {
-        self.record("on_revoke", partitions);
-        (self.on_revoke)(connector, partitions)
-    }
-
-    fn on_lost(&mut self, partitions: &[TopicPartition]) {
-        self.record("on_lost", partitions);
-    }
-}
-
-fn names(calls: &Mutex<Vec<Call>>) -> Vec<&'static str> {
-    calls.lock().unwrap().iter().map(|call| call.0).collect()
-}
-
-fn wait_for_calls(calls: &Mutex<Vec<Call>>, count: usize) {
-    wait_until(LIMIT, "a call of the listener", || {
-        calls.lock().unwrap().len() >= count
-    });
-}
-
 #[test]
 fn calls_the_listener_in_order_on_documented_threads() {
     let cluster = quick_cluster().topic("orders", 4, 1).start().unwrap();
@@ -510,4 +451,63 @@ fn new_member_starts_at_a_late_commit_of_the_old_owner() {
     let mut stream = only_stream(&second, "orders");
     produce_numbers(&cluster, "orders", 2, 10..11);
     assert_eq!(value(&next(&mut stream).unwrap()), numbered(1, 10));
+}
+
+/// Records each call and runs the action of the test.
+struct Recorder {
+    calls: Arc<Mutex<Vec<Call>>>,
+    on_revoke: Action,
+    on_assign: Action,
+}
+
+impl Recorder {
+    fn new() -> (Self, Arc<Mutex<Vec<Call>>>) {
+        let calls = Arc::<Mutex<Vec<Call>>>::default();
+        let recorder = Self {
+            calls: Arc::clone(&calls),
+            on_revoke: Box::new(|_, _| Ok(())),
+            on_assign: Box::new(|_, _| Ok(())),
+        };
+        (recorder, calls)
+    }
+
+    fn record(&self, call: &'static str, partitions: &[TopicPartition]) {
+        let thread = std::thread::current().name().unwrap_or("").to_owned();
+        let partitions = partitions.iter().map(TopicPartition::partition).collect();
+        self.calls.lock().unwrap().push((call, thread, partitions));
+    }
+}
+
+impl RebalanceListener for Recorder {
+    fn on_assign(
+        &mut self,
+        connector: &ConsumerConnector,
+        partitions: &[TopicPartition],
+    ) -> ListenerResult {
+        self.record("on_assign", partitions);
+        (self.on_assign)(connector, partitions)
+    }
+
+    fn on_revoke(
+        &mut self,
+        connector: &ConsumerConnector,
+        partitions: &[TopicPartition],
+    ) -> ListenerResult {
+        self.record("on_revoke", partitions);
+        (self.on_revoke)(connector, partitions)
+    }
+
+    fn on_lost(&mut self, partitions: &[TopicPartition]) {
+        self.record("on_lost", partitions);
+    }
+}
+
+fn names(calls: &Mutex<Vec<Call>>) -> Vec<&'static str> {
+    calls.lock().unwrap().iter().map(|call| call.0).collect()
+}
+
+fn wait_for_calls(calls: &Mutex<Vec<Call>>, count: usize) {
+    wait_until(LIMIT, "a call of the listener", || {
+        calls.lock().unwrap().len() >= count
+    });
 }

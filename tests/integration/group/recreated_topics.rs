@@ -10,56 +10,6 @@ use kafka_zk_consumer::{
 use crate::members::*;
 use crate::support::*;
 
-/// `orders` with 50 messages in each of two partitions.
-fn cluster() -> EmbeddedCluster {
-    let cluster = quick_cluster().offsets_topic(1, 1).topic("orders", 2, 1);
-    let cluster = cluster.start().unwrap();
-    produce_numbers(&cluster, "orders", 2, 0..50);
-    cluster
-}
-
-fn by(storage: OffsetsStorage, cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    quick_config(cluster, "g")
-        .offsets_storage(storage)
-        .dual_commit_enabled(false)
-        .offsets_channel_backoff(Duration::from_millis(50))
-        .auto_offset_reset(AutoOffsetReset::Largest)
-}
-
-/// Stores offset 20 of both partitions.
-fn store_offsets(settings: ConsumerConfigBuilder) {
-    let tool = connect(settings);
-    let both = [0, 1].map(|partition| (orders(partition), 20));
-    wait_until(LIMIT, "stored offsets", || {
-        tool.commit_offsets_for(both.clone()).is_ok()
-    });
-    tool.shutdown();
-}
-
-fn recreate(cluster: &EmbeddedCluster) {
-    cluster.delete_topic("orders").unwrap();
-    cluster.create_topic("orders", 2, 1).unwrap();
-}
-
-fn is_reported(connector: &ConsumerConnector) -> bool {
-    let events = events_so_far(connector);
-    let mut events = events.filter(|event| matches!(event, Event::TopicRecreated { .. }));
-    events.next().is_some()
-}
-
-/// Waits for all messages of the new topic, numbered 100 to 129.
-fn read_all(reading: &Reader) {
-    let expected = values(0, 100..130);
-    reading.until("every message of the new topic", |reading| {
-        let seen = reading.seen();
-        let has_last = |seen: &Vec<String>| seen.contains(&numbered(1, 129));
-        seen.get(&0).is_some_and(|seen| {
-            let first = seen.iter().rposition(|value| *value == expected[0]);
-            first.is_some_and(|first| seen[first..] == expected)
-        }) && seen.get(&1).is_some_and(has_last)
-    });
-}
-
 #[test]
 fn reads_a_recreated_topic_from_its_start() {
     for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
@@ -120,4 +70,54 @@ fn late_member_continues_after_others_in_a_recreated_topic() {
         reading.values("orders", 1).contains(&last)
     });
     assert!(!late_reading.seen()[&1].contains(&numbered(1, 100)));
+}
+
+/// `orders` with 50 messages in each of two partitions.
+fn cluster() -> EmbeddedCluster {
+    let cluster = quick_cluster().offsets_topic(1, 1).topic("orders", 2, 1);
+    let cluster = cluster.start().unwrap();
+    produce_numbers(&cluster, "orders", 2, 0..50);
+    cluster
+}
+
+fn by(storage: OffsetsStorage, cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    quick_config(cluster, "g")
+        .offsets_storage(storage)
+        .dual_commit_enabled(false)
+        .offsets_channel_backoff(Duration::from_millis(50))
+        .auto_offset_reset(AutoOffsetReset::Largest)
+}
+
+/// Stores offset 20 of both partitions.
+fn store_offsets(settings: ConsumerConfigBuilder) {
+    let tool = connect(settings);
+    let both = [0, 1].map(|partition| (orders(partition), 20));
+    wait_until(LIMIT, "stored offsets", || {
+        tool.commit_offsets_for(both.clone()).is_ok()
+    });
+    tool.shutdown();
+}
+
+fn recreate(cluster: &EmbeddedCluster) {
+    cluster.delete_topic("orders").unwrap();
+    cluster.create_topic("orders", 2, 1).unwrap();
+}
+
+fn is_reported(connector: &ConsumerConnector) -> bool {
+    let events = events_so_far(connector);
+    let mut events = events.filter(|event| matches!(event, Event::TopicRecreated { .. }));
+    events.next().is_some()
+}
+
+/// Waits for all messages of the new topic, numbered 100 to 129.
+fn read_all(reading: &Reader) {
+    let expected = values(0, 100..130);
+    reading.until("every message of the new topic", |reading| {
+        let seen = reading.seen();
+        let has_last = |seen: &Vec<String>| seen.contains(&numbered(1, 129));
+        seen.get(&0).is_some_and(|seen| {
+            let first = seen.iter().rposition(|value| *value == expected[0]);
+            first.is_some_and(|first| seen[first..] == expected)
+        }) && seen.get(&1).is_some_and(has_last)
+    });
 }

@@ -13,106 +13,6 @@ use crate::support::*;
 
 const PARTITIONS: i32 = 4;
 
-/// Runs a test of this file in a separate process.
-#[track_caller]
-fn alone(name: &str, body: impl FnOnce()) {
-    const ALONE: &str = "KZC_ALONE";
-    if env::var_os(ALONE).is_some() {
-        return body();
-    }
-    let (_, module) = module_path!().split_once("::").unwrap();
-    let output = Command::new(env::current_exe().unwrap())
-        .args(["--exact", &format!("{module}::{name}"), "--nocapture"])
-        .env(ALONE, "yes")
-        .output()
-        .unwrap();
-    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
-    println!("{stdout}");
-    assert!(output.status.success(), "{stderr}");
-    assert!(stdout.contains("1 passed"), "no test {module}::{name}");
-}
-
-/// Names of the connectors' threads.
-fn threads() -> Vec<String> {
-    let tasks = fs::read_dir("/proc/self/task").unwrap();
-    let names = tasks.filter_map(|task| {
-        let name = fs::read_to_string(task.ok()?.path().join("comm")).ok()?;
-        Some(name.trim_end().to_owned())
-    });
-    let is_ours = |name: &String| {
-        ["zk-session", "rebalance", "leader-finder", "auto-commit"].contains(&name.as_str())
-            || name.starts_with("fetcher-")
-    };
-    names.filter(is_ours).collect()
-}
-
-#[track_caller]
-fn assert_quick(connector: &ConsumerConnector) {
-    let is_running = connector.state() != ConnectorState::ShutDown;
-    assert_eq!(threads().contains(&"zk-session".to_owned()), is_running);
-    shut_down(connector);
-    wait_until(Duration::from_secs(1), "the end of all threads", || {
-        threads().is_empty()
-    });
-    assert_eq!(connector.state(), ConnectorState::ShutDown);
-    assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
-    let ((), took) = timed(|| connector.shutdown());
-    assert!(took < Duration::from_millis(100));
-}
-
-/// With a session timeout longer than a shutdown, and a long pause between attempts.
-fn config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    member_config(&cluster.connect_string(), "a", Duration::from_secs(6))
-        .rebalance_backoff(Duration::from_secs(30))
-}
-
-fn cluster() -> EmbeddedCluster {
-    let cluster = BrokerVersion::V0_8_2.start(2);
-    Cluster::create_topic(&cluster, TOPIC, PARTITIONS, 1);
-    cluster
-}
-
-/// A member that receives messages.
-struct Running {
-    cluster: EmbeddedCluster,
-    member: Member,
-    /// `None` for tests without brokers.
-    producer: Option<NumberedProducer>,
-}
-
-/// Shuts a member down after `disturb`, which returns whether ZooKeeper still responds.
-fn assert_quick_after(name: &str, disturb: impl FnOnce(&mut Running) -> bool) {
-    alone(name, || {
-        let cluster = cluster();
-        let journal = Journal::default();
-        let pace = Duration::from_millis(10);
-        let mut running = Running {
-            member: Member::join(config(&cluster), &journal),
-            producer: Some(NumberedProducer::start(&cluster, TOPIC, PARTITIONS, pace)),
-            cluster,
-        };
-        journal.wait_for_flow(PARTITIONS);
-        assert!(threads().contains(&"rebalance".to_owned()));
-        assert!(threads().iter().any(|name| name.starts_with("fetcher-")));
-
-        let responds = disturb(&mut running);
-        assert_quick(&running.member.connector);
-        running.member.leave();
-        running.producer.map(NumberedProducer::stop);
-        if !responds {
-            running.cluster.resume_zookeeper();
-            running.cluster.restart_zookeeper();
-        }
-        let shell = running.cluster.shell();
-        let is_gone = || {
-            let owners = owners(&shell, GROUP, TOPIC).into_values();
-            !shell.exists(&id_path("a")) && owners.filter(|it| it.starts_with(GROUP)).count() == 0
-        };
-        assert!(!responds || is_gone(), "the nodes of the member remain");
-        wait_until(LIMIT, "the session of the member to expire", is_gone);
-    });
-}
-
 #[test]
 fn while_messages_arrive() {
     assert_quick_after("while_messages_arrive", |_| true);
@@ -269,5 +169,105 @@ fn wait_until_constant(what: &str, number: impl Fn() -> u64) {
             last = (now, Instant::now());
         }
         last.1.elapsed() > Duration::from_millis(500)
+    });
+}
+
+/// Runs a test of this file in a separate process.
+#[track_caller]
+fn alone(name: &str, body: impl FnOnce()) {
+    const ALONE: &str = "KZC_ALONE";
+    if env::var_os(ALONE).is_some() {
+        return body();
+    }
+    let (_, module) = module_path!().split_once("::").unwrap();
+    let output = Command::new(env::current_exe().unwrap())
+        .args(["--exact", &format!("{module}::{name}"), "--nocapture"])
+        .env(ALONE, "yes")
+        .output()
+        .unwrap();
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    println!("{stdout}");
+    assert!(output.status.success(), "{stderr}");
+    assert!(stdout.contains("1 passed"), "no test {module}::{name}");
+}
+
+/// Names of the connectors' threads.
+fn threads() -> Vec<String> {
+    let tasks = fs::read_dir("/proc/self/task").unwrap();
+    let names = tasks.filter_map(|task| {
+        let name = fs::read_to_string(task.ok()?.path().join("comm")).ok()?;
+        Some(name.trim_end().to_owned())
+    });
+    let is_ours = |name: &String| {
+        ["zk-session", "rebalance", "leader-finder", "auto-commit"].contains(&name.as_str())
+            || name.starts_with("fetcher-")
+    };
+    names.filter(is_ours).collect()
+}
+
+#[track_caller]
+fn assert_quick(connector: &ConsumerConnector) {
+    let is_running = connector.state() != ConnectorState::ShutDown;
+    assert_eq!(threads().contains(&"zk-session".to_owned()), is_running);
+    shut_down(connector);
+    wait_until(Duration::from_secs(1), "the end of all threads", || {
+        threads().is_empty()
+    });
+    assert_eq!(connector.state(), ConnectorState::ShutDown);
+    assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
+    let ((), took) = timed(|| connector.shutdown());
+    assert!(took < Duration::from_millis(100));
+}
+
+/// With a session timeout longer than a shutdown, and a long pause between attempts.
+fn config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    member_config(&cluster.connect_string(), "a", Duration::from_secs(6))
+        .rebalance_backoff(Duration::from_secs(30))
+}
+
+fn cluster() -> EmbeddedCluster {
+    let cluster = BrokerVersion::V0_8_2.start(2);
+    Cluster::create_topic(&cluster, TOPIC, PARTITIONS, 1);
+    cluster
+}
+
+/// A member that receives messages.
+struct ActiveMember {
+    cluster: EmbeddedCluster,
+    member: Member,
+    /// `None` for tests without brokers.
+    producer: Option<NumberedProducer>,
+}
+
+/// Shuts a member down after `disturb`, which returns whether ZooKeeper still responds.
+fn assert_quick_after(name: &str, disturb: impl FnOnce(&mut ActiveMember) -> bool) {
+    alone(name, || {
+        let cluster = cluster();
+        let journal = Journal::default();
+        let pace = Duration::from_millis(10);
+        let mut running = ActiveMember {
+            member: Member::join(config(&cluster), &journal),
+            producer: Some(NumberedProducer::start(&cluster, TOPIC, PARTITIONS, pace)),
+            cluster,
+        };
+        journal.wait_for_flow(PARTITIONS);
+        assert!(threads().contains(&"rebalance".to_owned()));
+        assert!(threads().iter().any(|name| name.starts_with("fetcher-")));
+
+        let responds = disturb(&mut running);
+        assert_quick(&running.member.connector);
+        running.member.leave();
+        running.producer.map(NumberedProducer::stop);
+        if !responds {
+            running.cluster.resume_zookeeper();
+            running.cluster.restart_zookeeper();
+        }
+        let shell = running.cluster.shell();
+        let is_gone = || {
+            let owners = owners(&shell, GROUP, TOPIC).into_values();
+            !shell.exists(&id_path("a")) && owners.filter(|it| it.starts_with(GROUP)).count() == 0
+        };
+        assert!(!responds || is_gone(), "the nodes of the member remain");
+        wait_until(LIMIT, "the session of the member to expire", is_gone);
     });
 }

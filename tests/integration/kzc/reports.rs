@@ -9,67 +9,6 @@ use kafka_zk_consumer::embedded::{CreateMode, EmbeddedCluster};
 
 use crate::members::*;
 
-/// A running `kzc consume` and its log from level info on.
-struct Consumer {
-    _child: KilledOnDrop,
-    lines: mpsc::Receiver<String>,
-    log: Vec<String>,
-}
-
-impl Consumer {
-    fn start(cluster: &EmbeddedCluster, more: &[&str]) -> Self {
-        let zookeeper = cluster.connect_string();
-        let words = ["consume", "--zookeeper", &zookeeper, "--group", "g"];
-        let mut child = Command::new(env!("CARGO_BIN_EXE_kzc"))
-            .args(words)
-            .args(more)
-            .env("RUST_LOG", "kafka_zk_consumer=info")
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let stderr = BufReader::new(child.stderr.take().unwrap());
-        let (sender, lines) = mpsc::channel();
-        std::thread::spawn(move || {
-            let mut lines = stderr.lines().map_while(Result::ok);
-            lines.try_for_each(|line| sender.send(line))
-        });
-        Self {
-            _child: KilledOnDrop(child),
-            lines,
-            log: Vec::new(),
-        }
-    }
-
-    /// Waits until `count` lines of the log contain `text`.
-    #[track_caller]
-    fn wait_for(&mut self, count: usize, text: &str) {
-        while self.log.iter().filter(|line| line.contains(text)).count() < count {
-            match self.lines.recv_timeout(Duration::from_secs(60)) {
-                Ok(line) => self.log.push(line),
-                Err(error) => panic!("{error} before {count} x `{text}`: {:#?}", self.log),
-            }
-        }
-    }
-
-    /// Waits for the end of the process, and returns all that it logged.
-    fn end(&mut self) -> &[String] {
-        self.log.extend(self.lines.iter());
-        &self.log
-    }
-
-    /// Lines above level info, without timestamps.
-    fn warnings(&self) -> Vec<&str> {
-        let warnings = self.log.iter().filter(|line| !line.contains(" INFO "));
-        warnings
-            .map(|line| {
-                line.split_once("] ")
-                    .map_or(line.as_str(), |(_, text)| text)
-            })
-            .collect()
-    }
-}
-
 #[test]
 fn reports_an_unusable_registration_once() {
     let cluster = quick_cluster().topic("orders", 2, 1).start().unwrap();
@@ -177,4 +116,65 @@ fn reports_the_conflict_that_fails_the_first_rebalance_once() {
         _ => panic!("{:#?}", second.log),
     }
     assert_eq!(second.warnings().len(), 1, "{:#?}", second.log);
+}
+
+/// A running `kzc consume` and its log from level info on.
+struct Consumer {
+    _child: KilledOnDrop,
+    lines: mpsc::Receiver<String>,
+    log: Vec<String>,
+}
+
+impl Consumer {
+    fn start(cluster: &EmbeddedCluster, more: &[&str]) -> Self {
+        let zookeeper = cluster.connect_string();
+        let words = ["consume", "--zookeeper", &zookeeper, "--group", "g"];
+        let mut child = Command::new(env!("CARGO_BIN_EXE_kzc"))
+            .args(words)
+            .args(more)
+            .env("RUST_LOG", "kafka_zk_consumer=info")
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let stderr = BufReader::new(child.stderr.take().unwrap());
+        let (sender, lines) = mpsc::channel();
+        std::thread::spawn(move || {
+            let mut lines = stderr.lines().map_while(Result::ok);
+            lines.try_for_each(|line| sender.send(line))
+        });
+        Self {
+            _child: KilledOnDrop(child),
+            lines,
+            log: Vec::new(),
+        }
+    }
+
+    /// Waits until `count` lines of the log contain `text`.
+    #[track_caller]
+    fn wait_for(&mut self, count: usize, text: &str) {
+        while self.log.iter().filter(|line| line.contains(text)).count() < count {
+            match self.lines.recv_timeout(Duration::from_secs(60)) {
+                Ok(line) => self.log.push(line),
+                Err(error) => panic!("{error} before {count} x `{text}`: {:#?}", self.log),
+            }
+        }
+    }
+
+    /// Waits for the end of the process, and returns all that it logged.
+    fn end(&mut self) -> &[String] {
+        self.log.extend(self.lines.iter());
+        &self.log
+    }
+
+    /// Lines above level info, without timestamps.
+    fn warnings(&self) -> Vec<&str> {
+        let warnings = self.log.iter().filter(|line| !line.contains(" INFO "));
+        warnings
+            .map(|line| {
+                line.split_once("] ")
+                    .map_or(line.as_str(), |(_, text)| text)
+            })
+            .collect()
+    }
 }

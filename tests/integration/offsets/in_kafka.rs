@@ -25,79 +25,6 @@ const VERSIONS: [BrokerVersion; 4] = [
     BrokerVersion::V2_3,
 ];
 
-/// Creates `orders` and the offsets topic with one partition each.
-fn cluster(brokers: i32) -> ClusterBuilder {
-    let replicas = usize::try_from(brokers).unwrap();
-    let cluster = quick_cluster().brokers(brokers);
-    let cluster = cluster.topic("orders", 1, replicas);
-    cluster.offsets_topic(1, replicas)
-}
-
-/// Stores offsets in Kafka only, without auto-commit.
-fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    dual(cluster).dual_commit_enabled(false)
-}
-
-/// Stores offsets in Kafka and ZooKeeper, without auto-commit.
-fn dual(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    quick_config(cluster, "g")
-        .offsets_storage(OffsetsStorage::Kafka)
-        .offsets_channel_backoff(Duration::from_millis(100))
-        .offsets_channel_socket_timeout(Duration::from_secs(2))
-        .offsets_commit_max_retries(50)
-        .auto_commit_enable(false)
-}
-
-fn coordinator(cluster: &EmbeddedCluster) -> i32 {
-    let description = cluster.describe();
-    let offsets = description.partition("__consumer_offsets", 0);
-    offsets.unwrap().leader.expect("a coordinator")
-}
-
-/// Reads `count` messages, commits and leaves. Returns the first offset.
-fn read_some(config: ConsumerConfigBuilder, count: i64) -> i64 {
-    read_some_of(&connect(config), count)
-}
-
-fn read_some_of(connector: &ConsumerConnector, count: i64) -> i64 {
-    let mut stream = only_stream(connector, "orders");
-    let first = next(&mut stream).unwrap().offset();
-    for _ in 1..count {
-        next(&mut stream).unwrap();
-    }
-    consume(&mut stream);
-    let of = orders(0);
-    assert_eq!(connector.commit_offsets().unwrap(), [(of, first + count)]);
-    first
-}
-
-/// Stops the committing threads, even if the test fails.
-struct StopAtEnd<'a>(&'a AtomicBool);
-
-impl Drop for StopAtEnd<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::SeqCst);
-    }
-}
-
-/// Commits one offset after the other without an error.
-fn commit_continuously(
-    cluster: &EmbeddedCluster,
-    group: &str,
-    last: &AtomicI64,
-    stop: &AtomicBool,
-) {
-    let _stop = StopAtEnd(stop);
-    let connector = connect(in_kafka(cluster).group_id(group));
-    while !stop.load(Ordering::SeqCst) {
-        let next = last.load(Ordering::SeqCst) + 1;
-        let offset = (orders(0), next);
-        let committed = connector.commit_offsets_for([offset.clone()]).unwrap();
-        assert_eq!(committed, [offset], "of {group}");
-        last.store(next, Ordering::SeqCst);
-    }
-}
-
 #[test]
 fn commits_survive_the_death_of_each_coordinator() {
     let cluster = quick_cluster().brokers(3).topic("orders", 1, 3);
@@ -378,4 +305,77 @@ fn commit_waits_no_longer_than_the_ownership_lease() {
     });
     cluster.zookeeper().silence(false);
     cluster.heal(0).unwrap();
+}
+
+/// Creates `orders` and the offsets topic with one partition each.
+fn cluster(brokers: i32) -> ClusterBuilder {
+    let replicas = usize::try_from(brokers).unwrap();
+    let cluster = quick_cluster().brokers(brokers);
+    let cluster = cluster.topic("orders", 1, replicas);
+    cluster.offsets_topic(1, replicas)
+}
+
+/// Stores offsets in Kafka only, without auto-commit.
+fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    dual(cluster).dual_commit_enabled(false)
+}
+
+/// Stores offsets in Kafka and ZooKeeper, without auto-commit.
+fn dual(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    quick_config(cluster, "g")
+        .offsets_storage(OffsetsStorage::Kafka)
+        .offsets_channel_backoff(Duration::from_millis(100))
+        .offsets_channel_socket_timeout(Duration::from_secs(2))
+        .offsets_commit_max_retries(50)
+        .auto_commit_enable(false)
+}
+
+fn coordinator(cluster: &EmbeddedCluster) -> i32 {
+    let description = cluster.describe();
+    let offsets = description.partition("__consumer_offsets", 0);
+    offsets.unwrap().leader.expect("a coordinator")
+}
+
+/// Reads `count` messages, commits and leaves. Returns the first offset.
+fn read_some(config: ConsumerConfigBuilder, count: i64) -> i64 {
+    read_some_of(&connect(config), count)
+}
+
+fn read_some_of(connector: &ConsumerConnector, count: i64) -> i64 {
+    let mut stream = only_stream(connector, "orders");
+    let first = next(&mut stream).unwrap().offset();
+    for _ in 1..count {
+        next(&mut stream).unwrap();
+    }
+    consume(&mut stream);
+    let of = orders(0);
+    assert_eq!(connector.commit_offsets().unwrap(), [(of, first + count)]);
+    first
+}
+
+/// Stops the committing threads, even if the test fails.
+struct StopAtEnd<'a>(&'a AtomicBool);
+
+impl Drop for StopAtEnd<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::SeqCst);
+    }
+}
+
+/// Commits one offset after the other without an error.
+fn commit_continuously(
+    cluster: &EmbeddedCluster,
+    group: &str,
+    last: &AtomicI64,
+    stop: &AtomicBool,
+) {
+    let _stop = StopAtEnd(stop);
+    let connector = connect(in_kafka(cluster).group_id(group));
+    while !stop.load(Ordering::SeqCst) {
+        let next = last.load(Ordering::SeqCst) + 1;
+        let offset = (orders(0), next);
+        let committed = connector.commit_offsets_for([offset.clone()]).unwrap();
+        assert_eq!(committed, [offset], "of {group}");
+        last.store(next, Ordering::SeqCst);
+    }
 }

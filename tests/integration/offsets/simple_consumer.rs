@@ -21,69 +21,6 @@ const BROKERS: [(ProtocolVersion, embedded::BrokerVersion); 5] = [
     (ProtocolVersion::Probe, embedded::BrokerVersion::V0_8_2),
 ];
 
-fn cluster(version: embedded::BrokerVersion) -> EmbeddedCluster {
-    let cluster = quick_cluster().version(version).offsets_topic(1, 1);
-    cluster.topic("orders", 2, 1).start().unwrap()
-}
-
-fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    quick_config(cluster, "g")
-        .offsets_storage(OffsetsStorage::Kafka)
-        .dual_commit_enabled(false)
-        .offsets_channel_backoff(Duration::from_millis(50))
-        .offsets_commit_max_retries(100)
-        .auto_commit_enable(false)
-}
-
-/// Finds the group's coordinator and connects to it.
-fn coordinator(cluster: &EmbeddedCluster, broker_version: ProtocolVersion) -> SimpleConsumer {
-    let options = || SimpleConsumerOptions {
-        broker_version,
-        ..SimpleConsumerOptions::default()
-    };
-    let any = SimpleConsumer::new(cluster.bootstrap().remove(0), options()).unwrap();
-    let mut found = None;
-    wait_until(LIMIT, "a coordinator", || {
-        found = any.find_coordinator("g").unwrap().coordinator;
-        found.is_some()
-    });
-    SimpleConsumer::new(found.unwrap().address, options()).unwrap()
-}
-
-/// Offsets of partitions 0 and 1.
-fn fetched(client: &SimpleConsumer, storage: OffsetsStorage) -> Vec<FetchedOffset> {
-    let request = OffsetFetchRequest {
-        group: "g".to_owned(),
-        partitions: Some(vec![orders(0), orders(1)]),
-    };
-    client.fetch_offsets(&request, storage).unwrap().partitions
-}
-
-fn offsets(client: &SimpleConsumer, storage: OffsetsStorage) -> [Option<i64>; 2] {
-    let fetched = fetched(client, storage);
-    [fetched[0].offset, fetched[1].offset]
-}
-
-/// Commits an offset of partition 0 with metadata.
-fn commit_with_metadata(
-    client: &SimpleConsumer,
-    offset: i64,
-    metadata: String,
-) -> Option<ErrorCode> {
-    let request = OffsetCommitRequest {
-        group: "g".to_owned(),
-        partitions: vec![OffsetCommitPartition {
-            topic_partition: orders(0),
-            offset,
-            timestamp: None,
-            metadata: Some(metadata),
-        }],
-        ..OffsetCommitRequest::default()
-    };
-    let response = client.commit_offsets(&request, OffsetsStorage::Kafka);
-    response.unwrap().partitions[0].error
-}
-
 #[test]
 fn stores_metadata_of_a_simple_consumer() {
     for (known, version) in BROKERS {
@@ -157,4 +94,67 @@ fn sends_a_commit_without_retries_once() {
         assert_eq!(cluster.responses_to_spoil(0).unwrap(), left);
     }
     assert!(!connector.commit_offsets().unwrap().is_empty());
+}
+
+fn cluster(version: embedded::BrokerVersion) -> EmbeddedCluster {
+    let cluster = quick_cluster().version(version).offsets_topic(1, 1);
+    cluster.topic("orders", 2, 1).start().unwrap()
+}
+
+fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    quick_config(cluster, "g")
+        .offsets_storage(OffsetsStorage::Kafka)
+        .dual_commit_enabled(false)
+        .offsets_channel_backoff(Duration::from_millis(50))
+        .offsets_commit_max_retries(100)
+        .auto_commit_enable(false)
+}
+
+/// Finds the group's coordinator and connects to it.
+fn coordinator(cluster: &EmbeddedCluster, broker_version: ProtocolVersion) -> SimpleConsumer {
+    let options = || SimpleConsumerOptions {
+        broker_version,
+        ..SimpleConsumerOptions::default()
+    };
+    let any = SimpleConsumer::new(cluster.bootstrap().remove(0), options()).unwrap();
+    let mut found = None;
+    wait_until(LIMIT, "a coordinator", || {
+        found = any.find_coordinator("g").unwrap().coordinator;
+        found.is_some()
+    });
+    SimpleConsumer::new(found.unwrap().address, options()).unwrap()
+}
+
+/// Offsets of partitions 0 and 1.
+fn fetched(client: &SimpleConsumer, storage: OffsetsStorage) -> Vec<FetchedOffset> {
+    let request = OffsetFetchRequest {
+        group: "g".to_owned(),
+        partitions: Some(vec![orders(0), orders(1)]),
+    };
+    client.fetch_offsets(&request, storage).unwrap().partitions
+}
+
+fn offsets(client: &SimpleConsumer, storage: OffsetsStorage) -> [Option<i64>; 2] {
+    let fetched = fetched(client, storage);
+    [fetched[0].offset, fetched[1].offset]
+}
+
+/// Commits an offset of partition 0 with metadata.
+fn commit_with_metadata(
+    client: &SimpleConsumer,
+    offset: i64,
+    metadata: String,
+) -> Option<ErrorCode> {
+    let request = OffsetCommitRequest {
+        group: "g".to_owned(),
+        partitions: vec![OffsetCommitPartition {
+            topic_partition: orders(0),
+            offset,
+            timestamp: None,
+            metadata: Some(metadata),
+        }],
+        ..OffsetCommitRequest::default()
+    };
+    let response = client.commit_offsets(&request, OffsetsStorage::Kafka);
+    response.unwrap().partitions[0].error
 }

@@ -17,6 +17,99 @@ const QUIET: i32 = BUSY;
 const PARTITIONS: i32 = BUSY + 1;
 const PACE: Duration = Duration::from_millis(20);
 
+/// Replaces the JVM members one by one, and back.
+/// Then restarts the members with `offsets.storage=kafka`, which commits to both, then with
+/// `dual.commit.enabled=false`, and back.
+#[test]
+fn live_group_migrates_in_both_directions() {
+    let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
+    cluster.create_topic(TOPIC, PARTITIONS, 1);
+    let flow = NumberedProducer::start(&cluster, TOPIC, BUSY, PACE);
+    let shell = cluster.shell();
+    for partition in 0..PARTITIONS {
+        // Without offsets, Kafka's tool starts at the end of the log or fails.
+        shell.put(&node(partition), "0").unwrap();
+    }
+    let zookeeper_watch = watch_offsets(&cluster.connect_string(), GROUP, TOPIC, PARTITIONS);
+    let kafka_watch = watch_offsets_in_kafka(cluster.broker_list());
+    let mut group = Migration {
+        cluster: &cluster,
+        shell,
+        flow: &flow,
+        quiet: 0,
+        present: BTreeMap::new(),
+        left: Vec::new(),
+        changes: Vec::new(),
+    };
+    group.join("theirs-1", Storage::ZooKeeper);
+    group.join("theirs-2", Storage::ZooKeeper);
+    group.write_to_the_quiet_partition();
+
+    replace_members_and_back(&mut group);
+    group.join("ours-1", Storage::ZooKeeper);
+    group.leave("theirs-2");
+    move_offsets_and_back(&mut group);
+
+    group.finish();
+    flow.stop();
+    zookeeper_watch.finish();
+    kafka_watch.finish();
+}
+
+fn replace_members_and_back(group: &mut Migration<'_>) {
+    for (ours, theirs) in [("ours-1", "theirs-1"), ("ours-2", "theirs-2")] {
+        group.join(ours, Storage::ZooKeeper);
+        group.leave(theirs);
+    }
+    group.check_with_kafkas_tool("ours");
+    for (theirs, ours) in [("theirs-1", "ours-1"), ("theirs-2", "ours-2")] {
+        group.join(theirs, Storage::ZooKeeper);
+        group.leave(ours);
+    }
+    group.check_with_kafkas_tool("theirs");
+}
+
+fn move_offsets_and_back(group: &mut Migration<'_>) {
+    for storage in [Storage::Dual, Storage::Kafka] {
+        group.restart_all(storage);
+        group.check_commits_in(storage);
+    }
+    group.write_to_the_quiet_partition();
+    group.check_with_kafkas_tool("s-1");
+    group.restart_all(Storage::Dual);
+    group.check_commits_in(Storage::Dual);
+    // Members of 0.8.2 write only changed offsets, so this node is outdated. A consumer with offsets in ZooKeeper
+    // only would start there.
+    let quiet = usize::try_from(QUIET).unwrap();
+    let is = group.in_kafka()[quiet];
+    assert_eq!((group.in_zookeeper()[quiet], is), (10, 20));
+    group.shell.set(&node(QUIET), &is.to_string()).unwrap();
+    group.restart_all(Storage::ZooKeeper);
+    group.check_commits_in(Storage::ZooKeeper);
+}
+
+fn node(partition: i32) -> String {
+    format!("/consumers/{GROUP}/offsets/{TOPIC}/{partition}")
+}
+
+/// Next offset of each partition, from the only broker.
+fn offsets_in_kafka(broker: &str) -> std::io::Result<Vec<Option<i64>>> {
+    BrokerConnection::open(broker)?.offsets_in_kafka(GROUP, TOPIC, PARTITIONS)
+}
+
+/// Checks that offsets in Kafka neither decrease nor disappear.
+fn watch_offsets_in_kafka(broker: String) -> Watch {
+    let mut before = vec![None; usize::try_from(PARTITIONS).unwrap()];
+    Watch::start(Duration::from_millis(50), move || {
+        let now = offsets_in_kafka(&broker).map_err(|error| error.to_string())?;
+        if now.iter().zip(&before).any(|(now, before)| now < before) {
+            return Err(format!("decreased in Kafka from {before:?} to {now:?}"));
+        }
+        before = now;
+        Ok(())
+    })
+}
+
 /// Settings for the location of the offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Storage {
@@ -45,12 +138,12 @@ impl Storage {
 }
 
 /// A present or former member, with its output.
-enum Member {
+enum MigratingMember {
     Theirs(ConsoleConsumer),
     Ours(Process),
 }
 
-impl Member {
+impl MigratingMember {
     fn lines(&self) -> Vec<String> {
         match self {
             Self::Theirs(member) => member.lines(),
@@ -67,7 +160,7 @@ impl Member {
 }
 
 /// A change of the group. It may cause repeats, but only of messages that were not yet committed.
-struct Change {
+struct MigrationChange {
     what: String,
     /// Stored offset of each partition before the change.
     stored_before: Vec<i64>,
@@ -75,7 +168,7 @@ struct Change {
     end: Vec<i64>,
 }
 
-impl Change {
+impl MigrationChange {
     fn may_repeat(&self, partition: i32, number: i64) -> bool {
         let index = usize::try_from(partition).unwrap();
         (self.stored_before[index]..self.end[index]).contains(&number)
@@ -89,9 +182,9 @@ struct Migration<'a> {
     flow: &'a NumberedProducer,
     /// Number of messages in the quiet partition.
     quiet: i64,
-    present: BTreeMap<String, Member>,
-    left: Vec<Member>,
-    changes: Vec<Change>,
+    present: BTreeMap<String, MigratingMember>,
+    left: Vec<MigratingMember>,
+    changes: Vec<MigrationChange>,
 }
 
 impl Migration<'_> {
@@ -100,10 +193,10 @@ impl Migration<'_> {
         let mut properties = properties(GROUP, &storage.properties());
         properties.push(("consumer.id", id));
         let member = if id.starts_with("ours") {
-            Member::Ours(ours(self.cluster, &topic, &properties))
+            MigratingMember::Ours(ours(self.cluster, &topic, &properties))
         } else {
             let version = self.cluster.version();
-            Member::Theirs(theirs(self.cluster, version, topic, &properties))
+            MigratingMember::Theirs(theirs(self.cluster, version, topic, &properties))
         };
         self.present.insert(id.to_owned(), member);
     }
@@ -146,7 +239,7 @@ impl Migration<'_> {
         wait_for_range(&self.shell, GROUP, TOPIC, PARTITIONS, &threads);
         let end = self.written();
         self.wait_until_stored(&end, what);
-        self.changes.push(Change {
+        self.changes.push(MigrationChange {
             what: what.to_owned(),
             stored_before,
             end,
@@ -277,97 +370,4 @@ fn reach(offsets: &[i64], wanted: &[i64]) -> bool {
         .iter()
         .zip(wanted)
         .all(|(offset, wanted)| offset >= wanted)
-}
-
-/// Replaces the JVM members one by one, and back.
-/// Then restarts the members with `offsets.storage=kafka`, which commits to both, then with
-/// `dual.commit.enabled=false`, and back.
-#[test]
-fn live_group_migrates_in_both_directions() {
-    let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
-    cluster.create_topic(TOPIC, PARTITIONS, 1);
-    let flow = NumberedProducer::start(&cluster, TOPIC, BUSY, PACE);
-    let shell = cluster.shell();
-    for partition in 0..PARTITIONS {
-        // Without offsets, Kafka's tool starts at the end of the log or fails.
-        shell.put(&node(partition), "0").unwrap();
-    }
-    let zookeeper_watch = watch_offsets(&cluster.connect_string(), GROUP, TOPIC, PARTITIONS);
-    let kafka_watch = watch_offsets_in_kafka(cluster.broker_list());
-    let mut group = Migration {
-        cluster: &cluster,
-        shell,
-        flow: &flow,
-        quiet: 0,
-        present: BTreeMap::new(),
-        left: Vec::new(),
-        changes: Vec::new(),
-    };
-    group.join("theirs-1", Storage::ZooKeeper);
-    group.join("theirs-2", Storage::ZooKeeper);
-    group.write_to_the_quiet_partition();
-
-    replace_members_and_back(&mut group);
-    group.join("ours-1", Storage::ZooKeeper);
-    group.leave("theirs-2");
-    move_offsets_and_back(&mut group);
-
-    group.finish();
-    flow.stop();
-    zookeeper_watch.finish();
-    kafka_watch.finish();
-}
-
-fn replace_members_and_back(group: &mut Migration<'_>) {
-    for (ours, theirs) in [("ours-1", "theirs-1"), ("ours-2", "theirs-2")] {
-        group.join(ours, Storage::ZooKeeper);
-        group.leave(theirs);
-    }
-    group.check_with_kafkas_tool("ours");
-    for (theirs, ours) in [("theirs-1", "ours-1"), ("theirs-2", "ours-2")] {
-        group.join(theirs, Storage::ZooKeeper);
-        group.leave(ours);
-    }
-    group.check_with_kafkas_tool("theirs");
-}
-
-fn move_offsets_and_back(group: &mut Migration<'_>) {
-    for storage in [Storage::Dual, Storage::Kafka] {
-        group.restart_all(storage);
-        group.check_commits_in(storage);
-    }
-    group.write_to_the_quiet_partition();
-    group.check_with_kafkas_tool("s-1");
-    group.restart_all(Storage::Dual);
-    group.check_commits_in(Storage::Dual);
-    // Members of 0.8.2 write only changed offsets, so this node is outdated. A consumer with offsets in ZooKeeper
-    // only would start there.
-    let quiet = usize::try_from(QUIET).unwrap();
-    let is = group.in_kafka()[quiet];
-    assert_eq!((group.in_zookeeper()[quiet], is), (10, 20));
-    group.shell.set(&node(QUIET), &is.to_string()).unwrap();
-    group.restart_all(Storage::ZooKeeper);
-    group.check_commits_in(Storage::ZooKeeper);
-}
-
-fn node(partition: i32) -> String {
-    format!("/consumers/{GROUP}/offsets/{TOPIC}/{partition}")
-}
-
-/// Next offset of each partition, from the only broker.
-fn offsets_in_kafka(broker: &str) -> std::io::Result<Vec<Option<i64>>> {
-    BrokerConnection::open(broker)?.offsets_in_kafka(GROUP, TOPIC, PARTITIONS)
-}
-
-/// Checks that offsets in Kafka neither decrease nor disappear.
-fn watch_offsets_in_kafka(broker: String) -> Watch {
-    let mut before = vec![None; usize::try_from(PARTITIONS).unwrap()];
-    Watch::start(Duration::from_millis(50), move || {
-        let now = offsets_in_kafka(&broker).map_err(|error| error.to_string())?;
-        if now.iter().zip(&before).any(|(now, before)| now < before) {
-            return Err(format!("decreased in Kafka from {before:?} to {now:?}"));
-        }
-        before = now;
-        Ok(())
-    })
 }

@@ -176,9 +176,10 @@ fn share(version: KafkaVersion, strategy: Strategy) {
 }
 
 fn whitelist(original: KafkaVersion) -> &'static str {
-    match original >= KafkaVersion::V1_1_1 {
-        true => WHITELIST_OF_LATER_ONES,
-        false => WHITELIST,
+    if original >= KafkaVersion::V1_1_1 {
+        WHITELIST_OF_LATER_ONES
+    } else {
+        WHITELIST
     }
 }
 

@@ -20,28 +20,28 @@ type OwnersOfTopics = BTreeMap<(String, i32), String>;
 
 /// Name, topics and number of streams of a member.
 #[derive(Clone, Copy)]
-struct Member {
+struct MemberSpec {
     name: &'static str,
     topics: &'static [&'static str],
     streams: usize,
 }
 
-const A: Member = Member {
+const A: MemberSpec = MemberSpec {
     name: "a",
     topics: &["orders", "clicks"],
     streams: 1,
 };
-const B: Member = Member {
+const B: MemberSpec = MemberSpec {
     name: "b",
     topics: &["orders", "payments", "clicks"],
     streams: 2,
 };
-const C: Member = Member {
+const C: MemberSpec = MemberSpec {
     name: "c",
     topics: &["payments", "clicks"],
     streams: 2,
 };
-const D: Member = Member {
+const D: MemberSpec = MemberSpec {
     name: "d",
     topics: &["orders", "payments"],
     streams: 1,
@@ -71,22 +71,22 @@ fn share(original: KafkaVersion, rule: RoundRobinVersion) {
         cluster.create_topic(topic, partitions, 1);
         store_offsets(&shell, GROUP, topic, partitions);
     }
-    let settled = |members: &[Member]| wait_for_assignment(&shell, rule, members);
+    let settled = |members: &[MemberSpec]| wait_for_assignment(&shell, rule, members);
     let mut written = Vec::new();
 
     let rule_name = rule.to_string();
-    let settings = |member: Member| {
+    let settings = |member: MemberSpec| {
         let strategy = ("partition.assignment.strategy", "roundrobin");
         let version = ("roundrobin.version", rule_name.as_str());
         properties(GROUP, &[("consumer.id", member.name), strategy, version])
     };
-    let our_member = |member: Member| {
+    let our_member = |member: MemberSpec| {
         let topics = member.topics.join("|");
         let streams = member.streams.to_string();
         let selector = ["--whitelist", &topics, "--streams", &streams];
         ours(&cluster, &selector, &settings(member))
     };
-    let their_member = |member: Member| {
+    let their_member = |member: MemberSpec| {
         let selector = ["--whitelist", &member.topics.join("|")];
         theirs(&cluster, original, selector, &settings(member))
     };
@@ -145,7 +145,7 @@ fn wait_until_read(written: &[String], read: impl Fn() -> Vec<String>) {
 
 /// Waits until exactly these members exist and own the expected partitions.
 #[track_caller]
-fn wait_for_assignment(shell: &ZooKeeperShell, rule: RoundRobinVersion, members: &[Member]) {
+fn wait_for_assignment(shell: &ZooKeeperShell, rule: RoundRobinVersion, members: &[MemberSpec]) {
     let names: Vec<&str> = members.iter().map(|member| member.name).collect();
     let expected = expected(rule, members);
     let what = format!("{names:?} to own {expected:?}");
@@ -163,7 +163,7 @@ fn wait_for_assignment(shell: &ZooKeeperShell, rule: RoundRobinVersion, members:
 }
 
 /// Expected owners for these members.
-fn expected(rule: RoundRobinVersion, members: &[Member]) -> OwnersOfTopics {
+fn expected(rule: RoundRobinVersion, members: &[MemberSpec]) -> OwnersOfTopics {
     let mut threads = BTreeMap::new();
     for member in members {
         let names = (0..member.streams).map(|number| format!("{GROUP}_{}-{number}", member.name));

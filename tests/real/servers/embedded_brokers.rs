@@ -9,6 +9,46 @@ use crate::support::*;
 
 const PER_CODEC: usize = 50;
 
+#[test]
+fn kafka_tools_produce_and_consume_on_embedded_brokers() {
+    for version in [KafkaVersion::V0_8_2_2, KafkaVersion::V0_9_0_1] {
+        let cluster = start(version);
+        let written = produce(&cluster, version);
+        for storage in ["zookeeper", "kafka"] {
+            let group = format!("of-{storage}");
+            let properties = [
+                ("group.id", group.as_str()),
+                ("auto.commit.interval.ms", "500"),
+                ("zookeeper.session.timeout.ms", "4000"),
+                ("offsets.storage", storage),
+                ("dual.commit.enabled", "false"),
+            ];
+            let options = ConsoleConsumerOptions {
+                properties: &properties,
+                from_beginning: true,
+                ..ConsoleConsumerOptions::default()
+            };
+            let zookeeper = cluster.connect_string();
+            let mut consumer =
+                ConsoleConsumer::start(version, &zookeeper, ["--topic", "orders"], &options);
+            let lines = consumer.wait_for_lines(written.len(), LIMIT);
+            assert_eq!(lines.iter().cloned().collect::<BTreeSet<_>>(), written);
+            assert_eq!(lines.len(), written.len(), "a missing or repeated line");
+            consumer.stop();
+
+            let checked = ConsumerOffsetChecker::check(version, &zookeeper, &group, "orders");
+            assert_eq!(checked.len(), 4);
+            for line in checked {
+                let partition = line.partition;
+                let description = cluster.describe();
+                let end = description.partition("orders", partition).unwrap().log_end;
+                assert_eq!(line.offset, Some(end), "{storage}, partition {partition}");
+                assert_eq!(line.log_size, Some(end), "{storage}, partition {partition}");
+            }
+        }
+    }
+}
+
 fn start(version: KafkaVersion) -> EmbeddedCluster {
     let cluster = quick_cluster()
         .brokers(2)
@@ -73,44 +113,4 @@ fn produce(cluster: &EmbeddedCluster, version: KafkaVersion) -> BTreeSet<String>
         all.extend(lines);
     }
     all
-}
-
-#[test]
-fn kafka_tools_produce_and_consume_on_embedded_brokers() {
-    for version in [KafkaVersion::V0_8_2_2, KafkaVersion::V0_9_0_1] {
-        let cluster = start(version);
-        let written = produce(&cluster, version);
-        for storage in ["zookeeper", "kafka"] {
-            let group = format!("of-{storage}");
-            let properties = [
-                ("group.id", group.as_str()),
-                ("auto.commit.interval.ms", "500"),
-                ("zookeeper.session.timeout.ms", "4000"),
-                ("offsets.storage", storage),
-                ("dual.commit.enabled", "false"),
-            ];
-            let options = ConsoleConsumerOptions {
-                properties: &properties,
-                from_beginning: true,
-                ..ConsoleConsumerOptions::default()
-            };
-            let zookeeper = cluster.connect_string();
-            let mut consumer =
-                ConsoleConsumer::start(version, &zookeeper, ["--topic", "orders"], &options);
-            let lines = consumer.wait_for_lines(written.len(), LIMIT);
-            assert_eq!(lines.iter().cloned().collect::<BTreeSet<_>>(), written);
-            assert_eq!(lines.len(), written.len(), "a missing or repeated line");
-            consumer.stop();
-
-            let checked = ConsumerOffsetChecker::check(version, &zookeeper, &group, "orders");
-            assert_eq!(checked.len(), 4);
-            for line in checked {
-                let partition = line.partition;
-                let description = cluster.describe();
-                let end = description.partition("orders", partition).unwrap().log_end;
-                assert_eq!(line.offset, Some(end), "{storage}, partition {partition}");
-                assert_eq!(line.log_size, Some(end), "{storage}, partition {partition}");
-            }
-        }
-    }
 }

@@ -22,64 +22,6 @@ const VERSIONS: [(BrokerVersion, Option<&str>); 4] = [
     (BrokerVersion::V2_3, None),
 ];
 
-fn start(version: BrokerVersion) -> EmbeddedCluster {
-    let builder = EmbeddedCluster::builder().brokers(2).version(version);
-    builder.topic("orders", 4, 2).start().unwrap()
-}
-
-fn kcat(
-    cluster: &EmbeddedCluster,
-    version: Option<&str>,
-    arguments: &[&str],
-    input: &str,
-) -> String {
-    let brokers = cluster.bootstrap();
-    let brokers: Vec<String> = brokers.iter().map(ToString::to_string).collect();
-    run_kcat(&brokers.join(","), version, arguments, input)
-}
-
-/// Runs kcat and returns its output. Without `version`, kcat sends ApiVersions.
-pub(crate) fn run_kcat(
-    brokers: &str,
-    version: Option<&str>,
-    arguments: &[&str],
-    input: &str,
-) -> String {
-    let mut child = Command::new("timeout")
-        .args([LIMIT, "kcat", "-b", brokers])
-        .args(version.map_or_else(Vec::new, |version| {
-            let fallback = format!("broker.version.fallback={version}");
-            ["-X", "api.version.request=false", "-X", &fallback]
-                .map(str::to_owned)
-                .to_vec()
-        }))
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("tests/setup.sh installs kcat");
-    let mut stdin = child.stdin.take().unwrap();
-    stdin.write_all(input.as_bytes()).unwrap();
-    drop(stdin);
-    let output = child.wait_with_output().unwrap();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{arguments:?}: {errors}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
-/// Writes `key:value` lines of every codec, and returns them.
-fn produce(cluster: &EmbeddedCluster, version: Option<&str>) -> BTreeSet<String> {
-    let mut all = BTreeSet::new();
-    for codec in ["none", "gzip", "snappy", "lz4"] {
-        let lines: Vec<String> = (0..PER_CODEC).map(|n| format!("{codec}{n}:{n}")).collect();
-        let arguments = ["-P", "-t", "orders", "-K:", "-z", codec];
-        kcat(cluster, version, &arguments, &lines.join("\n"));
-        all.extend(lines);
-    }
-    all
-}
-
 #[test]
 fn kcat_lists_brokers_topics_and_leaders() {
     for (version, name) in VERSIONS {
@@ -189,4 +131,62 @@ fn kcat_reads_headers_and_starts_at_a_time() {
         .collect();
     assert_eq!(from("beginning").lines().collect::<Vec<_>>(), expected);
     assert_eq!(from("s@1000007").lines().collect::<Vec<_>>(), expected[7..]);
+}
+
+fn start(version: BrokerVersion) -> EmbeddedCluster {
+    let builder = EmbeddedCluster::builder().brokers(2).version(version);
+    builder.topic("orders", 4, 2).start().unwrap()
+}
+
+fn kcat(
+    cluster: &EmbeddedCluster,
+    version: Option<&str>,
+    arguments: &[&str],
+    input: &str,
+) -> String {
+    let brokers = cluster.bootstrap();
+    let brokers: Vec<String> = brokers.iter().map(ToString::to_string).collect();
+    run_kcat(&brokers.join(","), version, arguments, input)
+}
+
+/// Runs kcat and returns its output. Without `version`, kcat sends ApiVersions.
+pub(crate) fn run_kcat(
+    brokers: &str,
+    version: Option<&str>,
+    arguments: &[&str],
+    input: &str,
+) -> String {
+    let mut child = Command::new("timeout")
+        .args([LIMIT, "kcat", "-b", brokers])
+        .args(version.map_or_else(Vec::new, |version| {
+            let fallback = format!("broker.version.fallback={version}");
+            ["-X", "api.version.request=false", "-X", &fallback]
+                .map(str::to_owned)
+                .to_vec()
+        }))
+        .args(arguments)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("tests/setup.sh installs kcat");
+    let mut stdin = child.stdin.take().unwrap();
+    stdin.write_all(input.as_bytes()).unwrap();
+    drop(stdin);
+    let output = child.wait_with_output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{arguments:?}: {errors}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Writes `key:value` lines of every codec, and returns them.
+fn produce(cluster: &EmbeddedCluster, version: Option<&str>) -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    for codec in ["none", "gzip", "snappy", "lz4"] {
+        let lines: Vec<String> = (0..PER_CODEC).map(|n| format!("{codec}{n}:{n}")).collect();
+        let arguments = ["-P", "-t", "orders", "-K:", "-z", codec];
+        kcat(cluster, version, &arguments, &lines.join("\n"));
+        all.extend(lines);
+    }
+    all
 }

@@ -27,7 +27,7 @@ const EPHEMERAL: i32 = 1;
 /// Returns [`io::ErrorKind::NotFound`] for a missing node and [`io::ErrorKind::AlreadyExists`] for an existing one.
 pub struct ZooKeeperShell {
     /// Shared with the ping thread. `None` once closed or abandoned.
-    connection: Arc<Mutex<Option<Connection>>>,
+    connection: Arc<Mutex<Option<ShellConnection>>>,
     chroot: String,
     session_id: i64,
     password: Vec<u8>,
@@ -81,7 +81,7 @@ impl ZooKeeperShell {
             Some((address, path)) => (address, format!("/{}", path.trim_end_matches('/'))),
             None => (connect_string, String::new()),
         };
-        let mut connection = Connection::open(address)?;
+        let mut connection = ShellConnection::open(address)?;
         let granted = connection.open_session(timeout, session_id, password)?;
         let connection = Arc::new(Mutex::new(Some(connection)));
         let alive = keep_alive(Arc::clone(&connection), granted.timeout / 4);
@@ -204,7 +204,7 @@ impl ZooKeeperShell {
         Body(Vec::new()).buffer(full.as_bytes())
     }
 
-    fn call(&self, operation: i32, body: Body) -> io::Result<Reply> {
+    fn call(&self, operation: i32, body: Body) -> io::Result<ShellReply> {
         let mut guard = self
             .connection
             .lock()
@@ -213,7 +213,7 @@ impl ZooKeeperShell {
         connection.call(operation, &body.0)
     }
 
-    fn take_connection(&self) -> Option<Connection> {
+    fn take_connection(&self) -> Option<ShellConnection> {
         self.connection.lock().ok()?.take()
     }
 }
@@ -234,7 +234,7 @@ fn acl(request: Body, permissions: i32) -> Body {
 }
 
 /// Sends pings until the returned sender is dropped.
-fn keep_alive(connection: Arc<Mutex<Option<Connection>>>, pause: Duration) -> Sender<()> {
+fn keep_alive(connection: Arc<Mutex<Option<ShellConnection>>>, pause: Duration) -> Sender<()> {
     let (alive, end) = mpsc::channel();
     thread::spawn(move || {
         while end.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
@@ -267,7 +267,7 @@ fn password_of(session_id: i64) -> Vec<u8> {
     password
 }
 
-struct Connection {
+struct ShellConnection {
     socket: TcpStream,
     last_xid: i32,
 }
@@ -278,7 +278,7 @@ struct Granted {
     password: Vec<u8>,
 }
 
-impl Connection {
+impl ShellConnection {
     fn open(address: &str) -> io::Result<Self> {
         let servers = address.split(',').map(|server| server.to_socket_addrs());
         let servers = servers.collect::<io::Result<Vec<_>>>()?;
@@ -323,12 +323,12 @@ impl Connection {
         }
     }
 
-    fn call(&mut self, operation: i32, body: &[u8]) -> io::Result<Reply> {
+    fn call(&mut self, operation: i32, body: &[u8]) -> io::Result<ShellReply> {
         self.last_xid += 1;
         self.exchange(self.last_xid, operation, body)
     }
 
-    fn exchange(&mut self, xid: i32, operation: i32, body: &[u8]) -> io::Result<Reply> {
+    fn exchange(&mut self, xid: i32, operation: i32, body: &[u8]) -> io::Result<ShellReply> {
         let mut request = Body(Vec::new()).i32(xid).i32(operation);
         request.0.extend_from_slice(body);
         self.send(&request.0)?;
@@ -352,13 +352,13 @@ impl Connection {
         self.socket.write_all(&framed.0)
     }
 
-    fn receive(&mut self) -> io::Result<Reply> {
+    fn receive(&mut self) -> io::Result<ShellReply> {
         let mut length = [0; 4];
         self.socket.read_exact(&mut length)?;
         let mut bytes = Vec::new();
         let length = u64::from(u32::from_be_bytes(length));
         (&self.socket).take(length).read_to_end(&mut bytes)?;
-        Ok(Reply { bytes, position: 0 })
+        Ok(ShellReply { bytes, position: 0 })
     }
 }
 
@@ -387,12 +387,12 @@ impl Body {
     }
 }
 
-struct Reply {
+struct ShellReply {
     bytes: Vec<u8>,
     position: usize,
 }
 
-impl Reply {
+impl ShellReply {
     fn take(&mut self, count: usize) -> io::Result<&[u8]> {
         let start = self.position;
         self.position += count;

@@ -10,11 +10,11 @@ const ELECTION_LIMIT: Duration = Duration::from_secs(90);
 /// An ensemble with `tickTime=2000`, `syncLimit=5`.
 pub struct ZooKeeperEnsemble {
     servers: Vec<ZooKeeper>,
-    relays: Vec<Link>,
+    relays: Vec<PeerLink>,
 }
 
 /// Relays for the connections from one server to another.
-struct Link {
+struct PeerLink {
     from: usize,
     to: usize,
     relay: Relay,
@@ -48,7 +48,7 @@ impl ZooKeeperEnsemble {
                     }
                     let relay = Relay::start(port);
                     let port = relay.port();
-                    relays.push(Link { from, to, relay });
+                    relays.push(PeerLink { from, to, relay });
                     port
                 });
                 lines.push_str(&format!("server.{to}=127.0.0.1:{peer}:{election}\n"));

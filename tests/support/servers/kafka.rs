@@ -169,9 +169,10 @@ impl Kafka {
 fn run(version: KafkaVersion, full_speed: bool, folder: &Path) -> JavaProcess {
     let command = JavaCommand::new("kafka", &version.class_path(), "kafka.Kafka")
         .arguments(["server.properties"]);
-    match full_speed {
-        true => command.full_speed().heap("1g").start(folder),
-        false => command.start(folder),
+    if full_speed {
+        command.full_speed().heap("1g").start(folder)
+    } else {
+        command.start(folder)
     }
 }
 

@@ -24,9 +24,10 @@ impl KafkaVersion {
     pub fn class_path(self) -> String {
         let (number, main_jar) = self.number_and_main_jar();
         let kafka = Components::kafka(number, main_jar);
-        match self.has_logger() {
-            true => kafka,
-            false => format!("{kafka}:{}", Components::logger()),
+        if self.has_logger() {
+            kafka
+        } else {
+            format!("{kafka}:{}", Components::logger())
         }
     }
 
@@ -34,9 +35,10 @@ impl KafkaVersion {
     ///
     /// Later versions start slowly on a busy machine, and fail or lose their controller if the first session expires.
     pub fn session_timeout(self) -> Duration {
-        match Self::BY_DEFAULT.contains(&self) {
-            true => Duration::from_secs(2),
-            false => Duration::from_secs(6),
+        if Self::BY_DEFAULT.contains(&self) {
+            Duration::from_secs(2)
+        } else {
+            Duration::from_secs(6)
         }
     }
 

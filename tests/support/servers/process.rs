@@ -128,9 +128,10 @@ impl JavaCommand {
             .append(true)
             .open(&log)
             .expect("open log file");
-        let output = match self.piped {
-            true => Stdio::piped(),
-            false => Stdio::from(log_file.try_clone().expect("share log file")),
+        let output = if self.piped {
+            Stdio::piped()
+        } else {
+            Stdio::from(log_file.try_clone().expect("share log file"))
         };
         let mut child = Command::new("sh")
             .args(["-c", LAUNCHER, "launcher"])

@@ -44,12 +44,13 @@ pub(crate) fn checked(
         let distinct: BTreeSet<&i32> = known.collect();
         !ids.is_empty() && distinct.len() == ids.len()
     };
-    match !assignment.is_empty() && assignment.iter().all(is_good) {
-        true => Ok(assignment.to_vec()),
-        false => Err(Error::InvalidArgument {
+    if !assignment.is_empty() && assignment.iter().all(is_good) {
+        Ok(assignment.to_vec())
+    } else {
+        Err(Error::InvalidArgument {
             name: "replicas",
             reason: format!("{assignment:?} names unknown brokers, or one twice in a partition"),
-        }),
+        })
     }
 }
 

@@ -147,10 +147,11 @@ impl Partition {
             let is_leader = self.leader == Some(*id);
             if !is_leader && keeps_up(*id) {
                 let log = self.logs.entry(*id).or_insert_with(|| leader.clone());
-                match self.isr.contains(id) {
-                    true => follow(log, &leader),
+                if self.isr.contains(id) {
+                    follow(log, &leader);
+                } else {
                     // It may have messages that the leader lacks.
-                    false => leader.clone_into(log),
+                    leader.clone_into(log);
                 }
             }
             if is_leader || keeps_up(*id) || self.isr.contains(id) {

@@ -6,7 +6,7 @@ use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::partition_log::{Oversize, PartitionLog, ReadError};
 use crate::embedded::broker::requests::fetch_sessions::SessionFetch;
-use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::{
     ConversionError, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, IsolationLevel,
@@ -22,7 +22,11 @@ struct Found {
 
 impl RequestHandler {
     /// Reads partitions. Waits for `min_bytes`, an error or the end of `max_wait`.
-    pub(crate) fn fetch(&self, request: &FetchRequest, context: &Context<'_>) -> FetchResponse {
+    pub(crate) fn fetch(
+        &self,
+        request: &FetchRequest,
+        context: &RequestContext<'_>,
+    ) -> FetchResponse {
         if let Some(code) = context.fault {
             let partitions = request.partitions.iter();
             return FetchResponse {
@@ -65,7 +69,7 @@ impl RequestHandler {
         &self,
         request: &FetchRequest,
         fetch: &SessionFetch,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> Vec<Result<Found, ErrorCode>> {
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let mut first: Option<Vec<i64>> = None;

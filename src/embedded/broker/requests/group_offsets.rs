@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::cluster::{TopicPartition, java_hash};
 use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC};
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue};
-use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::clock::milliseconds_now;
 use crate::error::ErrorCode;
 use crate::protocol::{
@@ -38,7 +38,7 @@ impl RequestHandler {
     pub(crate) fn find_coordinator(
         &self,
         request: &FindCoordinatorRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> FindCoordinatorResponse {
         let find = || {
             context.check()?;
@@ -64,7 +64,7 @@ impl RequestHandler {
     pub(crate) fn offset_commit(
         &self,
         request: &OffsetCommitRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> OffsetCommitResponse {
         match context.version {
             0 => self.commit_to_zookeeper(request, context),
@@ -75,7 +75,7 @@ impl RequestHandler {
     pub(crate) fn offset_fetch(
         &self,
         request: &OffsetFetchRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> OffsetFetchResponse {
         match context.version {
             0 => self.offsets_of_zookeeper(request, context),
@@ -86,7 +86,7 @@ impl RequestHandler {
     fn commit_to_zookeeper(
         &self,
         request: &OffsetCommitRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> OffsetCommitResponse {
         committed(request, |partition| {
             context.check()?;
@@ -104,7 +104,7 @@ impl RequestHandler {
     fn offsets_of_zookeeper(
         &self,
         request: &OffsetFetchRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> OffsetFetchResponse {
         fetched(request.partitions.iter().flatten(), |tp| {
             context.check()?;
@@ -126,7 +126,7 @@ impl RequestHandler {
     fn commit_to_log(
         &self,
         request: &OffsetCommitRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> OffsetCommitResponse {
         let behaviour = self.behaviour();
         let now = milliseconds_now();
@@ -153,7 +153,7 @@ impl RequestHandler {
     fn offsets_of_log(
         &self,
         request: &OffsetFetchRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> OffsetFetchResponse {
         let behaviour = self.behaviour();
         let group = &request.group;

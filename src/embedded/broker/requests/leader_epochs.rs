@@ -1,7 +1,7 @@
 //! Responses about the end offsets of leader epochs.
 
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::{
     EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
@@ -12,7 +12,7 @@ impl RequestHandler {
     pub(crate) fn offset_for_leader_epoch(
         &self,
         request: &OffsetForLeaderEpochRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> OffsetForLeaderEpochResponse {
         let end_of = |wanted: &EpochOfPartition| {
             context.check()?;

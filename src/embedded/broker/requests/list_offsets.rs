@@ -2,7 +2,7 @@
 
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::requests::fetch::readable;
-use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, MessageFormat, MessageSet,
@@ -13,7 +13,7 @@ impl RequestHandler {
     pub(crate) fn list_offsets(
         &self,
         request: &ListOffsetsRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> ListOffsetsResponse {
         let replica = request.replica;
         let partitions = request.partitions.iter().map(|wanted| {

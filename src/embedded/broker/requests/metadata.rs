@@ -7,7 +7,7 @@ use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPI
 use crate::embedded::broker::control::replica_assignment::spread;
 use crate::embedded::broker::control::topic_name;
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::broker_version::Behaviour;
 use crate::error::ErrorCode;
 use crate::protocol::{MetadataRequest, MetadataResponse, PartitionMetadata, TopicMetadata};
@@ -17,7 +17,7 @@ impl RequestHandler {
     pub(crate) fn metadata(
         &self,
         request: &MetadataRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> MetadataResponse {
         if let Some(code) = context.fault {
             return refused(request, code);

@@ -6,7 +6,7 @@ use crate::cluster::TopicPartition;
 use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC};
 use crate::embedded::broker::log::append_rules::AppendRules;
 use crate::embedded::broker::log::partition::Appended;
-use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::clock::milliseconds_now;
 use crate::error::ErrorCode;
 use crate::protocol::{
@@ -20,7 +20,7 @@ impl RequestHandler {
     pub(crate) fn produce(
         &self,
         request: &ProduceRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> ProduceResponse {
         let mut outcomes: Vec<ProducedPartition> = Vec::new();
         let mut ends = Vec::new();
@@ -50,7 +50,7 @@ impl RequestHandler {
         &self,
         wanted: &ProducePartition,
         acks: RequiredAcks,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> Result<Appended, ErrorCode> {
         context.check()?;
         if matches!(acks, RequiredAcks::Replicas(_)) && !self.behaviour().counts_acks {

@@ -36,7 +36,7 @@ pub(crate) struct RequestHandler {
 
 /// The circumstances of a request.
 #[derive(Debug)]
-pub(crate) struct Context<'a> {
+pub(crate) struct RequestContext<'a> {
     /// The version in which the request was decoded.
     pub(crate) version: i16,
     /// The error with which the request must fail, without any effect.
@@ -52,7 +52,7 @@ pub(crate) enum Reaction {
     Close,
 }
 
-impl Context<'_> {
+impl RequestContext<'_> {
     pub(crate) fn check(&self) -> Result<(), ErrorCode> {
         self.fault.map_or(Ok(()), Err)
     }
@@ -105,7 +105,7 @@ impl RequestHandler {
     fn handle_produce<R: Read>(&self, request: Encoded<'_, R>) -> Reaction {
         let mut has_response = true;
         let mut has_failed = false;
-        let produce = |_: &Self, request: &ProduceRequest, context: &Context<'_>| {
+        let produce = |_: &Self, request: &ProduceRequest, context: &RequestContext<'_>| {
             let response = self.produce(request, context);
             has_response = request.has_response();
             has_failed = response.partitions.iter().any(|p| p.error.is_some());
@@ -135,14 +135,15 @@ impl RequestHandler {
                 Err(error) => self.reject(&error),
             };
         }
-        let list = |_: &Self, _: &ApiVersionsRequest, context: &Context<'_>| ApiVersionsResponse {
-            error: context.fault,
-            api_versions: match context.fault {
-                None => behaviour.supported(),
-                Some(_) => Vec::new(),
-            },
-            throttle_time: None,
-        };
+        let list =
+            |_: &Self, _: &ApiVersionsRequest, context: &RequestContext<'_>| ApiVersionsResponse {
+                error: context.fault,
+                api_versions: match context.fault {
+                    None => behaviour.supported(),
+                    Some(_) => Vec::new(),
+                },
+                throttle_time: None,
+            };
         self.respond(Api::ApiVersions, request, list)
     }
 
@@ -151,7 +152,7 @@ impl RequestHandler {
         &self,
         api: Api,
         (header, body, stop): Encoded<'_, R>,
-        execute: impl FnOnce(&Self, &Q, &Context<'_>) -> Q::Response,
+        execute: impl FnOnce(&Self, &Q, &RequestContext<'_>) -> Q::Response,
     ) -> Reaction {
         let Some(version) = self.behaviour().layout(api, header.api_version) else {
             return self.reject(&format!("{} v{}", Q::API, header.api_version));
@@ -166,7 +167,7 @@ impl RequestHandler {
         };
         log::debug!("broker {} handles {} v{version}", self.id, Q::API);
         let fault = self.faults.take_response(api);
-        let context = Context {
+        let context = RequestContext {
             version,
             fault: match fault {
                 Some(ResponseFault::Error(code)) => Some(code),

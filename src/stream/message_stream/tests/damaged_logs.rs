@@ -39,7 +39,7 @@ fn damage_in_a_log_loses_only_the_damaged_entry() {
 
 /// The messages and errors that the application has received.
 #[derive(Default)]
-struct Received {
+struct StreamOutput {
     messages: Vec<(i64, String)>,
     errors: Vec<String>,
 }
@@ -54,25 +54,25 @@ fn check(log: &DamagedLog, is_job: bool) -> Result<(), String> {
         ("on.bad.message", "skip"),
         ("fetch.message.max.bytes", fetch_size.as_str()),
     ];
-    let mut bench = Bench::with_end(0, is_job.then_some(log.end), &properties);
-    let context = context(&bench);
-    let mut received = Received::default();
+    let mut harness = StreamHarness::with_end(0, is_job.then_some(log.end), &properties);
+    let context = context(&harness);
+    let mut received = StreamOutput::default();
     for _ in 0..MOST_REQUESTS {
-        let is_over = receive(&mut bench, &mut received);
-        if is_over || (!is_job && bench.info.consumed() == Some(log.end)) {
+        let is_over = receive(&mut harness, &mut received);
+        if is_over || (!is_job && harness.info.consumed() == Some(log.end)) {
             return compare(log, &received);
         }
-        fetch(log, &bench.info, &context)?;
+        fetch(log, &harness.info, &context)?;
     }
-    let position = bench.info.fetched();
+    let position = harness.info.fetched();
     let errors = &received.errors;
     Err(format!("stalls at {position:?} of {}: {errors:?}", log.end))
 }
 
 /// Receives fetched messages. Returns whether the stream has ended.
-fn receive(bench: &mut Bench, received: &mut Received) -> bool {
+fn receive(harness: &mut StreamHarness, received: &mut StreamOutput) -> bool {
     loop {
-        match bench.try_next() {
+        match harness.try_next() {
             Some(Ok(message)) => {
                 let value = String::from_utf8_lossy(message.value().unwrap_or_default());
                 received
@@ -114,8 +114,8 @@ fn fetch(
     Ok(())
 }
 
-fn compare(log: &DamagedLog, received: &Received) -> Result<(), String> {
-    let Received { messages, errors } = received;
+fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
+    let StreamOutput { messages, errors } = received;
     // The checksum does not cover offset and size of an entry, so such damage may affect its neighbours.
     let reach = usize::from(log.damaged_at < 12);
     let mut rest = messages.clone();
@@ -155,8 +155,8 @@ fn compare(log: &DamagedLog, received: &Received) -> Result<(), String> {
     }
 }
 
-fn context(bench: &Bench) -> FetchContext {
-    let config = Arc::clone(&bench.stream.context.config);
+fn context(harness: &StreamHarness) -> FetchContext {
+    let config = Arc::clone(&harness.stream.context.config);
     let options = ClusterMetadataOptions {
         client_id: String::new(),
         socket_timeout: Duration::ZERO,
@@ -170,7 +170,7 @@ fn context(bench: &Bench) -> FetchContext {
             stats: Arc::default(),
             events: event_channel().0,
         },
-        pool: Arc::clone(&bench.pool),
+        pool: Arc::clone(&harness.pool),
         metadata: Arc::new(ClusterMetadata::new(Arc::new(Nowhere), options)),
         leaderless: LeaderlessPartitions::new(),
         positions_found: bounded(1).0,

@@ -26,18 +26,18 @@ fn is_in_flight(drain: &Drain, info: &PartitionTopicInfo) -> bool {
     is_in_flight.get()
 }
 
-fn bench(mode: &str) -> Bench {
-    let bench = Bench::with(0, &[("consumed.on", mode)]);
-    bench.fetch(plain(0..3), 3);
-    bench
+fn harness(mode: &str) -> StreamHarness {
+    let harness = StreamHarness::with(0, &[("consumed.on", mode)]);
+    harness.fetch(plain(0..3), 3);
+    harness
 }
 
 #[test]
 fn waits_until_a_message_is_consumed_and_delivers_no_more() {
     for mode in ["next", "ack"] {
-        let Bench {
+        let StreamHarness {
             info, mut stream, ..
-        } = bench(mode);
+        } = harness(mode);
         let message = stream.next().unwrap().unwrap();
         let steps = Mutex::new(Vec::new());
         thread::scope(|scope| {
@@ -62,37 +62,37 @@ fn waits_until_a_message_is_consumed_and_delivers_no_more() {
 fn an_idle_stream_has_nothing_in_flight() {
     let drain = Drain::new(HOUR);
     for mode in ["next", "ack", "return"] {
-        let mut bench = bench(mode);
-        let is_busy = |bench: &Bench| is_in_flight(&drain, &bench.info);
-        assert!(!is_busy(&bench), "nothing was read");
-        assert!(bench.stream.peek().unwrap().is_some());
-        assert!(!is_busy(&bench), "a peeked message is not in flight");
-        let message = bench.stream.next().unwrap().unwrap();
-        assert_eq!(is_busy(&bench), mode != "return");
+        let mut harness = harness(mode);
+        let is_busy = |harness: &StreamHarness| is_in_flight(&drain, &harness.info);
+        assert!(!is_busy(&harness), "nothing was read");
+        assert!(harness.stream.peek().unwrap().is_some());
+        assert!(!is_busy(&harness), "a peeked message is not in flight");
+        let message = harness.stream.next().unwrap().unwrap();
+        assert_eq!(is_busy(&harness), mode != "return");
         if mode == "ack" {
             message.ack();
         }
-        bench.stream.commit().unwrap();
-        assert!(!is_busy(&bench), "committed");
-        assert_eq!(bench.drain(), [1, 2]);
-        assert_eq!(is_busy(&bench), mode == "ack");
+        harness.stream.commit().unwrap();
+        assert!(!is_busy(&harness), "committed");
+        assert_eq!(harness.drain(), [1, 2]);
+        assert_eq!(is_busy(&harness), mode == "ack");
     }
 }
 
 #[test]
 fn does_not_wait_for_dropped_streams_or_threads_that_shut_down() {
-    let waits = |mode, prepare: fn(&Drain, Bench) -> Arc<PartitionTopicInfo>| {
-        let mut bench = bench(mode);
-        bench.stream.next().unwrap().unwrap();
+    let waits = |mode, prepare: fn(&Drain, StreamHarness) -> Arc<PartitionTopicInfo>| {
+        let mut harness = harness(mode);
+        harness.stream.next().unwrap().unwrap();
         let drain = Drain::new(HOUR);
-        let info = prepare(&drain, bench);
+        let info = prepare(&drain, harness);
         is_in_flight(&drain, &info)
     };
-    let dropped = |_: &Drain, bench: Bench| bench.info;
-    let leaving = |drain: &Drain, bench: Bench| {
+    let dropped = |_: &Drain, harness: StreamHarness| harness.info;
+    let leaving = |drain: &Drain, harness: StreamHarness| {
         drain.ignore_caller();
-        let info = Arc::clone(&bench.info);
-        std::mem::forget(bench);
+        let info = Arc::clone(&harness.info);
+        std::mem::forget(harness);
         info
     };
     assert!(!waits("next", dropped));
@@ -103,29 +103,29 @@ fn does_not_wait_for_dropped_streams_or_threads_that_shut_down() {
 
 #[test]
 fn a_draining_partition_can_be_sought_and_paused() {
-    let mut bench = bench("next");
-    bench.stream.next().unwrap().unwrap();
-    stop_delivery(&bench.info);
-    bench.info.pause();
-    assert!(bench.info.seek(7));
-    assert_eq!(bench.stream.commit().unwrap()[0].1, 7);
-    bench.info.revoke();
-    assert!(!bench.info.seek(8));
+    let mut harness = harness("next");
+    harness.stream.next().unwrap().unwrap();
+    stop_delivery(&harness.info);
+    harness.info.pause();
+    assert!(harness.info.seek(7));
+    assert_eq!(harness.stream.commit().unwrap()[0].1, 7);
+    harness.info.revoke();
+    assert!(!harness.info.seek(8));
 }
 
 #[test]
 fn without_time_it_does_not_wait() {
-    let mut bench = bench("next");
-    bench.stream.next().unwrap().unwrap();
-    Drain::new(Duration::ZERO).wait([bench.info.queue()].into_iter(), || panic!("it waits"));
+    let mut harness = harness("next");
+    harness.stream.next().unwrap().unwrap();
+    Drain::new(Duration::ZERO).wait([harness.info.queue()].into_iter(), || panic!("it waits"));
 }
 
 #[test]
 fn a_batch_that_is_still_collected_is_discarded() {
     for mode in ["next", "ack"] {
-        let Bench {
+        let StreamHarness {
             info, mut stream, ..
-        } = bench(mode);
+        } = harness(mode);
         let limits = BatchLimits {
             wait: HOUR,
             fill: true,
@@ -155,17 +155,17 @@ fn a_batch_does_not_mix_messages_of_two_assignments() {
         ..BatchLimits::default()
     };
     for _ in 0..200 {
-        let mut bench = bench("next");
-        let queue = Arc::clone(bench.info.queue());
-        let mut stream = MessageStream::new(Arc::clone(&queue), bench.stream.parts.clone());
+        let mut harness = harness("next");
+        let queue = Arc::clone(harness.info.queue());
+        let mut stream = MessageStream::new(Arc::clone(&queue), harness.stream.parts.clone());
         let reader = thread::spawn(move || stream.next_batch(limits).unwrap().unwrap());
         while !queue.is_drained() {
             thread::yield_now();
         }
-        stop_delivery(&bench.info);
-        let partition = bench.info.topic_partition().clone();
-        bench.info = PartitionTopicInfo::new(partition, queue, Some(0));
-        bench.fetch(plain(0..4), 4);
+        stop_delivery(&harness.info);
+        let partition = harness.info.topic_partition().clone();
+        harness.info = PartitionTopicInfo::new(partition, queue, Some(0));
+        harness.fetch(plain(0..4), 4);
         let batch = reader.join().unwrap();
         let offsets: Vec<i64> = batch.iter().map(Message::offset).collect();
         assert_eq!(offsets, [0, 1, 2, 3]);
@@ -175,11 +175,11 @@ fn a_batch_does_not_mix_messages_of_two_assignments() {
 #[test]
 fn markers_of_a_revoked_partition_do_not_count_as_consumed() {
     // Messages before the markers were dropped, and the last commit must not pass them.
-    let mut bench = Bench::new(8);
-    bench.fetch(plain(8..9), 9);
+    let mut harness = StreamHarness::new(8);
+    harness.fetch(plain(8..9), 9);
     let set = transactions();
-    bench.fetch(&set[set.len() - 78..], 10);
-    bench.info.drain();
-    assert_eq!(bench.next(), Some(Err(StreamError::Timeout)));
-    assert_eq!(bench.info.consumed(), Some(8));
+    harness.fetch(&set[set.len() - 78..], 10);
+    harness.info.drain();
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.info.consumed(), Some(8));
 }

@@ -20,16 +20,16 @@ fn nearly_empty_batch() -> Vec<u8> {
 fn a_timeout_ends_between_compressed_batches() {
     // A call must not unpack the whole chunk, which takes several seconds.
     let batch = nearly_empty_batch();
-    let mut bench = Bench::new(50);
+    let mut harness = StreamHarness::new(50);
     let last = plain([201]);
-    bench.fetch(
+    harness.fetch(
         [batch.repeat(BATCHES), last.as_bytes().to_vec()].concat(),
         202,
     );
     let mut timeouts = 0;
     let batch = loop {
         let wait = Duration::from_millis(1);
-        let batch = bench.stream.next_batch(wait).unwrap().unwrap();
+        let batch = harness.stream.next_batch(wait).unwrap().unwrap();
         if !batch.is_empty() {
             break batch;
         }
@@ -42,11 +42,11 @@ fn a_timeout_ends_between_compressed_batches() {
 #[test]
 fn a_revocation_ends_the_unpacking_of_a_chunk() {
     let batch = nearly_empty_batch();
-    let mut bench = Bench::new(50);
-    bench.fetch(batch.repeat(BATCHES), 201);
-    assert!(bench.drain().is_empty());
-    assert!(bench.stream.current.is_some());
-    bench.info.revoke();
-    assert!(bench.drain().is_empty());
-    assert!(bench.stream.current.is_none());
+    let mut harness = StreamHarness::new(50);
+    harness.fetch(batch.repeat(BATCHES), 201);
+    assert!(harness.drain().is_empty());
+    assert!(harness.stream.current.is_some());
+    harness.info.revoke();
+    assert!(harness.drain().is_empty());
+    assert!(harness.stream.current.is_none());
 }

@@ -1,0 +1,226 @@
+//! The setup that these tests share.
+
+use super::*;
+
+/// A stream of the partition `orders/0`. The tests take the place of the fetcher.
+pub(super) struct StreamHarness {
+    pub(super) info: Arc<PartitionTopicInfo>,
+    pub(super) stream: MessageStream,
+    pub(super) events: Events,
+    pub(super) pool: Arc<BufferPool>,
+    pub(super) store: Arc<Store>,
+    pub(super) closing: Stopper,
+    pub(super) closed: Stopper,
+}
+
+/// A store that keeps the committed offsets.
+#[derive(Default)]
+pub(super) struct Store(pub(super) Mutex<Offsets>);
+
+impl OffsetStore for Store {
+    fn fetch(
+        &self,
+        _partitions: &[TopicPartition],
+        _call: &OffsetCall,
+    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        Ok(HashMap::new())
+    }
+
+    fn commit(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        _call: &OffsetCall,
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        self.0.lock().extend(offsets.iter().cloned());
+        Ok(offsets.iter().map(|_| Ok(())).collect())
+    }
+}
+
+impl StreamHarness {
+    pub(super) fn new(fetched: i64) -> Self {
+        Self::with(fetched, &[])
+    }
+
+    pub(super) fn with(fetched: i64, properties: &[(&str, &str)]) -> Self {
+        Self::with_end(fetched, None, properties)
+    }
+
+    /// Creates a stream that reads up to `end`, if there is one.
+    pub(super) fn with_end(fetched: i64, end: Option<i64>, properties: &[(&str, &str)]) -> Self {
+        let stops = end.is_some().to_string();
+        let properties = [
+            properties,
+            &[("stop.at.end", &stops), ("offsets.channel.backoff.ms", "1")],
+        ]
+        .concat();
+        let (context, events) = Context::with(&properties);
+        let queue = ChunkQueue::with_acks(10, 1_000_000, max_unacknowledged(&context.config));
+        let partition = TopicPartition::new("orders", 0);
+        let info = PartitionTopicInfo::with_end(
+            partition.clone(),
+            Arc::clone(&queue),
+            Some(fetched),
+            None,
+            end.map(|end| ReadingEnd::new(Some(end))),
+        );
+        let owned = OwnedPartition {
+            info: Arc::clone(&info),
+            thread: ConsumerThreadId::new("group_member", 0),
+        };
+        let store = Arc::new(Store::default());
+        let of_committer: Arc<dyn OffsetStore> = store.clone();
+        let committer = Committer::new(context.clone(), of_committer, Box::new(|| Some(1)));
+        committer.publish(OwnedPartitions {
+            generation: 1,
+            session: Some(1),
+            partitions: BTreeMap::from([(partition, owned)]),
+            former: Vec::new(),
+        });
+        let (closing, closed) = (Stopper::new(), Stopper::new());
+        let parts = StreamParts {
+            context,
+            member: None,
+            committer: Arc::new(committer),
+            closing: closing.signal(),
+            closed: closed.signal(),
+        };
+        Self {
+            info,
+            stream: MessageStream::new(queue, parts),
+            events,
+            pool: BufferPool::new(1_000_000),
+            store,
+            closing,
+            closed,
+        }
+    }
+
+    /// Adds a message set to the queue, as a fetcher does after a request at the position of the partition.
+    pub(super) fn fetch(&self, set: impl AsRef<[u8]>, next: i64) {
+        self.fetch_without(set, next, AbortedTransactions::default());
+    }
+
+    pub(super) fn fetch_without(
+        &self,
+        set: impl AsRef<[u8]>,
+        next: i64,
+        aborted: AbortedTransactions,
+    ) {
+        let (waiter, _token) = bounded(1);
+        let bytes = set.as_ref().to_vec();
+        let FetchedAt { offset, epoch } = self.position();
+        let chunk = Chunk {
+            info: Arc::clone(&self.info),
+            epoch,
+            fetch_offset: offset,
+            begins_entry: false,
+            high_watermark: Some(1000),
+            charge: self.info.queue().reserve(bytes.len(), &waiter).unwrap(),
+            message_set: PooledBuffer::new(bytes, &self.pool),
+            aborted,
+        };
+        assert!(self.info.enqueue(chunk, next));
+    }
+
+    /// Stops at a message of 2,000,000 bytes, as a fetcher does.
+    pub(super) fn fetch_too_large(&self, offset: i64, epoch: u64) -> bool {
+        let error = StreamError::TooLarge {
+            topic_partition: self.info.topic_partition().clone(),
+            offset,
+            fetch_size: self.stream.context.config.fetch_message_max_bytes(),
+            needed: Some(2_000_000),
+        };
+        self.info
+            .bad_messages()
+            .enqueue(StoppedAt::before(offset), epoch, error)
+    }
+
+    pub(super) fn position(&self) -> FetchedAt {
+        match self.info.fetch_position() {
+            FetchPosition::At { offset, epoch } => FetchedAt { offset, epoch },
+            other => panic!("nothing to fetch: {other:?}"),
+        }
+    }
+
+    /// Returns the next buffered message.
+    pub(super) fn try_next(&mut self) -> Option<Result<Message, StreamError>> {
+        let batch = self.stream.next_batch(up_to(1)).transpose()?;
+        Some(batch.and_then(|batch| batch.into_iter().next().ok_or(StreamError::Timeout)))
+    }
+
+    /// Returns the offset of the next buffered message.
+    pub(super) fn next(&mut self) -> Option<Result<i64, StreamError>> {
+        let message = self.try_next()?;
+        Some(message.map(|message| {
+            assert_eq!(message.value(), Some(value(message.offset()).as_bytes()));
+            message.offset()
+        }))
+    }
+
+    /// Returns the offsets of all buffered messages.
+    pub(super) fn drain(&mut self) -> Vec<i64> {
+        std::iter::from_fn(|| self.next()?.ok()).collect()
+    }
+}
+
+/// Limits a batch to buffered messages, and to this number.
+pub(super) fn up_to(messages: usize) -> BatchLimits {
+    BatchLimits {
+        wait: Duration::ZERO,
+        messages: Some(messages),
+        ..BatchLimits::default()
+    }
+}
+
+pub(super) struct FetchedAt {
+    pub(super) offset: i64,
+    pub(super) epoch: u64,
+}
+
+pub(super) fn value(offset: i64) -> String {
+    format!("value {offset}")
+}
+
+pub(super) fn plain(offsets: impl IntoIterator<Item = i64>) -> MessageSet {
+    filled(MessageSetBuilder::new(), offsets)
+}
+
+pub(super) fn compressed(offsets: impl IntoIterator<Item = i64>) -> MessageSet {
+    filled(MessageSetBuilder::compressed(Codec::Gzip), offsets)
+}
+
+pub(super) fn filled(
+    mut set: MessageSetBuilder,
+    offsets: impl IntoIterator<Item = i64>,
+) -> MessageSet {
+    for offset in offsets {
+        set.message(offset, None, Some(value(offset).as_bytes()))
+            .unwrap();
+    }
+    set.build().unwrap()
+}
+
+/// Flips the last byte of the entry at `offset`, which the checksum covers.
+pub(super) fn damaged(offsets: impl IntoIterator<Item = i64>, offset: i64) -> Vec<u8> {
+    damaged_where(offsets, |one| one == offset)
+}
+
+pub(super) fn damaged_where(
+    offsets: impl IntoIterator<Item = i64>,
+    is_damaged: impl Fn(i64) -> bool,
+) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for one in offsets {
+        bytes.extend_from_slice(plain([one]).as_bytes());
+        if is_damaged(one) {
+            *bytes.last_mut().unwrap() ^= 1;
+        }
+    }
+    bytes
+}
+
+impl AsRef<[u8]> for MessageSet {
+    fn as_ref(&self) -> &[u8] {
+        self.as_bytes()
+    }
+}
