@@ -1,4 +1,4 @@
-//! What all parts of a connector need.
+//! The handles that all parts of a connector share.
 
 use std::sync::Arc;
 

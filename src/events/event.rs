@@ -151,7 +151,7 @@ events! {
     UnusableZnode {
         /// Path of the znode.
         path: String,
-        /// What is wrong with the content.
+        /// The defect in the content.
         reason: String,
     } = Warn, "znode {path} is ignored: {reason}";
 
@@ -206,7 +206,7 @@ events! {
     NoLeader {
         /// Partitions without a leader.
         partitions: Vec<TopicPartition>,
-        /// What the brokers report instead.
+        /// The cause that the brokers report.
         reason: String,
     } = Warn, "no leader of {}: {reason}", Truncated(partitions);
 

@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_request_does_not_make_a_full_queue_look_young() {
+    fn a_response_does_not_reset_the_age_of_a_full_queue() {
         // A response must not restart the time for which the queue has been full. That time limits the next request's
         // wait.
         let queue = ChunkQueue::new(10, 100);
@@ -394,7 +394,7 @@ mod tests {
         assert_eq!(
             queue.reserve(10, &waiter).unwrap_err(),
             full,
-            "still the same spell"
+            "full since the same time"
         );
         assert!(token.try_recv().is_err());
         assert!(matches!(queue.take(None), Taken::Entry(_)));
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_held_by_the_stream_count_until_it_is_through() {
+    fn bytes_count_until_the_stream_drops_the_chunk() {
         let queue = ChunkQueue::new(10, 100);
         let (waiter, token) = bounded(1);
         let charge = queue.reserve(60, &waiter).unwrap();
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn closing_ends_a_wait_without_limit_and_drops_what_comes_later() {
+    fn close_wakes_the_stream_and_drops_later_chunks() {
         let queue = ChunkQueue::new(2, 1000);
         let waiting = {
             let queue = Arc::clone(&queue);
@@ -502,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn clearing_gives_every_byte_back() {
+    fn clear_releases_all_bytes() {
         let queue = ChunkQueue::new(2, 1000);
         let (waiter, _token) = bounded(1);
         for _ in 0..2 {

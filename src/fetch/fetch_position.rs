@@ -1,4 +1,4 @@
-//! What a fetcher may do with a partition, and the reasons to wait.
+//! The next step of a fetcher for a partition, and the reasons to wait.
 
 use crate::protocol::{EntryHead, OuterEntries};
 
@@ -104,7 +104,7 @@ impl UnverifiedPosition {
     }
 }
 
-/// What a fetcher may do with a partition.
+/// The next step of a fetcher for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchPosition {
     At {
@@ -127,7 +127,7 @@ pub(crate) enum FetchPosition {
     Revoked,
 }
 
-/// What to do about corruption.
+/// The reaction to corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// Fetch once more. An incomplete entry or a race on the broker can look the same.
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_departs_where_the_epoch_ended_or_began() {
+    fn a_log_diverges_where_the_epoch_ended_or_began() {
         // Epoch 5 was fetched from 80 up to 99.
         let position = UnverifiedPosition {
             offset: 100,
@@ -152,7 +152,7 @@ mod tests {
             },
             leader: 1,
         };
-        for (leader_epoch, end_offset, departs_at) in [
+        for (leader_epoch, end_offset, diverges_at) in [
             (Some(5), Some(100), None),
             (Some(5), Some(130), None),
             (Some(5), Some(90), Some(90)),
@@ -166,7 +166,7 @@ mod tests {
         ] {
             assert_eq!(
                 position.divergence(leader_epoch, end_offset),
-                departs_at,
+                diverges_at,
                 "{leader_epoch:?} ends at {end_offset:?}"
             );
         }

@@ -288,7 +288,7 @@ impl Fetcher {
         }
     }
 
-    /// Moves omitted partitions to the front, and those that delivered to the end.
+    /// Moves omitted partitions to the front, and partitions with messages to the end.
     ///
     /// Otherwise a partition could keep the queue's room from the others.
     fn take_turns(&self, outcome: &FetchOutcome) {

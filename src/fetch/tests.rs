@@ -11,10 +11,9 @@ use crossbeam_channel::bounded;
 use parking_lot::Mutex;
 
 use crate::cluster::{Broker, TopicPartition};
-use crate::config::ConsumerConfig;
 use crate::context::Context;
 use crate::error::{Error, ErrorCode, StreamError};
-use crate::events::{Event, Events, event_channel};
+use crate::events::{Event, Events};
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
 use crate::fetch::{
     BufferPool, ChunkQueue, FetchContext, FetcherManager, LeaderlessPartitions, PartitionTopicInfo,
@@ -61,7 +60,7 @@ fn forgets_leaders_of_topics_that_are_no_longer_fetched() {
 }
 
 #[test]
-fn chunks_come_one_after_the_other_and_move_the_position() {
+fn chunks_arrive_in_order_and_move_the_position() {
     let harness = FetchHarness::start(&[Some(0)], []);
     assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 2, 4]);
 }
@@ -279,7 +278,7 @@ fn fetches_broken_framing_again_before_reporting_it() {
 }
 
 #[test]
-fn broken_framing_after_sound_messages_costs_none_of_them() {
+fn delivers_valid_messages_before_broken_framing() {
     // Messages that are still in the queue must not be dropped.
     let script = vec![
         Ok(messages(5..7)),

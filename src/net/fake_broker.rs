@@ -14,7 +14,7 @@ use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 use crate::cluster::{Broker, BrokerAddress};
 use crate::protocol::{Reader, Request, RequestHeader, Response, response_frame};
 
-/// What to do with the connection after a request.
+/// The action on the connection after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Then {
     /// Read the next request.

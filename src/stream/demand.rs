@@ -37,7 +37,7 @@ impl Demand {
         if is_empty { self.first } else { self.more }
     }
 
-    /// Notes the state of the queue before the first message.
+    /// Records the state of the queue before the first message.
     pub(crate) fn begin(&mut self, entries: usize, clearings: u64) {
         self.there = entries;
         self.clearings = clearings;

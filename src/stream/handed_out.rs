@@ -15,18 +15,18 @@ pub(crate) struct HandedOut {
 }
 
 impl HandedOut {
-    /// Notes that all messages of the current chunk before `next` were returned.
+    /// Records that all messages of the current chunk before `next` were returned.
     #[inline]
     pub(crate) fn note(&mut self, next: i64) {
         self.present = Some(next);
     }
 
-    /// Notes that the partition continues at `offset`.
+    /// Records that the partition continues at `offset`.
     pub(crate) fn reposition(&mut self, info: Arc<PartitionTopicInfo>, epoch: u64, offset: i64) {
         self.before.push((info, epoch, offset));
     }
 
-    /// Notes the end of the current chunk.
+    /// Records the end of the current chunk.
     pub(crate) fn leave(&mut self, chunk: &ChunkReader) {
         if let Some(next) = self.present.take() {
             let info = Arc::clone(chunk.info());

@@ -350,7 +350,7 @@ impl MessageStream {
     }
 }
 
-/// What a visit of the current chunk took.
+/// The result of a visit of the current chunk.
 #[derive(Default)]
 struct Visited {
     count: usize,

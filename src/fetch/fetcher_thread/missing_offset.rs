@@ -1,11 +1,9 @@
 //! Reports partitions without a usable offset if `auto.offset.reset` is `none`.
 
-use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
 use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
@@ -24,15 +22,14 @@ pub(super) fn report(
     context: &FetchContext,
     stop: &StopSignal,
 ) -> Vec<(Arc<PartitionTopicInfo>, FetchFailure)> {
-    let mut starts = offsets(partitions, OffsetTime::Earliest, consumer);
-    let mut ends = offsets(partitions, OffsetTime::Latest, consumer);
+    let starts = offsets(partitions, OffsetTime::Earliest, consumer);
+    let ends = offsets(partitions, OffsetTime::Latest, consumer);
     if stop.is_stopped() {
         return Vec::new();
     }
     let mut failed = Vec::new();
-    for (info, epoch) in partitions {
+    for ((info, epoch), ends) in partitions.iter().zip(starts.into_iter().zip(ends)) {
         let topic_partition = info.topic_partition();
-        let ends = (starts.remove(topic_partition), ends.remove(topic_partition));
         let log: Option<Range<i64>> = match ends {
             (Some(start), Some(end)) if start <= end => Some(start..end),
             _ => None,
@@ -58,20 +55,18 @@ pub(super) fn report(
     failed
 }
 
-/// Requests the start or end of each log. Omits failures, since the offsets only complete the report.
+/// Requests the start or end of each log. Ignores failures, since the offsets only complete the report.
 fn offsets(
     partitions: &[(Arc<PartitionTopicInfo>, u64)],
     time: OffsetTime,
     consumer: &SimpleConsumer,
-) -> HashMap<TopicPartition, i64> {
-    let of = || partitions.iter().map(|(info, _)| info.topic_partition());
-    let offsets = OffsetLookup::new(consumer, IsolationLevel::default()).ends(of(), time);
-    let offsets = offsets.unwrap_or_else(|error| {
-        log::debug!("ends of logs not known: {}", error.chain());
-        Vec::new()
-    });
-    let found = of().cloned().zip(offsets);
-    found
-        .filter_map(|(of, offset)| Some((of, offset.ok()?)))
-        .collect()
+) -> Vec<Option<i64>> {
+    let of = partitions.iter().map(|(info, _)| info.topic_partition());
+    match OffsetLookup::new(consumer, IsolationLevel::default()).ends(of, time) {
+        Ok(offsets) => offsets.into_iter().map(Result::ok).collect(),
+        Err(error) => {
+            log::debug!("cannot find the ends of logs: {}", error.chain());
+            vec![None; partitions.len()]
+        }
+    }
 }

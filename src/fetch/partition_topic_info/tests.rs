@@ -161,7 +161,7 @@ fn a_first_position_counts_as_consumed() {
 }
 
 #[test]
-fn corruption_is_believed_at_the_second_sight() {
+fn a_second_corrupt_fetch_confirms_the_damage() {
     let info = info(Some(5));
     assert!(info.enqueue(chunk(&info, 5, 0), 9));
     assert_eq!(info.bad_messages().suspect(7, 6, 0), Verdict::FetchAgain);
@@ -248,19 +248,13 @@ fn nothing_of_a_revoked_partition_is_taken_or_delivered() {
 }
 
 #[test]
-fn a_late_acknowledgement_does_not_undo_a_seek() {
-    let info = info(Some(5));
-    info.seek(50);
-    info.mark_consumed(6, 0);
-    assert_eq!(info.consumed(), Some(50));
-}
-
-#[test]
 fn a_seek_overrides_the_mark_of_a_consumed_message() {
     // A mark that is written after the seek must not undo it.
     let info = info(Some(5));
     let epoch = 0;
     assert!(info.seek(50));
+    info.mark_consumed(6, epoch);
+    assert_eq!(info.consumed(), Some(50));
     info.consumed.mark(6, epoch);
     assert_eq!(info.consumed(), Some(50));
     info.mark_consumed(51, 1);

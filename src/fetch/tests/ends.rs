@@ -17,7 +17,7 @@ fn a_tail_without_messages_is_the_end() {
 }
 
 #[test]
-fn a_partition_all_of_whose_messages_are_gone_is_at_its_end() {
+fn an_emptied_partition_is_at_its_end() {
     let harness = harness(0, |requested, _| {
         response_to(requested, 10, MessageSet::default())
     });
@@ -158,21 +158,6 @@ fn harness(
     };
     let properties = [("fetch.wait.max.ms", "10")];
     FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make)
-}
-
-fn response_to(
-    requested: &FetchPartition,
-    high_watermark: i64,
-    set: MessageSet,
-) -> FetchedPartition {
-    FetchedPartition {
-        topic_partition: requested.topic_partition.clone(),
-        header: PartitionHeader {
-            high_watermark: Some(high_watermark),
-            ..PartitionHeader::default()
-        },
-        message_set: set,
-    }
 }
 
 impl FetchHarness {

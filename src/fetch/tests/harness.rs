@@ -101,17 +101,13 @@ impl FetchHarness {
         shared_queue: Option<usize>,
         make: impl Fn(TopicPartition, Arc<ChunkQueue>, Option<i64>) -> Arc<PartitionTopicInfo>,
     ) -> Self {
-        let mut config = ConsumerConfig::builder()
-            .zookeeper_connect("unused:2181")
-            .group_id("group")
-            .set("refresh.leader.backoff.ms", "20")
-            .set("fetch.message.max.bytes", "1000")
-            .set("auto.offset.reset", "smallest");
-        for (key, value) in properties {
-            config = config.set(*key, *value);
-        }
-        let config = Arc::new(config.build().unwrap());
-        let (sender, events) = event_channel();
+        let defaults = [
+            ("refresh.leader.backoff.ms", "20"),
+            ("fetch.message.max.bytes", "1000"),
+            ("auto.offset.reset", "smallest"),
+        ];
+        let (connector, events) = Context::with(&[&defaults, properties].concat());
+        let config = Arc::clone(&connector.config);
         let metadata = ClusterMetadata::new(
             Arc::new(ScriptedDirectory(Arc::clone(&cluster))),
             ClusterMetadataOptions {
@@ -127,11 +123,7 @@ impl FetchHarness {
             metadata: Arc::new(metadata),
             leaderless: LeaderlessPartitions::new(),
             positions_found: bounded(1).0,
-            connector: Context {
-                config: Arc::clone(&config),
-                stats: Arc::default(),
-                events: sender,
-            },
+            connector,
         };
         let new_queue = |bytes| ChunkQueue::new(config.queued_max_message_chunks(), bytes);
         let shared = shared_queue.map(new_queue);
@@ -382,4 +374,19 @@ pub(super) fn broken_framing(offset: i64) -> MessageSet {
     bytes.extend_from_slice(&3_i32.to_be_bytes());
     bytes.extend_from_slice(&[0; 20]);
     MessageSet::from(bytes)
+}
+
+pub(super) fn response_to(
+    requested: &FetchPartition,
+    high_watermark: i64,
+    set: MessageSet,
+) -> FetchedPartition {
+    FetchedPartition {
+        topic_partition: requested.topic_partition.clone(),
+        header: PartitionHeader {
+            high_watermark: Some(high_watermark),
+            ..PartitionHeader::default()
+        },
+        message_set: set,
+    }
 }

@@ -15,7 +15,7 @@ fn large(offset: i64) -> MessageSet {
 }
 
 /// Responds to a fetch. Partition 1 gets a short message every millisecond.
-fn response_to(request: &FetchRequest, started: Instant) -> FetchResponse {
+fn respond(request: &FetchRequest, started: Instant) -> FetchResponse {
     let end = i64::try_from(started.elapsed().as_millis()).unwrap();
     let mut is_empty = true;
     let responses = request.partitions.iter().map(|requested| {
@@ -27,14 +27,7 @@ fn response_to(request: &FetchRequest, started: Instant) -> FetchResponse {
             _ => (messages(from..end.max(from)), end.max(from)),
         };
         is_empty &= set.is_empty();
-        FetchedPartition {
-            topic_partition: requested.topic_partition.clone(),
-            header: PartitionHeader {
-                high_watermark: Some(high_watermark),
-                ..PartitionHeader::default()
-            },
-            message_set: set,
-        }
+        response_to(requested, high_watermark, set)
     });
     let partitions = responses.collect();
     if is_empty {
@@ -57,7 +50,7 @@ fn serves_a_partition_with_large_messages_as_often_as_others() {
             .map(|_| {
                 scripted(&cluster)
                     .respond(|_: ApiVersionsRequest| serving(4))
-                    .respond(move |request: FetchRequest| response_to(&request, started))
+                    .respond(move |request: FetchRequest| respond(&request, started))
                     .start()
             })
             .collect();

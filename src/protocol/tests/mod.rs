@@ -1,4 +1,12 @@
 //! Tests over the whole layer.
+//!
+//! - `recorded`: loads the recorded frames and their index
+//! - `vectors`: compares each frame with the index
+//! - `indexed_request`: builds the requests of the index
+//! - `indexed_response`: describes responses like the index
+//! - `indexed_set`: compares message sets with the index
+//! - `layouts`: versions without recorded frames
+//! - `hostile`: invalid bytes
 
 pub(crate) mod hostile;
 mod indexed_request;
