@@ -149,6 +149,6 @@ fn why_leaderless(view: &ClusterView, topic_partition: &TopicPartition) -> Strin
     match (is_listed, topic.error) {
         (false, Some(code)) => format!("the brokers report {code} for the topic"),
         (false, None) => String::from("the brokers do not know the partition"),
-        (true, _) => String::from("no leader is elected, or the leader has no address"),
+        (true, _) => String::from("the brokers report no leader, or one without an address"),
     }
 }

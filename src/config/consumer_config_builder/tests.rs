@@ -56,7 +56,7 @@ fn a_setter_and_the_text_of_its_key_are_equivalent() {
         ("consumer.id", "me"),
         ("socket.timeout.ms", "500"),
         ("consumer.timeout.ms", "0"),
-        ("socket.receive.buffer.bytes", "0"),
+        ("socket.receive.buffer.bytes", "-1"),
         ("num.consumer.fetchers", "7"),
         ("rebalance.max.retries", "9"),
         ("fetch.min.bytes", "-11"),

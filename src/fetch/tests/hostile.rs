@@ -233,8 +233,8 @@ fn reports_a_leaderless_partition_once_with_the_reason() {
     let silent = |response: &mut MetadataResponse| response.topics.clear();
     type Spoil = fn(&mut MetadataResponse);
     let cases: [(Spoil, &str); 5] = [
-        (unlisted, "name none, or one without an address"),
-        (none, "name none, or one without an address"),
+        (unlisted, "report no leader, or one without an address"),
+        (none, "report no leader, or one without an address"),
         (lacking, "do not know the partition"),
         (forbidden, "TopicAuthorizationFailed"),
         (silent, "no broker lists it"),
