@@ -306,7 +306,7 @@ pub enum Error {
         failed: Vec<(TopicPartition, Error)>,
     },
 
-    /// A [`StreamError`](crate::StreamError), converted by `?`.
+    /// A [`StreamError`], converted by `?`.
     #[error(transparent)]
     Stream(Source),
 }

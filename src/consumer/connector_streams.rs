@@ -35,7 +35,7 @@ impl ConsumerConnector {
             Selection::Names(names) if names.is_empty() => {
                 return Err(Error::InvalidArgument {
                     name: "topics",
-                    reason: String::from("the list is empty; a stream needs at least one"),
+                    reason: String::from("no topic is named; a stream needs at least one"),
                 });
             }
             Selection::Names(names) => TopicCount::fixed(names.into_iter().map(|name| (name, 1)))?,

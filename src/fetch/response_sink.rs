@@ -110,15 +110,7 @@ impl<'a> ResponseSink<'a> {
         mut set: Vec<u8>,
     ) {
         let high_watermark = header.high_watermark;
-        // With `read_uncommitted`, the application gets aborted messages, too.
-        let (readable, aborted) = match self.context.config().isolation_level() {
-            IsolationLevel::ReadCommitted => (
-                header.last_stable_offset.or(high_watermark),
-                header.aborted_transactions.unwrap_or_default(),
-            ),
-            IsolationLevel::ReadUncommitted => (high_watermark, Vec::new()),
-        };
-        let aborted = AbortedTransactions::new(aborted);
+        let (readable, aborted) = self.apply_isolation(header);
         requested.info.ending().set_readable(readable);
         let passed = requested.info.bad_messages().pass_damage(
             requested.offset,
@@ -177,6 +169,19 @@ impl<'a> ResponseSink<'a> {
             charge: requested.charge,
         };
         self.deliver(chunk, next);
+    }
+
+    /// Returns the end of the readable log, and the transactions to skip.
+    fn apply_isolation(&self, header: PartitionHeader) -> (Option<i64>, AbortedTransactions) {
+        // With `read_uncommitted`, the application gets aborted messages, too.
+        let (readable, aborted) = match self.context.config().isolation_level() {
+            IsolationLevel::ReadCommitted => (
+                header.last_stable_offset.or(header.high_watermark),
+                header.aborted_transactions.unwrap_or_default(),
+            ),
+            IsolationLevel::ReadUncommitted => (header.high_watermark, Vec::new()),
+        };
+        (readable, AbortedTransactions::new(aborted))
     }
 
     /// Handles a message set that does not begin with a complete and valid entry.

@@ -239,15 +239,15 @@ fn reports_a_leaderless_partition_once_with_the_reason() {
         (forbidden, "TopicAuthorizationFailed"),
         (silent, "no broker lists it"),
     ];
-    for (spoil, part) in cases {
+    for (damage, part) in cases {
         let cluster = Arc::new(ScriptedCluster::default());
-        let is_spoilt = Arc::new(Mutex::new(true));
-        let (of_metadata, spoilt) = (Arc::clone(&cluster), Arc::clone(&is_spoilt));
+        let is_damaged = Arc::new(Mutex::new(true));
+        let (of_metadata, damaged) = (Arc::clone(&cluster), Arc::clone(&is_damaged));
         let broker = scripted(&cluster)
             .respond(move |_: MetadataRequest| {
                 let mut response = of_metadata.metadata();
-                if *spoilt.lock() {
-                    spoil(&mut response);
+                if *damaged.lock() {
+                    damage(&mut response);
                 }
                 response
             })
@@ -270,7 +270,7 @@ fn reports_a_leaderless_partition_once_with_the_reason() {
             None,
             "reported once"
         );
-        *is_spoilt.lock() = false;
+        *is_damaged.lock() = false;
         assert_eq!(harness.next_chunk(0), 0);
     }
 }
