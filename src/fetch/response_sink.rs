@@ -112,12 +112,8 @@ impl<'a> ResponseSink<'a> {
         let high_watermark = header.high_watermark;
         let (readable, aborted) = self.apply_isolation(header);
         requested.info.ending().set_readable(readable);
-        let passed = requested.info.bad_messages().pass_damage(
-            requested.offset,
-            requested.epoch,
-            &set,
-            readable,
-        );
+        let bad_messages = requested.info.bad_messages();
+        let passed = bad_messages.pass_damage(requested.offset, requested.epoch, &set, readable);
         let Some((position, begin)) = passed else {
             self.results.is_filled = true;
             return;
@@ -132,7 +128,7 @@ impl<'a> ResponseSink<'a> {
         let arrival = arrival.unwrap_or_else(|| Arrival::new(expected, high_watermark, set.len()));
         let (outline, checked) = arrival.finish(&set);
         requested.offset = position;
-        if let Some(reason) = requested.info.bad_messages().take_misplaced(position, &set) {
+        if let Some(reason) = bad_messages.take_misplaced(position, &set) {
             self.results.is_filled = true;
             return requested.stop_at_damage(&[], reason);
         }
@@ -152,10 +148,7 @@ impl<'a> ResponseSink<'a> {
         if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = &outline.end
             && last < expected
         {
-            requested
-                .info
-                .bad_messages()
-                .set_misplaced(next, reason.to_string());
+            bad_messages.set_misplaced(next, reason.to_string());
         }
         let chunk = Chunk {
             begins_entry: false,
