@@ -123,10 +123,8 @@ fn fetch_context(
     let config = &context.config;
     let idle_bytes = usize::try_from(config.queued_max_bytes()).unwrap_or(usize::MAX);
     FetchContext {
-        config: Arc::clone(config),
+        connector: context.clone(),
         pool: BufferPool::new(idle_bytes),
-        stats: Arc::clone(&context.stats),
-        events: context.events.clone(),
         metadata,
         leaderless: LeaderlessPartitions::new(),
         positions_found,

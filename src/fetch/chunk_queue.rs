@@ -42,6 +42,9 @@ pub(crate) enum Full {
 ///
 /// A fetcher reserves room before it sends a request, so pushing never blocks. A full queue holds back only the
 /// partitions that feed it. A request with several partitions of one stream may exceed the chunk limit by their number.
+///
+/// Each entry refers back to its queue, through its partition and its [`Charge`]. [`clear`](Self::clear) breaks this
+/// cycle in a rebalance. [`close`](Self::close) breaks it at shutdown, and rejects later entries.
 #[derive(Debug)]
 pub(crate) struct ChunkQueue {
     max_chunks: usize,
@@ -81,7 +84,7 @@ impl QueueState {
         }
     }
 
-    fn tell_waiting(&mut self) {
+    fn wake_waiting(&mut self) {
         for waiter in self.waiting.drain(..) {
             // A token that is already there wakes the fetcher, too.
             let _ = waiter.try_send(());
@@ -250,7 +253,7 @@ impl ChunkQueue {
         self.arrived.notify_one();
     }
 
-    /// Notes whether the stream has ended by itself. It does not read partitions that are assigned later.
+    /// Records whether the stream has ended by itself. It does not read partitions that are assigned later.
     pub(crate) fn set_finished(&self, is_finished: bool) {
         self.state.lock().finished = is_finished;
     }
@@ -259,8 +262,8 @@ impl ChunkQueue {
         self.state.lock().finished
     }
 
-    /// Notes that the drop of the stream was reported at `at`.
-    pub(crate) fn note_dropped(&self, at: Instant) {
+    /// Records that the drop of the stream was reported at `at`.
+    pub(crate) fn set_dropped(&self, at: Instant) {
         self.state.lock().dropped = Some(at);
     }
 
@@ -316,14 +319,14 @@ impl ChunkQueue {
 
     /// Wakes the fetchers that wait for this queue.
     pub(crate) fn wake_fetchers(&self) {
-        self.state.lock().tell_waiting();
+        self.state.lock().wake_waiting();
     }
 
     /// Notifies waiting fetchers if the stream has made room.
     fn made_room(&self, state: &mut QueueState) {
         if state.chunks < self.max_chunks {
             state.full_since = None;
-            state.tell_waiting();
+            state.wake_waiting();
         }
     }
 }
@@ -359,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_request_does_not_make_a_full_queue_look_young() {
+    fn a_response_does_not_reset_the_age_of_a_full_queue() {
         // A response must not restart the time for which the queue has been full. That time limits the next request's
         // wait.
         let queue = ChunkQueue::new(10, 100);
@@ -380,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_refuses_and_tells_when_there_is_room() {
+    fn a_full_queue_refuses_and_notifies_when_there_is_room() {
         let queue = ChunkQueue::new(2, 1000);
         let (waiter, token) = bounded(1);
         for _ in 0..2 {
@@ -391,7 +394,7 @@ mod tests {
         assert_eq!(
             queue.reserve(10, &waiter).unwrap_err(),
             full,
-            "still the same spell"
+            "full since the same time"
         );
         assert!(token.try_recv().is_err());
         assert!(matches!(queue.take(None), Taken::Entry(_)));
@@ -400,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_held_by_the_stream_count_until_it_is_through() {
+    fn bytes_count_until_the_stream_drops_the_chunk() {
         let queue = ChunkQueue::new(10, 100);
         let (waiter, token) = bounded(1);
         let charge = queue.reserve(60, &waiter).unwrap();
@@ -464,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn closing_ends_a_wait_without_limit_and_drops_what_comes_later() {
+    fn close_wakes_the_stream_and_drops_later_chunks() {
         let queue = ChunkQueue::new(2, 1000);
         let waiting = {
             let queue = Arc::clone(&queue);
@@ -490,7 +493,16 @@ mod tests {
     }
 
     #[test]
-    fn clearing_gives_every_byte_back() {
+    fn a_closed_queue_is_freed_with_its_chunks() {
+        let queue = ChunkQueue::new(2, 1000);
+        let charge = queue.reserve(10, &bounded(1).0).unwrap();
+        queue.push(chunk(&queue, charge));
+        queue.close();
+        assert_eq!(Arc::strong_count(&queue), 1);
+    }
+
+    #[test]
+    fn clear_releases_all_bytes() {
         let queue = ChunkQueue::new(2, 1000);
         let (waiter, _token) = bounded(1);
         for _ in 0..2 {

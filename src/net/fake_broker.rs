@@ -14,7 +14,7 @@ use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 use crate::cluster::{Broker, BrokerAddress};
 use crate::protocol::{Reader, Request, RequestHeader, Response, response_frame};
 
-/// What to do with the connection after a request.
+/// The action on the connection after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Then {
     /// Read the next request.
@@ -45,11 +45,11 @@ pub(crate) struct FakeBroker {
 
 struct Shared {
     handlers: HashMap<i16, Handler>,
-    state: Mutex<State>,
+    state: Mutex<FakeBrokerState>,
 }
 
 #[derive(Default)]
-struct State {
+struct FakeBrokerState {
     is_closed: bool,
     /// One for each connection so far.
     streams: Vec<TcpStream>,

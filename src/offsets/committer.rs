@@ -164,7 +164,7 @@ impl Committer {
             former: owned.former.iter().chain(owned.infos()).cloned().collect(),
             ..OwnedPartitions::default()
         });
-        owned.infos().for_each(|info| info.release());
+        owned.infos().for_each(|info| info.acks().release());
     }
 
     /// Repeats `attempt` until it succeeds, fails for good, or returns `None`, which keeps the previous outcome.
@@ -211,9 +211,10 @@ impl Committer {
 
     /// Fails if the session of the owner nodes has ended, because other members may own the partitions.
     fn check_session(&self, owned: &OwnedPartitions) -> Result<(), Error> {
-        match owned.session.is_some() && owned.session != (self.session)() {
-            true => Err(Error::SessionExpired),
-            false => Ok(()),
+        if owned.session.is_some() && owned.session != (self.session)() {
+            Err(Error::SessionExpired)
+        } else {
+            Ok(())
         }
     }
 
@@ -253,7 +254,7 @@ impl Committer {
             match result {
                 Ok(()) => {
                     if let Some(owned) = owned.partitions.get(partition) {
-                        owned.info.note_committed(*offset);
+                        owned.info.commits().set_stored(*offset);
                     }
                     committed.push((partition.clone(), *offset));
                 }

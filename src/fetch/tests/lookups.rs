@@ -9,10 +9,10 @@ type Times = Vec<Option<i64>>;
 
 /// Returns the offset found for one time, and the requested times.
 fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let (of_broker, times) = (Arc::clone(&asked), Mutex::new(times));
+    let requested = Arc::new(Mutex::new(Vec::new()));
+    let (of_broker, times) = (Arc::clone(&requested), Mutex::new(times));
     let later = Arc::default();
-    let bench = sessions::start_responding(&later, move |request: ListOffsetsRequest| {
+    let harness = sessions::start_responding(&later, move |request: ListOffsetsRequest| {
         let time = request.partitions[0].time;
         of_broker.lock().push(time);
         let offset = match time {
@@ -35,19 +35,19 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
     let of = TopicPartition::new(TOPIC, 0);
     let times = BTreeMap::from([(of.clone(), OffsetTime::Timestamp(7_000))]);
     let options = SimpleConsumerOptions::default();
-    let metadata = &bench.context.metadata;
+    let metadata = &harness.context.metadata;
     let found = metadata.offsets_for_times(&times, &options, &stopper.signal());
     let found = found.unwrap();
-    let asked = asked.lock().clone();
-    (found[&of], asked)
+    let requested = requested.lock().clone();
+    (found[&of], requested)
 }
 
 #[test]
 fn requests_the_exact_time_and_returns_the_end_without_match() {
     let time = OffsetTime::Timestamp(7_000);
     assert_eq!(look_up(vec![Some(700)]), (700, vec![time]));
-    let asked = vec![time, OffsetTime::Latest, time];
-    assert_eq!(look_up(vec![None, None]), (1000, asked));
+    let requested = vec![time, OffsetTime::Latest, time];
+    assert_eq!(look_up(vec![None, None]), (1000, requested));
 }
 
 #[test]
