@@ -203,7 +203,7 @@ mod tests {
         ] {
             let error = kafka_version(text).unwrap_err();
             assert!(
-                error.contains("0.8.2, 0.9.0, 0.10.2, 2.3, nor"),
+                error.contains("0.8.2, 0.9.0, 0.10.2, 2.3, 4.4, nor"),
                 "{text}: {error}"
             );
         }

@@ -170,7 +170,8 @@ pub(crate) fn kzc_works_with_bootstrap_server(cluster: &mut impl Coordinators) {
 
 pub(crate) fn survives_a_coordinator_restart_without_rebalance(cluster: &mut impl Coordinators) {
     let group = BrokerGroup::start(cluster, "restart");
-    let member = group.join("a");
+    // On a busy machine, a starting broker can omit its topics for seconds.
+    let member = group.join_with("a", connect(group.config("a").rebalance_backoff(LIMIT / 4)));
     group.wait_for_commits();
     let since = Instant::now();
     let is_lost = |event: &Event| matches!(event, Event::CoordinatorLost { .. });

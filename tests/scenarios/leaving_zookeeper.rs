@@ -15,8 +15,8 @@ pub(crate) fn migrates_and_rolls_back<Stop: FnOnce() -> Vec<String>>(
 ) {
     let group = BrokerGroup::start(cluster, "moving");
     let original = [
-        ("group.id", group.name),
         ("auto.offset.reset", "smallest"),
+        ("group.id", group.name),
         ("auto.commit.interval.ms", "200"),
         ("zookeeper.session.timeout.ms", "30000"),
     ];
@@ -33,7 +33,8 @@ pub(crate) fn migrates_and_rolls_back<Stop: FnOnce() -> Vec<String>>(
         ("offsets.storage", "kafka"),
         ("dual.commit.enabled", "true"),
     ];
-    let dual = [&original[..], &dual].concat();
+    // Kafka's console consumer refuses `smallest` in a group with offsets.
+    let dual = [&original[1..], &dual].concat();
     let stop_old = start_old(group.name, &dual);
     group.wait_for_commits();
 

@@ -36,6 +36,12 @@ pub(super) struct BrokerMember {
     reported: Vec<Event>,
 }
 
+/// A difference between the topics of the last rebalance and those that a broker lists.
+pub(super) enum TopicChange {
+    Added,
+    Deleted,
+}
+
 impl BrokerMember {
     pub(super) fn new(
         id: String,
@@ -84,20 +90,28 @@ impl BrokerMember {
             .inspect_err(|_| self.delivery.lose())
     }
 
-    /// Returns whether other topics pass the filter, or the leader finds other partitions.
-    pub(super) fn have_topics_changed(&self) -> Result<bool, Error> {
+    /// Checks whether other topics pass the filter, or the leader finds other partitions.
+    pub(super) fn check_topics(&self) -> Result<Option<TopicChange>, Error> {
         // A silent broker must not delay a rebalance or the end of the lease.
         let membership = Arc::clone(&self.session.membership);
         let end = CallEnd::unless(&self.delivery.stop, move || {
             matches!(membership.status(), Status::Stable(_))
         });
         let topics: Vec<String> = self.assigned.keys().cloned().collect();
-        let has_changed = self.resolve_filter(&end)? != self.subscribed
-            || self.partitions(&topics, &end)? != self.assigned;
-        if has_changed {
-            self.mark_deleted_topics();
+        let (subscribed, partitions) =
+            (self.resolve_filter(&end)?, self.partitions(&topics, &end)?);
+        let is_deleted =
+            |topic: &String| is_missing(&partitions, topic) && !is_missing(&self.assigned, topic);
+        if topics.iter().any(is_deleted)
+            || self
+                .subscribed
+                .topics()
+                .any(|it| subscribed.streams(it) == 0)
+        {
+            return Ok(Some(TopicChange::Deleted));
         }
-        Ok(has_changed)
+        let has_changed = subscribed != self.subscribed || partitions != self.assigned;
+        Ok(has_changed.then_some(TopicChange::Added))
     }
 
     /// Returns whether a topic is known to be missing. Sends no request.
@@ -125,7 +139,7 @@ impl BrokerMember {
     }
 
     /// Marks partitions of deleted topics, so that commits skip them and `stop.at.end` reports them.
-    fn mark_deleted_topics(&self) {
+    pub(super) fn mark_deleted_topics(&self) {
         let owned = self.delivery.owned();
         let mut topics: Vec<String> = owned
             .partitions
@@ -140,7 +154,7 @@ impl BrokerMember {
         let existing = self.partitions(&topics, &end).unwrap_or_default();
         for info in owned.infos() {
             if is_missing(&existing, info.topic_partition().topic()) {
-                info.end_topic(Successor::Missing);
+                info.commits().end_topic(Successor::Missing);
             }
         }
     }

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::coordination::TopicCount;
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
-use crate::group::broker_group::broker_member::BrokerMember;
+use crate::group::broker_group::broker_member::{BrokerMember, TopicChange};
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::{Membership, Status, code_of};
 use crate::group::broker_group::migration_guard::await_zookeeper_members;
@@ -82,7 +82,8 @@ impl BrokerRebalancer {
         let usual_pause = config
             .metadata_max_age()
             .max(config.refresh_leader_backoff());
-        let (mut checked, mut has_failed) = (Instant::now(), false);
+        // A starting broker omits topics for a moment, so rebalances and deletions need a second check.
+        let (mut checked, mut is_settled, mut deleted_since) = (Instant::now(), false, None);
         while !stop.is_stopped() {
             let lease_ends = match self.membership.status() {
                 Status::Stable(lease_ends) => lease_ends,
@@ -91,13 +92,24 @@ impl BrokerRebalancer {
             };
             self.show_consuming();
             let mut next_check = checked + usual_pause;
-            if has_failed || self.member.lacks_topic() {
+            if !is_settled || self.member.lacks_topic() {
                 next_check = next_check.min(checked + config.rebalance_backoff());
             }
             if next_check <= Instant::now() {
-                match self.member.have_topics_changed() {
-                    Ok(true) => return Some("topics changed"),
-                    result => (checked, has_failed) = (Instant::now(), result.is_err()),
+                let change = self.member.check_topics();
+                checked = Instant::now();
+                is_settled = matches!(change, Ok(None));
+                match change {
+                    Ok(Some(TopicChange::Added)) => return Some("topics or partitions were added"),
+                    Ok(Some(TopicChange::Deleted)) => {
+                        if deleted_since.get_or_insert(checked).elapsed()
+                            >= config.rebalance_backoff()
+                        {
+                            self.member.mark_deleted_topics();
+                            return Some("a topic was deleted");
+                        }
+                    }
+                    Ok(None) | Err(_) => deleted_since = None,
                 }
             }
             select! {

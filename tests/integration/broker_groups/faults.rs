@@ -109,6 +109,20 @@ fn isolated_member_stops_and_its_late_commit_is_rejected() {
 }
 
 #[test]
+fn briefly_unknown_topic_causes_no_rebalance() {
+    // A 2.8.2 broker lists itself before its topics when it starts.
+    let cluster = kafka_4().topic(TOPIC, 1, 1).start().unwrap();
+    let config = broker_config(&cluster.servers(), GROUP).rebalance_backoff(LIMIT);
+    let member = Member::join(config.metadata_max_age(Duration::ZERO), &Journal::default());
+    cluster.delete(TOPIC);
+    cluster.take_requests();
+    wait_for_requests(&cluster, GROUP, Api::Metadata, 20);
+    assert_eq!(member.connector.stats().rebalances, 1);
+    cluster.create(TOPIC, 1);
+    member.leave();
+}
+
+#[test]
 fn shutdown_does_not_wait_for_a_silent_coordinator() {
     let cluster = kafka_4().topic(TOPIC, 1, 1).start().unwrap();
     produce_first(cluster.servers(), TOPIC, 0);

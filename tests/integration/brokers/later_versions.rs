@@ -85,7 +85,10 @@ fn start_by_time_uses_file_times_without_timestamps() {
 fn only_old_brokers_need_a_fetch_size_for_large_messages() {
     // KAFKA-994: the same bad message was queued again and again.
     let large = "x".repeat(5_000);
-    for version in BrokerVersion::ALL {
+    for version in BrokerVersion::ALL
+        .into_iter()
+        .filter(|it| *it < BrokerVersion::V4_4)
+    {
         let cluster = quick_cluster().version(version).topic("orders", 1, 1);
         let cluster = cluster.start().unwrap();
         cluster.produce("orders", 0, ["first"]).unwrap();

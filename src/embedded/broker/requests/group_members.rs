@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 use crate::embedded::broker::control::consumer_group::ConsumerGroup;
-use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::OffsetCommitRequest;
 use crate::protocol::group::{
@@ -25,7 +25,7 @@ impl RequestHandler {
     pub(crate) fn join_group(
         &self,
         request: &JoinGroupRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> JoinGroupResponse {
         let delay = self
             .shared
@@ -56,7 +56,7 @@ impl RequestHandler {
     pub(crate) fn sync_group(
         &self,
         request: &SyncGroupRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> SyncGroupResponse {
         let assignment = self
             .change_group(&request.group, context, |it, now| it.sync(request, now))
@@ -71,7 +71,7 @@ impl RequestHandler {
     pub(crate) fn heartbeat(
         &self,
         request: &HeartbeatRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> HeartbeatResponse {
         let result = self.change_group(&request.group, context, |group, now| {
             group.heartbeat(&request.member, request.generation, now)
@@ -85,7 +85,7 @@ impl RequestHandler {
     pub(crate) fn leave_group(
         &self,
         request: &LeaveGroupRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> LeaveGroupResponse {
         let members = self.change_group(&request.group, context, |group, now| {
             let members = request.members.iter().map(|it| LeftMember {
@@ -115,7 +115,7 @@ impl RequestHandler {
     fn change_group<T>(
         &self,
         name: &str,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
         change: impl FnOnce(&mut ConsumerGroup, Instant) -> Result<T, ErrorCode>,
     ) -> Result<T, ErrorCode> {
         context.check()?;
@@ -131,7 +131,7 @@ impl RequestHandler {
     fn await_group<T>(
         &self,
         name: &str,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
         poll: impl Fn(&ConsumerGroup) -> Result<Option<T>, ErrorCode>,
     ) -> Result<T, ErrorCode> {
         self.shared.wait_for(LONGEST_WAIT, context.stop, |state| {

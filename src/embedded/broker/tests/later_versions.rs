@@ -678,7 +678,10 @@ fn a_fetch_session_with_many_partitions_is_fast() {
 
 #[test]
 fn only_0_8_2_accepts_any_number_of_acks() {
-    for version in BrokerVersion::ALL {
+    for version in BrokerVersion::ALL
+        .into_iter()
+        .filter(|it| *it < BrokerVersion::V4_4)
+    {
         let cluster = start(version);
         let mut client = Client::of(&cluster, 0);
         for acks in [2, -2, i16::MIN] {
