@@ -81,7 +81,6 @@ impl FetchLoop {
             topic: topic.to_owned(),
             offsets: vec![0; partitions as usize],
             checker: Checker {
-                hasher: crc32fast::Hasher::new(),
                 gzip: libdeflater::Decompressor::new(),
                 content: vec![0; BUFFER],
             },
@@ -181,7 +180,6 @@ impl Input {
 
 /// Verifies checksums, decompresses, and finds the key and value of each message.
 struct Checker {
-    hasher: crc32fast::Hasher,
     gzip: libdeflater::Decompressor,
     content: Vec<u8>,
 }
@@ -200,14 +198,14 @@ impl Checker {
                 }
             };
         }
-        let (value, codec) = (self.message(entry), entry[17] & 7);
+        let (value, codec) = (Self::message(entry), entry[17] & 7);
         if codec == 0 {
             return 1;
         }
         let size = self.decompress(codec, value);
         let (mut set, mut count) = (&self.content[..size], 0);
         while !set.is_empty() {
-            self.message(set.split_off(..entry_size(set)).unwrap());
+            Self::message(set.split_off(..entry_size(set)).unwrap());
             count += 1;
         }
         count
@@ -215,10 +213,11 @@ impl Checker {
 
     /// Checks a message of format 0 or 1, and returns its value.
     #[inline]
-    fn message<'a>(&self, entry: &'a [u8]) -> &'a [u8] {
-        let mut hasher = self.hasher.clone();
-        hasher.update(&entry[16..]);
-        assert_eq!(hasher.finalize(), (&entry[FRAMING..]).get_u32());
+    fn message(entry: &[u8]) -> &[u8] {
+        assert_eq!(
+            libdeflater::crc32(&entry[16..]),
+            (&entry[FRAMING..]).get_u32()
+        );
         let mut fields = &entry[if entry[16] == 0 { 18 } else { 26 }..];
         black_box(field(fields.get_i32().into(), &mut fields));
         black_box(field(fields.get_i32().into(), &mut fields))

@@ -9,7 +9,7 @@ kzc=${1:-target/release/kzc}
 jars="${KZC_COMPONENTS:-target/real-components}/kafka-0.8.2.2/*"
 work=$(mktemp -d)
 server=kzc-server-$$ client=kzc-client-$$ host=10.99.0.1
-messages=300000
+messages=200000
 
 main() {
     trap clean_up EXIT
@@ -25,7 +25,7 @@ main() {
         measure 4
         measure 4 --fetch-size $((8 << 20))
     done
-    messages=10000 measure 4 --property socket.receive.buffer.bytes=65536
+    messages=5000 measure 4 --property socket.receive.buffer.bytes=65536
 }
 
 # wirefilter delays each direction by 25 ms, and also works on kernels without netem.
@@ -44,7 +44,9 @@ create_link() {
 }
 
 start_broker() {
-    printf '%s\n' broker.id=0 "host.name=$host" "zookeeper.connect=$host:2181" "log.dirs=$work/logs" >"$work/properties"
+    # The broker's default send buffer of 100 KiB would limit every client to 3 MiB/s.
+    printf '%s\n' broker.id=0 "host.name=$host" "zookeeper.connect=$host:2181" "log.dirs=$work/logs" \
+        socket.send.buffer.bytes=$((4 << 20)) >"$work/properties"
     start java -cp "$jars" org.apache.zookeeper.server.ZooKeeperServerMain 2181 "$work/zookeeper"
     retry ip netns exec "$server" bash -c ": </dev/tcp/$host/2181"
     start java -cp "$jars" kafka.Kafka "$work/properties"

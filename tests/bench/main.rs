@@ -1,16 +1,14 @@
 //! Benchmarks of speed, latency, rebalances and large groups. See docs/benchmarks.md.
 //!
-//! | file | content |
-//! |---|---|
-//! | `arguments` | the command line |
-//! | `workload` | the topics, and the goals for each |
-//! | `readers` | `kzc perf`, Kafka's consumer and kcat |
-//! | `limit` | one thread that only reads a socket and checks messages |
-//! | `latency` | the time from a producer to the application |
-//! | `rebalance` | the time until two members share a topic |
-//! | `scale` | time to join, memory and idle CPU with many partitions |
-//! | `process_usage` | CPU time and memory of a process |
-//! | `report`, `chart` | the results as a table and as a picture |
+//! - `arguments`: the command line
+//! - `workload`: the topics, and the goals for each
+//! - `readers`: `kzc perf`, Kafka's consumer and kcat
+//! - `limit`: one thread that only reads a socket and checks messages
+//! - `latency`: the time from a producer to the application
+//! - `rebalance`: the time until two members share a topic
+//! - `scale`: time to join, memory and idle CPU with many partitions
+//! - `process_usage`: CPU time and memory of a process
+//! - `report`, `chart`: the results as a table and as a picture
 
 // Clippy does not treat a benchmark as test code.
 #![allow(

@@ -119,9 +119,10 @@ impl MessageSetBuilder {
             MessageFormat::V1 => self.codec.is_some(),
             MessageFormat::V2 => true,
         };
-        let relative = match is_relative {
-            true => self.relative(offset)?,
-            false => offset,
+        let relative = if is_relative {
+            self.relative(offset)?
+        } else {
+            offset
         };
         match self.format {
             MessageFormat::V2 => self.write_record(relative, message)?,
@@ -193,9 +194,10 @@ impl MessageSetBuilder {
     fn attributes(&self, codec: Option<Codec>) -> u8 {
         let codec = codec.map_or(0, Codec::attributes);
         let is_set = self.format > MessageFormat::V0 && self.log_append_time.is_some();
-        match is_set {
-            true => codec | record_batch::LOG_APPEND_TIME,
-            false => codec,
+        if is_set {
+            codec | record_batch::LOG_APPEND_TIME
+        } else {
+            codec
         }
     }
 

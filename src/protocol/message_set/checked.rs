@@ -71,9 +71,10 @@ impl Checked {
             offset: self.first_offset.saturating_add(i64::from(mark.offset)),
             key: mark.key_end.map(key),
             value: mark.value_start.map(|start| start.get()..mark.end),
-            timestamp: match is_v0 {
-                true => None,
-                false => timestamp(set.get(position..)?.get(FRAMING..)?.first_chunk()?),
+            timestamp: if is_v0 {
+                None
+            } else {
+                timestamp(set.get(position..)?.get(FRAMING..)?.first_chunk()?)
             },
             headers: 0..0,
         };

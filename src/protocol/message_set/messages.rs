@@ -55,6 +55,9 @@ impl Iterator for Messages {
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             let (set, cursor) = self.open.last_mut()?;
+            if let Some(message) = cursor.next_message(set) {
+                return Some(Ok(owned(message, set)));
+            }
             let wrapper = match cursor.next(set) {
                 None => {
                     self.open.pop();

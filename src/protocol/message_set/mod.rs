@@ -20,6 +20,20 @@
 //! A fetcher checks the offsets and checksums of the outer entries while they arrive ([`Arrival`]), and marks simple
 //! messages ([`Checked`]). The consumer reads the messages with an [`EntryCursor`], which opens wrappers and batches,
 //! skips control batches and [`AbortedTransactions`], and checks what the fetcher has not.
+//!
+//! - `format`, `timestamp`, `headers`: the three formats, and the fields that the later ones added
+//! - `codec`: gzip, snappy, LZ4 and zstd
+//! - `corrupt_message`: the kinds of damage
+//! - `outline`: the framing of the outer entries
+//! - `arrival`: the fetcher's checks
+//! - `checked`: their result, for the stream
+//! - `entry_cursor`: the reader of entries
+//! - `raw_message`: messages of formats 0 and 1
+//! - `record_batch`, `varint`: batches of format 2, and their numbers
+//! - `aborted_transactions`: the batches that `read_committed` skips
+//! - `set`, `messages`: the public message set and its iterator
+//! - `builder`: new message sets
+//! - `rebuild`, `conversion`: sets with other offsets, or in another format
 
 mod format;
 mod timestamp;

@@ -1,9 +1,11 @@
 //! Reads messages of formats 0 and 1.
 
 use std::ops::Range;
-use std::sync::LazyLock;
 
-use crc32fast::Hasher;
+#[cfg(not(feature = "libdeflate"))]
+use crc32fast::hash as crc32;
+#[cfg(feature = "libdeflate")]
+use libdeflater::crc32;
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
@@ -18,9 +20,6 @@ pub(super) const V0_HEADER: usize = 6;
 
 /// The size of the fields before the key in format 1, where a timestamp follows.
 pub(super) const V1_HEADER: usize = 14;
-
-/// A new hasher. Creating one detects the features of the CPU, which takes time for each message.
-static HASHER: LazyLock<Hasher> = LazyLock::new(Hasher::new);
 
 /// The attribute bit of a timestamp that the broker set.
 const LOG_APPEND_TIME: u8 = 8;
@@ -150,12 +149,11 @@ pub(super) fn check(message: &[u8]) -> Result<(), CorruptReason> {
         return Err(too_short(MessageFormat::V0, message));
     };
     let stored = u32::from_be_bytes(*stored);
-    let mut hasher = HASHER.clone();
-    hasher.update(content);
-    let computed = hasher.finalize();
-    match stored == computed {
-        true => Ok(()),
-        false => Err(CorruptReason::Checksum { stored, computed }),
+    let computed = crc32(content);
+    if stored == computed {
+        Ok(())
+    } else {
+        Err(CorruptReason::Checksum { stored, computed })
     }
 }
 

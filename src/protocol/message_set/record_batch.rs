@@ -193,9 +193,10 @@ pub(super) fn check(batch: &[u8]) -> Result<(), CorruptReason> {
     let [.., c0, c1, c2, c3] = *head;
     let stored = u32::from_be_bytes([c0, c1, c2, c3]);
     let computed = crc32c::crc32c(content);
-    match stored == computed {
-        true => Ok(()),
-        false => Err(CorruptReason::Checksum { stored, computed }),
+    if stored == computed {
+        Ok(())
+    } else {
+        Err(CorruptReason::Checksum { stored, computed })
     }
 }
 

@@ -78,9 +78,10 @@ pub(super) fn compress(format: MessageFormat, set: &[u8]) -> Vec<u8> {
     });
     for chunk in set.chunks(JAVA_BLOCK) {
         let block = block::compress(chunk);
-        let (block, flag) = match block.len() < chunk.len() {
-            true => (block.as_slice(), 0),
-            false => (chunk, STORED),
+        let (block, flag) = if block.len() < chunk.len() {
+            (block.as_slice(), 0)
+        } else {
+            (chunk, STORED)
         };
         // The conversion cannot fail: a block is never larger than its chunk.
         let size = u32::try_from(block.len()).unwrap_or(0);
