@@ -10,7 +10,7 @@ use std::{fmt, thread};
 
 use crate::config::ConsumedOn;
 use crate::context::Context;
-use crate::error::Error;
+use crate::error::{Error, StreamError};
 use crate::events::Event;
 use crate::fetch::{ChunkQueue, Gate, QueueEntry, Taken};
 use crate::offsets::{Committer, Offsets};
@@ -20,7 +20,6 @@ use crate::stream::demand::{Demand, Wait};
 use crate::stream::handed_out::HandedOut;
 use crate::stream::message::Message;
 use crate::stream::message_stream::reporting::Deferred;
-use crate::stream::stream_error::StreamError;
 use crate::thread::StopSignal;
 
 /// Minimum of [`MessageStream::unpacked_limit`].
@@ -96,7 +95,7 @@ impl MessageStream {
     /// Returns each error once, as `next` does.
     pub fn peek(&mut self) -> Result<Option<&Message>, StreamError> {
         self.mark_consumed();
-        let mut demand = Demand::new(self.patience(), false);
+        let mut demand = Demand::new(self.consumer_timeout(), false);
         let found = self.fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
             lent.move_to(raw);
             Visit::Leave
@@ -118,13 +117,18 @@ impl MessageStream {
             committer, closed, ..
         } = &self.parts;
         let attempts = self.context.config.commit_attempts();
-        let committed = match closed.is_stopped() {
-            true => Err(Error::Closed),
-            false => committer.commit_stream(&self.queue, attempts, closed),
+        let committed = if closed.is_stopped() {
+            Err(Error::Closed)
+        } else {
+            committer.commit_stream(&self.queue, attempts, closed)
         };
         self.queue.in_flight().leave();
         let owned = self.parts.committer.owned();
-        let is_stored = || owned.last_of(&self.queue).all(|info| info.is_committed());
+        let is_stored = || {
+            owned
+                .last_of(&self.queue)
+                .all(|info| info.commits().is_committed())
+        };
         match committed {
             Err(_) if closed.is_stopped() && is_stored() => Ok(Offsets::new()),
             committed => committed,
@@ -137,7 +141,7 @@ impl MessageStream {
         self.handed_out.mark_consumed(self.current.as_ref());
     }
 
-    fn patience(&self) -> Wait {
+    fn consumer_timeout(&self) -> Wait {
         Wait::within_or_forever(self.context.config.consumer_timeout())
     }
 
@@ -287,9 +291,10 @@ impl MessageStream {
         // Entries without messages, such as control records, count as consumed at once.
         self.mark_consumed();
         self.queue.in_flight().leave();
-        match self.is_over() {
-            true => Opened::Closed,
-            false => self.open_next(wait),
+        if self.is_over() {
+            Opened::Closed
+        } else {
+            self.open_next(wait)
         }
     }
 
@@ -316,7 +321,7 @@ impl MessageStream {
                 // Messages before the offset may have been dropped if their generation is over.
                 if !info.is_outdated(epoch) {
                     info.mark_returned(offset, epoch);
-                    self.handed_out.note_reposition(info, epoch, offset);
+                    self.handed_out.reposition(info, epoch, offset);
                 }
             }
             Taken::Entry(QueueEntry::Halt(halt)) => self.deferred = Some(Deferred::Halt(halt)),
@@ -345,7 +350,7 @@ impl MessageStream {
     }
 }
 
-/// What a visit of the current chunk took.
+/// The result of a visit of the current chunk.
 #[derive(Default)]
 struct Visited {
     count: usize,
@@ -375,7 +380,7 @@ impl Iterator for MessageStream {
         };
         // Fast path, because most messages come from the current chunk.
         if !self.visit_chunk(&mut keep).is_stopped {
-            let mut demand = Demand::new(self.patience(), false);
+            let mut demand = Demand::new(self.consumer_timeout(), false);
             if let Err(error) = self.fill(&mut demand, &mut keep).transpose()? {
                 return Some(Err(error));
             }
@@ -400,7 +405,7 @@ impl Drop for MessageStream {
         if self.parts.closing.is_stopped() || self.unread.is_some() {
             return;
         }
-        self.queue.note_dropped(Instant::now());
+        self.queue.set_dropped(Instant::now());
         let owned = self.parts.committer.owned();
         let infos = owned.infos_of(&self.queue);
         let partitions = infos.map(|info| info.topic_partition().clone()).collect();

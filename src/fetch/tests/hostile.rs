@@ -4,10 +4,10 @@ use super::*;
 use crate::fetch::tests::sessions::serving;
 use crate::protocol::{AbortedTransaction, ApiVersionsRequest};
 
-fn one(asked: &FetchPartition, header: PartitionHeader, set: MessageSet) -> FetchResponse {
+fn one(requested: &FetchPartition, header: PartitionHeader, set: MessageSet) -> FetchResponse {
     FetchResponse {
         partitions: vec![FetchedPartition {
-            topic_partition: asked.topic_partition.clone(),
+            topic_partition: requested.topic_partition.clone(),
             header,
             message_set: set,
         }],
@@ -19,16 +19,16 @@ fn one(asked: &FetchPartition, header: PartitionHeader, set: MessageSet) -> Fetc
 fn bench_of(
     most: i16,
     properties: &[(&str, &str)],
-    answer: impl Fn(FetchRequest) -> FetchResponse + Send + Sync + 'static,
-) -> Bench {
-    let cluster = Arc::new(Cluster::default());
+    response: impl Fn(FetchRequest) -> FetchResponse + Send + Sync + 'static,
+) -> FetchHarness {
+    let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(4);
     let broker = scripted(&cluster)
         .respond(move |_: ApiVersionsRequest| serving(most))
-        .respond(answer)
+        .respond(response)
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    Bench::start_on(cluster, vec![broker], &[Some(0)], properties)
+    FetchHarness::start_on(cluster, vec![broker], &[Some(0)], properties)
 }
 
 fn plain(offsets: impl IntoIterator<Item = i64>) -> MessageSet {
@@ -49,13 +49,13 @@ fn up_to(high_watermark: i64) -> PartitionHeader {
 #[test]
 fn decreasing_offsets_in_a_response_cause_no_refetch() {
     // A lower offset must not move the position back, or messages would be delivered twice.
-    let bench = bench_of(4, &[], |request| {
-        let asked = &request.partitions[0];
-        let from = asked.fetch_offset;
+    let harness = bench_of(4, &[], |request| {
+        let requested = &request.partitions[0];
+        let from = requested.fetch_offset;
         let set = plain([from, from + 1, from + 2, from]);
-        one(asked, up_to(1000), set)
+        one(requested, up_to(1000), set)
     });
-    assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 3, 6]);
+    assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 3, 6]);
 }
 
 #[test]
@@ -63,20 +63,24 @@ fn messages_beyond_the_high_watermark_are_delivered_at_once() {
     // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
     for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
         for codec in [None, Some(Codec::Gzip)] {
-            let bench = bench_of(4, &[], move |request| {
-                let asked = &request.partitions[0];
+            let harness = bench_of(4, &[], move |request| {
+                let requested = &request.partitions[0];
                 let builder =
                     codec.map_or_else(MessageSetBuilder::new, MessageSetBuilder::compressed);
                 let mut set = builder.in_format(format);
-                for offset in asked.fetch_offset..asked.fetch_offset + 3 {
+                for offset in requested.fetch_offset..requested.fetch_offset + 3 {
                     set.message(offset, None, Some(b"value")).unwrap();
                 }
-                one(asked, up_to(asked.fetch_offset), set.build().unwrap())
+                one(
+                    requested,
+                    up_to(requested.fetch_offset),
+                    set.build().unwrap(),
+                )
             });
-            assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 3, 6]);
-            assert_eq!(bench.infos[0].stats().lag(), Some(0));
+            assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 3, 6]);
+            assert_eq!(harness.infos[0].stats().lag(), Some(0));
             let failure = |event: &Event| matches!(event, Event::FetchFailed { .. });
-            let mut events = std::iter::from_fn(|| bench.events.next_timeout(Duration::ZERO));
+            let mut events = std::iter::from_fn(|| harness.events.next_timeout(Duration::ZERO));
             assert!(!events.any(|event| failure(&event)), "{format} {codec:?}");
         }
     }
@@ -85,19 +89,16 @@ fn messages_beyond_the_high_watermark_are_delivered_at_once() {
 #[test]
 fn one_damaged_offset_costs_that_message_only() {
     // The position must not follow the damaged offset of message 20, which would skip all messages up to there.
-    let bench = bench_of(4, &[("on.bad.message", "skip")], |request| {
-        let asked = &request.partitions[0];
-        let from = asked.fetch_offset;
+    let harness = bench_of(4, &[("on.bad.message", "skip")], |request| {
+        let requested = &request.partitions[0];
+        let from = requested.fetch_offset;
         let set = plain((from..30).map(|offset| if offset == 20 { 500 } else { offset }));
-        one(asked, up_to(1000), set)
+        one(requested, up_to(1000), set)
     });
-    assert_eq!(bench.next_chunk(0), 0);
-    let QueueEntry::Halt(Halt::Bad { offset, .. }) = bench.take(0) else {
-        panic!("the damage is reported");
-    };
-    assert_eq!(offset, 20);
-    bench.skip(0);
-    assert_eq!(bench.next_chunk(0), 21);
+    assert_eq!(harness.next_chunk(0), 0);
+    assert_eq!(harness.next_bad_message(0).0, 20);
+    harness.skip(0);
+    assert_eq!(harness.next_chunk(0), 21);
 }
 
 #[test]
@@ -107,9 +108,9 @@ fn a_damaged_batch_header_costs_that_batch_only() {
     let zeroes: fn(&mut [u8]) = |batch| batch[17..61].fill(0);
     for damage in [more_offsets, zeroes] {
         let properties = [("fetch.message.max.bytes", "700000")];
-        let bench = bench_of(4, &properties, move |request| {
-            let asked = &request.partitions[0];
-            let first = asked.fetch_offset / 1000 * 1000;
+        let harness = bench_of(4, &properties, move |request| {
+            let requested = &request.partitions[0];
+            let first = requested.fetch_offset / 1000 * 1000;
             let mut set = MessageSetBuilder::new().in_format(MessageFormat::V2);
             for offset in first..first + 1000 {
                 set.message(offset, None, Some(&[7; 600])).unwrap();
@@ -118,46 +119,40 @@ fn a_damaged_batch_header_costs_that_batch_only() {
             if first == 3000 {
                 damage(&mut set);
             }
-            one(asked, up_to(10_000), MessageSet::from(set))
+            one(requested, up_to(10_000), MessageSet::from(set))
         });
-        assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 1000, 2000]);
-        let QueueEntry::Halt(Halt::Bad { offset, .. }) = bench.take(0) else {
-            panic!("the damage is reported");
-        };
-        assert_eq!(offset, 3000);
-        bench.skip(0);
-        let QueueEntry::Messages(chunk) = bench.take(0) else {
+        assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 1000, 2000]);
+        assert_eq!(harness.next_bad_message(0).0, 3000);
+        harness.skip(0);
+        let QueueEntry::Messages(chunk) = harness.take(0) else {
             panic!("the next batch");
         };
         assert!(chunk.message_set.starts_with(&4000_i64.to_be_bytes()));
         // Makes room in the queue for the next one.
         drop(chunk);
-        assert_eq!(bench.next_chunk(0), 5000);
+        assert_eq!(harness.next_chunk(0), 5000);
     }
 }
 
 #[test]
 fn an_offset_without_a_successor_is_damage() {
     // Without a high watermark, only the next expected offset shows the damage.
-    let bench = bench_of(4, &[], |request| {
+    let harness = bench_of(4, &[], |request| {
         let set = plain([i64::MAX]);
         one(&request.partitions[0], PartitionHeader::default(), set)
     });
-    let reason = bench.await_failure(0);
+    let reason = harness.await_failure(0);
     assert!(reason.contains("but the next offset is 0"), "{reason}");
-    match bench.take(0) {
-        QueueEntry::Halt(Halt::Bad { offset, .. }) => assert_eq!(offset, 0),
-        other => panic!("{other:?}"),
-    }
+    assert_eq!(harness.next_bad_message(0).0, 0);
 }
 
 #[test]
 fn a_response_with_more_than_was_requested_is_an_error() {
-    let bench = bench_of(4, &[], |request| {
+    let harness = bench_of(4, &[], |request| {
         let from = request.partitions[0].fetch_offset;
         one(&request.partitions[0], up_to(1000), plain(from..from + 100))
     });
-    let reason = bench.await_failure(0);
+    let reason = harness.await_failure(0);
     assert!(reason.contains("the request allows 1000"), "{reason}");
 }
 
@@ -170,21 +165,22 @@ fn early_empty_responses_cause_no_busy_loop() {
         let properties = [("fetch.wait.max.ms", "20")];
         let _bench = bench_of(11, &properties, move |request| {
             log.lock().push(Instant::now());
-            let asked = request.partitions.iter();
-            let mut answer = FetchResponse {
+            let requested = request.partitions.iter();
+            let mut response = FetchResponse {
                 throttle_time: Some(Duration::from_millis(throttle)),
                 session_id: Some(7),
                 ..FetchResponse::default()
             };
             if throttle == 0 {
-                let empty = asked.map(|asked| one(asked, up_to(1000), MessageSet::default()));
-                answer.partitions = empty.flat_map(|it| it.partitions).collect();
+                let empty =
+                    requested.map(|requested| one(requested, up_to(1000), MessageSet::default()));
+                response.partitions = empty.flat_map(|it| it.partitions).collect();
             }
-            answer
+            response
         });
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while requests.lock().len() < 11 {
-            assert!(Instant::now() < deadline, "it is asked no more");
+            assert!(Instant::now() < deadline, "it is requested no more");
             std::thread::yield_now();
         }
         let requests = requests.lock().clone();
@@ -196,86 +192,86 @@ fn early_empty_responses_cause_no_busy_loop() {
 #[test]
 fn ignores_the_preferred_read_replica() {
     // From Fetch 11 on, a leader can redirect readers to a follower, without sending messages itself.
-    let cluster = Arc::new(Cluster::default());
+    let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(4);
     let broker = scripted(&cluster)
         .respond(|_: ApiVersionsRequest| serving(11))
         .on::<FetchRequest>(|received, stream| {
             let request: FetchRequest = received.decode();
-            let answer = match received.header.api_version {
+            let response = match received.header.api_version {
                 11 => PartitionHeader {
                     preferred_read_replica: Some(7),
                     ..up_to(1000)
                 },
                 _ => up_to(1000),
             };
-            let set = match answer.preferred_read_replica {
+            let set = match response.preferred_read_replica {
                 Some(_) => MessageSet::default(),
                 None => plain([request.partitions[0].fetch_offset]),
             };
-            received.send(stream, &one(&request.partitions[0], answer, set));
+            received.send(stream, &one(&request.partitions[0], response, set));
             Then::Continue
         })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[]);
-    assert_eq!([0; 3].map(|_| bench.next_chunk(0)), [0, 1, 2]);
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
+    assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 1, 2]);
 }
 
 #[test]
 fn reports_a_leaderless_partition_once_with_the_reason() {
     // A partition that never gets a leader must not wait without a report.
-    let unlisted = |answer: &mut MetadataResponse| {
-        answer.topics[0].partitions[0].leader = Some(77);
+    let unlisted = |response: &mut MetadataResponse| {
+        response.topics[0].partitions[0].leader = Some(77);
     };
-    let none = |answer: &mut MetadataResponse| answer.topics[0].partitions[0].leader = None;
-    let lacking = |answer: &mut MetadataResponse| drop(answer.topics[0].partitions.remove(0));
-    let forbidden = |answer: &mut MetadataResponse| {
-        answer.topics[0].error = Some(ErrorCode::TopicAuthorizationFailed);
-        answer.topics[0].partitions.clear();
+    let none = |response: &mut MetadataResponse| response.topics[0].partitions[0].leader = None;
+    let lacking = |response: &mut MetadataResponse| drop(response.topics[0].partitions.remove(0));
+    let forbidden = |response: &mut MetadataResponse| {
+        response.topics[0].error = Some(ErrorCode::TopicAuthorizationFailed);
+        response.topics[0].partitions.clear();
     };
-    let silent = |answer: &mut MetadataResponse| answer.topics.clear();
+    let silent = |response: &mut MetadataResponse| response.topics.clear();
     type Spoil = fn(&mut MetadataResponse);
     let cases: [(Spoil, &str); 5] = [
-        (unlisted, "name none, or one without an address"),
-        (none, "name none, or one without an address"),
+        (unlisted, "report no leader, or one without an address"),
+        (none, "report no leader, or one without an address"),
         (lacking, "do not know the partition"),
         (forbidden, "TopicAuthorizationFailed"),
         (silent, "no broker lists it"),
     ];
-    for (spoil, part) in cases {
-        let cluster = Arc::new(Cluster::default());
-        let is_spoilt = Arc::new(Mutex::new(true));
-        let (of_metadata, spoilt) = (Arc::clone(&cluster), Arc::clone(&is_spoilt));
+    for (damage, part) in cases {
+        let cluster = Arc::new(ScriptedCluster::default());
+        let is_damaged = Arc::new(Mutex::new(true));
+        let (of_metadata, damaged) = (Arc::clone(&cluster), Arc::clone(&is_damaged));
         let broker = scripted(&cluster)
             .respond(move |_: MetadataRequest| {
-                let mut answer = of_metadata.metadata();
-                if *spoilt.lock() {
-                    spoil(&mut answer);
+                let mut response = of_metadata.metadata();
+                if *damaged.lock() {
+                    damage(&mut response);
                 }
-                answer
+                response
             })
             .start();
         cluster.brokers.lock().push(broker.as_broker(0));
-        let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &[]);
-        let event = bench.await_event(|event| matches!(event, Event::NoLeader { .. }));
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
+        let event = harness.await_event(|event| matches!(event, Event::NoLeader { .. }));
         let text = event.to_string();
         assert!(text.starts_with("no leader of orders/0: "), "{text}");
         assert!(text.contains(part), "{text}");
-        let lookups = || bench.context.stats.snapshot().leader_lookups;
+        let lookups = || harness.context.stats().snapshot().leader_lookups;
         let later = lookups() + 5;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while lookups() < later {
             assert!(Instant::now() < deadline, "it is looked for no more");
             std::thread::yield_now();
         }
         assert_eq!(
-            bench.events.next_timeout(Duration::ZERO),
+            harness.events.next_timeout(Duration::ZERO),
             None,
             "reported once"
         );
-        *is_spoilt.lock() = false;
-        assert_eq!(bench.next_chunk(0), 0);
+        *is_damaged.lock() = false;
+        assert_eq!(harness.next_chunk(0), 0);
     }
 }
 
@@ -288,20 +284,20 @@ fn aborted_transactions_count_only_if_requested() {
     };
     for (isolation, bytes) in [("read_uncommitted", 0), ("read_committed", 16_000)] {
         let properties = [("isolation.level", isolation)];
-        let bench = bench_of(4, &properties, move |request| {
+        let harness = bench_of(4, &properties, move |request| {
             let header = PartitionHeader {
                 last_stable_offset: Some(1000),
                 aborted_transactions: Some(vec![aborted; 1000]),
                 ..up_to(1000)
             };
-            let asked = &request.partitions[0];
-            one(asked, header, plain([asked.fetch_offset]))
+            let requested = &request.partitions[0];
+            one(requested, header, plain([requested.fetch_offset]))
         });
-        let QueueEntry::Messages(chunk) = bench.take(0) else {
+        let QueueEntry::Messages(chunk) = harness.take(0) else {
             panic!("no messages");
         };
         assert_eq!(chunk.aborted.bytes(), bytes, "{isolation}");
         assert_eq!(chunk.charge.bytes(), chunk.message_set.len() + bytes);
-        assert_eq!(bench.next_chunk(0), 1);
+        assert_eq!(harness.next_chunk(0), 1);
     }
 }

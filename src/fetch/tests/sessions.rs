@@ -9,6 +9,294 @@ use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchMetadata, IsolationLevel, Request,
 };
 
+#[test]
+fn within_a_session_a_partition_without_data_has_not_failed() {
+    let later = Later::silent_in(1);
+    let harness = start(11, &[Some(0), Some(0)], [], &later);
+    for offset in [0, 2, 4, 6] {
+        assert_eq!(harness.next_chunk(0), offset);
+    }
+    // Partition 1 was requested once, and its leader was not looked up again.
+    let whole: Vec<_> = later
+        .requests()
+        .into_iter()
+        .filter(|it| partitions(it).contains(&1))
+        .collect();
+    assert_eq!(whole.len(), 1);
+    assert_eq!(harness.context.stats().snapshot().partition_errors, 0);
+    harness.cluster.silent.lock().clear();
+    assert_eq!(harness.next_chunk(1), 0);
+}
+
+#[test]
+fn a_quiet_partition_of_a_session_keeps_no_room_from_the_others() {
+    // Responses within a session omit the partition. It must not keep reserving room for a full fetch.
+    let script = vec![Ok(messages(998..1000))];
+    let properties = [("fetch.message.max.bytes", "100000")];
+    let harness = start_with(
+        11,
+        &[Some(0), Some(998)],
+        [(1, script)],
+        &Later::silent_in(1),
+        &properties,
+    );
+    let quiet = &harness.infos[1];
+    assert_eq!(quiet.estimate().bytes(100_000), 100_000);
+    assert_eq!(harness.next_chunk(1), 998);
+    quiet.estimate().update(40_000);
+    let mut offset = 0;
+    while quiet.estimate().bytes(100_000) > 10_000 {
+        assert!(offset < 1000, "500 responses had no effect");
+        assert_eq!(harness.next_chunk(0), offset);
+        offset += 2;
+    }
+}
+
+#[test]
+fn a_full_queue_removes_only_its_partition_from_the_session() {
+    let later: Arc<Later> = Arc::default();
+    let harness = start(11, &[Some(0), Some(0)], [], &later);
+    // The queue of partition 1 is not read and fills up. Partition 0 continues.
+    let mut offset = 0;
+    let is_forgotten = || later.requests().iter().any(|it| !it.forgotten.is_empty());
+    let deadline = Instant::now() + TIMEOUT;
+    while !is_forgotten() {
+        assert!(Instant::now() < deadline, "partition 1 was never left out");
+        assert_eq!(harness.next_chunk(0), offset);
+        offset += 2;
+    }
+    let held = later.await_request(|it| !it.forgotten.is_empty());
+    assert!(held.metadata.is_incremental());
+    assert_eq!(harness.next_chunk(1), 0);
+    // Now there is room, and the partition returns to the same session.
+    later.requests.lock().clear();
+    while !later
+        .requests()
+        .iter()
+        .any(|it| partitions(it).contains(&1))
+    {
+        assert!(Instant::now() < deadline, "partition 1 did not return");
+        harness.next_chunk(0);
+    }
+    let again = later.await_request(|it| partitions(it).contains(&1));
+    assert!(again.metadata.is_incremental());
+}
+
+#[test]
+fn a_full_response_without_a_partition_is_no_failure() {
+    // Kafka 0.8.2.2: `fetch.max.bytes` had no effect.
+    let later: Arc<Later> = Arc::default();
+    later.starved.lock().insert(1);
+    let harness = start(3, &[Some(0), Some(0)], [], &later);
+    for offset in [0, 2, 4] {
+        assert_eq!(harness.next_chunk(0), offset);
+    }
+    assert_eq!(harness.context.stats().snapshot().partition_errors, 0);
+    let first = later.await_request(|_| true);
+    assert_eq!(first.max_bytes, 5000, "fetch.max.bytes");
+    // Partitions without data come before the ones that delivered, so the next response includes them.
+    let turned = later.await_request(|it| partitions(it) == [1, 0]);
+    assert_eq!(turned.metadata, FetchMetadata::default());
+    later.starved.lock().clear();
+    assert_eq!(harness.next_chunk(1), 0);
+}
+
+#[test]
+fn reports_why_a_version_cannot_carry_a_message() {
+    let cases = [
+        (ErrorCode::UnsupportedVersion, "downconversion"),
+        (ErrorCode::UnsupportedCompressionType, "zstd"),
+    ];
+    for (code, part) in cases {
+        let harness = start(3, &[Some(0)], [(0, vec![Err(code)])], &Arc::default());
+        let reason = harness.await_failure(0);
+        assert!(reason.starts_with(&code.to_string()), "{reason}");
+        assert!(reason.contains(part), "{reason}");
+        assert_eq!(harness.next_chunk(0), 0, "it is tried again");
+    }
+}
+
+#[test]
+fn a_partition_that_failed_leaves_the_session_and_returns_to_it() {
+    for code in [
+        ErrorCode::NotLeaderOrFollower,
+        ErrorCode::KafkaStorageError,
+        ErrorCode::ListenerNotFound,
+        ErrorCode::FencedLeaderEpoch,
+        ErrorCode::UnknownLeaderEpoch,
+        ErrorCode::OffsetNotAvailable,
+    ] {
+        let later: Arc<Later> = Arc::default();
+        let script = vec![Ok(messages(0..2)), Err(code)];
+        // Long enough for a request without the partition. Otherwise a new session would start.
+        let properties = [("refresh.leader.backoff.ms", "300")];
+        let start = [Some(0), Some(0)];
+        let harness = start_with(11, &start, [(1, script)], &later, &properties);
+        assert_eq!(harness.next_chunk(1), 0);
+        let mut offset = 0;
+        let failed = TopicPartition::new(TOPIC, 1);
+        while !later
+            .requests()
+            .iter()
+            .any(|it| it.forgotten.contains(&failed))
+        {
+            assert_eq!(harness.next_chunk(0), offset);
+            offset += 2;
+        }
+        assert_eq!(harness.next_chunk(1), 2);
+        let requests = later.requests();
+        let whole = requests.iter().filter(|it| !it.metadata.is_incremental());
+        assert_eq!(whole.count(), 1, "{code}: the session continues");
+    }
+}
+
+#[test]
+fn delivers_a_complete_message_above_the_fetch_size() {
+    // Before Fetch 3, the broker truncated it and the partition stopped.
+    let mut set = MessageSetBuilder::new();
+    set.message(0, None, Some(&[b'x'; 3000])).unwrap();
+    let script = vec![Ok(set.build().unwrap())];
+    let harness = start(11, &[Some(0)], [(0, script)], &Arc::default());
+    let QueueEntry::Messages(chunk) = harness.take(0) else {
+        panic!("no messages");
+    };
+    assert!(chunk.message_set.len() > 3000);
+    assert_eq!(harness.next_chunk(0), 1);
+}
+
+#[test]
+fn a_new_registration_version_starts_a_new_session() {
+    let later: Arc<Later> = Arc::default();
+    let harness = start(11, &[Some(0)], [], &later);
+    let mut offset = 0;
+    assert_eq!(harness.next_chunk(0), offset);
+    // First an older broker, which does not support ApiVersions, then a newer one again.
+    for registration in [1, 5] {
+        later.requests.lock().clear();
+        *harness.cluster.registration.lock() = Some(registration);
+        let failure = vec![Err(ErrorCode::NotLeaderOrFollower)];
+        harness.cluster.scripts.lock().insert(0, failure);
+        let is_of_old = |it: &FetchRequest| it.metadata == FetchMetadata::default();
+        let is_it = |it: &FetchRequest| is_of_old(it) == (registration == 1);
+        let deadline = Instant::now() + TIMEOUT;
+        while !later.requests().last().is_some_and(is_it) {
+            assert!(Instant::now() < deadline, "{registration}");
+            offset += 2;
+            assert_eq!(harness.next_chunk(0), offset, "nothing is lost or repeated");
+        }
+    }
+}
+
+#[test]
+fn an_empty_tail_is_the_end_within_a_session() {
+    // Responses within a session omit unchanged partitions, so an empty one may never come.
+    let later = Later::silent_in(0);
+    let script = vec![Ok(messages(4..7))];
+    let make = |partition, queue, start| {
+        let end = Some(ReadingEnd::new(Some(10)));
+        PartitionTopicInfo::with_end(partition, queue, start, None, end)
+    };
+    let harness = start_with_infos(11, &[Some(4)], [(0, script)], &later, &[], make);
+    harness.await_end();
+    assert_eq!(harness.infos[0].consumed(), Some(10));
+    later.await_request(|request| request.metadata.is_incremental());
+}
+
+#[test]
+fn an_open_transaction_before_the_end_is_not_a_gap() {
+    // A new leader can consider a finished transaction open. Its high watermark is after the end nevertheless.
+    let cluster = Arc::new(ScriptedCluster::default());
+    *cluster.registration.lock() = Some(4);
+    let (of_metadata, of_fetch) = (Arc::clone(&cluster), Arc::clone(&cluster));
+    let broker = FakeBrokerBuilder::default()
+        .respond(|_: ApiVersionsRequest| serving(4))
+        .respond(move |_: MetadataRequest| of_metadata.metadata())
+        .respond(|request: ListOffsetsRequest| {
+            assert_eq!(request.isolation, IsolationLevel::ReadCommitted);
+            ListOffsetsResponse {
+                throttle_time: None,
+                partitions: vec![PartitionOffsets {
+                    topic_partition: TopicPartition::new(TOPIC, 0),
+                    error: None,
+                    timestamp: None,
+                    leader_epoch: None,
+                    offsets: vec![10],
+                }],
+            }
+        })
+        .respond(move |request: FetchRequest| {
+            let requested = &request.partitions[0];
+            of_fetch.requested.lock().push((0, requested.fetch_offset));
+            let header = PartitionHeader {
+                high_watermark: Some(12),
+                last_stable_offset: Some(4),
+                ..PartitionHeader::default()
+            };
+            FetchResponse {
+                partitions: vec![FetchedPartition {
+                    topic_partition: requested.topic_partition.clone(),
+                    header,
+                    message_set: MessageSet::default(),
+                }],
+                ..FetchResponse::default()
+            }
+        })
+        .start();
+    cluster.brokers.lock().push(broker.as_broker(0));
+    let make = |partition, queue, start| {
+        let end = Some(ReadingEnd::new(None));
+        PartitionTopicInfo::with_end(partition, queue, start, None, end)
+    };
+    let properties = [("isolation.level", "read_committed")];
+    let start = [Some(4)];
+    let harness =
+        FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
+    harness.await_end();
+    assert_eq!(harness.infos[0].consumed(), Some(4));
+    assert!(harness.infos[0].ending().unread_reason().is_some());
+}
+
+#[test]
+fn reports_the_begin_and_end_of_missing_versions_once() {
+    // A broker that no longer supports the old requests must not cause a report per attempt.
+    let cluster = Arc::new(ScriptedCluster::default());
+    *cluster.registration.lock() = Some(4);
+    cluster.scripts.lock().insert(0, vec![Ok(messages(0..2))]);
+    let questions = Arc::new(AtomicUsize::new(0));
+    let requested = Arc::clone(&questions);
+    let broker = scripted(&cluster)
+        .respond(move |_: ApiVersionsRequest| {
+            let mut response = serving(11);
+            if requested.fetch_add(1, Ordering::Relaxed) < 10 {
+                let fetch = response.api_versions.first_mut().unwrap();
+                (fetch.min_version, fetch.max_version) = (12, 18);
+            }
+            response
+        })
+        .start();
+    cluster.brokers.lock().push(broker.as_broker(0));
+    let properties = [("refresh.leader.backoff.ms", "10")];
+    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &properties);
+    assert_eq!(harness.next_chunk(0), 0);
+    assert!(questions.load(Ordering::Relaxed) > 10);
+    let text = "supports Fetch v12-v18, this client supports v0-v11";
+    let mut events = Vec::new();
+    let is_found = |event: &&Event| matches!(event, Event::FetchingFrom { .. });
+    while !events.last().is_some_and(|it| is_found(&it)) || events.len() < 3 {
+        // The first `FetchingFrom` is omitted if the failure comes first.
+        match harness.events.next_timeout(Duration::from_millis(500)) {
+            Some(event) => events.push(event),
+            None => break,
+        }
+    }
+    let (found, failed): (Vec<_>, Vec<_>) = events.iter().partition(is_found);
+    assert!(matches!(found.len(), 1 | 2), "{events:?}");
+    match &failed[..] {
+        [Event::FetchFailed { reason, .. }] => assert!(reason.ends_with(text), "{reason}"),
+        other => panic!("{other:?}"),
+    }
+}
+
 /// The state of a later broker, with a single fetch session.
 #[derive(Default)]
 pub(super) struct Later {
@@ -36,7 +324,7 @@ fn start(
     starts: &[Option<i64>],
     scripts: impl IntoIterator<Item = (i32, Script)>,
     later: &Arc<Later>,
-) -> Bench {
+) -> FetchHarness {
     start_with(most, starts, scripts, later, &[])
 }
 
@@ -46,7 +334,7 @@ fn start_with(
     scripts: impl IntoIterator<Item = (i32, Script)>,
     later: &Arc<Later>,
     properties: &[(&str, &str)],
-) -> Bench {
+) -> FetchHarness {
     start_with_infos(
         most,
         starts,
@@ -64,8 +352,8 @@ fn start_with_infos(
     later: &Arc<Later>,
     properties: &[(&str, &str)],
     make: impl Fn(TopicPartition, Arc<ChunkQueue>, Option<i64>) -> Arc<PartitionTopicInfo>,
-) -> Bench {
-    let cluster = Arc::new(Cluster::default());
+) -> FetchHarness {
+    let cluster = Arc::new(ScriptedCluster::default());
     cluster.scripts.lock().extend(scripts);
     cluster.silent.lock().extend(&later.silent);
     *cluster.registration.lock() = Some(4);
@@ -77,15 +365,15 @@ fn start_with_infos(
     cluster.brokers.lock().push(broker.as_broker(0));
     let limits = [("fetch.max.bytes", "5000"), ("fetch.wait.max.ms", "5")];
     let properties = [&limits[..], properties].concat();
-    Bench::start_with_infos(cluster, vec![broker], starts, &properties, None, make)
+    FetchHarness::start_with_infos(cluster, vec![broker], starts, &properties, None, make)
 }
 
 /// Starts a later broker without messages, which responds to ListOffsets with `respond`.
 pub(super) fn start_responding(
     later: &Arc<Later>,
     respond: impl Fn(ListOffsetsRequest) -> ListOffsetsResponse + Send + Sync + 'static,
-) -> Bench {
-    let cluster = Arc::new(Cluster::default());
+) -> FetchHarness {
+    let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(4);
     cluster.silent.lock().push(0);
     let (of_fetch, later) = (Arc::clone(&cluster), Arc::clone(later));
@@ -95,7 +383,7 @@ pub(super) fn start_responding(
         .respond(respond)
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    Bench::start_on(cluster, vec![broker], &[Some(0)], &[])
+    FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[])
 }
 
 pub(super) fn serving(most: i16) -> ApiVersionsResponse {
@@ -117,7 +405,7 @@ pub(super) fn serving(most: i16) -> ApiVersionsResponse {
 
 impl Later {
     /// Responds like brokers from 1.1 on: within a session, only with partitions that have changed.
-    fn fetch(&self, cluster: &Cluster, request: FetchRequest) -> FetchResponse {
+    fn fetch(&self, cluster: &ScriptedCluster, request: FetchRequest) -> FetchResponse {
         let is_incremental = request.metadata.is_incremental();
         let mut session = self.session.lock();
         if !is_incremental {
@@ -141,9 +429,9 @@ impl Later {
         self.requests.lock().push(request);
         let starved = self.starved.lock();
         let mut response = cluster.fetch(&all);
-        for answer in &mut response.partitions {
-            if starved.contains(&answer.topic_partition.partition()) {
-                answer.message_set = MessageSet::default();
+        for response in &mut response.partitions {
+            if starved.contains(&response.topic_partition.partition()) {
+                response.message_set = MessageSet::default();
             }
         }
         if is_incremental {
@@ -161,7 +449,7 @@ impl Later {
 
     /// Waits for a request for which `is_it` returns `true`.
     fn await_request(&self, is_it: impl Fn(&FetchRequest) -> bool) -> FetchRequest {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
             if let Some(request) = self.requests().into_iter().find(&is_it) {
                 return request;
@@ -175,291 +463,4 @@ impl Later {
 fn partitions(request: &FetchRequest) -> Vec<i32> {
     let wanted = request.partitions.iter();
     wanted.map(|it| it.topic_partition.partition()).collect()
-}
-
-#[test]
-fn within_a_session_a_partition_without_news_has_not_failed() {
-    let later = Later::silent_in(1);
-    let bench = start(11, &[Some(0), Some(0)], [], &later);
-    for offset in [0, 2, 4, 6] {
-        assert_eq!(bench.next_chunk(0), offset);
-    }
-    // Partition 1 was requested once, and its leader was not looked up again.
-    let whole: Vec<_> = later
-        .requests()
-        .into_iter()
-        .filter(|it| partitions(it).contains(&1))
-        .collect();
-    assert_eq!(whole.len(), 1);
-    assert_eq!(bench.context.stats.snapshot().partition_errors, 0);
-    bench.cluster.silent.lock().clear();
-    assert_eq!(bench.next_chunk(1), 0);
-}
-
-#[test]
-fn a_quiet_partition_of_a_session_keeps_no_room_from_the_others() {
-    // Responses within a session omit the partition. It must not keep reserving room for a full fetch.
-    let script = vec![Ok(messages(998..1000))];
-    let properties = [("fetch.message.max.bytes", "100000")];
-    let bench = start_with(
-        11,
-        &[Some(0), Some(998)],
-        [(1, script)],
-        &Later::silent_in(1),
-        &properties,
-    );
-    let quiet = &bench.infos[1];
-    assert_eq!(quiet.expected_bytes(100_000), 100_000);
-    assert_eq!(bench.next_chunk(1), 998);
-    quiet.note_response(40_000);
-    let mut offset = 0;
-    while quiet.expected_bytes(100_000) > 10_000 {
-        assert!(offset < 1000, "500 responses had no effect");
-        assert_eq!(bench.next_chunk(0), offset);
-        offset += 2;
-    }
-}
-
-#[test]
-fn a_full_queue_removes_only_its_partition_from_the_session() {
-    let later: Arc<Later> = Arc::default();
-    let bench = start(11, &[Some(0), Some(0)], [], &later);
-    // The queue of partition 1 is not read and fills up. Partition 0 continues.
-    let mut offset = 0;
-    let is_forgotten = || later.requests().iter().any(|it| !it.forgotten.is_empty());
-    let deadline = Instant::now() + PATIENCE;
-    while !is_forgotten() {
-        assert!(Instant::now() < deadline, "partition 1 was never left out");
-        assert_eq!(bench.next_chunk(0), offset);
-        offset += 2;
-    }
-    let held = later.await_request(|it| !it.forgotten.is_empty());
-    assert!(held.metadata.is_incremental());
-    assert_eq!(bench.next_chunk(1), 0);
-    // Now there is room, and the partition returns to the same session.
-    later.requests.lock().clear();
-    while !later
-        .requests()
-        .iter()
-        .any(|it| partitions(it).contains(&1))
-    {
-        assert!(Instant::now() < deadline, "partition 1 did not return");
-        bench.next_chunk(0);
-    }
-    let again = later.await_request(|it| partitions(it).contains(&1));
-    assert!(again.metadata.is_incremental());
-}
-
-#[test]
-fn a_full_response_without_a_partition_is_no_failure() {
-    // Kafka 0.8.2.2: `fetch.max.bytes` had no effect.
-    let later: Arc<Later> = Arc::default();
-    later.starved.lock().insert(1);
-    let bench = start(3, &[Some(0), Some(0)], [], &later);
-    for offset in [0, 2, 4] {
-        assert_eq!(bench.next_chunk(0), offset);
-    }
-    assert_eq!(bench.context.stats.snapshot().partition_errors, 0);
-    let first = later.await_request(|_| true);
-    assert_eq!(first.max_bytes, 5000, "fetch.max.bytes");
-    // Partitions without data come before the ones that delivered, so the next response includes them.
-    let turned = later.await_request(|it| partitions(it) == [1, 0]);
-    assert_eq!(turned.metadata, FetchMetadata::default());
-    later.starved.lock().clear();
-    assert_eq!(bench.next_chunk(1), 0);
-}
-
-#[test]
-fn reports_why_a_version_cannot_carry_a_message() {
-    let cases = [
-        (ErrorCode::UnsupportedVersion, "downconversion"),
-        (ErrorCode::UnsupportedCompressionType, "zstd"),
-    ];
-    for (code, part) in cases {
-        let bench = start(3, &[Some(0)], [(0, vec![Err(code)])], &Arc::default());
-        let reason = bench.await_failure(0);
-        assert!(reason.starts_with(&code.to_string()), "{reason}");
-        assert!(reason.contains(part), "{reason}");
-        assert_eq!(bench.next_chunk(0), 0, "it is tried again");
-    }
-}
-
-#[test]
-fn a_partition_that_failed_leaves_the_session_and_returns_to_it() {
-    for code in [
-        ErrorCode::NotLeaderOrFollower,
-        ErrorCode::KafkaStorageError,
-        ErrorCode::ListenerNotFound,
-        ErrorCode::FencedLeaderEpoch,
-        ErrorCode::UnknownLeaderEpoch,
-        ErrorCode::OffsetNotAvailable,
-    ] {
-        let later: Arc<Later> = Arc::default();
-        let script = vec![Ok(messages(0..2)), Err(code)];
-        // Long enough for a request without the partition. Otherwise a new session would start.
-        let properties = [("refresh.leader.backoff.ms", "300")];
-        let start = [Some(0), Some(0)];
-        let bench = start_with(11, &start, [(1, script)], &later, &properties);
-        assert_eq!(bench.next_chunk(1), 0);
-        let mut offset = 0;
-        let failed = TopicPartition::new(TOPIC, 1);
-        while !later
-            .requests()
-            .iter()
-            .any(|it| it.forgotten.contains(&failed))
-        {
-            assert_eq!(bench.next_chunk(0), offset);
-            offset += 2;
-        }
-        assert_eq!(bench.next_chunk(1), 2);
-        let requests = later.requests();
-        let whole = requests.iter().filter(|it| !it.metadata.is_incremental());
-        assert_eq!(whole.count(), 1, "{code}: the session continues");
-    }
-}
-
-#[test]
-fn delivers_a_complete_message_above_the_fetch_size() {
-    // Before Fetch 3, the broker truncated it and the partition stopped.
-    let mut set = MessageSetBuilder::new();
-    set.message(0, None, Some(&[b'x'; 3000])).unwrap();
-    let script = vec![Ok(set.build().unwrap())];
-    let bench = start(11, &[Some(0)], [(0, script)], &Arc::default());
-    let QueueEntry::Messages(chunk) = bench.take(0) else {
-        panic!("no messages");
-    };
-    assert!(chunk.message_set.len() > 3000);
-    assert_eq!(bench.next_chunk(0), 1);
-}
-
-#[test]
-fn a_new_registration_version_starts_a_new_session() {
-    let later: Arc<Later> = Arc::default();
-    let bench = start(11, &[Some(0)], [], &later);
-    let mut offset = 0;
-    assert_eq!(bench.next_chunk(0), offset);
-    // First an older broker, which does not support ApiVersions, then a newer one again.
-    for registration in [1, 5] {
-        later.requests.lock().clear();
-        *bench.cluster.registration.lock() = Some(registration);
-        let failure = vec![Err(ErrorCode::NotLeaderOrFollower)];
-        bench.cluster.scripts.lock().insert(0, failure);
-        let is_of_old = |it: &FetchRequest| it.metadata == FetchMetadata::default();
-        let is_it = |it: &FetchRequest| is_of_old(it) == (registration == 1);
-        let deadline = Instant::now() + PATIENCE;
-        while !later.requests().last().is_some_and(is_it) {
-            assert!(Instant::now() < deadline, "{registration}");
-            offset += 2;
-            assert_eq!(bench.next_chunk(0), offset, "nothing is lost or repeated");
-        }
-    }
-}
-
-#[test]
-fn an_empty_tail_is_the_end_within_a_session() {
-    // Responses within a session omit unchanged partitions, so an empty one may never come.
-    let later = Later::silent_in(0);
-    let script = vec![Ok(messages(4..7))];
-    let make = |partition, queue, start| {
-        let end = Some(ReadingEnd::new(Some(10)));
-        PartitionTopicInfo::with_end(partition, queue, start, None, end)
-    };
-    let bench = start_with_infos(11, &[Some(4)], [(0, script)], &later, &[], make);
-    bench.await_end();
-    assert_eq!(bench.infos[0].consumed(), Some(10));
-    later.await_request(|request| request.metadata.is_incremental());
-}
-
-#[test]
-fn an_open_transaction_before_the_end_is_not_a_gap() {
-    // A new leader can consider a finished transaction open. Its high watermark is after the end nevertheless.
-    let cluster = Arc::new(Cluster::default());
-    *cluster.registration.lock() = Some(4);
-    let (of_metadata, of_fetch) = (Arc::clone(&cluster), Arc::clone(&cluster));
-    let broker = FakeBrokerBuilder::default()
-        .respond(|_: ApiVersionsRequest| serving(4))
-        .respond(move |_: MetadataRequest| of_metadata.metadata())
-        .respond(|request: ListOffsetsRequest| {
-            assert_eq!(request.isolation, IsolationLevel::ReadCommitted);
-            ListOffsetsResponse {
-                throttle_time: None,
-                partitions: vec![PartitionOffsets {
-                    topic_partition: TopicPartition::new(TOPIC, 0),
-                    error: None,
-                    timestamp: None,
-                    leader_epoch: None,
-                    offsets: vec![10],
-                }],
-            }
-        })
-        .respond(move |request: FetchRequest| {
-            let asked = &request.partitions[0];
-            of_fetch.asked.lock().push((0, asked.fetch_offset));
-            let header = PartitionHeader {
-                high_watermark: Some(12),
-                last_stable_offset: Some(4),
-                ..PartitionHeader::default()
-            };
-            FetchResponse {
-                partitions: vec![FetchedPartition {
-                    topic_partition: asked.topic_partition.clone(),
-                    header,
-                    message_set: MessageSet::default(),
-                }],
-                ..FetchResponse::default()
-            }
-        })
-        .start();
-    cluster.brokers.lock().push(broker.as_broker(0));
-    let make = |partition, queue, start| {
-        let end = Some(ReadingEnd::new(None));
-        PartitionTopicInfo::with_end(partition, queue, start, None, end)
-    };
-    let properties = [("isolation.level", "read_committed")];
-    let start = [Some(4)];
-    let bench = Bench::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
-    bench.await_end();
-    assert_eq!(bench.infos[0].consumed(), Some(4));
-    assert!(bench.infos[0].unread_reason().is_some());
-}
-
-#[test]
-fn reports_the_begin_and_end_of_missing_versions_once() {
-    // A broker that no longer supports the old requests must not cause a report per attempt.
-    let cluster = Arc::new(Cluster::default());
-    *cluster.registration.lock() = Some(4);
-    cluster.scripts.lock().insert(0, vec![Ok(messages(0..2))]);
-    let questions = Arc::new(AtomicUsize::new(0));
-    let asked = Arc::clone(&questions);
-    let broker = scripted(&cluster)
-        .respond(move |_: ApiVersionsRequest| {
-            let mut answer = serving(11);
-            if asked.fetch_add(1, Ordering::Relaxed) < 10 {
-                let fetch = answer.api_versions.first_mut().unwrap();
-                (fetch.min_version, fetch.max_version) = (12, 18);
-            }
-            answer
-        })
-        .start();
-    cluster.brokers.lock().push(broker.as_broker(0));
-    let properties = [("refresh.leader.backoff.ms", "10")];
-    let bench = Bench::start_on(cluster, vec![broker], &[Some(0)], &properties);
-    assert_eq!(bench.next_chunk(0), 0);
-    assert!(questions.load(Ordering::Relaxed) > 10);
-    let text = "supports Fetch v12-v18, this client supports v0-v11";
-    let mut events = Vec::new();
-    let is_found = |event: &&Event| matches!(event, Event::FetchingFrom { .. });
-    while !events.last().is_some_and(|it| is_found(&it)) || events.len() < 3 {
-        // The first `FetchingFrom` is omitted if the failure comes first.
-        match bench.events.next_timeout(Duration::from_millis(500)) {
-            Some(event) => events.push(event),
-            None => break,
-        }
-    }
-    let (found, failed): (Vec<_>, Vec<_>) = events.iter().partition(is_found);
-    assert!(matches!(found.len(), 1 | 2), "{events:?}");
-    match &failed[..] {
-        [Event::FetchFailed { reason, .. }] => assert!(reason.ends_with(text), "{reason}"),
-        other => panic!("{other:?}"),
-    }
 }

@@ -15,28 +15,21 @@ fn large(offset: i64) -> MessageSet {
 }
 
 /// Responds to a fetch. Partition 1 gets a short message every millisecond.
-fn response_to(request: &FetchRequest, started: Instant) -> FetchResponse {
+fn respond(request: &FetchRequest, started: Instant) -> FetchResponse {
     let end = i64::try_from(started.elapsed().as_millis()).unwrap();
     let mut is_empty = true;
-    let answers = request.partitions.iter().map(|asked| {
-        let from = asked.fetch_offset;
-        let (set, high_watermark) = match asked.topic_partition.partition() {
+    let responses = request.partitions.iter().map(|requested| {
+        let from = requested.fetch_offset;
+        let (set, high_watermark) = match requested.topic_partition.partition() {
             // One message may be larger than the request allows, if nothing else is sent.
             0 if is_empty => (large(from), i64::MAX),
             0 => (MessageSet::default(), i64::MAX),
             _ => (messages(from..end.max(from)), end.max(from)),
         };
         is_empty &= set.is_empty();
-        FetchedPartition {
-            topic_partition: asked.topic_partition.clone(),
-            header: PartitionHeader {
-                high_watermark: Some(high_watermark),
-                ..PartitionHeader::default()
-            },
-            message_set: set,
-        }
+        response_to(requested, high_watermark, set)
     });
-    let partitions = answers.collect();
+    let partitions = responses.collect();
     if is_empty {
         std::thread::sleep(request.max_wait);
     }
@@ -50,14 +43,14 @@ fn response_to(request: &FetchRequest, started: Instant) -> FetchResponse {
 fn serves_a_partition_with_large_messages_as_often_as_others() {
     // Short message sets must not always take the room first.
     for brokers in [1, 2] {
-        let cluster = Arc::new(Cluster::default());
+        let cluster = Arc::new(ScriptedCluster::default());
         *cluster.registration.lock() = Some(4);
         let started = Instant::now();
         let brokers: Vec<FakeBroker> = (0..brokers)
             .map(|_| {
                 scripted(&cluster)
                     .respond(|_: ApiVersionsRequest| serving(4))
-                    .respond(move |request: FetchRequest| response_to(&request, started))
+                    .respond(move |request: FetchRequest| respond(&request, started))
                     .start()
             })
             .collect();
@@ -68,11 +61,12 @@ fn serves_a_partition_with_large_messages_as_often_as_others() {
         let size = ROOM.to_string();
         let properties = [("fetch.message.max.bytes", size.as_str())];
         let starts = [Some(0), Some(0)];
-        let bench = Bench::start_on_queue(cluster, brokers, &starts, &properties, Some(ROOM));
+        let harness =
+            FetchHarness::start_on_queue(cluster, brokers, &starts, &properties, Some(ROOM));
         let mut overtaken = 0;
         for _ in 0..20 {
             let mut others = 0;
-            while let QueueEntry::Messages(chunk) = bench.take(0) {
+            while let QueueEntry::Messages(chunk) = harness.take(0) {
                 // The message takes room while the application processes it.
                 std::thread::sleep(Duration::from_millis(1));
                 if chunk.info.topic_partition().partition() == 0 {
