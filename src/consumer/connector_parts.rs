@@ -120,6 +120,7 @@ impl ConnectorParts {
             created: BTreeMap::new(),
             renewed: BTreeSet::new(),
             found: Vec::new(),
+            earlier: None,
         }
     }
 

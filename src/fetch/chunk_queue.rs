@@ -71,6 +71,7 @@ struct QueueState {
     closed: bool,
     nudged: bool,
     finished: bool,
+    awaited: Vec<TopicPartition>,
     /// When the drop of the stream was last reported.
     dropped: Option<Instant>,
     /// Fetchers to notify when there is room.
@@ -260,6 +261,16 @@ impl ChunkQueue {
 
     pub(crate) fn is_finished(&self) -> bool {
         self.state.lock().finished
+    }
+
+    /// Sets the partitions of members that may have crashed. The stream does not end while there are any.
+    pub(crate) fn set_awaited(&self, partitions: Vec<TopicPartition>) {
+        self.state.lock().awaited = partitions;
+        self.nudge();
+    }
+
+    pub(crate) fn awaited(&self) -> Vec<TopicPartition> {
+        self.state.lock().awaited.clone()
     }
 
     /// Records that the drop of the stream was reported at `at`.

@@ -1,6 +1,7 @@
 //! A member of a group, and one attempt to rebalance.
 
 mod assigning;
+mod ending;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::Successor;
 use crate::group::delivery::{Delivery, ThreadPartition};
+use crate::group::member::ending::EarlierMembers;
 use crate::thread::StopSignal;
 use crate::zk::ZkClient;
 
@@ -44,6 +46,8 @@ pub(crate) struct Member {
     pub(crate) renewed: BTreeSet<String>,
     /// Problems that the last assignment found. Each is reported once, not by every rebalance.
     pub(crate) found: Vec<Event>,
+    /// `None` before the first attempt, and without `stop.at.end`.
+    pub(crate) earlier: Option<EarlierMembers>,
 }
 
 /// The result of a successful attempt to rebalance.
@@ -63,19 +67,24 @@ impl Member {
         let session = self.zk.session_id().ok_or(Error::SessionExpired)?;
         self.ensure_registered()?;
         let members = self.group.watch_members()?;
+        self.record_earlier_members(&members);
         if self.brokers.is_empty()? && self.brokers.watch()? {
             return Ok(Rebalanced::NoBrokers);
         }
         let assignment = self.assign(&members)?;
+        self.end_renewed_topics();
+        self.check_partitions(&assignment)?;
         let mine = assignment.of_member(&self.id);
         if self.owns_already(&mine, session)? {
+            self.await_earlier_members(&assignment);
             self.settle_renewed();
             return Ok(Rebalanced::Unchanged);
         }
-        self.end_renewed_topics();
         self.delivery.revoke()?;
         self.release_claimed()?;
         self.claim(&mine)?;
+        // Before the revocation, this could end a stream that is about to get more partitions.
+        self.await_earlier_members(&assignment);
         self.delivery
             .start(&mine, Some(session), &self.renewed)
             .inspect_err(|_| self.delivery.lose())?;

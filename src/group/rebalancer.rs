@@ -390,11 +390,14 @@ impl Rebalancer {
         if self.member.unusable_topics().next().is_some() {
             pause = pause.min(self.context.config.rebalance_backoff());
         }
-        self.next_check = Instant::now() + pause;
+        let next = Instant::now() + pause;
+        let expiry = self.member.earlier_members_expiry();
+        self.next_check = expiry.map_or(next, |expiry| expiry.min(next));
     }
 
     /// Checks that the member's nodes still exist, because another process may have deleted them.
     fn check(&mut self) {
+        self.member.trust_earlier_members();
         self.schedule_check();
         match self.member.first_missing_node() {
             Ok(None) => {}

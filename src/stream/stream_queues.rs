@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use crate::cluster::TopicPartition;
 use crate::config::{ConsumedOn, ConsumerConfig};
 use crate::coordination::ConsumerThreadId;
 use crate::fetch::ChunkQueue;
@@ -64,6 +65,14 @@ impl StreamQueues {
                 .map_or(Some(queue), |(_, other)| Some(other))
         } else {
             Some(queue)
+        }
+    }
+
+    /// Keeps the streams open that could get these partitions, with `stop.at.end`.
+    pub(crate) fn set_awaited(&self, partitions: &[TopicPartition]) {
+        for ((topic, _), queue) in &self.by_thread {
+            let is_served = |of: &&TopicPartition| topic.as_ref().is_none_or(|it| it == of.topic());
+            queue.set_awaited(partitions.iter().filter(is_served).cloned().collect());
         }
     }
 

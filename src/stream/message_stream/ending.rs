@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::cluster::TopicPartition;
 use crate::error::StreamError;
 use crate::fetch::PartitionTopicInfo;
 use crate::stream::message_stream::{MessageStream, StreamParts};
@@ -32,7 +33,8 @@ impl MessageStream {
             return true;
         }
         let owned = self.parts.committer.owned();
-        if !self.has_all() || self.queue.in_flight().is_any(&[]) {
+        if !self.has_all() || self.queue.in_flight().is_any(&[]) || !self.queue.awaited().is_empty()
+        {
             return false;
         }
         self.queue.set_finished(true);
@@ -71,6 +73,10 @@ impl MessageStream {
         let owned = self.parts.committer.owned();
         let infos = owned.last_of(&self.queue);
         let mut unread: Vec<StreamError> = infos.filter_map(incomplete).collect();
+        // A stream that has ended by itself awaits nothing.
+        if !self.queue.is_finished() {
+            unread.extend(self.queue.awaited().into_iter().map(unassigned));
+        }
         unread.reverse();
         unread
     }
@@ -83,4 +89,13 @@ fn incomplete(info: &Arc<PartitionTopicInfo>) -> Option<StreamError> {
         position: info.consumed(),
         end: info.ending().offset(),
     })
+}
+
+fn unassigned(topic_partition: TopicPartition) -> StreamError {
+    StreamError::Incomplete {
+        reason: String::from("the consumer was shut down, and the owner may have crashed"),
+        topic_partition,
+        position: None,
+        end: None,
+    }
 }

@@ -1,6 +1,8 @@
 //! Streams that end where the logs end, with `stop.at.end`.
 
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use std::time::Duration;
+
+use kafka_zk_consumer::embedded::{CreateMode, EmbeddedCluster, LocalSession};
 use kafka_zk_consumer::{
     AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream, StreamError,
     TopicFilter, TopicPartition,
@@ -257,4 +259,70 @@ fn reads_chosen_partitions_to_their_ends() {
     }
     let session = cluster.zookeeper().local_session();
     assert!(session.exists("/consumers/g/owners").unwrap().is_none());
+}
+
+/// Registers a member that sorts first and reads nothing.
+fn earlier_member(cluster: &EmbeddedCluster) -> LocalSession {
+    let session = cluster.zookeeper().local_session();
+    let node = br#"{"version":1,"subscription":{"orders":1},"pattern":"static","timestamp":"1"}"#;
+    session
+        .create_with_parents(&id_path("a"), node, CreateMode::Ephemeral)
+        .unwrap();
+    session
+}
+
+/// Configures a member that waits a minute for earlier members.
+fn patient(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    config(cluster, "g")
+        .consumer_id("b")
+        .zookeeper_session_timeout(Duration::from_secs(60))
+}
+
+#[test]
+fn job_reads_the_share_of_a_crashed_member() {
+    for partitions in [1, 2] {
+        let cluster = cluster_with_orders(partitions, 10);
+        let crashed = earlier_member(&cluster);
+        let streams = streams(&connect(patient(&cluster)), "orders", 1);
+        crashed.abandon(Duration::from_secs(1));
+        assert_eq!(read_all(streams).values("orders", 0), values(0, 0..10));
+    }
+}
+
+#[test]
+fn job_ends_without_the_share_of_a_live_member() {
+    let cluster = cluster_with_orders(2, 10);
+    let _alive = earlier_member(&cluster);
+    let connector = connect(config(&cluster, "g").consumer_id("b"));
+    let job = read_all(streams(&connector, "orders", 1));
+    assert_eq!(job.all_values(), values(1, 0..10));
+}
+
+#[test]
+fn shutdown_makes_an_awaited_share_incomplete() {
+    let cluster = cluster_with_orders(1, 10);
+    let _crashed = earlier_member(&cluster);
+    let connector = connect(patient(&cluster));
+    let mut stream = connector.create_message_stream("orders").unwrap();
+    connector.shutdown();
+    let text = stream.next().unwrap().unwrap_err().to_string();
+    assert!(text.ends_with("the owner may have crashed"), "{text}");
+}
+
+#[test]
+fn unusable_topic_node_fails_only_new_jobs() {
+    for content in ["x", r#"{"partitions":{}}"#] {
+        let cluster = cluster_with_orders(1, 10);
+        let running = connect(config(&cluster, "g"));
+        let mut stream = running.create_message_stream("orders").unwrap();
+        stream.peek().unwrap();
+        let path = "/brokers/topics/orders";
+        cluster.shell().put(path, content).unwrap();
+        wait_for_failed_attempt(&running.events());
+        assert_eq!(read_all(vec![stream]).all_values(), values(0, 0..10));
+
+        let new = connect(config(&cluster, "h"));
+        let text = new.create_message_stream("orders").unwrap_err().chain();
+        assert!(text.contains(path), "{text}");
+    }
 }
