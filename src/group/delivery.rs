@@ -80,6 +80,7 @@ impl Delivery {
     /// partitions yet, because the owner nodes still exist. Fails at a shutdown, or if the session is lost.
     pub(crate) fn revoke(&self) -> Result<(), Error> {
         self.stop(PartitionTopicInfo::drain);
+        self.committer.reset_recreated(&self.stop);
         self.await_consumption(|| self.stop.is_stopped());
         if self.stop.is_stopped() {
             return Err(Error::Closed);

@@ -20,6 +20,9 @@ use crate::group::member::ending::EarlierMembers;
 use crate::thread::StopSignal;
 use crate::zk::ZkClient;
 
+/// Maximum number of deleted topics to remember. Any number of them can pass a filter over time.
+const MAX_MISSING_TOPICS: usize = 10_000;
+
 /// A member of a group, with everything that a rebalance needs.
 ///
 /// Used by the thread that creates the streams, and then by the thread `rebalance`.
@@ -121,11 +124,13 @@ impl Member {
 
     /// Forgets the renewed topics after an assignment.
     ///
-    /// Keeps missing topics that the member reads by name, because they may be created again.
+    /// Keeps missing topics, because they may be created again.
     fn settle_renewed(&mut self) {
-        let (created, passing) = (&self.created, &self.passing);
         self.renewed
-            .retain(|topic| !created.contains_key(topic) && passing.contains(topic));
+            .retain(|topic| !self.created.contains_key(topic));
+        while self.renewed.len() > MAX_MISSING_TOPICS {
+            self.renewed.pop_first();
+        }
     }
 
     /// Returns the first owner node of this member that is missing or names another thread.

@@ -117,6 +117,18 @@ impl Committer {
         *self.owned.lock() = Arc::new(owned);
     }
 
+    /// Stores offset 0 for owned partitions whose topic was created again.
+    ///
+    /// A commit may have stored an offset of the deleted topic since then, which would skip new messages.
+    pub(crate) fn reset_recreated(&self, stop: &StopSignal) {
+        let owned = self.owned();
+        if !owned.to_reset().is_empty() {
+            let attempts = self.context.config.commit_attempts();
+            let outcome = self.commit_consumed(attempts, stop, OwnedPartitions::to_reset);
+            self.report(&owned, outcome);
+        }
+    }
+
     /// Commits, and releases all partitions even if that fails.
     pub(crate) fn commit_and_withdraw(&self, attempts: u32, stop: &StopSignal) {
         let owned = self.owned();

@@ -78,6 +78,11 @@ impl OwnedPartitions {
         to_commit(self.infos_of(queue))
     }
 
+    /// As [`to_commit`](Self::to_commit), for partitions whose topic was created again.
+    pub(crate) fn to_reset(&self) -> Vec<(TopicPartition, i64)> {
+        to_commit(self.infos().filter(|info| info.commits().is_deleted()))
+    }
+
     /// Checks whether the application may commit `offset`. Before the first assignment, it may commit any.
     pub(crate) fn allow_commit(
         &self,

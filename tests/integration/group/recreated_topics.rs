@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{
-    AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Event, OffsetsStorage,
+    AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Event, OffsetsStorage, TopicFilter,
 };
 
 use crate::members::*;
@@ -70,6 +70,40 @@ fn late_member_continues_after_others_in_a_recreated_topic() {
         reading.values("orders", 1).contains(&last)
     });
     assert!(!late_reading.seen()[&1].contains(&numbered(1, 100)));
+}
+
+#[test]
+fn manual_commit_does_not_apply_to_a_recreated_topic() {
+    let cluster = cluster_with_orders(1, 20);
+    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    // With a filter, the rebalance starts after a pause, so the commit comes first.
+    let filter = TopicFilter::whitelist("orders").unwrap();
+    let mut stream = connector.create_message_stream(filter).unwrap();
+    assert_eq!(take(&mut stream, 20), values(0, 0..20));
+    recreate(&cluster);
+    stream.commit().unwrap();
+    produce_numbers(&cluster, "orders", 2, 100..130);
+    wait_until(LIMIT, "the new partitions", || {
+        connector.owned_partitions().len() == 2
+    });
+    read_all(&Reader::start(vec![stream]));
+}
+
+#[test]
+fn filter_notices_a_recreated_topic_with_offsets_in_kafka() {
+    let cluster = cluster();
+    let settings = by(OffsetsStorage::Kafka, &cluster);
+    store_offsets(settings.clone());
+    let connector = connect(settings);
+    let filter = TopicFilter::whitelist("orders").unwrap();
+    let reading = Reader::start(vec![connector.create_message_stream(filter).unwrap()]);
+    cluster.delete_topic("orders").unwrap();
+    wait_until(LIMIT, "the release of the partitions", || {
+        connector.owned_partitions().is_empty()
+    });
+    cluster.create_topic("orders", 2, 1).unwrap();
+    produce_numbers(&cluster, "orders", 2, 100..130);
+    read_all(&reading);
 }
 
 /// `orders` with 50 messages in each of two partitions.
