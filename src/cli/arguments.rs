@@ -48,7 +48,7 @@ const BEGIN: &str = "";
 const EXIT_STATUS: &str = "\
 Exit status:
   0    ended by a limit, the end, a timeout, a signal or a closed pipe
-  1    failed; standard error has the reason
+  1    failed, or a timeout or a signal cut --exit-at-end short
   2    unusable command line or configuration
   129  ended immediately by SIGHUP
   130  ended immediately by SIGINT: the second one, or before the connection
@@ -223,7 +223,8 @@ pub(crate) struct ConsumeArguments {
 
     /// End where the partitions ended at the start
     ///
-    /// -v reports how far each partition was read. A topic that does not exist is an error.
+    /// -v reports how far each partition was read. A topic that does not exist is an error, and so is a timeout or a
+    /// signal before the end.
     #[arg(long)]
     pub(crate) exit_at_end: bool,
 

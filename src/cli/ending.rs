@@ -77,7 +77,11 @@ impl Ending {
     }
 
     pub(crate) fn is_due(&self) -> bool {
-        self.due.load(Ordering::Relaxed) || self.interrupted.load(Ordering::Relaxed)
+        self.due.load(Ordering::Relaxed) || self.is_interrupted()
+    }
+
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.interrupted.load(Ordering::Relaxed)
     }
 
     /// Returns the failure of the run. Later calls return `Ok`.

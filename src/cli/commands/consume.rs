@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::io;
 use std::io::{IsTerminal, Stdout};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_zk_consumer::{
     BatchLimits, ConsumerConnector, Message, MessageStream, OnBadMessage, StreamError, TopicFilter,
@@ -34,6 +35,9 @@ struct Consumption<'a> {
     stop_at_end: bool,
     /// One line for each partition that was not read to its end.
     incomplete: Mutex<Vec<String>>,
+    /// Number of streams that have not ended. Not 0 before they exist.
+    open_streams: AtomicUsize,
+    is_output_closed: AtomicBool,
     ending: &'a Ending,
     progress: MessageProgress,
 }
@@ -49,6 +53,8 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
         on_bad_message: settings.config.on_bad_message(),
         stop_at_end: settings.config.stop_at_end(),
         incomplete: Mutex::default(),
+        open_streams: AtomicUsize::new(1),
+        is_output_closed: AtomicBool::new(false),
         ending,
         // Messages on the terminal already show the progress.
         progress: MessageProgress::new(
@@ -59,6 +65,9 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
     let join = |connector: &ConsumerConnector| {
         let streams = subscription.join(connector)?;
         start_position::seek(connector, arguments)?;
+        consumption
+            .open_streams
+            .store(streams.len(), Ordering::Relaxed);
         Ok(streams)
     };
     let read = |connector: &ConsumerConnector, _, stream: &mut MessageStream| {
@@ -113,11 +122,26 @@ impl Consumption<'_> {
     fn check_complete(&self) -> Result<(), ExitError> {
         let mut incomplete = self.incomplete.lock();
         incomplete.sort_unstable();
+        if self.is_cut_short() {
+            incomplete.push(String::from(if self.ending.is_interrupted() {
+                "stopped before the end: interrupted by a signal"
+            } else {
+                "stopped before the end: timed out; raise --timeout-ms or consumer.timeout.ms"
+            }));
+        }
         if incomplete.is_empty() {
             Ok(())
         } else {
             Err(ExitError::Runtime(incomplete.join("\n")))
         }
+    }
+
+    /// Returns whether a run with `--exit-at-end` has ended although more messages were wanted.
+    fn is_cut_short(&self) -> bool {
+        self.stop_at_end
+            && self.open_streams.load(Ordering::Relaxed) > 0
+            && !self.message_limit.is_spent()
+            && !self.is_output_closed.load(Ordering::Relaxed)
     }
 
     fn read(&self, connector: &ConsumerConnector, stream: &mut MessageStream) {
@@ -129,9 +153,15 @@ impl Consumption<'_> {
                 break;
             }
             match stream.next_batch(self.limits(BATCH)) {
-                Ok(None) => return,
+                Ok(None) => {
+                    self.open_streams.fetch_sub(1, Ordering::Relaxed);
+                    return;
+                }
                 Ok(Some(batch)) if batch.is_empty() => {
-                    if self.idle.has_expired() || self.output_is_closed() {
+                    // No write detects a closed output while there are no messages.
+                    if self.output.is_closed() {
+                        self.end_output();
+                    } else if self.idle.has_expired() {
                         self.ending.end();
                     }
                 }
@@ -176,22 +206,18 @@ impl Consumption<'_> {
         }
         match result {
             Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-                log::info!("standard output is closed");
-            }
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.end_output(),
             Err(error) => self
                 .ending
                 .fail(ExitError::runtime("writing to standard output", &error)),
         }
     }
 
-    /// Checks for a closed standard output, which no write detects while there are no messages.
-    fn output_is_closed(&self) -> bool {
-        let closed = self.output.is_closed();
-        if closed {
-            log::info!("standard output is closed");
-        }
-        closed
+    /// Ends the run because standard output is closed.
+    fn end_output(&self) {
+        log::info!("standard output is closed");
+        self.is_output_closed.store(true, Ordering::Relaxed);
+        self.ending.end();
     }
 
     fn report(&self, error: &StreamError) {

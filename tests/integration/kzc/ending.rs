@@ -4,7 +4,7 @@ use std::io::Write;
 
 use rustix::process::Signal;
 
-use super::running::{Running, cluster, words};
+use super::running::{Running, cluster, consume, run, words};
 use crate::members::*;
 use crate::support::*;
 
@@ -96,4 +96,37 @@ fn closed_pipe_ends_consume_without_new_messages() {
     assert_eq!(running.lines().next().unwrap().unwrap(), "one");
     assert_eq!(running.end(), 0);
     assert_eq!(running.stderr(), "Processed a total of 2 messages\n");
+}
+
+#[test]
+fn exit_at_end_fails_after_a_timeout_or_a_signal() {
+    let mut cluster = cluster_with_orders(1, 10);
+    cluster.pause_broker(0);
+    let (status, _, stderr) = run(
+        &cluster,
+        "consume",
+        &["--exit-at-end", "--timeout-ms", "200"],
+    );
+    assert_eq!(status, 1, "{stderr}");
+    assert!(stderr.contains("before the end: timed out"), "{stderr}");
+
+    let mut running = Running::on(&cluster, "consume", &["--exit-at-end", "--group", "g"]);
+    let shell = cluster.shell();
+    wait_until(LIMIT, "the member", || shell.exists(&owner_path(0)));
+    assert_eq!(running.signal(Signal::TERM), 1);
+    assert!(running.stderr().contains("before the end: interrupted"));
+}
+
+#[test]
+fn exit_at_end_succeeds_after_a_limit_or_a_closed_pipe() {
+    let cluster = cluster(1);
+    cluster
+        .produce("orders", 0, vec!["x".repeat(200); 20_000])
+        .unwrap();
+    let job = ["--exit-at-end", "--from-beginning"];
+    let (lines, _) = consume(&cluster, &[job, ["--max-messages", "3"]].concat());
+    assert_eq!(lines.len(), 3);
+    let mut running = Running::on(&cluster, "consume", &job);
+    running.lines().next().unwrap().unwrap();
+    assert_eq!(running.end(), 0);
 }
