@@ -49,9 +49,9 @@ pub(crate) struct ProduceArguments {
     pub(crate) broker_address_map: Option<BrokerAddressMap>,
 }
 
-/// Addresses of the cluster. Exactly one option is required.
+/// Addresses of the cluster. Without an option, `$ZOOKEEPER` applies.
 #[derive(Args, Debug)]
-#[group(required = true, multiple = false)]
+#[group(multiple = false)]
 pub(crate) struct ClusterArguments {
     /// Brokers of the cluster
     ///
@@ -65,7 +65,7 @@ pub(crate) struct ClusterArguments {
     )]
     pub(crate) broker: Vec<BrokerAddress>,
 
-    /// ZooKeeper servers of the cluster
+    /// ZooKeeper servers [env: ZOOKEEPER]
     ///
     /// A chroot may follow the last server, as in zk1:2181,zk2:2181/kafka.
     #[arg(long, value_name = "HOST:PORT,...")]
@@ -153,8 +153,10 @@ mod tests {
     #[test]
     fn errors_name_the_invalid_value() {
         for (more, named) in [
-            (&[][..], "--broker"),
-            (&["--broker", "a:1", "--zookeeper", "h:1"], "--zookeeper"),
+            (
+                &["--broker", "a:1", "--zookeeper", "h:1"][..],
+                "--zookeeper",
+            ),
             (&["--broker", "a"], "`a` is not host:port"),
             (&["--broker", "a:1", "--compression", "zip"], "zip"),
             (&["--broker", "a:1", "--key-separator", ""], "empty"),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use std::{io, iter};
+use std::{env, io, iter};
 
 use kafka_zk_consumer::net::{BrokerAddress, registered_brokers};
 use kafka_zk_consumer::protocol::{
@@ -69,10 +69,16 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
 }
 
 fn brokers(cluster: &ClusterArguments) -> Result<Vec<BrokerAddress>, ExitError> {
-    let Some(zookeeper) = &cluster.zookeeper else {
+    if !cluster.broker.is_empty() {
         return Ok(cluster.broker.clone());
+    }
+    let flag = cluster.zookeeper.clone();
+    let Some(zookeeper) = flag.or_else(|| env::var("ZOOKEEPER").ok()) else {
+        return Err(ExitError::Usage(String::from(
+            "no cluster address: pass --broker or --zookeeper, or set $ZOOKEEPER",
+        )));
     };
-    let brokers = registered_brokers(zookeeper, CONNECTION_TIMEOUT)
+    let brokers = registered_brokers(&zookeeper, CONNECTION_TIMEOUT)
         .map_err(|error| ExitError::library(&error))?;
     if brokers.is_empty() {
         return Err(ExitError::Runtime(format!(

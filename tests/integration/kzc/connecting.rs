@@ -153,3 +153,20 @@ fn interrupt_without_zookeeper_opens_no_new_connection() {
     assert!(stderr.contains("temporary group"), "{stderr}");
     assert!(!stderr.contains("cannot connect to ZooKeeper"), "{stderr}");
 }
+
+#[test]
+fn zookeeper_variable_is_the_default_address() {
+    let cluster = cluster(1);
+    let (zookeeper, broker) = (cluster.connect_string(), &cluster.bootstrap()[0]);
+    for (variable, command) in [
+        (zookeeper.as_str(), "produce"),
+        (&zookeeper, "consume --exit-at-end"),
+        ("unused:1", &format!("produce --broker {broker}")),
+        ("unused:1", &format!("produce --zookeeper {zookeeper}")),
+    ] {
+        let words: Vec<&str> = command.split(' ').chain(["--topic", "orders"]).collect();
+        let mut running = Running::start_within(&["env", &format!("ZOOKEEPER={variable}")], &words);
+        drop(running.child().stdin.take());
+        assert_eq!(running.end(), 0, "{command}: {}", running.stderr());
+    }
+}
