@@ -48,7 +48,7 @@ pub enum StreamError {
         needed: Option<u64>,
     },
 
-    /// A partition has no valid offset, and `auto.offset.reset=none` chooses none.
+    /// The stored offset of a partition is unusable, or `auto.offset.reset=none` chooses none.
     ///
     /// Returned once. The partition waits for a [`seek`](crate::ConsumerConnector::seek), while the other
     /// partitions of the stream continue. `on.bad.message` has no effect.

@@ -145,15 +145,15 @@ events! {
         nearest: Option<String>,
     } = Warn, "waiting for topic {topic}, which does not exist or has no partitions{}", did_you_mean(nearest.as_deref());
 
-    /// A znode was ignored, because its content is unusable.
+    /// The content of a znode is unusable.
     ///
-    /// It belongs to a broker, topic, member or offset.
+    /// Such a broker or member is ignored, a topic has no partitions, and an offset stops its partition.
     UnusableZnode {
         /// Path of the znode.
         path: String,
         /// The defect in the content.
         reason: String,
-    } = Warn, "znode {path} is ignored: {reason}";
+    } = Warn, "znode {path} is unusable: {reason}";
 
     /// Another process deleted or replaced a znode of this member. A rebalance restores it.
     NodesLost {
@@ -218,7 +218,7 @@ events! {
         from: i64,
         /// Offset of the next fetch.
         to: i64,
-    } = Error, "offset {from} of {topic_partition} is outside the log; continuing at {to}, which {}",
+    } = Warn, "offset {from} of {topic_partition} is outside the log; continuing at {to}, which {}",
         reset_effect(*from, *to);
 
     /// A topic was deleted and created again. The member reads it from its first message.
@@ -299,6 +299,10 @@ events! {
         age: Duration,
     } = Warn, "message {offset} of {topic_partition} has not been acknowledged for {} s, and no commit passes it; \
         acknowledge it, or seek to repeat it", age.as_secs();
+
+    /// A rebalance or the shutdown stopped waiting for messages in flight after `drain.timeout.ms`.
+    DrainTimedOut = Warn, "messages in flight were not consumed in time and may be delivered again; \
+        raise drain.timeout.ms";
 
     /// A commit by the timer, a rebalance or the shutdown failed.
     CommitFailed {

@@ -117,7 +117,9 @@ impl Delivery {
     pub(crate) fn await_consumption(&self, is_over: impl Fn() -> bool) {
         let owned = self.owned();
         let is_over = || is_over() || !self.is_leased(&owned);
-        self.drain.wait(self.queues.all(), is_over);
+        if self.drain.wait(self.queues.all(), is_over) {
+            self.context.events.send(Event::DrainTimedOut);
+        }
     }
 
     /// Returns whether no other member can own the partitions.

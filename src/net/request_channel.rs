@@ -351,12 +351,12 @@ impl Drop for RequestChannel {
     }
 }
 
-/// Whether this host cannot reach the address. A broker that is down refuses the connection instead.
+/// Whether the address may be wrong for this host. An advertised `localhost` refuses the connection.
 fn is_unreachable(kind: ErrorKind) -> bool {
-    use ErrorKind::{HostUnreachable, NetworkUnreachable, NotFound, TimedOut};
+    use ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable, NotFound, TimedOut};
     matches!(
         kind,
-        HostUnreachable | NetworkUnreachable | NotFound | TimedOut
+        ConnectionRefused | HostUnreachable | NetworkUnreachable | NotFound | TimedOut
     )
 }
 

@@ -209,7 +209,7 @@ impl OffsetStore for ZooKeeperOffsets {
                     self.context.stats.unusable_znodes.increment();
                     self.context.events.send(Event::UnusableZnode {
                         path: self.group.offset_path(&partition),
-                        reason: reason.clone(),
+                        reason: format!("{reason}; correct or delete the znode, or seek"),
                     });
                     Some(StartOffset::Unusable)
                 }

@@ -42,12 +42,12 @@ impl Drain {
 
     /// Waits until no message of these streams is in flight, until `is_over`, or for `drain.timeout.ms`.
     ///
-    /// Their partitions must be draining. Called by one thread at a time.
+    /// Their partitions must be draining. Called by one thread at a time. Returns whether the wait timed out.
     pub(crate) fn wait<'a>(
         &self,
         queues: impl Iterator<Item = &'a Arc<ChunkQueue>>,
         is_over: impl Fn() -> bool,
-    ) {
+    ) -> bool {
         let deadline = Instant::now() + self.timeout;
         let mut busy: Vec<_> = queues.map(|queue| queue.in_flight()).collect();
         for in_flight in &busy {
@@ -58,7 +58,8 @@ impl Drain {
             busy.retain(|in_flight| in_flight.is_any(&ignored));
             let now = Instant::now();
             if busy.is_empty() || now >= deadline || is_over() {
-                return;
+                // A timeout of 0 turns the wait off.
+                return !busy.is_empty() && now >= deadline && !self.timeout.is_zero();
             }
             let _ = self.rung.recv_deadline(deadline.min(now + CHECK_INTERVAL));
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::config::AutoOffsetReset;
 use crate::fetch::fetch_position::StopReason;
 use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
 
@@ -136,6 +137,8 @@ impl Ending<'_> {
         if end.is_reached(self.info.consumed_of(&fetching)) {
             return None;
         }
+        let is_unusable =
+            fetching.fetched.is_none() && self.info.rule == Some(AutoOffsetReset::None);
         Some(match fetching.stopped {
             _ if fetching.commits.is_deleted() => String::from("the topic was deleted"),
             Some(StopReason::BadMessage(at)) => {
@@ -143,6 +146,9 @@ impl Ending<'_> {
                     "the message at offset {} is damaged or too large",
                     at.offset
                 )
+            }
+            Some(StopReason::NoOffset) if is_unusable => {
+                String::from("the stored offset is unusable; correct or delete its znode")
             }
             Some(StopReason::NoOffset) => {
                 String::from("the start offset is missing, and auto.offset.reset is none")

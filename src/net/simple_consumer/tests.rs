@@ -52,6 +52,7 @@ fn connects_to_mapped_address_and_reports_both() {
     let consumer = SimpleConsumer::new(advertised.clone(), options(&closed)).unwrap();
     let error = consumer.topic_metadata(&["t"]).unwrap_err();
     assert_eq!(kind_of(&error), Some(ErrorKind::ConnectionRefused));
+    assert!(error.chain().ends_with("set broker.address.map"));
     let text = error.chain();
     assert!(text.contains("kafka.invalid:9092"), "{text}");
     assert!(text.contains(&format!("at {closed}")), "{text}");

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{
-    ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult,
-    Message, MessageStream, RebalanceListener, TopicPartition,
+    ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, Event,
+    ListenerResult, Message, MessageStream, RebalanceListener, TopicPartition,
 };
 use parking_lot::Mutex;
 
@@ -196,4 +196,16 @@ fn counts_acks_during_seeks_once() {
         connector.shutdown();
     });
     assert_eq!(stored(&cluster, 0), Some(200));
+}
+
+#[test]
+fn reports_an_expired_drain_timeout() {
+    let cluster = cluster_with_orders(1, 1);
+    let connector = connect(quick_config(&cluster, "g"));
+    let mut stream = connector.create_message_stream("orders").unwrap();
+    stream.next().unwrap().unwrap();
+    cluster.add_partitions("orders", 2).unwrap();
+    wait_for_event(&connector.events(), "a warning", |event| {
+        *event == Event::DrainTimedOut
+    });
 }

@@ -326,3 +326,14 @@ fn unusable_topic_node_fails_only_new_jobs() {
         assert!(text.contains(path), "{text}");
     }
 }
+
+#[test]
+fn incomplete_names_an_unusable_stored_offset() {
+    let cluster = cluster_with_orders(1, 10);
+    let path = "/consumers/g/offsets/orders/0";
+    cluster.shell().put(path, "abc").unwrap();
+    let connector = connect(config(&cluster, "g"));
+    let job = Reader::read_to_the_end(streams(&connector, "orders", 1));
+    let text = error_texts(&job).pop().unwrap();
+    assert!(text.contains("the stored offset is unusable"), "{text}");
+}
