@@ -5,6 +5,7 @@ mod filters;
 mod handles;
 mod in_flight;
 mod isolated_server;
+mod killed_pools;
 mod listener;
 mod recreated_topics;
 mod sessions;
