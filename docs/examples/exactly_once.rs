@@ -27,6 +27,7 @@ fn store(zookeeper: &str, database: &Database, count: usize) -> Result<(), Box<d
     let config = ConsumerConfig::builder()
         .zookeeper_connect(zookeeper)
         .group_id("rows")
+        .auto_offset_reset(AutoOffsetReset::Smallest)
         .auto_commit_enable(false);
     let connector = ConsumerConnector::connect(config.build()?)?;
     connector.set_rebalance_listener(StartAtStoredOffsets(Arc::clone(database)))?;
@@ -35,8 +36,8 @@ fn store(zookeeper: &str, database: &Database, count: usize) -> Result<(), Box<d
         let (rows, offsets) = &mut *database.lock();
         let next = offsets.entry(message.topic_partition().clone());
         let next = next.or_default();
-        if *next > message.offset() {
-            return Err("another member has stored this message".into());
+        if *next != message.offset() {
+            return Err("the database expects another offset".into());
         }
         *next = message.offset() + 1;
         rows.push(String::from_utf8_lossy(message.value().unwrap_or_default()).into());
@@ -46,11 +47,8 @@ fn store(zookeeper: &str, database: &Database, count: usize) -> Result<(), Box<d
 
 fn main() -> Result<(), Box<dyn Error>> {
     let cluster = EmbeddedCluster::builder().topic("orders", 1, 1).start()?;
-    cluster.produce(
-        "orders",
-        0,
-        (1..=20).map(|number| format!("order {number}")),
-    )?;
+    let orders = (1..=20).map(|number| format!("order {number}"));
+    cluster.produce("orders", 0, orders)?;
     let database = Database::default();
     store(&cluster.connect_string(), &database, 7)?;
     store(&cluster.connect_string(), &database, 13)?;

@@ -28,8 +28,7 @@ impl RebalanceListener for Rows {
     }
 
     fn on_lost(&mut self, _: &[TopicPartition]) {
-        // Other members repeat these messages.
-        self.0.lock().clear();
+        self.0.lock().clear(); // Other members repeat these messages.
     }
 }
 
