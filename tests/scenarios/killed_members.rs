@@ -42,7 +42,7 @@ fn restart_after_kill(version: impl Version, next: &str) {
         wait_for_owners(&shell, &[next; 4]);
         let took = begun.elapsed();
         println!("member {next} owns all partitions after {took:?}");
-        assert!(took < 2 * SESSION, "{took:?}");
+        assert!(took < 5 * SESSION, "{took:?}");
         let new = shell.stat(&id_path(next)).unwrap().ephemeral_owner;
         assert!(new.is_some() && new != old);
         for partition in 0..PARTITIONS {

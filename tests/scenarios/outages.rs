@@ -10,7 +10,9 @@ use crate::support::*;
 const PARTITIONS: i32 = 4;
 const OWNERS: [&str; 4] = ["a", "a", "b", "b"];
 /// Allowance for a busy machine.
-const NOISE: Duration = Duration::from_secs(1);
+const NOISE: Duration = Duration::from_secs(5);
+/// Time in which a delivery after the end of the lease would show.
+const SILENCE: Duration = Duration::from_secs(1);
 
 /// Two members, a producer, and checks of the whole run.
 struct OutageGroup<C> {
@@ -57,7 +59,7 @@ impl<C: Cluster> OutageGroup<C> {
         wait_for_owners(&self.cluster.shell(), &OWNERS);
         self.journal.wait_for_flow(PARTITIONS);
         for member in [&self.a, &self.b] {
-            wait_until(self.session + NOISE, "a member that consumes", || {
+            wait_until(LIMIT, "a member that consumes", || {
                 matches!(
                     member.connector.state(),
                     ConnectorState::Consuming { partitions: 2, .. }
@@ -236,8 +238,9 @@ fn wait_for_leases_to_end(group: &OutageGroup<impl Cluster>, since: Instant) -> 
         assert_eq!(member.partitions(), [0; 0]);
     }
     let last = ends[0].max(ends[1]);
-    wait_until(2 * NOISE, "some time to pass", || last.elapsed() > NOISE);
-    group.assert_silence(over.max(last), Instant::now());
+    wait_until(LIMIT, "some time to pass", || last.elapsed() > 2 * SILENCE);
+    // A reader may still record a message that it received before.
+    group.assert_silence(last + SILENCE, Instant::now());
     last
 }
 

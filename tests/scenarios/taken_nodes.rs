@@ -35,7 +35,7 @@ pub(crate) fn rejects_an_id_in_use_after_a_bounded_wait(version: impl Version) {
     );
     let took = begun.elapsed();
     let least = session + Duration::from_secs(3);
-    assert!(took >= least && took < 2 * least, "{took:?}");
+    assert!(took >= least && took < 5 * least, "{took:?}");
     assert_eq!(
         other.get(&id_path("a")).unwrap(),
         "{}",

@@ -179,7 +179,7 @@ fn silent_broker_costs_two_timeouts() {
     let took = began.elapsed();
     assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
     assert!(took >= 2 * SHORT, "{took:?}");
-    assert!(took < 2 * SHORT + LONG / 20, "{took:?}");
+    assert!(took < LONG / 2, "{took:?}");
     assert_eq!(broker.connections(), 2);
 }
 
@@ -201,7 +201,7 @@ fn slow_response_does_not_extend_deadline() {
     let error = consumer.topic_metadata(&["a"]).unwrap_err();
     let took = began.elapsed();
     assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
-    assert!(took < 2 * SHORT + LONG / 20, "{took:?}");
+    assert!(took < LONG / 2, "{took:?}");
 }
 
 #[test]

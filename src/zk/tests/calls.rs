@@ -376,10 +376,7 @@ fn cancel_at_ends_calls_at_the_given_time(mut server: Box<dyn TestZooKeeper>) {
     closed.cancel_at(Instant::now() + LIMIT);
     let begun = Instant::now();
     closed.close();
-    assert!(
-        begun.elapsed() < Duration::from_millis(400),
-        "close does not wait for the timer"
-    );
+    assert!(begun.elapsed() < SOON, "close does not wait for the timer");
 
     server.pause();
     let time = Instant::now() + Duration::from_millis(300);
@@ -387,7 +384,7 @@ fn cancel_at_ends_calls_at_the_given_time(mut server: Box<dyn TestZooKeeper>) {
     assert!(matches!(client.get("/a"), Err(ZkError::Cancelled)));
     let now = Instant::now();
     server.resume();
-    assert!(now >= time && now < time + Duration::from_secs(1));
+    assert!(now >= time && now < time + SOON);
 }
 
 fn cancelled_at_once(client: &ZkClient) {
@@ -406,11 +403,11 @@ fn cancelled_at_once(client: &ZkClient) {
         client.cancel();
         let (result, ended) = call.join().unwrap();
         assert!(matches!(result, Err(ZkError::Cancelled)), "{result:?}");
-        assert!(ended - cancelled < Duration::from_millis(100));
+        assert!(ended - cancelled < SOON);
     });
     let begun = Instant::now();
     assert!(matches!(client.get("/a"), Err(ZkError::Cancelled)));
-    assert!(begun.elapsed() < Duration::from_millis(100));
+    assert!(begun.elapsed() < SOON);
 }
 
 #[test]

@@ -15,7 +15,7 @@ scenarios! {
     close_reconnects_to_end_the_session,
     close_without_server_is_bounded,
     close_with_a_hanging_server_is_bounded,
-    close_after_expiry_returns_at_once,
+    close_after_expiry_is_bounded,
     a_closed_client_frees_its_session,
     connect_and_close_leak_no_threads_or_files,
 }
@@ -67,25 +67,25 @@ fn close_reconnects_to_end_the_session(server: Box<dyn TestZooKeeper>) {
 }
 
 fn close_without_server_is_bounded(mut server: Box<dyn TestZooKeeper>) {
-    let (client, events) = connect(&*server, 2000);
+    let (client, events) = connect(&*server, 20_000);
     server.kill();
     await_session(&events, SessionEvent::Disconnected);
     let begun = Instant::now();
     client.close();
-    assert!(begun.elapsed() < Duration::from_millis(2500));
+    assert!(begun.elapsed() < SOON);
 }
 
 fn close_with_a_hanging_server_is_bounded(mut server: Box<dyn TestZooKeeper>) {
-    let (client, _events) = connect(&*server, 2000);
+    let (client, _events) = connect(&*server, 20_000);
     server.pause();
     let begun = Instant::now();
     client.close();
     let elapsed = begun.elapsed();
     server.resume();
-    assert!(elapsed < Duration::from_millis(2700), "{elapsed:?}");
+    assert!(elapsed < SOON, "{elapsed:?}");
 }
 
-fn close_after_expiry_returns_at_once(server: Box<dyn TestZooKeeper>) {
+fn close_after_expiry_is_bounded(server: Box<dyn TestZooKeeper>) {
     let relay = Relay::start(server.port());
     let (client, events) = connect_to(&relay.connect_string(), 2000);
     client.create("/mine", b"", Ephemeral).unwrap();
@@ -95,7 +95,7 @@ fn close_after_expiry_returns_at_once(server: Box<dyn TestZooKeeper>) {
     wait_until(LIMIT, "the server to expire it", || !other.exists("/mine"));
     let begun = Instant::now();
     client.close();
-    assert!(begun.elapsed() < Duration::from_secs(1));
+    assert!(begun.elapsed() < SOON);
 }
 
 fn a_closed_client_frees_its_session(mut server: Box<dyn TestZooKeeper>) {

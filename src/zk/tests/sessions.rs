@@ -83,7 +83,7 @@ fn a_hanging_server_ends_the_session(mut server: Box<dyn TestZooKeeper>) {
     server.pause();
     let paused = Instant::now();
     await_session(&events, SessionEvent::Disconnected);
-    assert!(paused.elapsed() < Duration::from_secs(2));
+    assert!(paused.elapsed() < SOON);
     wait_until(LIMIT, "the session to be over by far", || {
         paused.elapsed() > Duration::from_secs(5)
     });

@@ -8,7 +8,7 @@ use kafka_zk_consumer::embedded::{EmbeddedCluster, EmbeddedZooKeeperOptions};
 use rustix::process::Signal;
 
 use super::kzc;
-use super::running::{Running, cluster, produce, run};
+use super::running::{Running, cluster, produce};
 use crate::members::*;
 use crate::support::*;
 
@@ -90,8 +90,8 @@ fn names_another_service_on_the_port() {
 fn unknown_broker_host_suggests_the_address_map() {
     let cluster = EmbeddedCluster::builder().advertised_host_name("kafka.invalid");
     let cluster = cluster.topic("orders", 1, 1).start().unwrap();
-    let (_, _, stderr) = run(&cluster, "consume", &["--timeout-ms", "3000"]);
-    assert!(stderr.contains("set broker.address.map"), "{stderr}");
+    let mut running = Running::on(&cluster, "consume", &["--timeout-ms", "120000"]);
+    running.wait_for_error("set broker.address.map");
     let (status, stderr) = produce(
         ["--zookeeper", &cluster.connect_string()],
         "orders",

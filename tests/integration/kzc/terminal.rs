@@ -1,23 +1,36 @@
 //! Text that is only shown on a terminal.
 
-use std::process::Command;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
 use super::connecting::member;
 use super::running::cluster;
+use crate::support::{LIMIT, wait_until};
 
 /// Returns the output of a shell command on a terminal of this type.
 fn on_terminal(kind: &str, command: &str) -> String {
+    watch_terminal(kind, command, |_| {})
+}
+
+/// As [`on_terminal`], and passes each line to `on_line` while the command runs.
+fn watch_terminal(kind: &str, command: &str, on_line: impl Fn(&str)) -> String {
     let command = command.replace("kzc", env!("CARGO_BIN_EXE_kzc"));
     let command = format!("stty cols 80 rows 30; {command}");
-    let output = Command::new("script")
+    let mut script = Command::new("script")
         .env("TERM", kind)
         .args(["--quiet", "--return", "--command", &command, "/dev/null"])
-        .output()
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .spawn()
         .unwrap();
-    let shown = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success(), "{shown}");
+    let mut output = BufReader::new(script.stdout.take().unwrap());
+    let mut shown = String::new();
+    while let length @ 1.. = output.read_line(&mut shown).unwrap() {
+        on_line(&shown[shown.len() - length..]);
+    }
+    assert!(script.wait().unwrap().success(), "{shown}");
     shown
 }
 
@@ -36,8 +49,11 @@ fn shows_progress_on_a_terminal() {
         assert!(shown.contains(part), "no {part:?} in {shown}");
     }
     for command in ["consume --from-beginning --exit-at-end", "perf"] {
-        let shown = on_terminal("xterm", &format!("kzc {command} {of} > /dev/null"));
-        assert!(shown.contains(" of 5,000 messages, "), "{shown}");
+        // A run can end before the bar is drawn with its total.
+        wait_until(LIMIT, "a bar with the total", || {
+            let shown = on_terminal("xterm", &format!("kzc {command} {of} > /dev/null"));
+            shown.contains(" of 5,000 messages, ")
+        });
     }
 }
 
@@ -69,19 +85,34 @@ fn consume_reports_why_it_waits() {
     cluster.create_topic("empty", 1, 1).unwrap();
     cluster.produce("orders", 0, ["a"]).unwrap();
     let waiting = "kzc: waiting for new messages; ";
-    for (more, reason) in [
-        ("--topic empty --from-beginning", "there are none yet"),
-        ("--topic orders", "--from-beginning also reads old ones"),
-        ("--topic orders --group g --from-beginning", ""),
+    let zookeeper = cluster.connect_string();
+    consume(
+        &cluster,
+        "--topic orders --group g --from-beginning --exit-at-end",
+    );
+    for (topic, more, reason) in [
+        ("empty", "--from-beginning", "there are none yet"),
         (
-            "--topic orders --group g --from-beginning",
+            "orders",
+            "--group g --from-beginning",
             "group g has offsets, where it continues",
         ),
+        ("orders", "", "--from-beginning also reads old ones"),
     ] {
-        let shown = consume(&cluster, &format!("--timeout-ms 3000 {more}"));
-        let reports = format!("{waiting}{reason}");
-        assert_eq!(shown.contains(&reports), !reason.is_empty(), "{shown}");
+        let end = "--max-messages 1 --timeout-ms 120000";
+        let command = format!("kzc consume --zookeeper {zookeeper} --topic {topic} {end} {more}");
+        let shown = watch_terminal("xterm", &command, |line| {
+            if line.contains(waiting) {
+                cluster.produce(topic, 0, ["last"]).unwrap();
+            }
+        });
+        assert!(shown.contains(&format!("{waiting}{reason}")), "{shown}");
     }
+    let shown = consume(
+        &cluster,
+        "--topic orders --from-beginning --timeout-ms 3000",
+    );
+    assert!(!shown.contains(waiting), "{shown}");
 }
 
 #[test]

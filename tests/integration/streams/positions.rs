@@ -236,13 +236,14 @@ fn unusable_stored_offset_stops_only_its_partition() {
     reading.until("five errors and the messages of one partition", |reading| {
         reading.errors().len() == 5 && reading.seen().get(&5).is_some_and(|seen| seen.len() == 6)
     });
-    reading.errors().sort_by_key(ToString::to_string);
+    let mut errors = reading.errors();
+    errors.sort_by_key(ToString::to_string);
     let no_offset = |partition| StreamError::NoOffset {
         topic_partition: orders(partition),
         offset: None,
         log: Some(0..10),
     };
-    assert_eq!(reading.errors(), [0, 1, 2, 3, 4].map(no_offset));
+    assert_eq!(errors, [0, 1, 2, 3, 4].map(no_offset));
     let events = events_so_far(&connector);
     let reported = events.filter_map(|event| match event {
         Event::UnusableZnode { path, .. } => Some(path),
