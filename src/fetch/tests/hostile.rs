@@ -108,9 +108,7 @@ fn a_damaged_batch_header_costs_that_batch_only() {
     let zeroes: fn(&mut [u8]) = |batch| batch[17..61].fill(0);
     for damage in [more_offsets, zeroes] {
         let properties = [("fetch.message.max.bytes", "700000")];
-        let harness = bench_of(4, &properties, move |request| {
-            let requested = &request.partitions[0];
-            let first = requested.fetch_offset / 1000 * 1000;
+        let batch = |first: i64| {
             let mut set = MessageSetBuilder::new().in_format(MessageFormat::V2);
             for offset in first..first + 1000 {
                 set.message(offset, None, Some(&[7; 600])).unwrap();
@@ -119,7 +117,14 @@ fn a_damaged_batch_header_costs_that_batch_only() {
             if first == 3000 {
                 damage(&mut set);
             }
-            one(requested, up_to(10_000), MessageSet::from(set))
+            MessageSet::from(set)
+        };
+        // Built once, because the damaged batch is requested many times.
+        let batches: Vec<_> = (0..10_000).step_by(1000).map(batch).collect();
+        let harness = bench_of(4, &properties, move |request| {
+            let requested = &request.partitions[0];
+            let index = usize::try_from(requested.fetch_offset / 1000).unwrap();
+            one(requested, up_to(10_000), batches[index].clone())
         });
         assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 1000, 2000]);
         assert_eq!(harness.next_bad_message(0).0, 3000);

@@ -52,7 +52,6 @@ fn connects_to_mapped_address_and_reports_both() {
     let consumer = SimpleConsumer::new(advertised.clone(), options(&closed)).unwrap();
     let error = consumer.topic_metadata(&["t"]).unwrap_err();
     assert_eq!(kind_of(&error), Some(ErrorKind::ConnectionRefused));
-    assert!(error.chain().ends_with("set broker.address.map"));
     let text = error.chain();
     assert!(text.contains("kafka.invalid:9092"), "{text}");
     assert!(text.contains(&format!("at {closed}")), "{text}");
@@ -157,6 +156,13 @@ fn resolves_host_name() {
     let address = BrokerAddress::new("localhost", broker.address().port);
     let consumer = consumer_of(address, LONG);
     assert_eq!(consumer.topic_metadata(&["a"]).unwrap(), of_topic("a"));
+}
+
+#[test]
+fn refused_connection_suggests_the_address_map() {
+    let consumer = consumer_of(closed_port(), LONG);
+    let text = consumer.topic_metadata(&[]).unwrap_err().chain();
+    assert!(text.ends_with("set broker.address.map"), "{text}");
 }
 
 #[test]

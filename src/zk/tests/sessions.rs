@@ -6,7 +6,7 @@ use crate::support::{Relay, ZooKeeperShell, wait_until};
 use crate::test_zookeeper::{TestZooKeeper, scenarios};
 use crate::zk::CreateMode::{Ephemeral, Persistent};
 use crate::zk::tests::{
-    LIMIT, await_event, await_new_session, await_session, changed, connect, connect_to,
+    LIMIT, SOON, await_event, await_new_session, await_session, changed, connect, connect_to,
 };
 use crate::zk::{CreateOutcome, SessionEvent, ZkError, ZkEvent};
 

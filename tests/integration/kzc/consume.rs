@@ -145,7 +145,11 @@ fn consume_reports_each_offset_reset() {
         "offset 50 of orders/1 is outside the log; continuing at 90, which skips up to 40 messages",
         "offset 50 of orders/2 is outside the log; continuing at 0, which repeats up to 50 messages",
     ] {
-        assert!(stderr.contains(warning), "{stderr}");
+        let line = stderr.lines().find(|line| line.contains(warning));
+        assert!(
+            line.is_some_and(|it| it.to_lowercase().contains("warn")),
+            "{stderr}"
+        );
     }
 }
 

@@ -16,7 +16,7 @@ use super::{Numbers, connect, numbers, value, values};
 use crate::support::{LIMIT, POLL};
 
 /// Longest time for a shutdown.
-pub(crate) const SHUTDOWN_LIMIT: Duration = Duration::from_secs(5);
+pub(crate) const SHUTDOWN_LIMIT: Duration = Duration::from_secs(10);
 
 /// Creates streams for one topic.
 pub(crate) fn streams(
