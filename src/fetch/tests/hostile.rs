@@ -107,35 +107,30 @@ fn a_damaged_batch_header_costs_that_batch_only() {
     let more_offsets: fn(&mut [u8]) = |batch| batch[25] ^= 16;
     let zeroes: fn(&mut [u8]) = |batch| batch[17..61].fill(0);
     for damage in [more_offsets, zeroes] {
-        let properties = [("fetch.message.max.bytes", "700000")];
-        let batch = |first: i64| {
-            let mut set = MessageSetBuilder::new().in_format(MessageFormat::V2);
-            for offset in first..first + 1000 {
-                set.message(offset, None, Some(&[7; 600])).unwrap();
-            }
-            let mut set = set.build().unwrap().as_bytes().to_vec();
-            if first == 3000 {
-                damage(&mut set);
-            }
-            MessageSet::from(set)
-        };
-        // Built once, because the damaged batch is requested many times.
-        let batches: Vec<_> = (0..10_000).step_by(1000).map(batch).collect();
+        let properties = [("fetch.message.max.bytes", "2000")];
         let harness = bench_of(4, &properties, move |request| {
             let requested = &request.partitions[0];
-            let index = usize::try_from(requested.fetch_offset / 1000).unwrap();
-            one(requested, up_to(10_000), batches[index].clone())
+            let first = requested.fetch_offset / 100 * 100;
+            let mut set = MessageSetBuilder::new().in_format(MessageFormat::V2);
+            for offset in first..first + 100 {
+                set.message(offset, None, Some(&[7; 6])).unwrap();
+            }
+            let mut set = set.build().unwrap().as_bytes().to_vec();
+            if first == 300 {
+                damage(&mut set);
+            }
+            one(requested, up_to(10_000), MessageSet::from(set))
         });
-        assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 1000, 2000]);
-        assert_eq!(harness.next_bad_message(0).0, 3000);
+        assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 100, 200]);
+        assert_eq!(harness.next_bad_message(0).0, 300);
         harness.skip(0);
         let QueueEntry::Messages(chunk) = harness.take(0) else {
             panic!("the next batch");
         };
-        assert!(chunk.message_set.starts_with(&4000_i64.to_be_bytes()));
+        assert!(chunk.message_set.starts_with(&400_i64.to_be_bytes()));
         // Makes room in the queue for the next one.
         drop(chunk);
-        assert_eq!(harness.next_chunk(0), 5000);
+        assert_eq!(harness.next_chunk(0), 500);
     }
 }
 

@@ -11,7 +11,7 @@ use crate::group::member::Member;
 /// The members that were registered when this one joined. They may have crashed.
 pub(crate) struct EarlierMembers {
     ids: Vec<String>,
-    /// When ZooKeeper has deleted the nodes of those that had crashed.
+    /// When ZooKeeper has deleted the nodes of crashed members.
     expiry: Instant,
 }
 
