@@ -79,6 +79,7 @@ impl Delivery {
     /// partitions yet, because the claim still holds. Fails at a shutdown, or if the session is lost.
     pub(crate) fn revoke(&self) -> Result<(), Error> {
         self.stop(PartitionTopicInfo::drain);
+        self.committer.reset_recreated(&self.stop);
         self.await_consumption(|| self.stop.is_stopped());
         if self.stop.is_stopped() {
             return Err(Error::Closed);
@@ -115,7 +116,9 @@ impl Delivery {
     pub(crate) fn await_consumption(&self, is_over: impl Fn() -> bool) {
         let owned = self.owned();
         let is_over = || is_over() || !self.is_leased(&owned);
-        self.drain.wait(self.queues.all(), is_over);
+        if self.drain.wait(self.queues.all(), is_over) {
+            self.context.events.send(Event::DrainTimedOut);
+        }
     }
 
     /// Returns whether no other member can own the partitions.
