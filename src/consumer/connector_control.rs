@@ -118,13 +118,15 @@ impl ConsumerConnector {
             )));
         }
         let owned = self.core.parts.committer.owned();
-        match owned
+        if !owned
             .info(topic_partition)
             .is_some_and(|info| info.seek(offset))
         {
-            true => Ok(()),
-            false => Err(refused(format!("{topic_partition} is not owned here"))),
+            return Err(refused(format!(
+                "{topic_partition} is not owned by this consumer"
+            )));
         }
+        Ok(())
     }
 
     /// Continues after the bad message that stops a partition. Works from any thread.
@@ -134,7 +136,7 @@ impl ConsumerConnector {
     /// bad message yet. The stream returns the messages before it first.
     pub fn skip_bad_message(&self, topic_partition: &TopicPartition) -> Result<(), Error> {
         let owned = self.owned("skip_bad_message", std::slice::from_ref(topic_partition))?;
-        let skipped = owned.first().and_then(|info| info.skip());
+        let skipped = owned.first().and_then(|info| info.bad_messages().skip());
         skipped.map(drop).ok_or_else(|| Error::InvalidArgument {
             name: "skip_bad_message",
             reason: format!("no bad message stops {topic_partition}"),
@@ -192,7 +194,7 @@ impl ConsumerConnector {
             let owned = owned.filter(|owned| !owned.info.is_revoked());
             let owned = owned.ok_or_else(|| Error::InvalidArgument {
                 name: call,
-                reason: format!("{partition} is not owned here"),
+                reason: format!("{partition} is not owned by this consumer"),
             })?;
             Ok(Arc::clone(&owned.info))
         };
@@ -210,7 +212,9 @@ fn check_time((partition, time): (&TopicPartition, &OffsetTime)) -> Result<(), E
     };
     check_topic(partition.topic())?;
     match time {
-        _ if partition.partition() < 0 => refused(format!("the number of {partition} is negative")),
+        _ if partition.partition() < 0 => {
+            refused(format!("{partition} has a negative partition number"))
+        }
         OffsetTime::Timestamp(time) if *time < 0 => {
             refused(format!("{time} ms for {partition} is negative"))
         }

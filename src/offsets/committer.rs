@@ -117,6 +117,18 @@ impl Committer {
         *self.owned.lock() = Arc::new(owned);
     }
 
+    /// Stores offset 0 for owned partitions whose topic was created again.
+    ///
+    /// A commit may have stored an offset of the deleted topic since then, which would skip new messages.
+    pub(crate) fn reset_recreated(&self, stop: &StopSignal) {
+        let owned = self.owned();
+        if !owned.to_reset().is_empty() {
+            let attempts = self.context.config.commit_attempts();
+            let outcome = self.commit_consumed(attempts, stop, OwnedPartitions::to_reset);
+            self.report(&owned, outcome);
+        }
+    }
+
     /// Commits, and releases all partitions even if that fails.
     pub(crate) fn commit_and_withdraw(&self, attempts: u32, stop: &StopSignal) {
         let owned = self.owned();
@@ -164,7 +176,7 @@ impl Committer {
             former: owned.former.iter().chain(owned.infos()).cloned().collect(),
             ..OwnedPartitions::default()
         });
-        owned.infos().for_each(|info| info.release());
+        owned.infos().for_each(|info| info.acks().release());
     }
 
     /// Repeats `attempt` until it succeeds, fails for good, or returns `None`, which keeps the previous outcome.
@@ -211,9 +223,10 @@ impl Committer {
 
     /// Fails if the session of the owner nodes has ended, because other members may own the partitions.
     fn check_session(&self, owned: &OwnedPartitions) -> Result<(), Error> {
-        match owned.session.is_some() && owned.session != (self.session)() {
-            true => Err(Error::SessionExpired),
-            false => Ok(()),
+        if owned.session.is_some() && owned.session != (self.session)() {
+            Err(Error::SessionExpired)
+        } else {
+            Ok(())
         }
     }
 
@@ -253,7 +266,7 @@ impl Committer {
             match result {
                 Ok(()) => {
                     if let Some(owned) = owned.partitions.get(partition) {
-                        owned.info.note_committed(*offset);
+                        owned.info.commits().set_stored(*offset);
                     }
                     committed.push((partition.clone(), *offset));
                 }

@@ -78,6 +78,11 @@ impl OwnedPartitions {
         to_commit(self.infos_of(queue))
     }
 
+    /// As [`to_commit`](Self::to_commit), for partitions whose topic was created again.
+    pub(crate) fn to_reset(&self) -> Vec<(TopicPartition, i64)> {
+        to_commit(self.infos().filter(|info| info.commits().is_deleted()))
+    }
+
     /// Checks whether the application may commit `offset`. Before the first assignment, it may commit any.
     pub(crate) fn allow_commit(
         &self,
@@ -88,8 +93,8 @@ impl OwnedPartitions {
             return Ok(());
         }
         let allowed = match self.partitions.get(topic_partition) {
-            None => Err(format!("{topic_partition} is not owned here")),
-            Some(owned) => owned.info.allow_commit(offset),
+            None => Err(format!("{topic_partition} is not owned by this consumer")),
+            Some(owned) => owned.info.commits().allow(offset),
         };
         allowed.map_err(|reason| Error::InvalidArgument {
             name: "offset",
@@ -102,6 +107,11 @@ fn to_commit<'a>(
     infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
 ) -> Vec<(TopicPartition, i64)> {
     infos
-        .filter_map(|info| Some((info.topic_partition().clone(), info.to_commit()?)))
+        .filter_map(|info| {
+            Some((
+                info.topic_partition().clone(),
+                info.commits().next_offset()?,
+            ))
+        })
         .collect()
 }

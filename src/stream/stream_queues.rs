@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use crate::cluster::TopicPartition;
 use crate::config::{ConsumedOn, ConsumerConfig};
 use crate::coordination::ConsumerThreadId;
 use crate::fetch::ChunkQueue;
@@ -58,11 +59,20 @@ impl StreamQueues {
             .by_thread
             .iter()
             .filter(|((name, _), _)| is_of_topic(name));
-        match queue.is_finished() {
-            false => Some(queue),
-            true => others
+        if queue.is_finished() {
+            others
                 .find(|(_, other)| !other.is_finished())
-                .map_or(Some(queue), |(_, other)| Some(other)),
+                .map_or(Some(queue), |(_, other)| Some(other))
+        } else {
+            Some(queue)
+        }
+    }
+
+    /// Keeps the streams open that could get these partitions, with `stop.at.end`.
+    pub(crate) fn set_awaited(&self, partitions: &[TopicPartition]) {
+        for ((topic, _), queue) in &self.by_thread {
+            let is_served = |of: &&TopicPartition| topic.as_ref().is_none_or(|it| it == of.topic());
+            queue.set_awaited(partitions.iter().filter(is_served).cloned().collect());
         }
     }
 

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use crate::cluster::TopicPartition;
+use crate::error::StreamError;
 use crate::fetch::PartitionTopicInfo;
 use crate::stream::message_stream::{MessageStream, StreamParts};
-use crate::stream::stream_error::StreamError;
 
 impl MessageStream {
     /// Returns whether the stream has received all messages, with `stop.at.end`.
@@ -19,7 +20,9 @@ impl MessageStream {
         // The order matters: a fetcher fills the queue before it marks the partition as fetched, and a rebalance
         // stops the delivery before it clears the queue.
         is_assigned
-            && owned.infos_of(&self.queue).all(|info| info.is_fetched())
+            && owned
+                .infos_of(&self.queue)
+                .all(|info| info.ending().is_fetched())
             && self.queue.is_drained()
             && !infos.any(|info| info.is_draining())
     }
@@ -30,7 +33,8 @@ impl MessageStream {
             return true;
         }
         let owned = self.parts.committer.owned();
-        if !self.has_all() || self.queue.in_flight().is_any(&[]) {
+        if !self.has_all() || self.queue.in_flight().is_any(&[]) || !self.queue.awaited().is_empty()
+        {
             return false;
         }
         self.queue.set_finished(true);
@@ -69,6 +73,10 @@ impl MessageStream {
         let owned = self.parts.committer.owned();
         let infos = owned.last_of(&self.queue);
         let mut unread: Vec<StreamError> = infos.filter_map(incomplete).collect();
+        // A stream that has ended by itself awaits nothing.
+        if !self.queue.is_finished() {
+            unread.extend(self.queue.awaited().into_iter().map(unassigned));
+        }
         unread.reverse();
         unread
     }
@@ -76,9 +84,18 @@ impl MessageStream {
 
 fn incomplete(info: &Arc<PartitionTopicInfo>) -> Option<StreamError> {
     Some(StreamError::Incomplete {
-        reason: info.unread_reason()?,
+        reason: info.ending().unread_reason()?,
         topic_partition: info.topic_partition().clone(),
         position: info.consumed(),
-        end: info.end(),
+        end: info.ending().offset(),
     })
+}
+
+fn unassigned(topic_partition: TopicPartition) -> StreamError {
+    StreamError::Incomplete {
+        reason: String::from("the consumer was shut down, and the owner may have crashed"),
+        topic_partition,
+        position: None,
+        end: None,
+    }
 }

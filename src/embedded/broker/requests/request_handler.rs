@@ -39,7 +39,7 @@ pub(crate) struct RequestHandler {
 
 /// The circumstances of a request.
 #[derive(Debug)]
-pub(crate) struct Context<'a> {
+pub(crate) struct RequestContext<'a> {
     /// The version in which the request was decoded.
     pub(crate) version: i16,
     pub(crate) client_id: &'a str,
@@ -56,7 +56,7 @@ pub(crate) enum Reaction {
     Close,
 }
 
-impl Context<'_> {
+impl RequestContext<'_> {
     pub(crate) fn check(&self) -> Result<(), ErrorCode> {
         self.fault.map_or(Ok(()), Err)
     }
@@ -113,7 +113,7 @@ impl RequestHandler {
     fn handle_produce<R: Read>(&self, request: Encoded<'_, R>) -> Reaction {
         let mut has_response = true;
         let mut has_failed = false;
-        let produce = |_: &Self, request: &ProduceRequest, context: &Context<'_>| {
+        let produce = |_: &Self, request: &ProduceRequest, context: &RequestContext<'_>| {
             let response = self.produce(request, context);
             has_response = request.has_response();
             has_failed = response.partitions.iter().any(|p| p.error.is_some());
@@ -143,14 +143,15 @@ impl RequestHandler {
                 Err(error) => self.reject(&error),
             };
         }
-        let list = |_: &Self, _: &ApiVersionsRequest, context: &Context<'_>| ApiVersionsResponse {
-            error: context.fault,
-            api_versions: match context.fault {
-                None => behaviour.supported(),
-                Some(_) => Vec::new(),
-            },
-            throttle_time: None,
-        };
+        let list =
+            |_: &Self, _: &ApiVersionsRequest, context: &RequestContext<'_>| ApiVersionsResponse {
+                error: context.fault,
+                api_versions: match context.fault {
+                    None => behaviour.supported(),
+                    Some(_) => Vec::new(),
+                },
+                throttle_time: None,
+            };
         self.respond(Api::ApiVersions, request, list)
     }
 
@@ -159,7 +160,7 @@ impl RequestHandler {
         &self,
         api: Api,
         (header, body, stop): Encoded<'_, R>,
-        execute: impl FnOnce(&Self, &Q, &Context<'_>) -> Q::Response,
+        execute: impl FnOnce(&Self, &Q, &RequestContext<'_>) -> Q::Response,
     ) -> Reaction {
         let Some(version) = self.behaviour().layout(api, header.api_version) else {
             return self.reject(&format!("{} v{}", Q::API, header.api_version));
@@ -176,7 +177,7 @@ impl RequestHandler {
         let client_id = header.client_id.as_deref().unwrap_or_default();
         self.shared.log_request(api, client_id.to_owned());
         let fault = self.faults.take_response(api);
-        let context = Context {
+        let context = RequestContext {
             version,
             client_id,
             fault: match fault {

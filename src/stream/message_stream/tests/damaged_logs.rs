@@ -6,13 +6,11 @@ use std::{env, process};
 
 use crate::config::BrokerAddressMap;
 use crate::error::Error;
-use crate::fetch::{
-    FetchAnswers, FetchContext, FetchPlan, LeaderlessPartitions, RequestedPartitions,
-};
+use crate::fetch::{FetchContext, FetchPlan, LeaderlessPartitions, RequestedPartitions};
 use crate::net::{
     Absence, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers,
 };
-use crate::protocol::{FetchSink, PartitionHeader};
+use crate::protocol::PartitionHeader;
 use crate::support::Random;
 use crate::thread::StopSignal;
 
@@ -41,7 +39,7 @@ fn damage_in_a_log_loses_only_the_damaged_entry() {
 
 /// The messages and errors that the application has received.
 #[derive(Default)]
-struct Received {
+struct StreamOutput {
     messages: Vec<(i64, String)>,
     errors: Vec<String>,
 }
@@ -56,25 +54,25 @@ fn check(log: &DamagedLog, is_job: bool) -> Result<(), String> {
         ("on.bad.message", "skip"),
         ("fetch.message.max.bytes", fetch_size.as_str()),
     ];
-    let mut bench = Bench::with_end(0, is_job.then_some(log.end), &properties);
-    let context = context(&bench);
-    let mut received = Received::default();
+    let mut harness = StreamHarness::with_end(0, is_job.then_some(log.end), &properties);
+    let context = context(&harness);
+    let mut received = StreamOutput::default();
     for _ in 0..MOST_REQUESTS {
-        let is_over = receive(&mut bench, &mut received);
-        if is_over || (!is_job && bench.info.consumed() == Some(log.end)) {
+        let is_over = receive(&mut harness, &mut received);
+        if is_over || (!is_job && harness.info.consumed() == Some(log.end)) {
             return compare(log, &received);
         }
-        fetch(log, &bench.info, &context)?;
+        fetch(log, &harness.info, &context)?;
     }
-    let position = bench.info.fetched();
+    let position = harness.info.fetched();
     let errors = &received.errors;
     Err(format!("stalls at {position:?} of {}: {errors:?}", log.end))
 }
 
 /// Receives fetched messages. Returns whether the stream has ended.
-fn receive(bench: &mut Bench, received: &mut Received) -> bool {
+fn receive(harness: &mut StreamHarness, received: &mut StreamOutput) -> bool {
     loop {
-        match bench.try_next() {
+        match harness.try_next() {
             Some(Ok(message)) => {
                 let value = String::from_utf8_lossy(message.value().unwrap_or_default());
                 received
@@ -98,26 +96,26 @@ fn fetch(
         FetchPosition::At { offset, epoch } if offset <= log.end => (offset, epoch),
         other => return Err(format!("{other:?} in a log up to {}", log.end)),
     };
-    let most = context.config.fetch_message_max_bytes();
+    let most = context.connector.config.fetch_message_max_bytes();
     let (wake, _woken) = bounded(1);
     let mut plan = FetchPlan::new(most, Duration::ZERO);
-    plan.ask(info, offset, epoch, &wake);
-    let (_, asked) = plan.into_request(&context.config);
+    plan.add(info, offset, epoch, &wake);
     let requested = RequestedPartitions::default();
-    requested.set(asked);
-    let mut answers = FetchAnswers::new(&requested, context);
+    let pending = plan.into_request(&context.connector.config, &requested);
     let (high_watermark, set) = log.fetch(offset, usize::try_from(most).unwrap());
     let header = PartitionHeader {
         high_watermark: Some(high_watermark),
         ..PartitionHeader::default()
     };
-    answers.partition("orders", 0, header, set);
-    answers.finish(Some(Absence::Failed));
+    pending.send(context, |_, sink| {
+        sink.partition("orders", 0, header, set);
+        Ok(Absence::Failed)
+    });
     Ok(())
 }
 
-fn compare(log: &DamagedLog, received: &Received) -> Result<(), String> {
-    let Received { messages, errors } = received;
+fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
+    let StreamOutput { messages, errors } = received;
     // The checksum does not cover offset and size of an entry, so such damage may affect its neighbours.
     let reach = usize::from(log.damaged_at < 12);
     let mut rest = messages.clone();
@@ -157,8 +155,8 @@ fn compare(log: &DamagedLog, received: &Received) -> Result<(), String> {
     }
 }
 
-fn context(bench: &Bench) -> FetchContext {
-    let config = Arc::clone(&bench.stream.context.config);
+fn context(harness: &StreamHarness) -> FetchContext {
+    let config = Arc::clone(&harness.stream.context.config);
     let options = ClusterMetadataOptions {
         client_id: String::new(),
         socket_timeout: Duration::ZERO,
@@ -167,10 +165,12 @@ fn context(bench: &Bench) -> FetchContext {
         address_map: BrokerAddressMap::default(),
     };
     FetchContext {
-        config,
-        pool: Arc::clone(&bench.pool),
-        stats: Arc::default(),
-        events: event_channel().0,
+        connector: Context {
+            config,
+            stats: Arc::default(),
+            events: event_channel().0,
+        },
+        pool: Arc::clone(&harness.pool),
         metadata: Arc::new(ClusterMetadata::new(Arc::new(Nowhere), options)),
         leaderless: LeaderlessPartitions::new(),
         positions_found: bounded(1).0,
