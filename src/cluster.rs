@@ -99,7 +99,7 @@ impl FromStr for BrokerAddress {
 pub struct Broker {
     /// The broker's `broker.id`.
     pub id: i32,
-    /// The address of its plaintext listener.
+    /// The address of the listener that this client uses.
     pub address: BrokerAddress,
 }
 

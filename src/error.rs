@@ -18,6 +18,8 @@ pub(crate) use truncated::Truncated;
 pub(crate) const SAME_STRATEGY: &str =
     "all members of a group need the same partition.assignment.strategy";
 
+const GRANT_GROUP: &str = "; grant READ on the group to the user of this client";
+
 /// The error of a lower layer. Its type is private.
 type Source = Box<dyn std::error::Error + Send + Sync>;
 
@@ -83,6 +85,26 @@ pub enum Error {
         doing: &'static str,
         /// The cause.
         source: io::Error,
+    },
+
+    /// The TLS handshake with a broker failed, or only one side uses TLS.
+    #[error("no TLS connection to broker {address}: {reason}")]
+    Tls {
+        /// The broker.
+        address: BrokerAddress,
+        /// The cause and its cure.
+        reason: String,
+    },
+
+    /// The login to a broker failed.
+    #[error("cannot log in to broker {address}: {reason}")]
+    Authentication {
+        /// The broker.
+        address: BrokerAddress,
+        /// The value of `sasl.mechanism`.
+        mechanism: &'static str,
+        /// The cause and its cure.
+        reason: String,
     },
 
     /// A broker sent a malformed response.
@@ -221,12 +243,14 @@ pub enum Error {
     },
 
     /// ZooKeeper denied access to a node, because its ACL does not include this client.
-    #[error("zookeeper denied {permission} on {path}: grant it to this client with setAcl")]
+    #[error("zookeeper denied {permission} on {path}: {reason}")]
     NoAuth {
         /// The node with this ACL. Includes the chroot.
         path: String,
         /// The missing permission: CREATE, READ, WRITE or DELETE.
         permission: &'static str,
+        /// The identities with access, if the ACL is readable, and the cure.
+        reason: String,
     },
 
     /// The chroot of `zookeeper.connect` does not exist. It is never created (KAFKA-2088).
@@ -321,6 +345,8 @@ impl Error {
             | Self::MessageStreamsExist
             | Self::Closed
             | Self::NoAuth { .. }
+            | Self::Tls { .. }
+            | Self::Authentication { .. }
             | Self::MissingChroot { .. }
             | Self::MemberIdTaken { .. }
             | Self::OffsetFenced { .. }
@@ -348,6 +374,11 @@ impl Error {
             | Self::SessionExpired
             | Self::Stream(_) => true,
         }
+    }
+
+    /// Returns whether the TLS handshake or the login failed.
+    pub(crate) fn is_rejection(&self) -> bool {
+        matches!(self, Self::Tls { .. } | Self::Authentication { .. })
     }
 
     fn is_conflict(&self) -> bool {
@@ -381,6 +412,7 @@ pub(crate) fn did_you_mean(nearest: Option<&str>) -> String {
 fn cure(code: ErrorCode) -> String {
     match code {
         ErrorCode::InconsistentGroupProtocol => format!("; {SAME_STRATEGY}"),
+        ErrorCode::GroupAuthorizationFailed => String::from(GRANT_GROUP),
         ErrorCode::InvalidSessionTimeout => String::from(
             "; set session.timeout.ms within the broker's limits, by default 6000 to 1800000",
         ),
@@ -390,6 +422,7 @@ fn cure(code: ErrorCode) -> String {
 
 fn commit_cure(code: ErrorCode) -> &'static str {
     match code {
+        ErrorCode::GroupAuthorizationFailed => GRANT_GROUP,
         ErrorCode::UnknownMemberId => "; only members that this broker coordinates may commit",
         _ => "",
     }

@@ -31,6 +31,7 @@
 //! |---|---|
 //! | configure the consumer | [`ConsumerConfig`], [`ConsumerConfigBuilder`] |
 //! | use a cluster without ZooKeeper | [`bootstrap_servers`](ConsumerConfigBuilder::bootstrap_servers) |
+//! | use TLS or a login | [`security_protocol`](ConsumerConfigBuilder::security_protocol) |
 //! | read with one thread | [`create_message_stream`](ConsumerConnector::create_message_stream) |
 //! | read with several threads | [`create_message_streams`](ConsumerConnector::create_message_streams) |
 //! | read batches | [`next_batch`](MessageStream::next_batch) |
@@ -44,8 +45,9 @@
 //!
 //! The folder `docs/examples` has programs for thread pools, tokio, databases and batch jobs.
 //!
-//! Four features are on by default, and the library works without them: `cli` builds the tool `kzc`, `embedded` adds a
-//! cluster inside the process, `libdeflate` decompresses gzip faster, and `zstd` reads messages in that compression.
+//! Five features are on by default, and the library works without them: `cli` builds the tool `kzc`, `embedded` adds a
+//! cluster inside the process, `libdeflate` decompresses gzip faster, `security` adds TLS and logins, and `zstd` reads
+//! messages in that compression.
 
 // Marks the items that need a feature; docs.rs sets the condition.
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -64,6 +66,7 @@ mod group;
 pub mod net;
 mod offsets;
 pub mod protocol;
+mod security;
 mod stats;
 mod stream;
 mod thread;
@@ -100,5 +103,6 @@ pub use events::{Event, Events};
 pub use group::{ConnectorState, ListenerResult};
 pub use offsets::Offsets;
 pub use protocol::{Header, Headers, OffsetTime, Timestamp, TimestampType};
+pub use security::Security;
 pub use stats::{PartitionStats, StatsSnapshot};
 pub use stream::{Acker, BatchLimits, Message, MessageStream};

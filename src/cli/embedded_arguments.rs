@@ -6,6 +6,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+#[cfg(feature = "security")]
+use kafka_zk_consumer::SecurityProtocol;
 use kafka_zk_consumer::embedded::BrokerVersion;
 
 pub(crate) const DEMO_EXAMPLE: &str = "\
@@ -53,7 +55,19 @@ pub(crate) struct DevClusterArguments {
     ///
     /// One of 0.8.2, 0.9.0, 0.10.2, 2.3, 4.4, or a release of one, such as 0.8.2.2. Version 4.4 has no ZooKeeper.
     #[arg(long, value_name = "VERSION", default_value = "0.8.2", value_parser = kafka_version)]
+    #[cfg_attr(
+        feature = "security",
+        arg(default_value_if("security", clap::builder::ArgPredicate::IsPresent, "2.3"))
+    )]
     pub(crate) kafka_version: BrokerVersion,
+
+    /// Protocol of the brokers: SSL, SASL_PLAINTEXT or SASL_SSL
+    ///
+    /// Generates certificates and a user, and prints a client's property file instead of the lines for a shell. The
+    /// default Kafka version is then 2.3.
+    #[cfg(feature = "security")]
+    #[arg(long, value_name = "PROTOCOL")]
+    pub(crate) security: Option<SecurityProtocol>,
 
     /// Port of ZooKeeper
     ///

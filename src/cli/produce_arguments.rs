@@ -1,5 +1,7 @@
 //! Arguments of `kzc produce`.
 
+use std::path::PathBuf;
+
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use kafka_zk_consumer::BrokerAddressMap;
@@ -47,9 +49,15 @@ pub(crate) struct ProduceArguments {
     /// tunnel.
     #[arg(long, value_name = "MAP", value_parser = address_map)]
     pub(crate) broker_address_map: Option<BrokerAddressMap>,
+
+    /// Java properties file of a consumer
+    ///
+    /// Its addresses and its keys for TLS and logins apply. Other options override the file.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
 }
 
-/// Addresses of the cluster. Without an option, `$ZOOKEEPER` applies.
+/// Addresses of the cluster. Without an option, the file or `$ZOOKEEPER` applies.
 #[derive(Args, Debug)]
 #[group(multiple = false)]
 pub(crate) struct ClusterArguments {

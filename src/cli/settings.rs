@@ -114,6 +114,9 @@ fn common(
         groups.extend(id.map(|id| (format!("{GROUP} in {}", path.display()), id)));
     }
     for (key, value) in &arguments.properties {
+        if ConsumerConfigBuilder::is_secret(key) {
+            log::warn!("--property {key} is visible in the process list; use --config");
+        }
         builder = builder.set(key, value);
         if key == GROUP {
             groups.push((format!("--property {GROUP}"), value.clone()));

@@ -169,9 +169,28 @@ choices! {
     }
 
     /// Protocol of the connections to brokers.
+    #[derive(Default)]
     SecurityProtocol("security.protocol", str::eq_ignore_ascii_case) {
         /// TCP without encryption or authentication.
+        #[default]
         Plaintext = "PLAINTEXT",
+        /// TLS, optionally with a client certificate.
+        Ssl = "SSL",
+        /// A login without encryption.
+        SaslPlaintext = "SASL_PLAINTEXT",
+        /// A login over TLS.
+        SaslSsl = "SASL_SSL",
+    }
+}
+
+impl SecurityProtocol {
+    #[cfg(feature = "security")]
+    pub(crate) fn has_tls(self) -> bool {
+        matches!(self, Self::Ssl | Self::SaslSsl)
+    }
+
+    pub(crate) fn has_login(self) -> bool {
+        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }
 }
 

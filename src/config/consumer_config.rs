@@ -8,6 +8,7 @@ use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 use crate::config::keys::Values;
 use crate::config::limits::broker_addresses;
 use crate::error::Error;
+use crate::security::Security;
 
 /// Checked configuration of one consumer.
 ///
@@ -27,6 +28,7 @@ use crate::error::Error;
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
     pub(super) values: Values,
+    pub(super) security: Security,
     pub(super) unrecognised_keys: Vec<String>,
 }
 
@@ -46,12 +48,18 @@ impl ConsumerConfig {
         Self::builder().load(path)?.build()
     }
 
+    /// Returns the settings for TLS and logins, for the clients in the module `net`.
+    pub fn security(&self) -> &Security {
+        &self.security
+    }
+
     /// Returns the maximum number of attempts for an explicit commit.
     pub(crate) fn commit_attempts(&self) -> u32 {
         self.offsets_commit_max_retries().saturating_add(1)
     }
 
-    pub(crate) fn bootstrap_addresses(&self) -> Result<Vec<BrokerAddress>, Error> {
+    /// Returns the addresses in `bootstrap.servers`. Fails if the key is not set.
+    pub fn bootstrap_addresses(&self) -> Result<Vec<BrokerAddress>, Error> {
         broker_addresses(
             "bootstrap.servers",
             self.bootstrap_servers().unwrap_or_default(),

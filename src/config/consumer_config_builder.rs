@@ -11,9 +11,7 @@ use crate::config::keys::{KEYS, Values};
 use crate::config::value::invalid;
 use crate::config::{nearest_key, property_file};
 use crate::error::{Error, did_you_mean};
-
-/// Prefixes of the keys that configure TLS and SASL.
-const SECURITY_KEYS: [&str; 3] = ["sasl.", "ssl.", "zookeeper.ssl."];
+use crate::security::keys as security_keys;
 
 /// Builder of a [`ConsumerConfig`], with a setter for each key.
 ///
@@ -45,6 +43,11 @@ impl ConsumerConfigBuilder {
         self.properties.get(key).map(String::as_str)
     }
 
+    /// Returns whether the value of a key contains a password or a private key.
+    pub fn is_secret(key: &str) -> bool {
+        security_keys::is_secret(key)
+    }
+
     /// Sets all properties of a Java `.properties` file, in UTF-8 or else ISO-8859-1.
     ///
     /// # Errors
@@ -54,7 +57,7 @@ impl ConsumerConfigBuilder {
         property_file::read(path.as_ref()).map(|properties| self.properties(properties))
     }
 
-    /// Checks all values.
+    /// Checks all values, and reads the key stores and JAAS files that they name.
     ///
     /// # Errors
     ///
@@ -62,8 +65,11 @@ impl ConsumerConfigBuilder {
     pub fn build(self) -> Result<ConsumerConfig, Error> {
         let values = Values::check(&self.properties)?;
         let unrecognised_keys = self.unrecognised_keys()?;
+        // Before the log: the lines of a private key without their backslashes would appear as unknown keys.
+        let security = values.security(&self.properties)?;
         self.log(&unrecognised_keys);
         let config = ConsumerConfig {
+            security,
             values,
             unrecognised_keys,
         };
@@ -84,26 +90,29 @@ impl ConsumerConfigBuilder {
         }
     }
 
-    /// Rejects keys for TLS or SASL, because a consumer without them would connect in clear text.
-    ///
-    /// As in Kafka, they have no effect with an explicit `security.protocol=PLAINTEXT`, so clients can share a file.
+    /// Rejects misspelled keys for TLS or logins, because a consumer without them could connect in clear text.
     fn unrecognised_keys(&self) -> Result<Vec<String>, Error> {
-        let is_known = |key: &str| KEYS.iter().any(|(known, _)| *known == key);
-        let keys = self
+        let known = || KEYS.iter().map(|(key, _)| *key).chain(security_keys::all());
+        let is_known =
+            |key: &str| known().any(|known| known == key) || security_keys::is_known(key);
+        let keys: Vec<String> = self
             .properties
             .keys()
-            .filter(|key| !is_known(key) && !key.starts_with("external"));
-        let keys: Vec<String> = keys.cloned().collect();
-        let is_security =
-            |key: &&String| SECURITY_KEYS.iter().any(|prefix| key.starts_with(prefix));
-        match keys.iter().find(is_security) {
-            Some(key) if self.get("security.protocol").is_none() => Err(invalid(
-                key,
-                "TLS and SASL are not supported; remove the key, or set security.protocol=PLAINTEXT \
-                 to connect in clear text",
-            )),
-            _ => Ok(keys),
+            .filter(|key| !is_known(key) && !key.starts_with("external"))
+            .cloned()
+            .collect();
+        for key in &keys {
+            let nearest = nearest_key::find(key, known());
+            if security_keys::affects_security(key)
+                || nearest.is_some_and(security_keys::affects_security)
+            {
+                return Err(invalid(
+                    key,
+                    format!("is not a known security key{}", did_you_mean(nearest)),
+                ));
+            }
         }
+        Ok(keys)
     }
 
     /// Logs which keys are set, with the values that cannot be secrets.
@@ -116,6 +125,9 @@ impl ConsumerConfigBuilder {
                 Some(_) => log::info!("property {key} is set"),
                 None => {}
             }
+        }
+        for key in security_keys::all().filter(|key| self.get(key).is_some()) {
+            log::info!("property {key} is set");
         }
         for key in unrecognised_keys {
             let hint = match nearest_key::equivalent(key) {

@@ -32,6 +32,7 @@ use crate::config::limits::describe;
 use crate::config::value::{Value, invalid};
 use crate::config::{limits, nearest_key};
 use crate::error::Error;
+use crate::security::Security;
 
 keys! {
     "Kafka's keys" {
@@ -159,9 +160,10 @@ keys! {
         /// Regular commits are not retried, because the next one follows.
         offsets_commit_max_retries("offsets.commit.max.retries"): u32 = "5", at_least(0);
 
-        /// Protocol of the connections to brokers; TLS and SASL are not supported.
+        /// Protocol of the connections to brokers.
         ///
-        /// Keys that begin with `ssl.`, `sasl.` or `zookeeper.ssl.` are errors unless this key is set.
+        /// [`set`](Self::set) and property files accept Kafka's `ssl.*`, `sasl.*` and `zookeeper.ssl.*` keys, which
+        /// `docs/security.md` describes.
         security_protocol("security.protocol"): SecurityProtocol = "PLAINTEXT";
     }
 
@@ -222,8 +224,8 @@ keys! {
 
         /// Name of the broker listener to connect to, case-insensitive.
         ///
-        /// The default is the listener called `PLAINTEXT`, or else the first that uses this protocol. Brokers without
-        /// such a listener are skipped and reported. Brokers before 0.9 have only `PLAINTEXT`.
+        /// The default is the listener named like `security.protocol`, or else the first with this protocol. Brokers
+        /// without such a listener are skipped and reported. Brokers before 0.9 have only `PLAINTEXT`.
         broker_listener_name("broker.listener.name"): Option<String>, not_empty, name;
 
         /// Addresses to use instead of advertised ones: `advertised-host:port=reachable-host:port,...`.
@@ -286,6 +288,28 @@ impl Values {
     /// The coordinator removes a silent member after either timeout. The last tenth is for stopping the delivery.
     pub(super) fn heartbeat_lease(&self) -> Duration {
         self.session_timeout.min(self.rebalance_timeout) * 9 / 10
+    }
+
+    /// Reads the settings for TLS and logins, with their files.
+    pub(super) fn security(
+        &self,
+        properties: &BTreeMap<String, String>,
+    ) -> Result<Security, Error> {
+        let protocol = self.security_protocol;
+        for server in self
+            .bootstrap_servers
+            .iter()
+            .flat_map(|list| list.split(','))
+        {
+            if let Some((scheme, _)) = server.trim().split_once("://")
+                && scheme.parse().ok() != Some(protocol)
+            {
+                let reason =
+                    format!("`{server}` does not match security.protocol, which is {protocol}");
+                return Err(invalid("bootstrap.servers", reason));
+            }
+        }
+        Security::new(protocol, properties)
     }
 
     /// Checks the keys that `group.coordination` requires.

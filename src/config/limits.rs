@@ -94,7 +94,11 @@ pub(super) fn brokers(key: &str, text: String) -> Result<String, Error> {
 /// Parses at least one address. As in Kafka, each may start with its protocol.
 pub(super) fn broker_addresses(key: &str, text: &str) -> Result<Vec<BrokerAddress>, Error> {
     let parse = |part: &str| {
-        let address = part.trim().trim_start_matches("PLAINTEXT://").parse();
+        let address = part
+            .split_once("://")
+            .map_or(part, |(_, rest)| rest)
+            .trim()
+            .parse();
         address.map_err(|_| invalid(key, format!("`{part}` is not host:port")))
     };
     text.trim_end_matches(',').split(',').map(parse).collect()

@@ -28,6 +28,9 @@ mod value;
 
 pub(crate) use connect_string::ConnectString;
 pub(crate) use nearest_key::find as nearest;
+pub(crate) use value::invalid;
+#[cfg(feature = "security")]
+pub(crate) use {key_table::trimmed, property_file::read_bounded};
 
 pub use broker_address_map::BrokerAddressMap;
 pub use choices::{

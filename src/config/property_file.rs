@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io;
 use std::io::Read;
 use std::iter::Peekable;
+#[cfg(unix)]
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::str::Chars;
 
@@ -22,11 +24,23 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Error> {
         reason,
     };
     let bytes = read_bounded(path).map_err(|error| failed(None, error.to_string()))?;
-    parse(&decode(bytes)).map_err(|(line, reason)| failed(Some(line), reason))
+    let properties = parse(&decode(bytes)).map_err(|(line, reason)| failed(Some(line), reason))?;
+    #[cfg(unix)]
+    if properties
+        .iter()
+        .any(|(key, _)| crate::security::keys::is_secret(key))
+        && path.metadata().is_ok_and(|file| file.mode() & 0o077 != 0)
+    {
+        log::warn!(
+            "other users can access the secrets in {}; run chmod 600 on it",
+            path.display()
+        );
+    }
+    Ok(properties)
 }
 
 /// Reads a file up to the limit, because devices can be endless.
-fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(LARGEST_FILE + 1)

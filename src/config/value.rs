@@ -28,7 +28,7 @@ pub(super) trait Value: Sized {
 }
 
 /// Returns the error for a value of `key`.
-pub(super) fn invalid(key: &str, reason: impl Display) -> Error {
+pub(crate) fn invalid(key: &str, reason: impl Display) -> Error {
     Error::InvalidConfig {
         key: key.to_owned(),
         reason: reason.to_string(),

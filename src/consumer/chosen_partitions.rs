@@ -183,7 +183,7 @@ impl SessionEvents {
             SessionEvent::Reconnected | SessionEvent::Established { .. } => {
                 self.state.set(self.consuming.clone());
             }
-            SessionEvent::Expired => {}
+            SessionEvent::Expired | SessionEvent::LoginFailed { .. } => {}
         }
         self.context.events.send(event.into());
     }

@@ -175,6 +175,7 @@ impl ConsumerConnector {
             socket_timeout: config.socket_timeout(),
             client_id: config.client_id().to_owned(),
             address_map: config.broker_address_map().clone(),
+            security: config.security().clone(),
             ..SimpleConsumerOptions::default()
         };
         let metadata = &self.core.parts.metadata;

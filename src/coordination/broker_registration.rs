@@ -6,9 +6,23 @@ use std::str::FromStr;
 use serde_json::Value;
 
 use crate::cluster::BrokerAddress;
+use crate::config::{ConsumerConfig, SecurityProtocol};
 
-/// The protocol without TLS and login. This crate supports no other.
-const PLAINTEXT: &str = "PLAINTEXT";
+/// The listener to connect to. The default is any plaintext listener.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ListenerChoice<'a> {
+    pub(super) name: Option<&'a str>,
+    pub(super) protocol: SecurityProtocol,
+}
+
+impl<'a> ListenerChoice<'a> {
+    pub(crate) fn of(config: &'a ConsumerConfig) -> Self {
+        Self {
+            name: config.broker_listener_name(),
+            protocol: config.security_protocol(),
+        }
+    }
+}
 
 /// The registration of a live broker, from version 0.8 on. Fields of future versions are ignored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,9 +34,8 @@ pub(crate) struct BrokerRegistration {
 impl BrokerRegistration {
     /// Parses a registration.
     ///
-    /// `listener` names the listener to connect to; `None` selects a plaintext one.
     /// Fails if the registration has no valid version.
-    pub(crate) fn parse(registration: &[u8], listener: Option<&str>) -> Result<Self, String> {
+    pub(crate) fn parse(registration: &[u8], listener: ListenerChoice<'_>) -> Result<Self, String> {
         let json: Value =
             serde_json::from_slice(registration).map_err(|error| format!("not JSON: {error}"))?;
         let version = json
@@ -52,21 +65,29 @@ impl BrokerRegistration {
 }
 
 /// Selects the address. From version 2 on, `host` and `port` repeat an endpoint, or are `null` and -1.
-fn address(json: &Value, version: i64, listener: Option<&str>) -> Result<BrokerAddress, String> {
+fn address(
+    json: &Value,
+    version: i64,
+    listener: ListenerChoice<'_>,
+) -> Result<BrokerAddress, String> {
+    let protocol = listener.protocol.to_string();
     let endpoints = json.get("endpoints").and_then(Value::as_array);
     let Some(endpoints) = endpoints.filter(|_| version > 1) else {
-        return match listener {
+        return match listener.name {
+            _ if listener.protocol != SecurityProtocol::Plaintext => Err(format!(
+                "no {protocol} listener: the broker registered only host and port"
+            )),
             // As in Kafka 0.9: a registration without endpoints has one listener, named after its protocol.
-            Some(name) if name.to_uppercase() != PLAINTEXT => Err(format!(
+            Some(name) if name.to_uppercase() != protocol => Err(format!(
                 "no listener {name}: the broker registered only host and port"
             )),
             _ => host_and_port(json),
         };
     };
     let listeners = Listeners::read(endpoints, json.get("listener_security_protocol_map"));
-    match listener {
-        Some(name) => listeners.named(&name.to_uppercase()),
-        None => listeners.plaintext(),
+    match listener.name {
+        Some(name) => listeners.named(&name.to_uppercase(), &protocol),
+        None => listeners.with_protocol(&protocol),
     }
 }
 
@@ -97,29 +118,32 @@ impl Listeners {
         listeners
     }
 
-    /// Selects the listener named PLAINTEXT, as Kafka 1.1.1 does, or else any with this protocol.
-    fn plaintext(&self) -> Result<BrokerAddress, String> {
-        let plain = self.endpoints.iter();
-        let plain = plain.filter(|(_, protocol)| protocol == PLAINTEXT);
-        let mut usable: Vec<&Endpoint> = plain
+    /// Selects the listener named like the protocol, as Kafka 1.1.1 does, or else the first that uses it.
+    fn with_protocol(&self, wanted: &str) -> Result<BrokerAddress, String> {
+        let mut usable: Vec<&Endpoint> = self
+            .endpoints
+            .iter()
+            .filter(|(_, protocol)| protocol == wanted)
             .map(|(endpoint, _)| endpoint)
             .filter(|endpoint| endpoint.address().is_ok())
             .collect();
-        usable.sort_by_key(|endpoint| endpoint.listener != PLAINTEXT);
+        usable.sort_by_key(|endpoint| endpoint.listener != wanted);
         match usable.first() {
             Some(endpoint) => endpoint.address(),
-            None => Err(format!("no plaintext listener among [{self}]")),
+            None => Err(format!(
+                "no {wanted} listener among [{self}]; check security.protocol"
+            )),
         }
     }
 
     /// Selects the listener with this upper-case name.
-    fn named(&self, name: &str) -> Result<BrokerAddress, String> {
+    fn named(&self, name: &str, wanted: &str) -> Result<BrokerAddress, String> {
         let mut endpoints = self.endpoints.iter();
         match endpoints.find(|(endpoint, _)| endpoint.listener == name) {
-            Some((endpoint, protocol)) if protocol == PLAINTEXT => endpoint.address(),
-            Some((endpoint, protocol)) => Err(format!(
-                "listener {endpoint} uses {protocol}, not {PLAINTEXT}"
-            )),
+            Some((endpoint, protocol)) if protocol == wanted => endpoint.address(),
+            Some((endpoint, protocol)) => {
+                Err(format!("listener {endpoint} uses {protocol}, not {wanted}"))
+            }
             None => Err(format!("no listener {name} among [{self}]")),
         }
     }
@@ -127,8 +151,8 @@ impl Listeners {
 
 impl fmt::Display for Listeners {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = |(endpoint, protocol): &(Endpoint, String)| match endpoint.address() {
-            Err(reason) if protocol == PLAINTEXT => reason,
+        let text = |(endpoint, _): &(Endpoint, String)| match endpoint.address() {
+            Err(reason) => reason,
             _ => endpoint.to_string(),
         };
         let mut all: Vec<String> = self.endpoints.iter().map(text).collect();
@@ -221,11 +245,18 @@ mod tests {
     use super::*;
 
     fn parsed(json: &str) -> BrokerRegistration {
-        BrokerRegistration::parse(json.as_bytes(), None).unwrap()
+        BrokerRegistration::parse(json.as_bytes(), ListenerChoice::default()).unwrap()
     }
 
     fn address_of(json: &str, listener: &str) -> Result<String, String> {
-        let broker = BrokerRegistration::parse(json.as_bytes(), Some(listener)).unwrap();
+        let broker = BrokerRegistration::parse(
+            json.as_bytes(),
+            ListenerChoice {
+                name: Some(listener),
+                ..ListenerChoice::default()
+            },
+        )
+        .unwrap();
         let address = broker.address().map_err(str::to_owned)?;
         Ok(address.to_string())
     }
@@ -264,6 +295,27 @@ mod tests {
                 listens(json, version, &format!("127.0.0.1:{port}"));
             }
         }
+    }
+
+    #[test]
+    fn only_listeners_with_the_protocol_are_selected() {
+        let port = |json: &str, name| {
+            let listener = ListenerChoice {
+                name,
+                protocol: SecurityProtocol::SaslSsl,
+            };
+            BrokerRegistration::parse(json.as_bytes(), listener)
+                .unwrap()
+                .address
+                .map(|address| address.port)
+        };
+        assert_eq!(port(OF_0_10_1, None), Ok(9094));
+        assert_eq!(port(OF_0_10_2, None), Ok(9093));
+        assert!(
+            port(OF_0_10_2, Some("internal"))
+                .unwrap_err()
+                .ends_with("uses PLAINTEXT, not SASL_SSL")
+        );
     }
 
     #[test]
@@ -345,7 +397,7 @@ mod tests {
             (r#"{"version":1}"#, "host is null"),
             (
                 r#"{"version":2,"host":"h","port":1,"endpoints":[]}"#,
-                "no plaintext listener",
+                "no PLAINTEXT listener",
             ),
             (
                 r#"{"version":2,"endpoints":["SASL_PLAINTEXT://h:1"]}"#,
@@ -391,7 +443,8 @@ mod tests {
             (r#"{"version":0,"host":"h","port":1}"#, "version is 0"),
             (r#"{"version":"1","host":"h","port":1}"#, "version is \"1\""),
         ] {
-            let reason = BrokerRegistration::parse(text.as_bytes(), None).unwrap_err();
+            let reason =
+                BrokerRegistration::parse(text.as_bytes(), ListenerChoice::default()).unwrap_err();
             assert!(reason.contains(part), "`{reason}` lacks `{part}`");
         }
     }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::cluster::Broker;
-use crate::coordination::broker_registration::BrokerRegistration;
+use crate::config::ConsumerConfig;
+use crate::coordination::broker_registration::{BrokerRegistration, ListenerChoice};
 use crate::coordination::redo::reread;
 use crate::error::Error;
 use crate::zk::{ZkClient, ZkConfig};
@@ -24,9 +24,7 @@ impl BrokerRegistry {
     }
 
     /// Returns all live brokers, in two round trips.
-    ///
-    /// `listener` is `broker.listener.name`; `None` selects a plaintext listener.
-    pub(crate) fn brokers(&self, listener: Option<&str>) -> Result<LiveBrokers, Error> {
+    pub(crate) fn brokers(&self, listener: ListenerChoice<'_>) -> Result<LiveBrokers, Error> {
         let names = self.zk.children(Self::PATH)?.unwrap_or_default();
         let paths: Vec<String> = names
             .iter()
@@ -60,25 +58,18 @@ impl BrokerRegistry {
     }
 }
 
-/// Returns the live brokers of a cluster that have a plaintext address.
+/// Returns the live brokers of a cluster that have a listener for `security.protocol`.
 ///
-/// Opens a ZooKeeper session for this request and waits for `timeout` at most.
+/// Opens a ZooKeeper session for this request.
 /// Brokers with an unusable registration are skipped, with a warning in the log.
 ///
 /// # Errors
 ///
 /// [`Error::ZooKeeper`] if ZooKeeper cannot be reached, [`Error::MissingChroot`], and
-/// [`Error::InvalidConfig`] for an invalid connect string.
-pub fn registered_brokers(
-    zookeeper_connect: &str,
-    timeout: Duration,
-) -> Result<Vec<Broker>, Error> {
-    let (zk, _events) = ZkClient::connect(ZkConfig {
-        connect: zookeeper_connect.to_owned(),
-        session_timeout: timeout,
-        connection_timeout: timeout,
-    })?;
-    let live = BrokerRegistry::new(zk).brokers(None)?;
+/// [`Error::InvalidConfig`] without `zookeeper.connect`.
+pub fn registered_brokers(config: &ConsumerConfig) -> Result<Vec<Broker>, Error> {
+    let (zk, _events) = ZkClient::connect(ZkConfig::of(config))?;
+    let live = BrokerRegistry::new(zk).brokers(ListenerChoice::of(config))?;
     for (name, reason) in live.skipped {
         log::warn!("skipping broker {name}: {reason}");
     }
@@ -104,7 +95,7 @@ impl LiveBrokers {
     }
 
     /// Unlike Kafka 1.1.1: an unusable broker does not affect the others.
-    fn add(&mut self, name: &str, registration: &[u8], listener: Option<&str>) {
+    fn add(&mut self, name: &str, registration: &[u8], listener: ListenerChoice<'_>) {
         let mut skip = |reason| self.skipped.push((name.to_owned(), reason));
         let Ok(id) = name.parse() else {
             return skip(String::from("its id is not a number"));
@@ -133,11 +124,19 @@ mod tests {
         // Kafka 0.8.2.2: one broker without a plaintext endpoint stopped the consumer.
         let mut brokers = LiveBrokers::default();
         assert!(brokers.is_empty());
-        brokers.add("7", br#"{"version":2,"endpoints":["SSL://h:9093"]}"#, None);
-        brokers.add("x", b"{}", None);
+        brokers.add(
+            "7",
+            br#"{"version":2,"endpoints":["SSL://h:9093"]}"#,
+            ListenerChoice::default(),
+        );
+        brokers.add("x", b"{}", ListenerChoice::default());
         assert!(!brokers.is_empty(), "it is alive");
-        brokers.add("3", b"broker:0.7:9092", None);
-        brokers.add("10", br#"{"version":1,"host":"h","port":9092}"#, None);
+        brokers.add("3", b"broker:0.7:9092", ListenerChoice::default());
+        brokers.add(
+            "10",
+            br#"{"version":1,"host":"h","port":9092}"#,
+            ListenerChoice::default(),
+        );
         assert_eq!(brokers.connectable.len(), 1);
         assert_eq!(brokers.connectable[0].to_string(), "10 (h:9092)");
         let parts = [

@@ -50,6 +50,7 @@ pub(crate) mod znode_samples;
 mod tests;
 
 pub(crate) use assignment::{Assignment, AssignmentContext, PartitionAssignor};
+pub(crate) use broker_registration::ListenerChoice;
 pub(crate) use broker_registry::BrokerRegistry;
 pub use broker_registry::registered_brokers;
 pub(crate) use consumer_id::{ConsumerThreadId, epoch_millis, member_id, utf16_order};

@@ -72,6 +72,7 @@ impl Fixture {
             connect: connect.clone(),
             session_timeout,
             connection_timeout: LIMIT,
+            security: Default::default(),
         };
         let (zk, events) = ZkClient::connect(config).unwrap();
         Self {
@@ -574,7 +575,7 @@ fn unusable_live_brokers_are_listed(kind: ServerKind) {
     let fixture = Fixture::new(kind);
     let registry = BrokerRegistry::new(Arc::clone(&fixture.zk));
     assert!(registry.is_empty().unwrap());
-    assert!(registry.brokers(None).unwrap().is_empty());
+    assert!(registry.brokers(Default::default()).unwrap().is_empty());
     assert!(registry.watch().unwrap());
     fixture.other.put("/brokers/ids", "").unwrap();
     fixture.expect_event(ZkEvent::NodeCreated(String::from(BrokerRegistry::PATH)));
@@ -594,7 +595,7 @@ fn unusable_live_brokers_are_listed(kind: ServerKind) {
         .create_ephemeral("/brokers/ids/3", "?")
         .unwrap();
     assert!(!registry.is_empty().unwrap());
-    let brokers = registry.brokers(None).unwrap();
+    let brokers = registry.brokers(Default::default()).unwrap();
     let ids: Vec<_> = brokers.connectable.iter().map(|broker| broker.id).collect();
     assert_eq!(ids, [9, 10]);
     assert_eq!(brokers.skipped[0].0, "3");

@@ -56,7 +56,13 @@ pub(crate) fn samples() -> Vec<Sample> {
 
 fn broker(bytes: &[u8]) {
     for listener in [None, Some("CLIENT")] {
-        let _ = BrokerRegistration::parse(bytes, listener);
+        let _ = BrokerRegistration::parse(
+            bytes,
+            super::ListenerChoice {
+                name: listener,
+                ..Default::default()
+            },
+        );
     }
 }
 

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::config::SecurityProtocol;
 use crate::embedded::broker_version::BrokerVersion;
+#[cfg(feature = "security")]
+use crate::embedded::listener_security::ListenerSecurity;
 use crate::protocol::MessageFormat;
 
 /// The configuration that all brokers share. Fields are named like Kafka's properties.
@@ -19,6 +22,9 @@ pub(crate) struct BrokerSettings {
     pub(crate) log_dir: Option<PathBuf>,
     /// `advertised.host.name`. `None` for 127.0.0.1.
     pub(crate) advertised_host_name: Option<String>,
+    pub(crate) listener: SecurityProtocol,
+    #[cfg(feature = "security")]
+    pub(crate) security: ListenerSecurity,
     pub(crate) message_max_bytes: usize,
     pub(crate) log_segment_bytes: usize,
     pub(crate) log_retention_bytes: Option<usize>,
@@ -45,6 +51,9 @@ impl Default for BrokerSettings {
             has_log_append_time: false,
             log_dir: None,
             advertised_host_name: None,
+            listener: SecurityProtocol::Plaintext,
+            #[cfg(feature = "security")]
+            security: ListenerSecurity::default(),
             message_max_bytes: 1_000_012,
             log_segment_bytes: 1 << 30,
             log_retention_bytes: None,

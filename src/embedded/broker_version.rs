@@ -6,6 +6,8 @@ use crate::embedded::faults::Api;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
+#[cfg(feature = "security")]
+use crate::protocol::sasl::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest,
     MessageFormat, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
@@ -199,8 +201,12 @@ impl Behaviour {
             (HeartbeatRequest::KEY, Api::Heartbeat),
             (LeaveGroupRequest::KEY, Api::LeaveGroup),
             (SyncGroupRequest::KEY, Api::SyncGroup),
+            #[cfg(feature = "security")]
+            (SaslHandshakeRequest::KEY, Api::SaslHandshake),
             (ApiVersionsRequest::KEY, Api::ApiVersions),
             (OffsetForLeaderEpochRequest::KEY, Api::OffsetForLeaderEpoch),
+            #[cfg(feature = "security")]
+            (SaslAuthenticateRequest::KEY, Api::SaslAuthenticate),
         ];
         let supported = apis.into_iter().filter_map(|(api_key, api)| {
             let (min_version, max_version) = match self.versions(api) {
@@ -227,6 +233,8 @@ impl Behaviour {
             Api::OffsetCommit => [UpTo(1), UpTo(2), UpTo(2), UpTo(2), Between(2, 3)],
             Api::OffsetFetch => [AnyAs(1), AnyAs(1), UpTo(2), UpTo(3), Between(1, 3)],
             Api::FindCoordinator => [AnyAs(0), UpTo(0), UpTo(0), UpTo(0), UpTo(1)],
+            Api::SaslHandshake => [None, None, UpTo(0), UpTo(1), UpTo(1)],
+            Api::SaslAuthenticate => [None, None, None, UpTo(1), UpTo(1)],
             Api::ApiVersions => [None, None, UpTo(0), UpTo(0), UpTo(0)],
             Api::OffsetForLeaderEpoch => [None, None, None, UpTo(2), Between(2, 2)],
             Api::JoinGroup => [None, None, None, None, Between(5, 5)],

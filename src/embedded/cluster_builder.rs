@@ -5,12 +5,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+#[cfg(feature = "security")]
+use crate::config::SecurityProtocol;
 use crate::embedded::broker_settings::BrokerSettings;
 use crate::embedded::broker_version::BrokerVersion;
 use crate::embedded::embedded_cluster::EmbeddedCluster;
+#[cfg(feature = "security")]
+use crate::embedded::listener_security::ListenerSecurity;
 use crate::embedded::zookeeper::{EmbeddedZooKeeper, EmbeddedZooKeeperOptions};
 use crate::error::Error;
 use crate::protocol::MessageFormat;
+#[cfg(feature = "security")]
+use crate::security::Secret;
 
 /// Configures an [`EmbeddedCluster`]. Setters named like Kafka's properties have the same meaning.
 #[derive(Clone, Debug)]
@@ -204,6 +210,36 @@ impl ClusterBuilder {
         self
     }
 
+    /// Sets the protocol of the brokers' listener. Default `PLAINTEXT`.
+    ///
+    /// TLS needs brokers from 0.9.0 on. A login needs 0.10.2 and a [`user`](Self::user).
+    /// Clients connect with [`EmbeddedCluster::client_properties`].
+    #[cfg(feature = "security")]
+    #[must_use]
+    pub fn listener(mut self, protocol: SecurityProtocol) -> Self {
+        self.settings.listener = protocol;
+        self
+    }
+
+    /// Adds a user that can log in with PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512.
+    #[cfg(feature = "security")]
+    #[must_use]
+    pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
+        self.settings
+            .security
+            .passwords
+            .insert(name.into(), Secret::new(password));
+        self
+    }
+
+    /// `connections.max.reauth.ms`: the time after which a login expires. Default: never.
+    #[cfg(feature = "security")]
+    #[must_use]
+    pub fn connections_max_reauth(mut self, lifetime: Duration) -> Self {
+        self.settings.security.session_lifetime = Some(lifetime);
+        self
+    }
+
     /// Sets the options of the ZooKeeper server.
     #[must_use]
     pub fn zookeeper(mut self, options: EmbeddedZooKeeperOptions) -> Self {
@@ -215,7 +251,7 @@ impl ClusterBuilder {
     ///
     /// # Errors
     ///
-    /// - [`Error::InvalidArgument`] for an invalid topic or number of brokers, or an unknown broker id
+    /// - [`Error::InvalidArgument`] for an invalid topic, listener or number of brokers, or an unknown broker id
     /// - [`Error::Broker`] if a port is in use
     /// - [`Error::DataFolder`] if the folder cannot be used
     pub fn start(mut self) -> Result<EmbeddedCluster, Error> {
@@ -245,6 +281,8 @@ impl ClusterBuilder {
             let version = self.versions.get(&id).copied().unwrap_or(self.version);
             self.settings.versions.insert(id, version);
         }
+        #[cfg(feature = "security")]
+        ListenerSecurity::prepare(&mut self.settings)?;
         let hides_zookeeper = self.version >= BrokerVersion::V4_4;
         if hides_zookeeper {
             self.zookeeper.port = 0;

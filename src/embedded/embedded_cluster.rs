@@ -116,6 +116,25 @@ impl EmbeddedCluster {
         brokers.map(|broker| broker.address).collect()
     }
 
+    /// Returns the properties for the [`listener`](ClusterBuilder::listener): protocol, generated CA and one user.
+    #[cfg(feature = "security")]
+    pub fn client_properties(&self) -> Vec<(&'static str, String)> {
+        self.shared.read(|state| {
+            state
+                .settings
+                .security
+                .client_properties(state.settings.listener)
+        })
+    }
+
+    /// Changes the password of a user, or adds the user. Open connections stay logged in.
+    #[cfg(feature = "security")]
+    pub fn set_password(&self, user: &str, password: &str) {
+        let (user, password) = (user.to_owned(), crate::security::Secret::new(password));
+        self.shared
+            .change(|state| state.settings.security.passwords.insert(user, password));
+    }
+
     /// Returns the current state of all brokers and partitions.
     pub fn describe(&self) -> ClusterDescription {
         self.shared.read(ClusterDescription::of)

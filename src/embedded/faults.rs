@@ -26,6 +26,10 @@ pub enum Api {
     OffsetFetch,
     /// Finds the coordinator of a group.
     FindCoordinator,
+    /// Selects the mechanism of a login.
+    SaslHandshake,
+    /// Sends a token of a login.
+    SaslAuthenticate,
     /// Lists the supported requests.
     ApiVersions,
     /// Finds the end offset of a leader epoch.

@@ -9,13 +9,14 @@
 //! ```
 //!
 //! The servers speak the real protocols on loopback sockets, so any client can connect. Data is in memory, and in a
-//! folder if one is set. Not for production: there is no authentication.
+//! folder if one is set. Not for production: ZooKeeper has no authentication.
 //!
 //! - `embedded_cluster`, `cluster_builder`, `cluster_description`: starts, changes and describes a cluster
 //! - `broker`, `zookeeper`: the servers
 //! - `broker_settings`, `broker_version`: the configuration of the brokers, and the Kafka versions that they emulate
 //! - `faults`: the faults that a broker can cause
 //! - `acceptor`, `reserved_port`: listen for connections
+//! - `listener_security`: the certificate and the users of the brokers
 //! - `clock`: the time in Kafka's unit
 
 mod acceptor;
@@ -27,6 +28,8 @@ mod cluster_builder;
 mod cluster_description;
 mod embedded_cluster;
 mod faults;
+#[cfg(feature = "security")]
+mod listener_security;
 mod reserved_port;
 mod zookeeper;
 

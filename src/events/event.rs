@@ -62,6 +62,12 @@ events! {
     /// The connection to ZooKeeper is back within the same session.
     ZooKeeperReconnected = Info, "reconnected to ZooKeeper";
 
+    /// A ZooKeeper server rejected the TLS handshake or the login. The pause between attempts grows to 60 s.
+    ZooKeeperLoginFailed {
+        /// The server, the cause and its cure.
+        reason: String,
+    } = Warn, "cannot log in to ZooKeeper, retrying: {reason}";
+
     /// The ZooKeeper session expired, and the group's partitions were lost without a commit.
     ///
     /// The member rejoins the group in a new session. Partitions that were chosen without the group are still read.

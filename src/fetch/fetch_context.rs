@@ -6,6 +6,7 @@ use crossbeam_channel::Sender;
 
 use crate::config::ConsumerConfig;
 use crate::context::Context;
+use crate::error::ErrorCode;
 use crate::events::Event;
 use crate::fetch::buffer_pool::BufferPool;
 use crate::fetch::leaderless_partitions::LeaderlessPartitions;
@@ -24,6 +25,19 @@ pub(crate) struct FetchContext {
 }
 
 impl FetchContext {
+    /// Returns the cause and cure to append to `code`. Empty unless it denies access to the topic.
+    pub(crate) fn authorization_hint(&self, code: ErrorCode, topic: &str) -> String {
+        if code != ErrorCode::TopicAuthorizationFailed {
+            return String::new();
+        }
+        let user = self
+            .config()
+            .security()
+            .user()
+            .unwrap_or_else(|| "this client".into());
+        format!(": {user} is not authorized to read topic {topic}; grant READ with kafka-acls")
+    }
+
     pub(super) fn config(&self) -> &ConsumerConfig {
         &self.connector.config
     }

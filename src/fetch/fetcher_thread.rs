@@ -77,6 +77,7 @@ impl FetcherThread {
             client_id: context.config().client_id().to_owned(),
             broker_version: version,
             address_map: context.config().broker_address_map().clone(),
+            security: context.config().security().clone(),
         };
         let (wake, woken) = bounded(1);
         let shared = Arc::new(FetcherState {

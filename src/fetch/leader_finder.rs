@@ -102,7 +102,7 @@ impl LeaderFinder {
             }
             let topic_partition = info.topic_partition();
             let Some(broker) = view.leader(topic_partition) else {
-                let reason = why_leaderless(&view, topic_partition);
+                let reason = why_leaderless(&self.context, &view, topic_partition);
                 let failures = &self.context.leaderless;
                 if failures.record_failure(topic_partition, &reason, ELECTION_TIME) {
                     let partitions = leaderless.entry(reason).or_default();
@@ -141,13 +141,20 @@ impl LeaderFinder {
 }
 
 /// Describes why a partition has no known leader.
-fn why_leaderless(view: &ClusterView, topic_partition: &TopicPartition) -> String {
+fn why_leaderless(
+    context: &FetchContext,
+    view: &ClusterView,
+    topic_partition: &TopicPartition,
+) -> String {
     let Some(topic) = view.topic(topic_partition.topic()) else {
         return String::from("the topic is deleted, or no broker lists it");
     };
     let is_listed = topic.partitions.contains_key(&topic_partition.partition());
     match (is_listed, topic.error) {
-        (false, Some(code)) => format!("the brokers report {code} for the topic"),
+        (false, Some(code)) => {
+            let hint = context.authorization_hint(code, topic_partition.topic());
+            format!("the brokers report {code} for the topic{hint}")
+        }
         (false, None) => String::from("the brokers do not know the partition"),
         (true, _) => String::from("the brokers report no leader, or one without an address"),
     }

@@ -98,7 +98,9 @@ impl<'a> ResponseSink<'a> {
             if means_stale(code) {
                 self.context.metadata.request_refresh();
             }
-            let failure = FetchFailure::new(code, reason(code));
+            let topic = requested.info.topic_partition().topic();
+            let hint = self.context.authorization_hint(code, topic);
+            let failure = FetchFailure::new(code, reason(code) + &hint);
             self.results.failed.push((requested.info, failure));
         }
     }

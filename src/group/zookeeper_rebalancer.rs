@@ -249,6 +249,7 @@ impl ZooKeeperRebalancer {
             }
             // Keep `claimed`: a running attempt may have created nodes in the next session.
             SessionEvent::Expired => self.lose_partitions(event.into()),
+            SessionEvent::LoginFailed { .. } => self.context.events.send(event.into()),
             SessionEvent::Reconnected | SessionEvent::Established { .. } => {
                 self.context.events.send(event.into());
                 self.trigger("zookeeper is connected again");

@@ -40,7 +40,10 @@ impl BootstrapDirectory {
         let mut listed = Ok(Vec::new());
         for (server, timeout) in attempts {
             listed = request_brokers(server, timeout, config);
-            if !listed.as_ref().is_err_and(Error::is_retriable) {
+            if !listed
+                .as_ref()
+                .is_err_and(|error| error.is_retriable() || error.is_rejection())
+            {
                 break;
             }
         }
@@ -88,6 +91,7 @@ fn request_brokers(
         client_id: config.client_id().to_owned(),
         broker_version: ProtocolVersion::Probe,
         address_map: config.broker_address_map().clone(),
+        security: config.security().clone(),
     };
     let mut channel = RequestChannel::new(server.clone(), options, Canceller::new());
     channel.common_version::<JoinGroupRequest>(JoinGroupRequest::VERSIONS)?;

@@ -16,7 +16,12 @@ use crate::net::broker_order::BrokerOrder;
 use crate::net::canceller::{CallEnd, Canceller};
 use crate::net::cluster_view::ClusterView;
 use crate::net::metadata_round::MetadataRound;
+use crate::net::probe::probe;
+use crate::net::protocol_version::ProtocolVersion;
+use crate::net::request_channel::RequestChannel;
+use crate::net::simple_consumer::SimpleConsumerOptions;
 use crate::protocol::MetadataResponse;
+use crate::security::Security;
 use crate::thread::{StopSignal, Stopper};
 
 /// How long the first request to each broker may take.
@@ -35,6 +40,8 @@ pub(crate) struct ClusterMetadataOptions {
     pub(crate) max_age: Duration,
     /// `broker.address.map`.
     pub(crate) address_map: BrokerAddressMap,
+    /// TLS and login.
+    pub(crate) security: Security,
 }
 
 impl ClusterMetadataOptions {
@@ -45,6 +52,22 @@ impl ClusterMetadataOptions {
             backoff: config.refresh_leader_backoff(),
             max_age: config.metadata_max_age(),
             address_map: config.broker_address_map().clone(),
+            security: config.security().clone(),
+        }
+    }
+
+    pub(super) fn for_channel(
+        &self,
+        broker_version: ProtocolVersion,
+        socket_timeout: Duration,
+    ) -> SimpleConsumerOptions {
+        SimpleConsumerOptions {
+            socket_timeout,
+            receive_buffer_bytes: 0,
+            client_id: self.client_id.clone(),
+            broker_version,
+            address_map: self.address_map.clone(),
+            security: self.security.clone(),
         }
     }
 }
@@ -120,6 +143,22 @@ impl ClusterMetadata {
             order: BrokerOrder::default(),
             state: Mutex::new(state),
         }
+    }
+
+    /// Fails if every broker rejects the TLS handshake or the login. Leaves other failures to later requests.
+    pub(crate) fn check_security(&self, stop: &StopSignal) -> Result<(), Error> {
+        let timeout = FIRST_TIMEOUT.min(self.options.socket_timeout);
+        let mut result = Ok(());
+        for broker in self.directory.brokers(stop)?.brokers {
+            let options = self.options.for_channel(ProtocolVersion::Probe, timeout);
+            let channel =
+                RequestChannel::new(broker.address.clone(), options, Canceller::observing(stop));
+            match probe(channel, &broker.address) {
+                Err(error) if error.is_rejection() => result = Err(error),
+                _ => return Ok(()),
+            }
+        }
+        result
     }
 
     /// The current view, even if it is out of date.

@@ -11,7 +11,6 @@ use crate::net::canceller::Canceller;
 use crate::net::cluster_metadata::ClusterMetadataOptions;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
-use crate::net::simple_consumer::SimpleConsumerOptions;
 use crate::protocol::{MetadataRequest, MetadataResponse, Request};
 
 /// The version that all brokers from 0.8.0 on support.
@@ -83,13 +82,7 @@ impl MetadataRound<'_> {
         version: ProtocolVersion,
         topics: &[String],
     ) -> Result<MetadataResponse, Error> {
-        let options = SimpleConsumerOptions {
-            socket_timeout: self.timeout,
-            receive_buffer_bytes: 0,
-            client_id: self.options.client_id.clone(),
-            broker_version: version,
-            address_map: self.options.address_map.clone(),
-        };
+        let options = self.options.for_channel(version, self.timeout);
         let mut channel = RequestChannel::new(address.clone(), options, self.canceller.clone())
             .numbered_from(self.correlation_id);
         let mut response = MetadataResponse::default();

@@ -8,7 +8,7 @@
 //!      RequestChannel: one connection, numbered requests, negotiated versions
 //!                                  |
 //!                                  v
-//!      DeadlineSocket <--- Canceller, from any thread
+//!      Transport: TCP, TLS, login <--- Canceller, from any thread
 //! ```
 //!
 //! - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
@@ -20,7 +20,7 @@
 //! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
 //! - `request_channel`: a connection with its requests and responses
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
-//! - `connect`, `deadline_socket`: connecting, reading and writing within a time limit
+//! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
 //! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
 //! - `fake_broker`: a broker for tests, with one handler per API
 //!
@@ -35,7 +35,6 @@ mod cluster_metadata;
 mod cluster_view;
 mod connect;
 mod coordinator;
-mod deadline_socket;
 #[cfg(test)]
 pub(crate) mod fake_broker;
 mod fetch_session;
@@ -47,6 +46,7 @@ mod request_channel;
 mod silence_timer;
 mod simple_consumer;
 mod sync_producer;
+mod transport;
 
 pub use crate::cluster::{Broker, BrokerAddress, java_hash};
 pub use crate::coordination::registered_brokers;

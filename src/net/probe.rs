@@ -1,12 +1,12 @@
 //! Finds out whether a broker of unknown version supports ApiVersions.
 
 use std::io;
-use std::io::ErrorKind;
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::{NOT_KAFKA, RECEIVING, RequestChannel};
+use crate::net::transport::is_closed;
 use crate::protocol::{MetadataRequest, Request};
 
 /// The largest response: some 50 bytes for each broker of the cluster.
@@ -44,10 +44,8 @@ pub(super) fn probe(
 
 fn with_hint(mut error: Error) -> Error {
     match &mut error {
-        Error::Broker { doing, source, .. }
-            if *doing == RECEIVING && source.kind() != ErrorKind::TimedOut =>
-        {
-            *source = io::Error::new(source.kind(), format!("{source}: {NOT_KAFKA}"));
+        Error::Broker { doing, source, .. } if *doing == RECEIVING && is_closed(source) => {
+            *source = io::Error::new(source.kind(), format!("{source}; otherwise {NOT_KAFKA}"));
         }
         Error::Response { source, .. } => *source = format!("{source}: {NOT_KAFKA}").into(),
         _ => {}

@@ -1,6 +1,6 @@
 //! Sends requests to one broker over one connection, one at a time and without retries.
 
-use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::io::{BufRead, BufReader, ErrorKind};
 use std::net::TcpStream;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -11,12 +11,16 @@ use crate::cluster::BrokerAddress;
 use crate::error::{Error, ErrorCode};
 use crate::net::canceller::Canceller;
 use crate::net::connect::connect;
-use crate::net::deadline_socket::DeadlineSocket;
 use crate::net::node_api_versions::NodeApiVersions;
 use crate::net::probe::probe;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::silence_timer::SilenceTimer;
 use crate::net::simple_consumer::SimpleConsumerOptions;
+use crate::net::transport::{
+    DeadlineSocket, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
+};
+#[cfg(feature = "security")]
+use crate::net::transport::{HandshakeError, handshake, tls_rejection};
 use crate::protocol::{
     ApiVersionsRequest, DecodeError, MetadataRequest, Reader, Request, Response, request_frame,
 };
@@ -27,24 +31,21 @@ const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 /// The size of the read buffer. Larger reads bypass it.
 const BUFFER: usize = 8 * 1024;
 
-/// The most bytes to skip after a decoded response. With more left, reconnecting is cheaper.
-const MAX_SKIPPED: usize = 64 * 1024;
-
-/// The smallest valid frame: a correlation id and at least one more byte.
-const LEAST_FRAME: usize = 5;
-
 /// How long the first response on a connection may take before a warning.
 const WARN_AFTER: Duration = Duration::from_secs(3);
 
 /// The operation in the error for a lost response.
 pub(super) const RECEIVING: &str = "waiting for the response";
 
-/// The usual reasons for a port that does not respond like a Kafka broker.
-pub(super) const NOT_KAFKA: &str = "the port belongs to another service, or to a listener that requires TLS or SASL; \
-                                    use a plaintext listener of a Kafka broker";
+/// The usual reason for a port that does not respond like a Kafka broker.
+pub(super) const NOT_KAFKA: &str =
+    "the port belongs to another service; use the port of a Kafka broker";
+
+const MAY_REQUIRE_LOGIN: &str = "connection closed without a response; if this listener requires a login, \
+                                 set security.protocol to SASL_PLAINTEXT or SASL_SSL";
 
 /// The body of one response, after the correlation id.
-pub(super) type ResponseBody<'a> = Reader<&'a mut BufReader<DeadlineSocket>>;
+pub(super) type ResponseBody<'a> = Reader<&'a mut BufReader<Transport>>;
 
 /// A connection to one broker, opened on demand.
 ///
@@ -55,11 +56,15 @@ pub(super) struct RequestChannel {
     options: SimpleConsumerOptions,
     canceller: Canceller,
     silence: SilenceTimer,
-    connection: Option<BufReader<DeadlineSocket>>,
+    connection: Option<BufReader<Transport>>,
     /// The number of connections so far.
     connections: u64,
     /// Whether a response has arrived over this connection.
     has_responded: bool,
+    /// Whether the broker has served a request over this connection that needs a login on SASL listeners.
+    is_admitted: bool,
+    /// When to replace the connection, before its login expires.
+    renewal: Option<Instant>,
     next_correlation_id: i32,
     /// The result of the last [probe](ProtocolVersion::Probe), until a failure makes it doubtful.
     probed: Option<ProtocolVersion>,
@@ -84,6 +89,8 @@ impl RequestChannel {
             connection: None,
             connections: 0,
             has_responded: false,
+            is_admitted: false,
+            renewal: None,
             next_correlation_id: 0,
             probed: None,
             supported: None,
@@ -112,9 +119,9 @@ impl RequestChannel {
     }
 
     /// Whether the broker has closed the connection, as it does with idle ones.
-    pub(super) fn is_stale(&self) -> bool {
-        self.connection.as_ref().is_some_and(|connection| {
-            !connection.buffer().is_empty() || connection.get_ref().is_stale()
+    pub(super) fn is_stale(&mut self) -> bool {
+        self.connection.as_mut().is_some_and(|connection| {
+            !connection.buffer().is_empty() || connection.get_mut().is_stale()
         })
     }
 
@@ -159,6 +166,11 @@ impl RequestChannel {
             ProtocolVersion::V0_9 => return Ok(NodeApiVersions::v0_9()),
             ProtocolVersion::V0_10 | ProtocolVersion::Probe => {}
         }
+        self.connect()?;
+        // A login has requested the versions already.
+        if let Some(supported) = self.supported.take() {
+            return Ok(supported);
+        }
         let response = self.call(&ApiVersionsRequest, 0)?;
         match response.error {
             None => Ok(NodeApiVersions::from_response(&response)),
@@ -175,6 +187,10 @@ impl RequestChannel {
         let known = configured.filter(|version| *version != ProtocolVersion::Probe);
         if let Some(version) = known.or(self.probed) {
             return Ok(version);
+        }
+        if self.options.security.protocol().has_login() {
+            // Older brokers support none of the mechanisms.
+            return Ok(ProtocolVersion::V0_10);
         }
         // The canceller ends only the latest connection.
         self.disconnect();
@@ -228,13 +244,25 @@ impl RequestChannel {
         connection.get_mut().set_deadline(deadline);
         match read_frame(connection, id, max_response_bytes, decode) {
             Ok((response, has_more)) => {
+                #[cfg(feature = "security")]
+                if !self.has_responded {
+                    self.options.security.pauses().reset(&self.address);
+                }
                 self.has_responded = true;
+                self.is_admitted |= Q::KEY != ApiVersionsRequest::KEY;
                 if has_more {
                     self.disconnect();
                 }
                 Ok(response)
             }
             Err(ReceiveError::Socket(source)) => Err(self.lost_response(source)),
+            Err(ReceiveError::TlsAlert) => {
+                self.disconnect();
+                Err(Error::Tls {
+                    address: self.address.clone(),
+                    reason: REQUIRES_TLS.into(),
+                })
+            }
             Err(ReceiveError::Invalid(source)) => {
                 self.disconnect();
                 // The broker may have another version now.
@@ -278,21 +306,61 @@ impl RequestChannel {
             self.disconnect();
             return Err(Error::Closed);
         }
+        if self.renewal.is_some_and(|time| time <= Instant::now()) {
+            self.disconnect();
+        }
         if self.is_connected() {
             return Ok(());
         }
         self.has_responded = false;
+        self.is_admitted = false;
         self.supported = None;
+        #[cfg(feature = "security")]
+        self.options.security.pauses().admit(&self.address)?;
+        let deadline = Instant::now() + self.options.socket_timeout;
         let socket = self.open();
         let socket = Arc::new(socket.map_err(|source| self.lost("connecting", source))?);
         if !self.canceller.adopt(&socket) {
             return Err(Error::Closed);
         }
         log::debug!("connected to {}", self.address);
-        let socket = DeadlineSocket::new(socket, self.canceller.clone(), self.silence.clone());
-        self.connection = Some(BufReader::with_capacity(BUFFER, socket));
+        let socket = DeadlineSocket::new(
+            socket,
+            self.canceller.clone(),
+            self.silence.clone(),
+            deadline,
+        );
+        #[cfg(feature = "security")]
+        let transport = self.secure(socket)?;
+        #[cfg(not(feature = "security"))]
+        let transport = Transport::Plain(socket);
+        self.connection = Some(BufReader::with_capacity(BUFFER, transport));
         self.connections = self.connections.wrapping_add(1);
         Ok(())
+    }
+
+    /// Runs the TLS handshake and the login, if `security.protocol` has them.
+    #[cfg(feature = "security")]
+    fn secure(&mut self, socket: DeadlineSocket) -> Result<Transport, Error> {
+        let (transport, session) =
+            handshake(socket, &self.address, &self.options).map_err(|error| {
+                self.canceller.release();
+                match error {
+                    _ if self.canceller.is_cancelled() => Error::Closed,
+                    HandshakeError::Lost(doing, source) => self.lost(doing, source),
+                    HandshakeError::Rejected(rejection) => {
+                        self.options.security.rejected(&self.address, rejection)
+                    }
+                    HandshakeError::Other(error) => error,
+                }
+            })?;
+        if let Some(session) = session {
+            self.renewal = session.renewal;
+            if self.known_version()? == ProtocolVersion::V0_10 {
+                self.supported = Some(session.supported);
+            }
+        }
+        Ok(transport)
     }
 
     /// Connects to the advertised address, or to its replacement in `broker.address.map`.
@@ -341,6 +409,10 @@ impl RequestChannel {
             // The broker may have another version now.
             self.probed = None;
         }
+        if is_closed(&source) && !self.is_admitted && !self.options.security.protocol().has_login()
+        {
+            return self.lost(RECEIVING, io::Error::new(source.kind(), MAY_REQUIRE_LOGIN));
+        }
         self.lost(RECEIVING, source)
     }
 
@@ -349,6 +421,13 @@ impl RequestChannel {
         self.disconnect();
         if self.canceller.is_cancelled() {
             return Error::Closed;
+        }
+        #[cfg(feature = "security")]
+        if !self.has_responded
+            && let Some(tls) = &self.options.security.credentials().tls
+            && let Some(rejection) = tls_rejection(tls, &source, true)
+        {
+            return self.options.security.rejected(&self.address, rejection);
         }
         Error::Broker {
             address: self.address.clone(),
@@ -371,42 +450,6 @@ fn is_unreachable(kind: ErrorKind) -> bool {
         kind,
         ConnectionRefused | HostUnreachable | NetworkUnreachable | NotFound | TimedOut
     )
-}
-
-/// Why a call has no response.
-enum ReceiveError {
-    /// It did not arrive completely.
-    Socket(io::Error),
-    Invalid(Box<dyn std::error::Error + Send + Sync>),
-}
-
-impl From<DecodeError> for ReceiveError {
-    fn from(error: DecodeError) -> Self {
-        match error {
-            DecodeError::Io { source, .. } => Self::Socket(source),
-            malformed => Self::Invalid(Box::new(malformed)),
-        }
-    }
-}
-
-/// Returns the decoded response, and whether part of its frame is still unread.
-///
-/// Unlike Kafka 0.8.2.2, which does not check the correlation id, and can accept the response to an earlier request.
-fn read_frame<T>(
-    connection: &mut BufReader<DeadlineSocket>,
-    correlation_id: i32,
-    max_response_bytes: usize,
-    decode: impl FnOnce(&mut ResponseBody<'_>) -> Result<T, DecodeError>,
-) -> Result<(T, bool), ReceiveError> {
-    let mut body = Reader::next_frame(connection, LEAST_FRAME, max_response_bytes)?;
-    let id = body.i32("correlation_id")?;
-    if id != correlation_id {
-        let wrong = format!("correlation id is {id}, expected {correlation_id}");
-        return Err(ReceiveError::Invalid(wrong.into()));
-    }
-    let response = decode(&mut body)?;
-    let is_read = body.remaining() <= MAX_SKIPPED && body.skip_rest().is_ok();
-    Ok((response, !is_read))
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use crate::protocol::{
     MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     PartitionHeader, Request, read_fetch_response,
 };
+use crate::security::Security;
 use crate::thread::StopSignal;
 
 /// The size of a Fetch response without its partitions, with a large reserve.
@@ -53,6 +54,8 @@ pub struct SimpleConsumerOptions {
     pub broker_version: ProtocolVersion,
     /// Replaces addresses that brokers advertise. Default empty.
     pub address_map: BrokerAddressMap,
+    /// TLS and login. Default clear text.
+    pub security: Security,
 }
 
 impl Default for SimpleConsumerOptions {
@@ -63,6 +66,7 @@ impl Default for SimpleConsumerOptions {
             client_id: String::new(),
             broker_version: ProtocolVersion::default(),
             address_map: BrokerAddressMap::default(),
+            security: Security::default(),
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::net::simple_consumer::SimpleConsumerOptions;
 use crate::protocol::{
     ConversionError, MessageFormat, ProduceRequest, ProduceResponse, Request, convert,
 };
+use crate::security::Security;
 
 /// The options of a [`SyncProducer`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub struct SyncProducerOptions {
     pub broker_version: ProtocolVersion,
     /// Replaces addresses that brokers advertise. Default empty.
     pub address_map: BrokerAddressMap,
+    /// TLS and login. Default clear text.
+    pub security: Security,
 }
 
 impl Default for SyncProducerOptions {
@@ -38,6 +41,7 @@ impl Default for SyncProducerOptions {
             client_id: String::new(),
             broker_version: ProtocolVersion::default(),
             address_map: BrokerAddressMap::default(),
+            security: Security::default(),
         }
     }
 }
@@ -71,6 +75,7 @@ impl SyncProducer {
             client_id: options.client_id,
             broker_version: options.broker_version,
             address_map: options.address_map,
+            security: options.security,
         };
         options.check()?;
         let canceller = Canceller::new();

@@ -16,6 +16,7 @@ use crate::protocol::tests::recorded;
 use crate::protocol::{
     FetchRequest, ListOffsetsRequest, MetadataRequest, OffsetTime, Reader, Request, RequestHeader,
 };
+use crate::security::Security;
 use crate::thread::{StopSignal, Stopper};
 
 /// Starts a broker that expects the recorded request, byte for byte, and sends the recorded response.
@@ -125,6 +126,7 @@ fn only_partitions_of_dead_leader_lose_their_leader() {
             backoff: Duration::ZERO,
             max_age: Duration::from_secs(20),
             address_map: BrokerAddressMap::default(),
+            security: Security::default(),
         };
         let metadata = ClusterMetadata::new(Arc::new(OneBroker(broker.as_broker(0))), options);
         let topics = topics.map(String::from);

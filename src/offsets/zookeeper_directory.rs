@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::context::Context;
-use crate::coordination::{BrokerRegistry, TopicRegistry};
+use crate::coordination::{BrokerRegistry, ListenerChoice, TopicRegistry};
 use crate::error::Error;
 use crate::events::Event;
 use crate::net::{BrokerDirectory, RegisteredBrokers};
@@ -34,7 +34,7 @@ impl ZooKeeperDirectory {
 impl BrokerDirectory for ZooKeeperDirectory {
     fn brokers(&self, stop: &StopSignal) -> Result<RegisteredBrokers, Error> {
         let registry = BrokerRegistry::new(self.zk.observing(stop));
-        let live = registry.brokers(self.context.config.broker_listener_name())?;
+        let live = registry.brokers(ListenerChoice::of(&self.context.config))?;
         let skipped: BTreeSet<(String, String)> = live.skipped.into_iter().collect();
         let before = std::mem::replace(&mut *self.reported.lock(), skipped.clone());
         for (name, reason) in skipped.difference(&before) {

@@ -278,6 +278,7 @@ mod tests {
                 connect: server.connect_string(),
                 session_timeout: time,
                 connection_timeout: time,
+                security: Default::default(),
             })
             .unwrap();
             let owner = "/consumers/g/owners/orders/0";

@@ -16,6 +16,7 @@
 //! - `api_versions`, `find_coordinator`, `list_offsets`, `metadata`, `offset_commit`, `offset_fetch`,
 //!   `offset_for_leader_epoch`, `produce`: the request of that name and its response
 //! - `group`: the requests of groups that a broker coordinates
+//! - `sasl`: the requests of a login
 //! - `replica`: the kind of client that requests data
 //! - `message_set`: messages in all formats and codecs
 //!
@@ -45,6 +46,8 @@ mod replica;
 
 pub(crate) mod group;
 mod message_set;
+#[cfg(feature = "security")]
+pub(crate) mod sasl;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -6,9 +6,10 @@ use crossbeam_channel::{Receiver, bounded, select};
 use parking_lot::Mutex;
 
 use crate::thread::Never;
+use crate::zk::access::denied;
 use crate::zk::error::ZkError;
 use crate::zk::link::Link;
-use crate::zk::request::{Attempt, AttemptError, READ, ZkRequest, denied};
+use crate::zk::request::{Attempt, AttemptError, READ, ZkRequest};
 use crate::zk::session::{Caller, Stop, ZkSession};
 
 /// Sends requests, each with its path, in a pipeline. Returns the results in the same order.
@@ -118,7 +119,7 @@ fn send<R: ZkRequest>(
                 Ok(response) => Ok(response),
                 Err(AttemptError::Refused(error)) => Err(error),
                 Err(AttemptError::NoAuth { path }) => {
-                    Err(denied::<R>(supervised.connect.chroot(), &path))
+                    Err(denied(&link, supervised.connect.chroot(), &path, R::PERMISSION).await)
                 }
                 Err(AttemptError::Lost) => continue,
             };

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use crate::config::{ConnectString, ConsumerConfig};
 use crate::error::Error;
+use crate::security::Security;
 use crate::thread::{ShutdownableThread, StopSignal};
 use crate::zk::call::call_all;
 use crate::zk::error::ZkError;
@@ -22,7 +23,7 @@ use crate::zk::watch_request::{WatchChildren, WatchData};
 /// Attempts to create a node whose parents other clients keep deleting.
 const PARENT_ATTEMPTS: usize = 8;
 
-/// Addresses and timeouts of ZooKeeper.
+/// Addresses, timeouts and credentials of ZooKeeper.
 #[derive(Clone, Debug)]
 pub(crate) struct ZkConfig {
     /// `host:port[,host:port][/chroot]`.
@@ -31,6 +32,8 @@ pub(crate) struct ZkConfig {
     pub(crate) session_timeout: Duration,
     /// The limit for the first connection.
     pub(crate) connection_timeout: Duration,
+    #[cfg_attr(not(feature = "security"), expect(dead_code))]
+    pub(crate) security: Security,
 }
 
 impl ZkConfig {
@@ -39,6 +42,7 @@ impl ZkConfig {
             connect: config.zookeeper_connect().unwrap_or_default().to_owned(),
             session_timeout: config.zookeeper_session_timeout(),
             connection_timeout: config.zookeeper_connection_timeout(),
+            security: config.security().clone(),
         }
     }
 }

@@ -9,6 +9,7 @@ use async_net::TcpStream;
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
 
 use crate::cluster::BrokerAddress;
+use crate::zk::link::OpenError;
 
 /// A Kafka metadata request for an illegal topic, whose name ends with an empty line.
 ///
@@ -30,12 +31,24 @@ enum Diagnosis {
     Failed(String),
     /// Another kind of server uses the port, so retries are useless.
     OtherService(&'static str),
+    /// The TLS handshake or the login failed, so retries are useless.
+    Rejected(String),
 }
 
 impl ConnectFailures {
-    /// Connects to the server again to find out why it opened no session.
-    pub(super) async fn add(&mut self, server: &BrokerAddress, timeout: Duration) {
-        let diagnosis = match diagnose(server, timeout).await {
+    /// Records a failure. Connects to the server again if the cause is unknown.
+    pub(super) async fn add(
+        &mut self,
+        server: &BrokerAddress,
+        error: OpenError,
+        timeout: Duration,
+    ) {
+        let diagnosis = match error {
+            OpenError::Diagnosed(reason) => Ok(Diagnosis::Failed(reason)),
+            OpenError::Rejected(reason) => Ok(Diagnosis::Rejected(reason)),
+            _ => diagnose(server, timeout).await,
+        };
+        let diagnosis = match diagnosis {
             Ok(diagnosis) => diagnosis,
             // An earlier failure is more exact than a timeout, which may have been too short.
             Err(error) if error.kind() == io::ErrorKind::TimedOut && self.has(server) => return,
@@ -49,10 +62,31 @@ impl ConnectFailures {
         self.0.contains_key(&server.to_string())
     }
 
-    /// Whether none of `servers` is a ZooKeeper server, so that retries are useless.
+    /// Whether this server has rejected the TLS handshake or the login.
+    pub(super) fn is_rejected(&self, server: &BrokerAddress) -> bool {
+        matches!(
+            self.0.get(&server.to_string()),
+            Some(Diagnosis::Rejected(_))
+        )
+    }
+
+    /// Returns the failures with their cure. A rejection contains its own.
+    pub(super) fn with_cure(&self) -> String {
+        if self
+            .0
+            .values()
+            .any(|it| matches!(it, Diagnosis::Rejected(_)))
+        {
+            self.to_string()
+        } else {
+            format!("{self}; check zookeeper.connect")
+        }
+    }
+
+    /// Whether retries are useless for all of the `servers`.
     pub(super) fn are_final(&self, servers: usize) -> bool {
-        let is_other = |diagnosis: &Diagnosis| matches!(diagnosis, Diagnosis::OtherService(_));
-        self.0.len() == servers && self.0.values().all(is_other)
+        let is_final = |diagnosis: &Diagnosis| !matches!(diagnosis, Diagnosis::Failed(_));
+        self.0.len() == servers && self.0.values().all(is_final)
     }
 }
 
@@ -64,7 +98,9 @@ impl fmt::Display for ConnectFailures {
         for (number, (server, diagnosis)) in self.0.iter().enumerate() {
             let separator = if number == 0 { "" } else { "; " };
             match diagnosis {
-                Diagnosis::Failed(reason) => write!(f, "{separator}{server}: {reason}")?,
+                Diagnosis::Failed(reason) | Diagnosis::Rejected(reason) => {
+                    write!(f, "{separator}{server}: {reason}")?
+                }
                 Diagnosis::OtherService(service) => {
                     write!(f, "{separator}{server} {service}")?;
                 }
@@ -94,7 +130,9 @@ async fn diagnose(server: &BrokerAddress, timeout: Duration) -> io::Result<Diagn
         [b'H', b'T', b'T', b'P', ..] | [b'<', ..] => {
             Diagnosis::OtherService("is an HTTP server, not ZooKeeper")
         }
-        [0x15, 3, ..] => Diagnosis::OtherService("requires TLS, which is not supported"),
+        [0x15, 3, ..] => {
+            Diagnosis::OtherService("requires TLS; set zookeeper.ssl.client.enable to true")
+        }
         _ => Diagnosis::Failed(String::from("the response is not from ZooKeeper")),
     })
 }
@@ -104,7 +142,7 @@ fn reason(error: &io::Error) -> String {
     match error.kind() {
         TimedOut => String::from("no response"),
         BrokenPipe | ConnectionReset | UnexpectedEof => String::from(
-            "the server closed the connection: it has no quorum, requires TLS, or is not ZooKeeper",
+            "the server closed the connection: it has no quorum, requires TLS (zookeeper.ssl.client.enable), or is not ZooKeeper",
         ),
         _ => error.to_string(),
     }

@@ -20,6 +20,7 @@ pub(crate) enum ZkError {
     NoAuth {
         path: String,
         permission: &'static str,
+        reason: String,
     },
 
     /// The connection broke during a write, and no response arrived in time.
@@ -51,9 +52,14 @@ impl From<ZkError> for Error {
         match &error {
             ZkError::SessionExpired => Self::SessionExpired,
             ZkError::Cancelled => Self::Closed,
-            ZkError::NoAuth { path, permission } => Self::NoAuth {
+            ZkError::NoAuth {
+                path,
+                permission,
+                reason,
+            } => Self::NoAuth {
                 path: path.clone(),
                 permission,
+                reason: reason.clone(),
             },
             ZkError::NoNode { path }
             | ZkError::BadVersion { path }

@@ -23,6 +23,8 @@ pub(crate) enum SessionEvent {
     Expired,
     /// A new session replaced an expired one.
     Established { session: i64 },
+    /// A server rejected the TLS handshake or the login of a new connection.
+    LoginFailed { reason: String },
 }
 
 impl From<&SessionEvent> for Event {
@@ -30,6 +32,9 @@ impl From<&SessionEvent> for Event {
         match event {
             SessionEvent::Disconnected => Self::ZooKeeperDisconnected,
             SessionEvent::Reconnected => Self::ZooKeeperReconnected,
+            SessionEvent::LoginFailed { reason } => Self::ZooKeeperLoginFailed {
+                reason: reason.clone(),
+            },
             SessionEvent::Expired => Self::SessionExpired,
             SessionEvent::Established { session } => Self::SessionEstablished { session: *session },
         }

@@ -95,6 +95,7 @@ impl PendingEvents {
         let undone = match session {
             SessionEvent::Disconnected => self.last_session() == Some(&SessionEvent::Reconnected),
             SessionEvent::Expired => true,
+            SessionEvent::LoginFailed { .. } => self.last_session() == Some(session),
             SessionEvent::Reconnected | SessionEvent::Established { .. } => false,
         };
         match self.order.iter().rposition(|earlier| *earlier == event) {

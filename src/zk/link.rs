@@ -7,9 +7,12 @@ use async_executor::{Executor, Task};
 use async_io::Timer;
 use futures_lite::future;
 use parking_lot::Mutex;
-use zookeeper_client::{Client, SessionInfo};
+use zookeeper_client::{Client, Error, SessionInfo};
 
 use crate::cluster::BrokerAddress;
+use crate::zk::access::Access;
+#[cfg(feature = "security")]
+use crate::zk::login::{connect, uses_tls};
 use crate::zk::session::ZkSession;
 use crate::zk::watches::Watches;
 
@@ -21,6 +24,7 @@ pub(super) struct Link {
     /// The session that this link belongs to.
     pub(super) session: i64,
     pub(super) watches: Arc<Watches>,
+    pub(super) access: Access,
 }
 
 /// A link with the parts that only the supervisor owns.
@@ -36,13 +40,27 @@ pub(super) struct OwnedLink {
 }
 
 /// Why a link could not be opened.
+#[cfg_attr(not(feature = "security"), expect(dead_code))]
 pub(super) enum OpenError {
     /// The server does not know the session.
     SessionRefused,
-    Failed {
-        server: BrokerAddress,
-        reason: String,
-    },
+    /// An old server closed the connection at a request that the next attempt omits.
+    Interrupted,
+    /// The cause needs a diagnosis.
+    Failed(String),
+    /// The cause is known, and a retry may succeed.
+    Diagnosed(String),
+    /// The TLS handshake or the login failed, so retries need a pause.
+    Rejected(String),
+}
+
+impl From<Error> for OpenError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::SessionExpired => Self::SessionRefused,
+            error => Self::Failed(error.to_string()),
+        }
+    }
 }
 
 /// Connects to one server, to resume the session `info` or to open a new one.
@@ -61,45 +79,48 @@ pub(super) async fn open(
         .with_server_version(3, 4, 6)
         .with_session_timeout(session.config.session_timeout)
         .with_fail_eagerly();
-    let resumes = info.is_some();
     if let Some(info) = info {
         connector = connector.with_session(info);
     }
-    let cluster = format!("{server}{}", session.connect.chroot());
     let spawner = Spawner::new(&session.executor);
-    let connected = future::or(
-        async { Some(spawner.scope(connector.connect(&cluster)).await) },
-        async {
-            Timer::after(connect_timeout).await;
-            None
-        },
-    );
-    let failed = |reason: &str| OpenError::Failed {
-        server: server.clone(),
-        reason: reason.to_owned(),
+    let late = async {
+        Timer::after(connect_timeout).await;
+        Err(OpenError::Failed("no response".into()))
     };
-    let client = match connected.await {
-        Some(Ok(client)) => client,
-        Some(Err(zookeeper_client::Error::SessionExpired)) if resumes => {
-            return Err(OpenError::SessionRefused);
-        }
-        Some(Err(error)) => return Err(failed(&error.to_string())),
-        None => return Err(failed("no response")),
-    };
+    let connected = future::or(spawner.scope(connect(connector, server, session)), late).await;
+    // The diagnosis uses clear text, and would report that the server requires TLS.
+    #[cfg(feature = "security")]
+    if let Err(OpenError::Failed(reason)) = &connected
+        && uses_tls(session)
+    {
+        return Err(OpenError::Diagnosed(reason.clone()));
+    }
+    let (client, access) = connected?;
     let Some(service) = spawner.into_spawned() else {
-        return Err(failed("no service task"));
+        return Err(OpenError::Failed("no service task".into()));
     };
     let link = Link {
         generation,
         session: client.session_id().0,
         watches: Arc::clone(&session.watches),
         client,
+        access,
     };
     Ok(OwnedLink {
         link: Arc::new(link),
         service,
         opened,
     })
+}
+
+#[cfg(not(feature = "security"))]
+async fn connect(
+    connector: zookeeper_client::Connector,
+    server: &BrokerAddress,
+    session: &ZkSession,
+) -> Result<(Client, Access), OpenError> {
+    let cluster = format!("{server}{}", session.connect.chroot());
+    Ok((connector.connect(&cluster).await?, Access::default()))
 }
 
 /// Keeps the task that the crate spawns for each client, so that the supervisor can end it.

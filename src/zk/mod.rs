@@ -16,6 +16,7 @@
 //! - `request`, `watch_request`: one request, and what an uncertain first attempt means for it
 //! - `session`: what the calls and the supervisor share: the link, the session and its lease
 //! - `supervisor`, `link`, `diagnosis`: keeps a session, one connection, and why none could be opened
+//! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests
 //! - `watches`: the watches of a session, over any number of links
 //! - `event`, `event_queue`: changes of nodes and sessions, and their delivery without blocking
 //! - `bell`: wakes the supervisor
@@ -27,6 +28,7 @@
 //!
 //! This layer does not know groups, topics or brokers.
 
+mod access;
 mod bell;
 mod call;
 mod client;
@@ -35,6 +37,8 @@ mod error;
 mod event;
 mod event_queue;
 mod link;
+#[cfg(feature = "security")]
+mod login;
 mod request;
 mod session;
 mod supervisor;

@@ -73,23 +73,6 @@ impl AttemptError {
     }
 }
 
-/// Returns the error for a request that an ACL denies, with the path of the node that has this ACL.
-pub(super) fn denied<R: ZkRequest>(chroot: &str, path: &str) -> ZkError {
-    let checked = match R::PERMISSION {
-        "CREATE" | "DELETE" => path.rsplit_once('/').map_or(path, |(parent, _)| parent),
-        _ => path,
-    };
-    let path = format!("{chroot}{checked}");
-    let path = match path.trim_end_matches('/') {
-        "" => String::from("/"),
-        path => path.into(),
-    };
-    ZkError::NoAuth {
-        path,
-        permission: R::PERMISSION,
-    }
-}
-
 /// Converts [`ZkError::NoNode`] into `None`.
 pub(super) fn optional<T>(result: Result<T, AttemptError>) -> Result<Option<T>, AttemptError> {
     match result {
@@ -159,7 +142,8 @@ impl ZkRequest for Create {
             CreateMode::Persistent => zookeeper_client::CreateMode::Persistent,
             CreateMode::Ephemeral => zookeeper_client::CreateMode::Ephemeral,
         };
-        let sent = client.create(path, &self.data, &mode.with_acls(Acls::anyone_all()));
+        let acl = attempt.link.access.acl(path);
+        let sent = client.create(path, &self.data, &mode.with_acls(Acls::new(&acl)));
         Box::pin(async move {
             match sent.await {
                 Ok(_) => return Ok(CreateOutcome::Created),

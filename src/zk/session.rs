@@ -24,6 +24,9 @@ pub(super) struct ZkSession {
     pub(super) watches: Arc<Watches>,
     /// Rung by [`ZkClient::close`](crate::zk::ZkClient::close). Then the supervisor closes the session and ends.
     pub(super) closing: Bell,
+    /// Whether a server could not list the identities of the client.
+    #[cfg(feature = "security")]
+    pub(super) lacks_who_am_i: std::sync::atomic::AtomicBool,
     cancelled: Stopper,
     state: Mutex<LinkState>,
     /// Notified when the link or session changes, and on cancel.
@@ -97,6 +100,8 @@ impl ZkSession {
             executor,
             events,
             closing: Bell::default(),
+            #[cfg(feature = "security")]
+            lacks_who_am_i: false.into(),
             cancelled: Stopper::new(),
             state: Mutex::new(state),
             changed: Condvar::new(),

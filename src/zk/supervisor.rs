@@ -18,6 +18,8 @@ use crate::zk::watch_request::restore;
 const PACE: Duration = Duration::from_millis(100);
 /// The longest pause after the lease has ended.
 const SLOW_PACE: Duration = Duration::from_secs(1);
+/// The longest pause after a rejected login.
+const SLOWEST_LOGIN_PACE: Duration = Duration::from_secs(60);
 /// The shortest time that a host gets to respond.
 const SHORTEST_TURN: Duration = Duration::from_millis(500);
 /// The longest wait for the response when a session is closed.
@@ -76,7 +78,16 @@ impl Supervisor {
         let mut failures = ConnectFailures::default();
         for attempt in 1_usize.. {
             let time = remaining(deadline);
-            match self.attempt(None, time).await {
+            // A second login with a wrong password could lock the account.
+            let Some(server) = self
+                .hosts
+                .by_ref()
+                .take(servers)
+                .find(|it| !failures.is_rejected(it))
+            else {
+                break;
+            };
+            match self.attempt(&server, None, time).await {
                 Ok(owned) => match self.has_chroot(&owned, remaining(deadline)).await {
                     Some(true) => {
                         self.adopt(&owned);
@@ -91,14 +102,13 @@ impl Supervisor {
                     }
                     None => self.abandon(owned),
                 },
-                Err(OpenError::Failed { server, .. })
-                    if time >= SHORTEST_TURN || !failures.has(&server) =>
-                {
-                    let max_wait = remaining(deadline).min(SLOW_PACE);
-                    failures.add(&server, max_wait).await;
-                }
+                Err(OpenError::Interrupted) => continue,
                 // An attempt with too little time has a less exact reason than the earlier one.
-                Err(OpenError::Failed { .. } | OpenError::SessionRefused) => {}
+                Err(OpenError::Failed(_)) if time < SHORTEST_TURN && failures.has(&server) => {}
+                Err(error) => {
+                    let max_wait = remaining(deadline).min(SLOW_PACE);
+                    failures.add(&server, error, max_wait).await;
+                }
             }
             if failures.are_final(servers) || remaining(deadline) <= PACE {
                 break;
@@ -114,7 +124,7 @@ impl Supervisor {
             } else {
                 format!("cannot connect within {} ms", limit.as_millis())
             },
-            source: format!("{failures}; check zookeeper.connect").into(),
+            source: failures.with_cure().into(),
         })
     }
 
@@ -213,11 +223,20 @@ impl Supervisor {
     /// Tries one host after the other. Returns `None` if a server does not know the session `info`.
     async fn connect(&mut self, info: Option<&SessionInfo>) -> Option<OwnedLink> {
         let mut pace = PACE;
+        let mut login_pace = SLOW_PACE;
         loop {
-            match self.attempt(info.cloned(), Duration::MAX).await {
+            let server = self.hosts.next()?;
+            match self.attempt(&server, info.cloned(), Duration::MAX).await {
                 Ok(owned) => return Some(owned),
-                Err(OpenError::SessionRefused) => return None,
-                Err(OpenError::Failed { server, reason }) => {
+                Err(OpenError::SessionRefused) if info.is_some() => return None,
+                Err(OpenError::SessionRefused | OpenError::Interrupted) => {}
+                Err(OpenError::Rejected(reason)) => {
+                    let reason = format!("{server}: {reason}");
+                    self.emit(SessionEvent::LoginFailed { reason });
+                    pause(login_pace).await;
+                    login_pace = (login_pace * 2).min(SLOWEST_LOGIN_PACE);
+                }
+                Err(OpenError::Failed(reason) | OpenError::Diagnosed(reason)) => {
                     log::debug!("zookeeper {server}: {reason}");
                 }
             }
@@ -228,15 +247,12 @@ impl Supervisor {
         }
     }
 
-    /// Connects to the next host.
     async fn attempt(
         &mut self,
+        server: &BrokerAddress,
         info: Option<SessionInfo>,
         limit: Duration,
     ) -> Result<OwnedLink, OpenError> {
-        let Some(server) = self.hosts.next() else {
-            return Err(OpenError::SessionRefused);
-        };
         self.generation += 1;
         let timeout = self.session.timeout();
         // Every host gets its turn before the session expires, even if all of them hang.
@@ -247,7 +263,7 @@ impl Supervisor {
             max_wait = max_wait.min(timeout * 2 / 5);
         }
         let max_wait = max_wait.min(limit);
-        open(&server, &self.session, info, self.generation, max_wait).await
+        open(server, &self.session, info, self.generation, max_wait).await
     }
 
     /// Returns `None` if the connection broke.
@@ -310,14 +326,20 @@ impl Supervisor {
         let lease = self.session.lease_ends().max(now + SHORTEST_TURN);
         let deadline = lease.min(now + self.close_limit());
         // An expired session needs no request to close it.
-        while self.session.id().is_some() && remaining(deadline) > Duration::ZERO {
-            match self.attempt(Some(info.clone()), remaining(deadline)).await {
+        while self.session.id().is_some()
+            && remaining(deadline) > Duration::ZERO
+            && let Some(server) = self.hosts.next()
+        {
+            match self
+                .attempt(&server, Some(info.clone()), remaining(deadline))
+                .await
+            {
                 Ok(owned) => {
                     self.close(owned).await;
                     return;
                 }
-                Err(OpenError::SessionRefused) => return,
-                Err(OpenError::Failed { .. }) => pause(PACE).await,
+                Err(OpenError::SessionRefused | OpenError::Rejected(_)) => return,
+                Err(_) => pause(PACE).await,
             }
         }
     }

@@ -30,6 +30,7 @@ fn connect_to(connect: &str, session: u64) -> Connected {
         connect: connect.into(),
         session_timeout: Duration::from_millis(session),
         connection_timeout: Duration::from_millis(session),
+        security: Default::default(),
     };
     ZkClient::connect(config).unwrap()
 }

@@ -22,23 +22,15 @@ pub(crate) fn dev_cluster(
 ) -> Result<(), ExitError> {
     let cluster = start(arguments)?;
     ending.defer_signals();
-    let zookeeper = cluster.connect_string();
-    let brokers: Vec<String> = cluster
-        .bootstrap()
-        .iter()
-        .map(ToString::to_string)
-        .collect();
-    let brokers = brokers.join(",");
-    let mut exports = format!("export BROKERS={brokers}\n");
-    let mut address = format!("--bootstrap-server {brokers}");
-    if arguments.kafka_version < BrokerVersion::V4_4 {
-        exports = format!("export ZOOKEEPER={zookeeper}\n{exports}");
-        address = format!("--zookeeper {zookeeper}");
-    }
+    let ClientSetup {
+        text,
+        produce,
+        consume,
+    } = ClientSetup::new(&cluster, arguments);
     // One write, because a script can read the file as soon as it is not empty.
     let mut output = io::stdout();
     output
-        .write_all(exports.as_bytes())
+        .write_all(text.as_bytes())
         .and_then(|()| output.flush())
         .map_err(|error| ExitError::runtime("writing to standard output", &error))?;
     let topic = arguments
@@ -51,11 +43,59 @@ pub(crate) fn dev_cluster(
     };
     print_status(&format!(
         "kzc: {kept}; Ctrl-C ends the cluster. In other terminals:\n\
-         \x20 kzc produce --broker {brokers} --topic {topic}\n\
-         \x20 kzc consume {address} --topic {topic} --from-beginning"
+         \x20 kzc produce {produce} --topic {topic}\n\
+         \x20 kzc consume {consume} --topic {topic} --from-beginning"
     ));
     while ending.pause(Duration::from_secs(3600)) {}
     Ok(())
+}
+
+/// The text for standard output, and the options with which each command connects.
+struct ClientSetup {
+    text: String,
+    produce: String,
+    consume: String,
+}
+
+impl ClientSetup {
+    fn new(cluster: &EmbeddedCluster, arguments: &DevClusterArguments) -> Self {
+        let zookeeper =
+            (arguments.kafka_version < BrokerVersion::V4_4).then(|| cluster.connect_string());
+        let brokers: Vec<String> = cluster
+            .bootstrap()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let brokers = brokers.join(",");
+        #[cfg(feature = "security")]
+        if arguments.security.is_some() {
+            let mut text = String::from("# client.properties\n");
+            text += &match zookeeper {
+                Some(servers) => format!("# brokers: {brokers}\nzookeeper.connect={servers}\n"),
+                None => format!("bootstrap.servers={brokers}\n"),
+            };
+            for (key, value) in cluster.client_properties() {
+                text += &format!("{key}={}\n", value.trim().replace('\n', " \\\n  "));
+            }
+            let [produce, consume] = ["--config client.properties"; 2].map(String::from);
+            return Self {
+                text,
+                produce,
+                consume,
+            };
+        }
+        let mut text = format!("export BROKERS={brokers}\n");
+        let mut consume = format!("--bootstrap-server {brokers}");
+        if let Some(zookeeper) = zookeeper {
+            text = format!("export ZOOKEEPER={zookeeper}\n{text}");
+            consume = format!("--zookeeper {zookeeper}");
+        }
+        Self {
+            text,
+            produce: format!("--broker {brokers}"),
+            consume,
+        }
+    }
 }
 
 fn start(arguments: &DevClusterArguments) -> Result<EmbeddedCluster, ExitError> {
@@ -66,6 +106,12 @@ fn start(arguments: &DevClusterArguments) -> Result<EmbeddedCluster, ExitError> 
             port: arguments.zookeeper_port,
             ..EmbeddedZooKeeperOptions::default()
         });
+    #[cfg(feature = "security")]
+    if let Some(protocol) = arguments.security {
+        builder = builder
+            .listener(protocol)
+            .user("dev", uuid::Uuid::new_v4().to_string());
+    }
     if arguments.broker_port != 0 {
         builder = builder.broker_port(arguments.broker_port);
     }

@@ -9,14 +9,14 @@ use kafka_zk_consumer::net::{BrokerAddress, registered_brokers};
 use kafka_zk_consumer::protocol::{
     Codec, MessageFormat, MessageSet, MessageSetBuilder, NewMessage,
 };
-use kafka_zk_consumer::{Error, ErrorCode};
+use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode, GroupCoordination};
 
 use crate::cli::commands::lines::{Line, LineBatches, NoLine};
 use crate::cli::commands::producer::{Producer, SendFailure, chain, partition_for};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
-use crate::cli::produce_arguments::{ClusterArguments, ProduceArguments};
+use crate::cli::produce_arguments::ProduceArguments;
 use crate::cli::run::print_status;
 
 /// Maximum number of attempts to send a batch. They outlast the session of a killed broker.
@@ -27,7 +27,7 @@ const CREATION_ATTEMPTS: usize = 12;
 
 const BACKOFF: Duration = Duration::from_millis(250);
 
-/// Time limit for connecting to ZooKeeper, or to a broker that refuses the connection.
+/// Time limit for connecting to a broker that refuses the connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Sends lines to the brokers.
@@ -44,9 +44,10 @@ struct Production<'a> {
 
 /// Writes the lines of standard input until it or the run ends.
 pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(), ExitError> {
-    let brokers = brokers(&arguments.cluster)?;
-    let mut producer = Producer::new(&arguments.topic, brokers);
-    producer.address_map = arguments.broker_address_map.clone().unwrap_or_default();
+    let config = config(arguments)?;
+    let mut producer = Producer::new(&arguments.topic, brokers(&config)?);
+    producer.address_map = config.broker_address_map().clone();
+    producer.security = config.security().clone();
     let mut production = Production {
         producer,
         codec: arguments.compression.codec(),
@@ -68,18 +69,53 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
     result
 }
 
-fn brokers(cluster: &ClusterArguments) -> Result<Vec<BrokerAddress>, ExitError> {
-    if !cluster.broker.is_empty() {
-        return Ok(cluster.broker.clone());
+/// Applies the file, then the flags.
+fn config(arguments: &ProduceArguments) -> Result<ConsumerConfig, ExitError> {
+    let mut builder = ConsumerConfig::builder().group_id("unused");
+    if let Some(path) = &arguments.config {
+        builder = builder
+            .load(path)
+            .map_err(|error| ExitError::usage(&error))?;
     }
-    let flag = cluster.zookeeper.clone();
-    let Some(zookeeper) = flag.or_else(|| env::var("ZOOKEEPER").ok()) else {
-        return Err(ExitError::Usage(String::from(
-            "no cluster address: pass --broker or --zookeeper, or set $ZOOKEEPER",
-        )));
+    if let Some(map) = &arguments.broker_address_map {
+        builder = builder.broker_address_map(map);
+    }
+    let brokers: Vec<String> = arguments
+        .cluster
+        .broker
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    if let Some(servers) = &arguments.cluster.zookeeper {
+        builder = builder
+            .zookeeper_connect(servers)
+            .group_coordination(GroupCoordination::ZooKeeper);
+    } else if !brokers.is_empty() {
+        builder = builder
+            .bootstrap_servers(brokers.join(","))
+            .group_coordination(GroupCoordination::Kafka);
+    } else if builder
+        .get("zookeeper.connect")
+        .or(builder.get("bootstrap.servers"))
+        .is_none()
+    {
+        let missing = "no cluster address: pass --broker or --zookeeper, or set $ZOOKEEPER";
+        builder = builder.zookeeper_connect(
+            env::var("ZOOKEEPER").map_err(|_| ExitError::Usage(missing.into()))?,
+        );
+    }
+    builder.build().map_err(|error| ExitError::usage(&error))
+}
+
+fn brokers(config: &ConsumerConfig) -> Result<Vec<BrokerAddress>, ExitError> {
+    let (GroupCoordination::ZooKeeper, Some(zookeeper)) =
+        (config.group_coordination(), config.zookeeper_connect())
+    else {
+        return config
+            .bootstrap_addresses()
+            .map_err(|error| ExitError::usage(&error));
     };
-    let brokers = registered_brokers(&zookeeper, CONNECTION_TIMEOUT)
-        .map_err(|error| ExitError::library(&error))?;
+    let brokers = registered_brokers(config).map_err(|error| ExitError::library(&error))?;
     if brokers.is_empty() {
         return Err(ExitError::Runtime(format!(
             "no broker is registered in zookeeper {zookeeper}"

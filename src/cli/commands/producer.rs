@@ -11,7 +11,7 @@ use kafka_zk_consumer::net::{
 use kafka_zk_consumer::protocol::{
     MessageSet, MetadataResponse, ProducePartition, ProduceRequest, RequiredAcks,
 };
-use kafka_zk_consumer::{BrokerAddressMap, Error, ErrorCode, TopicPartition};
+use kafka_zk_consumer::{BrokerAddressMap, Error, ErrorCode, Security, TopicPartition};
 
 /// Time limit for an append on the broker.
 const APPEND: Duration = Duration::from_secs(5);
@@ -32,6 +32,8 @@ pub(crate) struct Producer {
     connections: HashMap<BrokerAddress, SyncProducer>,
     /// Replaces addresses that the brokers registered.
     pub(crate) address_map: BrokerAddressMap,
+    /// TLS and login.
+    pub(crate) security: Security,
 }
 
 /// A failure to send the messages of one partition.
@@ -54,6 +56,7 @@ impl Producer {
             leaders: BTreeMap::new(),
             connections: HashMap::new(),
             address_map: BrokerAddressMap::default(),
+            security: Security::default(),
         }
     }
 
@@ -111,6 +114,7 @@ impl Producer {
             socket_timeout: SOCKET,
             client_id: CLIENT_ID.to_owned(),
             address_map: self.address_map.clone(),
+            security: self.security.clone(),
             ..SimpleConsumerOptions::default()
         };
         SimpleConsumer::new(broker, options)?.topic_metadata(&[&self.topic])
@@ -215,6 +219,7 @@ impl Producer {
                     socket_timeout: SOCKET,
                     client_id: CLIENT_ID.to_owned(),
                     address_map: self.address_map.clone(),
+                    security: self.security.clone(),
                     ..SyncProducerOptions::default()
                 };
                 Ok(place.insert(SyncProducer::new(to.clone(), options)?))

@@ -362,30 +362,22 @@ fn unknown_keys_are_kept_for_the_caller() {
 }
 
 #[test]
-fn security_protocols_other_than_plaintext_are_errors() {
+fn plaintext_needs_no_feature() {
     for accepted in ["PLAINTEXT", "plaintext", " Plaintext "] {
         let config = built(&[("security.protocol", accepted)]).unwrap();
         assert!(config.unrecognised_keys().is_empty());
     }
-    for protocol in ["SSL", "SASL_PLAINTEXT", "sasl_ssl", ""] {
-        let given = [("security.protocol", protocol)];
-        let parts = [&format!("`{protocol}`"), "only `PLAINTEXT`"];
-        refused(&given, "security.protocol", &parts);
-    }
 }
 
 #[test]
-fn the_error_for_a_tls_key_hides_its_value() {
-    for key in [
-        "ssl.keystore.password",
-        "sasl.jaas.config",
-        "zookeeper.ssl.client.enable",
+fn misspelled_security_keys_are_errors() {
+    for (key, hint) in [
+        ("security.protocl", "mean security.protocol?"),
+        ("securty.protocol", "mean security.protocol?"),
+        ("ssl.truststore.locaton", "mean ssl.truststore.location?"),
+        ("zookeeper.sasl.x", "security key"),
     ] {
-        refused(&[(key, "hunter2")], key, &["security.protocol=PLAINTEXT"]);
-        let text = built(&[(key, "hunter2")]).unwrap_err().to_string();
-        assert!(!text.contains("hunter2"), "{text}");
-        let plain = [(key, "hunter2"), ("security.protocol", "PLAINTEXT")];
-        assert_eq!(built(&plain).unwrap().unrecognised_keys(), [key]);
+        refused(&[(key, "SSL")], key, &[hint]);
     }
 }
 
@@ -517,7 +509,7 @@ fn invalid_listeners_and_address_maps_are_errors() {
 
 #[test]
 fn debug_output_contains_no_secrets() {
-    let secrets = [("ssl.key.password", "hunter2"), ("client.id", "hunter2")];
+    let secrets = [("database.password", "hunter2"), ("client.id", "hunter2")];
     let builder = minimal()
         .security_protocol(SecurityProtocol::Plaintext)
         .properties(secrets);

@@ -1,7 +1,7 @@
 //! The network side of one broker.
 
 use std::io;
-use std::io::{BufReader, Write};
+use std::io::{BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 
 use crate::cluster::BrokerAddress;
 use crate::embedded::acceptor::Acceptor;
+#[cfg(feature = "security")]
+use crate::embedded::broker::requests::authenticator::Authenticator;
 use crate::embedded::broker::requests::request_handler::{Reaction, RequestHandler};
 use crate::embedded::faults::BrokerFaults;
 use crate::embedded::reserved_port::ReservedPort;
@@ -16,8 +18,8 @@ use crate::error::Error;
 use crate::protocol::Reader;
 use crate::thread::{ShutdownableThread, StopSignal};
 
-/// Size of a request header without its client id.
-const MIN_REQUEST: usize = 10;
+/// Size of the shortest token of a login. Requests with a header are longer.
+const MIN_REQUEST: usize = 4;
 
 /// `socket.request.max.bytes`
 const MAX_REQUEST: usize = 100 * 1024 * 1024;
@@ -138,25 +140,44 @@ fn connect(stream: TcpStream, handler: &Arc<RequestHandler>) -> io::Result<Clien
 
 /// Serves the requests of one connection until either side closes it.
 fn serve(stream: &TcpStream, handler: &RequestHandler, stop: &StopSignal) {
-    if let Err(error) = serve_requests(stream, handler, stop) {
+    if let Err(error) = serve_listener(stream, handler, stop) {
         log::debug!("broker {} lost a connection: {error}", handler.id);
     }
     // Dropping the stream does not close it, because `ClientConnection` holds a clone.
     let _ = stream.shutdown(Shutdown::Both);
 }
 
-fn serve_requests(
+fn serve_listener(
     stream: &TcpStream,
     handler: &RequestHandler,
     stop: &StopSignal,
 ) -> io::Result<()> {
+    #[cfg(feature = "security")]
+    if let Some(config) = handler
+        .shared
+        .read(|state| state.settings.security.tls.clone())
+    {
+        let connection = rustls::ServerConnection::new(config).map_err(io::Error::other)?;
+        return serve_requests(rustls::StreamOwned::new(connection, stream), handler, stop);
+    }
+    serve_requests(stream, handler, stop)
+}
+
+fn serve_requests(
+    stream: impl Read + Write,
+    handler: &RequestHandler,
+    stop: &StopSignal,
+) -> io::Result<()> {
     let mut requests = BufReader::new(stream);
-    let mut responses = stream;
+    #[cfg(feature = "security")]
+    let mut dispatcher = Authenticator::new(handler);
+    #[cfg(not(feature = "security"))]
+    let dispatcher = handler;
     while !stop.is_stopped() {
         let Ok(mut frame) = Reader::next_frame(&mut requests, MIN_REQUEST, MAX_REQUEST) else {
             return Ok(());
         };
-        let reaction = handler.handle(&mut frame, stop);
+        let reaction = dispatcher.handle(&mut frame, stop);
         // The rest of an unreadable request must not be read as the next one.
         if frame.skip_rest().is_err() || reaction == Reaction::Close {
             return Ok(());
@@ -164,6 +185,7 @@ fn serve_requests(
         if reaction != Reaction::Ignore && !handler.faults.wait_to_respond(stop) {
             return Ok(());
         }
+        let responses = requests.get_mut();
         match reaction {
             Reaction::Respond(frame) => responses.write_all(&frame)?,
             Reaction::RespondAndClose(frame) => return responses.write_all(&frame),

@@ -116,6 +116,7 @@ impl FetchHarness {
                 backoff: config.refresh_leader_backoff(),
                 max_age: config.metadata_max_age(),
                 address_map: config.broker_address_map().clone(),
+                security: config.security().clone(),
             },
         );
         let context = FetchContext {

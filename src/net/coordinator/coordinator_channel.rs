@@ -17,6 +17,7 @@ use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer::SimpleConsumerOptions;
 use crate::protocol::{FindCoordinatorRequest, Request};
+use crate::security::Security;
 
 /// The only version that all brokers from 0.8.2 on support.
 const FIND_VERSION: i16 = 0;
@@ -30,6 +31,8 @@ pub(crate) struct CoordinatorOptions {
     pub(crate) client_id: String,
     /// `broker.address.map`.
     pub(crate) address_map: BrokerAddressMap,
+    /// TLS and login.
+    pub(crate) security: Security,
     /// `offsets.channel.socket.timeout.ms`: for connecting to one broker, and again for its response.
     pub(crate) socket_timeout: Duration,
     /// `offsets.channel.backoff.ms`: between two rounds of the search for the coordinator.
@@ -44,6 +47,7 @@ impl CoordinatorOptions {
             group: config.group_id().to_owned(),
             client_id: config.client_id().to_owned(),
             address_map: config.broker_address_map().clone(),
+            security: config.security().clone(),
             socket_timeout: config.offsets_channel_socket_timeout(),
             backoff: config.offsets_channel_backoff(),
             rounds: config.commit_attempts(),
@@ -207,6 +211,7 @@ impl CoordinatorChannel {
             client_id: self.options.client_id.clone(),
             broker_version: version,
             address_map: self.options.address_map.clone(),
+            security: self.options.security.clone(),
         };
         RequestChannel::new(address.clone(), options, self.canceller.clone())
     }

@@ -155,7 +155,7 @@ fn reports_a_listener_that_requires_tls_or_sasl() {
         let error = consumer.fetch(&FetchRequest::default()).unwrap_err();
         let text = error.chain();
         assert!(text.contains(&broker.address().to_string()), "{text}");
-        assert!(text.contains("requires TLS or SASL"), "{text}");
+        assert!(text.contains("set security.protocol to"), "{text}");
     }
 }
 

@@ -108,6 +108,7 @@ fn missing_parents_are_created_but_not_the_chroot(server: Box<dyn TestZooKeeper>
         connect: connect.into(),
         session_timeout: Duration::from_secs(6),
         connection_timeout: Duration::from_secs(6),
+        security: Default::default(),
     };
     let error = ZkClient::connect(config(&connect_string)).err().unwrap();
     assert!(
@@ -331,6 +332,7 @@ fn a_call_within_the_lease_ends_with_the_lease(mut server: Box<dyn TestZooKeeper
         connect: server.connect_string(),
         session_timeout: Duration::from_secs(2),
         connection_timeout: LIMIT,
+        security: Default::default(),
     })
     .unwrap();
     let within = client.within_lease();
@@ -430,6 +432,7 @@ fn hosts_that_cannot_be_reached_are_named_in_time() {
             connect: hosts.clone(),
             session_timeout: Duration::from_secs(2),
             connection_timeout: Duration::from_secs(2),
+            security: Default::default(),
         };
         let error = ZkClient::connect(config).err().unwrap();
         let elapsed = begun.elapsed();

@@ -139,6 +139,7 @@ fn connect_and_close_leak_no_threads_or_files(mut server: Box<dyn TestZooKeeper>
             connect: missing.clone(),
             session_timeout: Duration::from_secs(6),
             connection_timeout: Duration::from_secs(6),
+            security: Default::default(),
         });
         assert!(refused.is_err());
     };

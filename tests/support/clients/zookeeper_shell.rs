@@ -12,6 +12,7 @@ const DELETE: i32 = 2;
 const EXISTS: i32 = 3;
 const GET_DATA: i32 = 4;
 const SET_DATA: i32 = 5;
+const GET_ACL: i32 = 6;
 const SET_ACL: i32 = 7;
 const GET_CHILDREN: i32 = 8;
 const PING: i32 = 11;
@@ -150,6 +151,22 @@ impl ZooKeeperShell {
     pub fn set_permissions(&self, path: &str, permissions: i32) -> io::Result<()> {
         let request = acl(self.request(path), permissions).i32(ANY_VERSION);
         self.call(SET_ACL, request).map(drop)
+    }
+
+    /// Returns the entries of an ACL as `scheme:id:permissions`, sorted.
+    pub fn acl(&self, path: &str) -> io::Result<Vec<String>> {
+        let mut reply = self.call(GET_ACL, self.request(path))?;
+        let mut entries = Vec::new();
+        for _ in 0..reply.i32()? {
+            let permissions = reply.i32()?;
+            let scheme = reply.buffer()?.escape_ascii().to_string();
+            entries.push(format!(
+                "{scheme}:{}:{permissions}",
+                reply.buffer()?.escape_ascii()
+            ));
+        }
+        entries.sort();
+        Ok(entries)
     }
 
     pub fn exists(&self, path: &str) -> bool {

@@ -28,7 +28,7 @@ pub struct Kafka {
 impl Kafka {
     /// Starts a broker and waits until it is registered and accepts connections.
     ///
-    /// `zookeeper` is a connect string; `overrides` are lines of `server.properties`.
+    /// `zookeeper` is a connect string; `overrides` are lines of `server.properties`, where `{port}` is the port.
     pub fn start(
         version: KafkaVersion,
         id: i32,
@@ -168,7 +168,8 @@ impl Kafka {
 
 fn run(version: KafkaVersion, full_speed: bool, folder: &Path) -> JavaProcess {
     let command = JavaCommand::new("kafka", &version.class_path(), "kafka.Kafka")
-        .arguments(["server.properties"]);
+        .arguments(["server.properties"])
+        .jaas_of(&folder.join("server.properties"));
     if full_speed {
         command.full_speed().heap("1g").start(folder)
     } else {
@@ -221,7 +222,7 @@ fn configure(
     };
     // The last of several equal keys applies.
     for (key, value) in DEFAULTS.iter().chain(overrides) {
-        text += &format!("{key}={value}\n");
+        text += &format!("{key}={value}\n").replace("{port}", &port.to_string());
     }
     fs::write(folder.join("server.properties"), text).expect("write server.properties");
 }

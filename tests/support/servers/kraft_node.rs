@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::support::{Components, JavaCommand, JavaProcess, free_port, wait_until};
+use crate::support::{
+    Components, JavaCommand, JavaProcess, SecureListeners, free_port, wait_until,
+};
 
 const START_LIMIT: Duration = Duration::from_secs(180);
 
@@ -21,19 +23,25 @@ pub struct KRaftNode {
 impl KRaftNode {
     /// Formats and starts a node, and waits until it accepts connections.
     pub fn start(version: &'static str) -> Self {
+        Self::start_with(version, None)
+    }
+
+    /// Like [`start`](Self::start), with more listeners and the user `alice`.
+    pub fn start_with(version: &'static str, secure: Option<&SecureListeners>) -> Self {
         let folder = tempfile::Builder::new()
             .prefix("kzc-kraft-")
             .tempdir()
             .expect("temporary folder");
         let (port, controller) = (free_port(), free_port());
         let logs = folder.path().join("logs");
-        let properties = format!(
+        let mut properties = format!(
             "process.roles=broker,controller\n\
              node.id=1\n\
              controller.quorum.voters=1@127.0.0.1:{controller}\n\
              controller.listener.names=CONTROLLER\n\
              listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
-             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,\
+             SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n\
              log.dirs={}\n\
              auto.create.topics.enable=true\n\
              group.initial.rebalance.delay.ms=0\n\
@@ -44,10 +52,21 @@ impl KRaftNode {
              offsets.topic.replication.factor=1\n",
             logs.display()
         );
+        let mut users = Vec::new();
+        if let Some(secure) = secure {
+            let ports = format!("{port},CONTROLLER://127.0.0.1:{controller}");
+            for (key, value) in secure.settings() {
+                properties += &format!("{key}={value}\n").replace("{port}", &ports);
+            }
+            users.extend([256, 512].map(|bits| {
+                format!("--add-scram=SCRAM-SHA-{bits}=[name=alice,password=alice-secret]")
+            }));
+        }
         fs::write(folder.path().join("server.properties"), properties).expect("write a file");
         java(version, "storage", "kafka.tools.StorageTool")
             .arguments(["format", "--cluster-id", "MkU3OEVBNTcwNTJENDM2Qk"])
             .arguments(["--config", "server.properties"])
+            .arguments(users)
             .run(folder.path(), START_LIMIT);
         Self {
             version,
@@ -76,6 +95,7 @@ impl KRaftNode {
 fn serve(version: &str, port: u16, folder: &TempDir) -> JavaProcess {
     let mut process = java(version, "kafka", "kafka.Kafka")
         .arguments(["server.properties"])
+        .jaas_of(&folder.path().join("server.properties"))
         .start(folder.path());
     wait_until(START_LIMIT, "a node to serve", || {
         assert!(process.is_running(), "ended:\n{}", process.log_tail());

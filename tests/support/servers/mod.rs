@@ -8,6 +8,7 @@ mod kraft_node;
 mod port;
 mod process;
 mod real_cluster;
+mod secure_listeners;
 mod zookeeper;
 
 pub use components::Components;
@@ -18,4 +19,5 @@ pub use kraft_node::KRaftNode;
 pub use port::free_port;
 pub use process::{JavaCommand, JavaProcess, send_signal};
 pub use real_cluster::RealCluster;
+pub use secure_listeners::{JAAS_FILE, SecureListeners, security_fixture};
 pub use zookeeper::{ZooKeeper, ZooKeeperVersion};

@@ -9,7 +9,7 @@ use std::{fs, io, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::wait_until;
+use crate::support::{JAAS_FILE, wait_until};
 
 /// Starts a watchdog, then replaces itself with java, which keeps the process id.
 /// The watchdog reads a pipe from the owner. A line dismisses it; end of file means that the owner died, so it kills
@@ -59,6 +59,14 @@ impl JavaCommand {
                 .into_iter()
                 .map(|argument| argument.as_ref().to_owned()),
         );
+        self
+    }
+
+    /// Passes a line `java.security.auth.login.config=...` of a configuration file to the JVM.
+    pub fn jaas_of(mut self, file: &Path) -> Self {
+        let text = fs::read_to_string(file).expect("read the configuration");
+        let line = text.lines().find(|line| line.starts_with(JAAS_FILE));
+        self.options.extend(line.map(|line| format!("-D{line}")));
         self
     }
 

@@ -157,6 +157,7 @@ fn launch(version: ZooKeeperVersion, folder: &Path) -> JavaProcess {
         "org.apache.zookeeper.server.quorum.QuorumPeerMain",
     )
     .arguments(["zoo.cfg"])
+    .jaas_of(&folder.join("zoo.cfg"))
     .start(folder)
 }
 

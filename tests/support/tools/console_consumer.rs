@@ -84,7 +84,10 @@ impl ConsoleConsumer {
             .collect::<String>();
         fs::write(folder.path().join("consumer.properties"), properties)
             .expect("write consumer.properties");
-        let mut process = command.piped().start(folder.path());
+        let mut process = command
+            .jaas_of(&folder.path().join("consumer.properties"))
+            .piped()
+            .start(folder.path());
         let lines = Arc::new(Mutex::new(Vec::new()));
         collect(
             process.take_stdout().expect("standard output is piped"),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 
 use crate::cluster::TopicPartition;
+use crate::config::SecurityProtocol;
 use crate::embedded::broker::control::cluster_state::BrokerState;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::clock::milliseconds_now;
@@ -49,9 +50,14 @@ impl Registry {
     }
 
     /// Registers a broker. Opens a new session if the old one has expired.
-    pub(crate) fn write_broker(&mut self, id: i32, broker: &BrokerState) -> Result<(), NodeError> {
+    pub(crate) fn write_broker(
+        &mut self,
+        id: i32,
+        broker: &BrokerState,
+        protocol: SecurityProtocol,
+    ) -> Result<(), NodeError> {
         let path = format!("/brokers/ids/{id}");
-        let data = broker_json(broker).to_string();
+        let data = broker_json(broker, protocol).to_string();
         self.write_ephemeral(id, &path, data.as_bytes())
     }
 
@@ -202,7 +208,7 @@ fn is_open(session: &LocalSession) -> bool {
     session.exists("/") != Err(NodeError::SessionExpired)
 }
 
-fn broker_json(broker: &BrokerState) -> Value {
+fn broker_json(broker: &BrokerState, protocol: SecurityProtocol) -> Value {
     let version = broker.protocol.behaviour().registration;
     let address = &broker.advertised;
     let mut registration = json!({
@@ -215,12 +221,16 @@ fn broker_json(broker: &BrokerState) -> Value {
     let Some(fields) = registration.as_object_mut() else {
         return registration;
     };
+    if protocol != SecurityProtocol::Plaintext {
+        fields.insert(String::from("host"), Value::Null);
+        fields.insert(String::from("port"), json!(-1));
+    }
     if version >= 2 {
-        let endpoints = json!([format!("PLAINTEXT://{address}")]);
+        let endpoints = json!([format!("{protocol}://{address}")]);
         fields.insert(String::from("endpoints"), endpoints);
     }
     if version >= 4 {
-        let protocols = json!({"PLAINTEXT": "PLAINTEXT"});
+        let protocols = json!({protocol.to_string(): protocol.to_string()});
         fields.insert(String::from("listener_security_protocol_map"), protocols);
     }
     registration

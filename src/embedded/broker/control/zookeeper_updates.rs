@@ -92,7 +92,11 @@ impl ZooKeeperUpdates {
                     broker.cloned()
                 });
                 match broker {
-                    Some(broker) => registry.write_broker(*id, &broker),
+                    Some(broker) => registry.write_broker(
+                        *id,
+                        &broker,
+                        shared.read(|state| state.settings.listener),
+                    ),
                     None => {
                         registry.remove_broker(*id);
                         Ok(())

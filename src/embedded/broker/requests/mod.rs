@@ -1,6 +1,7 @@
 //! Handles the requests of clients. One file for each API.
 //!
 //! - `request_handler`: decodes a request, calls the method of its API, and encodes the response
+//! - `authenticator`: handles the requests before a login
 //! - `produce`, `fetch`, `list_offsets`, `leader_epochs`: read and write the logs
 //! - `fetch_sessions`: remembers the partitions of incremental fetch requests
 //! - `metadata`: describes topics, and creates missing ones
@@ -8,6 +9,8 @@
 //! - `group_offsets`: stores the offsets of groups in ZooKeeper or in the offsets topic
 //! - `offset_record`: the encoding of these offsets in the topic
 
+#[cfg(feature = "security")]
+pub(crate) mod authenticator;
 mod fetch;
 mod fetch_sessions;
 mod group_members;

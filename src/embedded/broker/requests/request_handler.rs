@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 
 use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
+#[cfg(feature = "security")]
+use crate::embedded::broker::requests::authenticator::reject_handshake;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
 use crate::embedded::broker::requests::group_offsets::LoadedOffsets;
 use crate::embedded::broker_version::{Behaviour, Unreadable};
@@ -16,6 +18,8 @@ use crate::error::ErrorCode;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
+#[cfg(feature = "security")]
+use crate::protocol::sasl::SaslHandshakeRequest;
 use crate::protocol::{
     ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FindCoordinatorRequest,
     ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
@@ -85,6 +89,10 @@ impl RequestHandler {
         };
         let request = (&header, body, stop);
         match header.api_key {
+            #[cfg(feature = "security")]
+            SaslHandshakeRequest::KEY => {
+                self.respond(Api::SaslHandshake, request, reject_handshake)
+            }
             ProduceRequest::KEY => self.handle_produce(request),
             FetchRequest::KEY => self.respond(Api::Fetch, request, Self::fetch),
             ListOffsetsRequest::KEY => self.respond(Api::ListOffsets, request, Self::list_offsets),
@@ -129,7 +137,7 @@ impl RequestHandler {
     /// Lists the supported requests.
     ///
     /// As in Kafka 0.10: the response to an unsupported version is an error in version 0.
-    fn handle_api_versions<R: Read>(&self, request: Encoded<'_, R>) -> Reaction {
+    pub(super) fn handle_api_versions<R: Read>(&self, request: Encoded<'_, R>) -> Reaction {
         let behaviour = self.behaviour();
         let is_supported = |version| behaviour.layout(Api::ApiVersions, version).is_some();
         let header = request.0;
@@ -156,7 +164,7 @@ impl RequestHandler {
     }
 
     /// Decodes the body, calls `execute`, and encodes the response, with a fault if one is due.
-    fn respond<R: Read, Q: Request>(
+    pub(super) fn respond<R: Read, Q: Request>(
         &self,
         api: Api,
         (header, body, stop): Encoded<'_, R>,

@@ -1,6 +1,7 @@
 //! The setup that these tests share.
 
 use super::*;
+use crate::security::Security;
 
 pub(super) const LONG: Duration = Duration::from_secs(20);
 pub(super) const SHORT: Duration = Duration::from_millis(200);
@@ -61,6 +62,7 @@ pub(super) fn options() -> ClusterMetadataOptions {
         backoff: Duration::ZERO,
         max_age: LONG,
         address_map: BrokerAddressMap::default(),
+        security: Security::default(),
     }
 }
 

@@ -12,6 +12,7 @@ use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, CommittedOffset, FetchedOffset,
     FindCoordinatorRequest, FindCoordinatorResponse, OffsetCommitResponse, OffsetFetchResponse,
 };
+use crate::security::Security;
 use crate::thread::{StopSignal, Stopper};
 
 use super::*;
@@ -55,6 +56,7 @@ impl ChannelHarness {
             group: "g".into(),
             client_id: "c".into(),
             address_map: BrokerAddressMap::default(),
+            security: Security::default(),
             socket_timeout,
             backoff: Duration::from_millis(10),
             rounds: 3,
@@ -78,8 +80,8 @@ impl ChannelHarness {
     fn lose_connection_to(&self, coordinator: &FakeBroker) {
         coordinator.hang_up();
         let deadline = Instant::now() + LONG;
-        let kept = self.channel.channel.coordinator.lock();
-        let channel = &kept.as_ref().expect("a coordinator").channel;
+        let mut kept = self.channel.channel.coordinator.lock();
+        let channel = &mut kept.as_mut().expect("a coordinator").channel;
         while !channel.is_stale() {
             assert!(
                 Instant::now() < deadline,

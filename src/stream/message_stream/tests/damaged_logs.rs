@@ -11,6 +11,7 @@ use crate::net::{
     Absence, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers,
 };
 use crate::protocol::PartitionHeader;
+use crate::security::Security;
 use crate::support::Random;
 use crate::thread::StopSignal;
 
@@ -163,6 +164,7 @@ fn context(harness: &StreamHarness) -> FetchContext {
         backoff: Duration::ZERO,
         max_age: Duration::ZERO,
         address_map: BrokerAddressMap::default(),
+        security: Security::default(),
     };
     FetchContext {
         connector: Context {

@@ -18,7 +18,7 @@ const SHORTEST: Duration = Duration::from_millis(1);
 ///
 /// The socket's own timeout is short and rarely changes, so most reads need a single system call. Reads and writes
 /// repeat until the deadline. The end of the stream is an error ([`UnexpectedEof`](ErrorKind::UnexpectedEof)).
-pub(super) struct DeadlineSocket {
+pub(in crate::net) struct DeadlineSocket {
     socket: Arc<TcpStream>,
     canceller: Canceller,
     silence: SilenceTimer,
@@ -28,12 +28,17 @@ pub(super) struct DeadlineSocket {
 }
 
 impl DeadlineSocket {
-    pub(super) fn new(socket: Arc<TcpStream>, canceller: Canceller, silence: SilenceTimer) -> Self {
+    pub(in crate::net) fn new(
+        socket: Arc<TcpStream>,
+        canceller: Canceller,
+        silence: SilenceTimer,
+        deadline: Instant,
+    ) -> Self {
         Self {
             socket,
             canceller,
             silence,
-            deadline: Instant::now(),
+            deadline,
             timeout: None,
         }
     }
@@ -80,10 +85,7 @@ impl Read for DeadlineSocket {
             self.limit_wait("no complete response in time")?;
             match (&*self.socket).read(buffer) {
                 Ok(0) if !buffer.is_empty() => {
-                    return Err(io::Error::new(
-                        ErrorKind::UnexpectedEof,
-                        "connection closed by the broker",
-                    ));
+                    return Err(closed_by_broker());
                 }
                 Err(error) if self.can_retry(&error) => {}
                 Ok(read) => {
@@ -110,6 +112,10 @@ impl Write for DeadlineSocket {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+pub(super) fn closed_by_broker() -> io::Error {
+    io::Error::new(ErrorKind::UnexpectedEof, "connection closed by the broker")
 }
 
 /// Whether only the socket's own timeout or a signal ended the call.

@@ -1,0 +1,78 @@
+//! Secures a new connection: first the TLS handshake, then the login.
+
+use std::io;
+
+use crate::cluster::BrokerAddress;
+use crate::error::Error;
+use crate::net::simple_consumer::SimpleConsumerOptions;
+use crate::net::transport::sasl_login::{SaslSession, log_in};
+use crate::net::transport::tls_socket::TlsSocket;
+use crate::net::transport::{DeadlineSocket, Transport, is_closed};
+use crate::security::{Rejection, TlsSettings};
+
+/// Why a connection could not be secured.
+pub(in crate::net) enum HandshakeError {
+    /// The connection broke or timed out during this operation.
+    Lost(&'static str, io::Error),
+    /// The settings of client and broker do not match.
+    Rejected(Rejection),
+    Other(Error),
+}
+
+/// Runs the steps of `security.protocol` within the deadline of `socket`. `address` is the advertised one.
+pub(in crate::net) fn handshake(
+    socket: DeadlineSocket,
+    address: &BrokerAddress,
+    options: &SimpleConsumerOptions,
+) -> Result<(Transport, Option<SaslSession>), HandshakeError> {
+    let credentials = options.security.credentials();
+    let mut transport = match &credentials.tls {
+        Some(tls) => start_tls(socket, tls, &address.host)?,
+        None => Transport::Plain(socket),
+    };
+    let session = credentials
+        .login
+        .as_ref()
+        .map(|login| log_in(&mut transport, login, address, &options.client_id))
+        .transpose()?;
+    Ok((transport, session))
+}
+
+/// Returns the TLS error in `error`. With TLS 1.3 it can replace the first response.
+pub(in crate::net) fn tls_rejection(
+    tls: &TlsSettings,
+    error: &io::Error,
+    is_negotiated: bool,
+) -> Option<Rejection> {
+    Some(Rejection::Tls(
+        tls.explain(error.get_ref()?.downcast_ref()?, is_negotiated),
+    ))
+}
+
+fn start_tls(
+    socket: DeadlineSocket,
+    tls: &TlsSettings,
+    host: &str,
+) -> Result<Transport, HandshakeError> {
+    let rejected = |reason| HandshakeError::Rejected(Rejection::Tls(reason));
+    let connection = tls.connection(host).map_err(rejected)?;
+    let mut socket = Box::new(TlsSocket { socket, connection });
+    let Err(error) = socket.handshake() else {
+        return Ok(Transport::Tls(socket));
+    };
+    let is_negotiated = socket.connection.negotiated_cipher_suite().is_some();
+    if is_closed(&error) {
+        let cure = if is_negotiated {
+            "if this listener requires a client certificate, set ssl.keystore.location"
+        } else {
+            "if this listener does not use TLS, set security.protocol to PLAINTEXT or SASL_PLAINTEXT"
+        };
+        return Err(rejected(format!(
+            "connection closed during the TLS handshake; {cure}"
+        )));
+    }
+    Err(match tls_rejection(tls, &error, is_negotiated) {
+        Some(rejection) => HandshakeError::Rejected(rejection),
+        None => HandshakeError::Lost("negotiating TLS", error),
+    })
+}

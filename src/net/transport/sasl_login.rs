@@ -1,0 +1,237 @@
+//! Logs in to a broker: ApiVersions, SaslHandshake, and then the tokens of the mechanism.
+
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use zeroize::Zeroizing;
+
+use crate::cluster::BrokerAddress;
+use crate::error::{Error, ErrorCode};
+use crate::net::node_api_versions::NodeApiVersions;
+use crate::net::transport::{
+    HandshakeError, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
+};
+use crate::protocol::sasl::{
+    MAX_LOGIN_FRAME, SaslAuthenticateRequest, SaslHandshakeRequest, token_frame,
+};
+use crate::protocol::{ApiVersionsRequest, Reader, Request, Response, request_frame};
+use crate::security::scram::{ScramClient, ScramHash, nonce};
+use crate::security::{Login, Mechanism, Rejection, printable};
+
+const LOGGING_IN: &str = "logging in";
+
+/// The result of a login.
+pub(in crate::net) struct SaslSession {
+    pub(in crate::net) supported: NodeApiVersions,
+    /// When to replace the connection. `None` if the session does not expire.
+    pub(in crate::net) renewal: Option<Instant>,
+}
+
+pub(super) fn log_in(
+    transport: &mut Transport,
+    login: &Login,
+    address: &BrokerAddress,
+    client_id: &str,
+) -> Result<SaslSession, HandshakeError> {
+    let mut sasl = SaslLogin {
+        transport,
+        login,
+        address,
+        client_id,
+        correlation_id: 0,
+        version: None,
+        renewal: None,
+    };
+    let supported = sasl.request_versions()?;
+    sasl.select_mechanism(&supported)?;
+    match login.mechanism {
+        Mechanism::Plain => {
+            drop(sasl.exchange(["", &login.user, login.password.expose()].join("\0"))?)
+        }
+        Mechanism::Scram(hash) => sasl.scram(hash)?,
+    }
+    Ok(SaslSession {
+        supported,
+        renewal: sasl.renewal,
+    })
+}
+
+struct SaslLogin<'a> {
+    transport: &'a mut Transport,
+    login: &'a Login,
+    address: &'a BrokerAddress,
+    client_id: &'a str,
+    correlation_id: i32,
+    /// The version of SaslAuthenticate. `None` for frames without a header.
+    version: Option<i16>,
+    renewal: Option<Instant>,
+}
+
+impl SaslLogin<'_> {
+    /// Brokers from 1.0 on close the connection at a second ApiVersions before the login.
+    fn request_versions(&mut self) -> Result<NodeApiVersions, HandshakeError> {
+        match self.call(&ApiVersionsRequest, 0) {
+            Err(HandshakeError::Lost(doing, error)) if is_closed(&error) => {
+                let reason =
+                    format!("{error}; PLAIN needs brokers from 0.10 on, and SCRAM from 0.10.2 on");
+                Err(HandshakeError::Lost(
+                    doing,
+                    io::Error::new(error.kind(), reason),
+                ))
+            }
+            response => Ok(NodeApiVersions::from_response(&response?)),
+        }
+    }
+
+    fn select_mechanism(&mut self, supported: &NodeApiVersions) -> Result<(), HandshakeError> {
+        let version = self.common_version::<SaslHandshakeRequest>(supported)?;
+        if version > 0 {
+            self.version = Some(self.common_version::<SaslAuthenticateRequest>(supported)?);
+        }
+        let name = self.login.mechanism.name();
+        let response = self.call(
+            &SaslHandshakeRequest {
+                mechanism: name.to_owned(),
+            },
+            version,
+        )?;
+        let (usable, others): (Vec<_>, Vec<_>) = response
+            .mechanisms
+            .into_iter()
+            .partition(|name| Mechanism::named(name).is_some());
+        Err(self.rejected(match response.error {
+            None => return Ok(()),
+            Some(ErrorCode::UnsupportedSaslMechanism) if usable.is_empty() => {
+                let others = printable(&others.join(", "));
+                format!("broker only supports {others}; add {name} to its sasl.enabled.mechanisms")
+            }
+            Some(ErrorCode::UnsupportedSaslMechanism) => {
+                let usable = printable(&usable.join(" or "));
+                format!("broker does not support {name}; set sasl.mechanism to {usable}")
+            }
+            Some(ErrorCode::IllegalSaslState) => {
+                "this listener does not support SASL; set security.protocol to SSL or PLAINTEXT"
+                    .into()
+            }
+            Some(code) => format!("broker rejected {name}: {code}"),
+        }))
+    }
+
+    fn scram(&mut self, hash: ScramHash) -> Result<(), HandshakeError> {
+        let nonce = nonce().map_err(|reason| self.rejected(reason))?;
+        let client = ScramClient {
+            hash,
+            login: self.login,
+            nonce,
+        };
+        let challenge = self.exchange(client.first_message())?;
+        let proof = client
+            .respond(&challenge)
+            .map_err(|reason| self.rejected(reason))?;
+        let signature = self.exchange(proof.message.clone())?;
+        proof
+            .verify(&signature)
+            .map_err(|reason| self.rejected(reason))
+    }
+
+    /// Sends a token, and returns the broker's.
+    fn exchange(&mut self, token: String) -> Result<String, HandshakeError> {
+        let token = Bytes::from_owner(Zeroizing::new(token.into_bytes()));
+        let login = format!(
+            "the login of {} ({})",
+            self.login.user,
+            self.login.mechanism.name()
+        );
+        let Some(version) = self.version else {
+            return self.exchange_raw(&token).map_err(|error| match error {
+                ReceiveError::Socket(error) if is_closed(&error) => self.rejected(format!(
+                    "connection closed during {login}; the user name or password is probably wrong"
+                )),
+                error => self.failed("SASL", error),
+            });
+        };
+        let sent = Instant::now();
+        let response = self.call(&SaslAuthenticateRequest { token }, version)?;
+        if let Some(code) = response.error {
+            let message = response.message.unwrap_or_else(|| code.to_string());
+            return Err(self.rejected(format!("broker rejected {login}: {}", printable(&message))));
+        }
+        self.renewal = renewal(sent, response.session_lifetime_ms);
+        Ok(String::from_utf8_lossy(&response.token).into_owned())
+    }
+
+    fn exchange_raw(&mut self, token: &[u8]) -> Result<String, ReceiveError> {
+        self.send(token_frame(token))?;
+        let mut frame = Reader::next_frame(&mut *self.transport, 0, MAX_LOGIN_FRAME)?;
+        let mut token = Vec::new();
+        frame.fill("token", frame.remaining(), &mut token)?;
+        Ok(String::from_utf8_lossy(&token).into_owned())
+    }
+
+    fn call<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+    ) -> Result<Q::Response, HandshakeError> {
+        self.correlation_id += 1;
+        let id = self.correlation_id;
+        let frame = request_frame(request, version, id, Some(self.client_id), Vec::new()).map_err(
+            |source| {
+                HandshakeError::Other(Error::Request {
+                    api: Q::API,
+                    source: source.into(),
+                })
+            },
+        )?;
+        self.send(frame)
+            .and_then(|()| {
+                read_frame(&mut *self.transport, id, MAX_LOGIN_FRAME, |body| {
+                    Q::Response::decode(version, body)
+                })
+            })
+            .map(|(response, _)| response)
+            .map_err(|error| self.failed(Q::API, error))
+    }
+
+    fn send(&mut self, frame: Vec<u8>) -> Result<(), ReceiveError> {
+        self.transport
+            .write_all(&Zeroizing::new(frame))
+            .map_err(ReceiveError::Socket)
+    }
+
+    fn common_version<Q: Request>(
+        &self,
+        supported: &NodeApiVersions,
+    ) -> Result<i16, HandshakeError> {
+        supported
+            .common::<Q>(Q::VERSIONS, self.address)
+            .map_err(HandshakeError::Other)
+    }
+
+    fn rejected(&self, reason: String) -> HandshakeError {
+        HandshakeError::Rejected(Rejection::Login(self.login.mechanism, reason))
+    }
+
+    fn failed(&self, api: &'static str, error: ReceiveError) -> HandshakeError {
+        match error {
+            ReceiveError::Socket(error) => HandshakeError::Lost(LOGGING_IN, error),
+            ReceiveError::TlsAlert => HandshakeError::Rejected(Rejection::Tls(REQUIRES_TLS.into())),
+            ReceiveError::Invalid(source) => HandshakeError::Other(Error::Response {
+                address: self.address.clone(),
+                api,
+                source,
+            }),
+        }
+    }
+}
+
+/// Selects 85 to 95 % of the lifetime, so that connections do not all reconnect together.
+fn renewal(start: Instant, lifetime_ms: i64) -> Option<Instant> {
+    let lifetime = u64::try_from(lifetime_ms)
+        .ok()
+        .filter(|millis| *millis > 0)?;
+    let percent = 85 + RandomState::new().hash_one(start) % 11;
+    start.checked_add(Duration::from_millis(lifetime.checked_mul(percent)? / 100))
+}

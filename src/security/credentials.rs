@@ -1,0 +1,78 @@
+//! The checked security settings, with the contents of their files.
+
+use crate::config::{SecurityProtocol, invalid};
+use crate::error::Error;
+use crate::security::keys::{JAAS_FILE, is_ignored};
+use crate::security::login::{Login, Mechanism};
+use crate::security::properties::Properties;
+use crate::security::tls_settings::TlsSettings;
+use crate::security::zookeeper_credentials::ZooKeeperCredentials;
+
+/// The certificates and logins for brokers and for ZooKeeper.
+#[derive(Default)]
+pub(crate) struct Credentials {
+    pub(crate) tls: Option<TlsSettings>,
+    pub(crate) login: Option<Login>,
+    pub(crate) zookeeper: ZooKeeperCredentials,
+}
+
+impl Credentials {
+    pub(super) fn load(protocol: SecurityProtocol, properties: &Properties) -> Result<Self, Error> {
+        let key = "enable.ssl.certificate.verification";
+        if properties.flag(key)? == Some(false) {
+            return Err(invalid(
+                key,
+                "certificates are always verified; set ssl.truststore.location to the cluster's CA",
+            ));
+        }
+        let mut loaded = Self::default();
+        if protocol.has_tls() {
+            loaded.tls = Some(TlsSettings::load(properties, "ssl")?);
+        } else {
+            properties.reject("ssl.", "security.protocol to SSL or SASL_SSL")?;
+        }
+        if protocol.has_login() {
+            loaded.login = Some(Login::load(properties)?);
+        } else {
+            properties.reject("sasl.", "security.protocol to SASL_SSL or SASL_PLAINTEXT")?;
+        }
+        loaded.zookeeper = ZooKeeperCredentials::load(properties)?;
+        let is_disabled = properties.flag("zookeeper.sasl.client")? == Some(false);
+        if loaded.login.is_none() && loaded.zookeeper.login.is_none() && !is_disabled {
+            properties.reject(
+                JAAS_FILE,
+                "security.protocol to SASL_SSL, add a section Client for ZooKeeper",
+            )?;
+        }
+        Ok(loaded)
+    }
+
+    /// Describes settings that are risky or have no effect.
+    pub(super) fn warnings(&self, properties: &Properties, has_zookeeper: bool) -> Vec<String> {
+        let tls = self.tls.iter().chain(&self.zookeeper.tls);
+        let mut warnings: Vec<String> = tls.flat_map(|tls| tls.warnings.clone()).collect();
+        let ignored: Vec<&str> = properties.keys().filter(|key| is_ignored(key)).collect();
+        if !ignored.is_empty() {
+            warnings.push(format!(
+                "properties for Java have no effect here: {}",
+                ignored.join(", ")
+            ));
+        }
+        if self
+            .login
+            .as_ref()
+            .is_some_and(|login| login.mechanism == Mechanism::Plain)
+        {
+            let can_be_redirected = has_zookeeper && self.zookeeper.tls.is_none();
+            match &self.tls {
+                None => warnings.push("PLAIN sends the password unencrypted; set security.protocol to SASL_SSL".into()),
+                Some(tls) if tls.trust_store.is_none() && can_be_redirected => warnings.push(
+                    "a forged broker address from ZooKeeper can send the password to any host with a public \
+                     certificate; set ssl.truststore.location to the cluster's CA".into(),
+                ),
+                Some(_) => {}
+            }
+        }
+        warnings
+    }
+}

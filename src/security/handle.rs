@@ -1,0 +1,116 @@
+//! The security state that all connections of a client share.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::cluster::BrokerAddress;
+use crate::config::SecurityProtocol;
+use crate::error::Error;
+use crate::security::credentials::Credentials;
+use crate::security::login_pauses::{LoginPauses, Rejection};
+use crate::security::properties::Properties;
+
+const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Settings for TLS and logins, from [`ConsumerConfig::security`](crate::ConsumerConfig::security).
+///
+/// The default is clear text. Clones share TLS sessions and the pauses after failed logins, and are equal.
+#[derive(Clone)]
+pub struct Security(Arc<SharedSecurity>);
+
+#[derive(Default)]
+struct SharedSecurity {
+    protocol: SecurityProtocol,
+    properties: Properties,
+    credentials: Mutex<Arc<Credentials>>,
+    reloaded: Mutex<Option<Instant>>,
+    pauses: LoginPauses,
+}
+
+impl Security {
+    pub(crate) fn new(
+        protocol: SecurityProtocol,
+        all: &BTreeMap<String, String>,
+    ) -> Result<Self, Error> {
+        let properties = Properties::select(all)?;
+        let credentials = Credentials::load(protocol, &properties)?;
+        let zookeeper = all.get("zookeeper.connect");
+        if let Some(connect) = zookeeper {
+            credentials.zookeeper.check_hosts(connect)?;
+        }
+        for warning in credentials.warnings(&properties, zookeeper.is_some()) {
+            log::warn!("{warning}");
+        }
+        Ok(Self(Arc::new(SharedSecurity {
+            protocol,
+            properties,
+            credentials: Mutex::new(Arc::new(credentials)),
+            ..SharedSecurity::default()
+        })))
+    }
+
+    pub(crate) fn protocol(&self) -> SecurityProtocol {
+        self.0.protocol
+    }
+
+    /// Returns the name with which the client logs in to brokers.
+    pub(crate) fn user(&self) -> Option<String> {
+        Some(self.credentials().login.as_ref()?.user.clone())
+    }
+
+    pub(crate) fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&self.0.credentials.lock())
+    }
+
+    pub(crate) fn pauses(&self) -> &LoginPauses {
+        &self.0.pauses
+    }
+
+    /// Pauses the connections to a broker, and returns the error for the caller.
+    pub(crate) fn rejected(&self, address: &BrokerAddress, rejection: Rejection) -> Error {
+        self.reload();
+        self.0.pauses.start(address, rejection)
+    }
+
+    /// Reads the files again after a failure, at most once per minute.
+    pub(crate) fn reload(&self) {
+        let mut reloaded = self.0.reloaded.lock();
+        if reloaded.is_some_and(|time| time.elapsed() < RELOAD_INTERVAL) {
+            return;
+        }
+        *reloaded = Some(Instant::now());
+        drop(reloaded);
+        match Credentials::load(self.0.protocol, &self.0.properties) {
+            Ok(credentials) => *self.0.credentials.lock() = Arc::new(credentials),
+            Err(error) => log::warn!("keeping the previous credentials: {error}"),
+        }
+    }
+}
+
+impl Default for Security {
+    fn default() -> Self {
+        // Default options must be equal.
+        static CLEAR_TEXT: LazyLock<Arc<SharedSecurity>> = LazyLock::new(Arc::default);
+        Self(Arc::clone(&CLEAR_TEXT))
+    }
+}
+
+impl PartialEq for Security {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Security {}
+
+impl fmt::Debug for Security {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Security")
+            .field("protocol", &self.0.protocol)
+            .finish_non_exhaustive()
+    }
+}

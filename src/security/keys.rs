@@ -1,0 +1,105 @@
+//! The names of all keys for TLS and logins. `docs/security.md` describes them.
+
+pub(super) const JAAS_FILE: &str = "java.security.auth.login.config";
+
+const KEYS: &[&str] = &[
+    "enable.ssl.certificate.verification",
+    JAAS_FILE,
+    "sasl.jaas.config",
+    "sasl.mechanism",
+    "sasl.password",
+    "sasl.username",
+    "ssl.certificate.location",
+    "ssl.cipher.suites",
+    "ssl.enabled.protocols",
+    "ssl.endpoint.identification.algorithm",
+    "ssl.key.location",
+    "ssl.key.password",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.keystore.type",
+    "ssl.protocol",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.type",
+    "zookeeper.clientCnxnSocket",
+    "zookeeper.digest.auth",
+    "zookeeper.sasl.client",
+    "zookeeper.sasl.clientconfig",
+    "zookeeper.sasl.jaas.config",
+    "zookeeper.set.acl",
+    "zookeeper.ssl.cipher.suites",
+    "zookeeper.ssl.client.enable",
+    "zookeeper.ssl.crl.enable",
+    "zookeeper.ssl.enabled.protocols",
+    "zookeeper.ssl.endpoint.identification.algorithm",
+    "zookeeper.ssl.keystore.location",
+    "zookeeper.ssl.keystore.password",
+    "zookeeper.ssl.keystore.type",
+    "zookeeper.ssl.ocsp.enable",
+    "zookeeper.ssl.protocol",
+    "zookeeper.ssl.truststore.location",
+    "zookeeper.ssl.truststore.password",
+    "zookeeper.ssl.truststore.type",
+];
+
+/// Keys of librdkafka, each with Kafka's key of the same meaning.
+pub(super) const ALIASES: &[(&str, &str)] = &[
+    ("sasl.mechanisms", "sasl.mechanism"),
+    ("ssl.ca.location", "ssl.truststore.location"),
+    ("ssl.ca.pem", "ssl.truststore.certificates"),
+    ("ssl.certificate.pem", "ssl.keystore.certificate.chain"),
+    ("ssl.key.pem", "ssl.keystore.key"),
+];
+
+/// Prefixes of keys that only have an effect in Java.
+const IGNORED: &[&str] = &[
+    "sasl.client.callback.handler.class",
+    "sasl.kerberos.",
+    "sasl.login.",
+    "sasl.oauthbearer.",
+    "security.providers",
+    "ssl.engine.factory.class",
+    "ssl.keymanager.algorithm",
+    "ssl.provider",
+    "ssl.secure.random.implementation",
+    "ssl.trustmanager.algorithm",
+    "zookeeper.sasl.client.canonicalize.hostname",
+    "zookeeper.sasl.client.username",
+];
+
+const PREFIXES: &[&str] = &[
+    "sasl.",
+    "security.",
+    "ssl.",
+    "zookeeper.sasl.",
+    "zookeeper.ssl.",
+];
+
+/// Returns all keys and aliases.
+pub(crate) fn all<'a>() -> impl Iterator<Item = &'a str> {
+    KEYS.iter()
+        .copied()
+        .chain(ALIASES.iter().map(|(alias, _)| *alias))
+}
+
+pub(crate) fn is_known(key: &str) -> bool {
+    all().any(|known| known == key) || is_ignored(key)
+}
+
+pub(super) fn is_ignored(key: &str) -> bool {
+    IGNORED.iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// Returns whether ignoring the key could make a connection less secure than intended.
+pub(crate) fn affects_security(key: &str) -> bool {
+    is_known(key) || PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+}
+
+pub(crate) fn is_secret(key: &str) -> bool {
+    let suffixes = ["password", ".key", "key.pem", "jaas.config", "digest.auth"];
+    suffixes.iter().any(|suffix| key.ends_with(suffix))
+}

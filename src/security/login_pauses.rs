@@ -1,0 +1,79 @@
+//! Limits the rate of failed logins, which could lock the account.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::cluster::BrokerAddress;
+use crate::error::Error;
+use crate::security::login::Mechanism;
+
+const SHORTEST: Duration = Duration::from_secs(1);
+const LONGEST: Duration = Duration::from_secs(60);
+
+/// A failed handshake or login, with its cause and cure.
+#[derive(Clone)]
+pub(crate) enum Rejection {
+    Tls(String),
+    Login(Mechanism, String),
+}
+
+/// The pause before the next connection to each broker, which doubles with each rejection.
+#[derive(Default)]
+pub(crate) struct LoginPauses(Mutex<HashMap<BrokerAddress, LoginPause>>);
+
+struct LoginPause {
+    rejection: Rejection,
+    start: Instant,
+    length: Duration,
+}
+
+impl LoginPauses {
+    /// Repeats the last error during a pause. Admits only one caller after it.
+    pub(crate) fn admit(&self, address: &BrokerAddress) -> Result<(), Error> {
+        if let Some(pause) = self.0.lock().get_mut(address) {
+            if pause.start.elapsed() < pause.length {
+                return Err(pause.rejection.error(address));
+            }
+            pause.start = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// Starts a pause, and returns the error for the caller.
+    pub(crate) fn start(&self, address: &BrokerAddress, rejection: Rejection) -> Error {
+        let mut pauses = self.0.lock();
+        let length = pauses
+            .get(address)
+            .map_or(SHORTEST, |last| LONGEST.min(last.length * 2));
+        let (error, start) = (rejection.error(address), Instant::now());
+        pauses.insert(
+            address.clone(),
+            LoginPause {
+                rejection,
+                start,
+                length,
+            },
+        );
+        error
+    }
+
+    pub(crate) fn reset(&self, address: &BrokerAddress) {
+        self.0.lock().remove(address);
+    }
+}
+
+impl Rejection {
+    fn error(&self, address: &BrokerAddress) -> Error {
+        let address = address.clone();
+        match self.clone() {
+            Self::Tls(reason) => Error::Tls { address, reason },
+            Self::Login(mechanism, reason) => Error::Authentication {
+                address,
+                mechanism: mechanism.name(),
+                reason,
+            },
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Certificates, keys and logins for the connections to brokers and ZooKeeper.
+//!
+//! ```text
+//!  properties ---> Security ---> Credentials -+-> TlsSettings <--- KeyStore: PEM, JKS, PKCS12
+//!                     |       (reloaded after |
+//!                     v        a failure)     +-> Login <--------- JaasLogin
+//!                LoginPauses                  +-> ZooKeeperCredentials
+//! ```
+//!
+//! - `keys`, `properties`: the names of the keys, and their values
+//! - `handle`, `login_pauses`: the state that all connections of a client share
+//! - `disabled`: the replacement for `handle` without the feature `security`
+//! - `credentials`, `zookeeper_credentials`: the checked settings, with the contents of their files
+//! - `tls_settings`, `any_name_verifier`, `tls_failure`: the configuration of rustls, and the causes of its errors
+//! - `key_store`: the formats of certificates and keys
+//! - `login`, `jaas`, `scram`: user names and passwords, Java's syntax for them, and their proof
+//! - `secret`: a text that is never printed
+
+#[cfg(feature = "security")]
+mod any_name_verifier;
+#[cfg(feature = "security")]
+mod credentials;
+#[cfg(not(feature = "security"))]
+mod disabled;
+#[cfg(feature = "security")]
+mod handle;
+#[cfg(feature = "security")]
+mod jaas;
+#[cfg(feature = "security")]
+mod key_store;
+pub(crate) mod keys;
+#[cfg(feature = "security")]
+mod login;
+#[cfg(feature = "security")]
+mod login_pauses;
+#[cfg(feature = "security")]
+mod properties;
+#[cfg(feature = "security")]
+pub(crate) mod scram;
+#[cfg(feature = "security")]
+mod secret;
+#[cfg(feature = "security")]
+mod tls_failure;
+#[cfg(feature = "security")]
+mod tls_settings;
+#[cfg(feature = "security")]
+mod zookeeper_credentials;
+
+#[cfg(not(feature = "security"))]
+pub use disabled::Security;
+#[cfg(feature = "security")]
+pub use handle::Security;
+#[cfg(feature = "security")]
+pub(crate) use {
+    key_store::to_pem,
+    login::{Login, Mechanism},
+    login_pauses::Rejection,
+    secret::Secret,
+    tls_failure::printable,
+    tls_settings::{TlsSettings, provider},
+    zookeeper_credentials::ZooKeeperCredentials,
+};
+
+#[cfg(test)]
+#[cfg(feature = "security")]
+mod tests;

@@ -1,0 +1,348 @@
+//! Tests of keys, key stores, JAAS and SCRAM, without connections.
+
+use std::fs;
+
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+
+use super::credentials::Credentials;
+use super::key_store::{Identity, KeyStore};
+use super::properties::Properties;
+use super::scram::{ScramClient, ScramHash};
+use super::{Login, Mechanism, Secret, keys};
+use crate::config::ConsumerConfig;
+use crate::support::security_fixture;
+
+const TLS: &str = "security.protocol=SSL|ssl.truststore.location=@test-ca.pem";
+const SASL: &str = "security.protocol=SASL_PLAINTEXT|sasl.mechanism=PLAIN";
+const ZOOKEEPER_TLS: &str =
+    "zookeeper.ssl.client.enable=true|zookeeper.ssl.truststore.location=@test-ca.pem";
+
+const NONCE: &str = "rOprNGfwEbeRWgbNEkqO";
+const CHALLENGE: &str =
+    "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
+
+#[test]
+fn incomplete_settings_are_errors_with_a_cure() {
+    assert_errors(
+        "",
+        &[
+            "ssl.keystore.password=hunter2 => set security.protocol to SSL",
+            "security.protocol=PLAINTEXT|ssl.ca.location=x => set security.protocol to SSL",
+            "sasl.jaas.config=hunter2 => set security.protocol to SASL_SSL",
+            "security.protocol=SASL_PLAINTEXT => set sasl.mechanism to PLAIN",
+            "bootstrap.servers=SSL://h:1 => does not match security.protocol",
+            "java.security.auth.login.config=@broker.jaas => add a section Client",
+            "zookeeper.ssl.truststore.location=x => zookeeper.ssl.client.enable to true",
+            "zookeeper.ssl.client.enable=yes => neither",
+            "zookeeper.sasl.clientconfig=Mine => a section Mine",
+            "zookeeper.set.acl=true => needs a login",
+            "zookeeper.digest.auth=hunter2 => is not user:password",
+            "zookeeper.sasl.jaas.config=DigestLoginModule required username=a password='\"'; => ASCII",
+        ],
+    );
+    assert_errors(
+        TLS,
+        &[
+            "enable.ssl.certificate.verification=false => always verified",
+            "ssl.ca.location=x => cannot be combined",
+            "ssl.ca.pem=x => cannot be combined",
+            "ssl.key.pem=hunter2 => needs ssl.keystore.certificate.chain",
+            "ssl.key.password=hunter2 => set ssl.keystore.location",
+            "ssl.keystore.location=-----BEGIN hunter2 => not PEM text",
+            "ssl.enabled.protocols=TLSv1.1 => add TLSv1.2",
+            "ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA => no suite",
+            "ssl.endpoint.identification.algorithm=http => must be `https`",
+        ],
+    );
+    assert_errors(
+        SASL,
+        &[
+            "sasl.mechanism=PLAIN => a section KafkaClient",
+            "sasl.mechanism=GSSAPI => GSSAPI (Kerberos) is not supported; set",
+            "sasl.mechanism=OAUTHBEARER => OAUTHBEARER is not supported; set",
+            "sasl.password=hunter2 => `sasl.username`: is required",
+            "sasl.username=a|sasl.password=hunter2\0x => contains NUL",
+            "sasl.username=a|sasl.password=b|sasl.jaas.config=c => cannot be combined",
+            "sasl.username=\u{e4}|sasl.password=b|sasl.mechanism=SCRAM-SHA-256 => only ASCII",
+        ],
+    );
+    assert_errors(
+        ZOOKEEPER_TLS,
+        &[
+            "zookeeper.connect=zk_1 => without underscores",
+            "zookeeper.connect=a..b => invalid with TLS",
+            "zookeeper.ssl.endpoint.identification.algorithm= => only the default",
+        ],
+    );
+}
+
+#[test]
+fn risky_and_ignored_settings_cause_one_warning() {
+    for (base, more, expected) in [
+        (
+            TLS,
+            "ssl.provider=x|security.providers=y",
+            "security.providers, ssl.provider",
+        ),
+        (TLS, "ssl.truststore.type=JKS", "has the format PEM"),
+        (TLS, "ssl.enabled.protocols=TLSv1.2,TLSv1", "TLSv1 in"),
+        (
+            TLS,
+            "ssl.endpoint.identification.algorithm=",
+            "not verified",
+        ),
+        (SASL, "sasl.username=a|sasl.password=b", "unencrypted"),
+    ] {
+        let text = format!("{base}|{more}");
+        let properties = Properties::select(&pairs(&text).collect()).unwrap();
+        let warnings = load(&text).unwrap().warnings(&properties, true);
+        assert!(
+            matches!(&warnings[..], [warning] if warning.contains(expected)),
+            "{warnings:?}"
+        );
+    }
+}
+
+#[test]
+fn the_page_describes_every_key() {
+    let page = include_str!("../../docs/security.md");
+    for key in keys::all() {
+        assert!(page.contains(&format!("`{key}`")), "{key}");
+    }
+}
+
+#[test]
+fn all_store_formats_hold_the_same_certificates() {
+    let read = |text: &str| {
+        let credentials = load(&format!("{TLS}|{text}")).unwrap();
+        let tls = credentials.tls.as_ref().unwrap();
+        (
+            tls.authorities.clone(),
+            tls.identity.as_ref().map(|it| it.certified.cert.clone()),
+        )
+    };
+    let (authorities, chain) =
+        read("ssl.key.location=@test-client.pem|ssl.certificate.location=@test-client.pem");
+    assert_eq!(chain.as_ref().unwrap()[1..], authorities);
+    for store in [
+        ".pem",
+        ".p12",
+        "-openssl.p12",
+        ".jks|ssl.key.password=key-secret",
+        "-encrypted.pem|ssl.key.password=key-secret",
+    ] {
+        let keys =
+            format!("ssl.keystore.password=changeit|ssl.keystore.location=@test-client{store}");
+        assert_eq!(read(&keys).1, chain, "{store}");
+    }
+    for store in ["jks", "p12|ssl.truststore.password=changeit"] {
+        assert_eq!(
+            read(&format!("ssl.truststore.location=@test-trust.{store}")).0,
+            authorities
+        );
+    }
+    let mixed = ["test-other-ca.pem", "test-ca.pem", "test-client.pem"]
+        .map(|name| fs::read_to_string(security_fixture(name)).unwrap())
+        .concat();
+    assert_eq!(
+        read(&format!("ssl.key.pem={mixed}|ssl.certificate.pem={mixed}")).1,
+        chain
+    );
+}
+
+#[test]
+fn unreadable_stores_name_the_key_or_a_command() {
+    assert_errors(
+        &format!("{TLS}|ssl.keystore.password=hunter2"),
+        &[
+            "ssl.keystore.location=@test-client.p12 => set ssl.keystore.password",
+            "ssl.keystore.location=@test-client.jks => set ssl.keystore.password",
+            "ssl.keystore.location=@test-client.jks|ssl.keystore.password=changeit => ssl.key.password",
+            "ssl.keystore.location=@test-client-encrypted.pem => set ssl.key.password",
+            "ssl.keystore.location=@test-client-legacy.p12 => `openssl pkcs12 -legacy -in ",
+            "ssl.truststore.location=@test-client-legacy.p12 => `keytool -list -rfc -keystore ",
+            "ssl.keystore.location=@test-ca.pem => no private key",
+            "ssl.keystore.location=@alice.json => not valid PEM",
+            "ssl.keystore.location=@missing => cannot read",
+            "ssl.key.location=@test-client.pem|ssl.certificate.location=@test-ca.pem => no certificate",
+        ],
+    );
+}
+
+proptest! {
+    #[test]
+    fn damaged_stores_cause_no_panic(
+        suffix in select(&[".jks", "-openssl.p12", ".pem", "-encrypted.pem"][..]),
+        changes in prop::collection::vec(any::<(Index, u8)>(), 0..12),
+        end in any::<Option<Index>>(),
+    ) {
+        let mut bytes = fs::read(security_fixture(&format!("test-client{suffix}"))).unwrap();
+        for (place, byte) in changes {
+            *place.get_mut(&mut bytes) = byte;
+        }
+        bytes.truncate(end.map_or(usize::MAX, |end| end.index(bytes.len())));
+        let password = suffix.ends_with("p12").then_some("changeit");
+        if let Ok(store) = KeyStore::read(&bytes, password) {
+            let _ = Identity::new(&store, password.unwrap_or("key-secret"));
+        }
+    }
+}
+
+/// The first three lines are from Kafka's documentation.
+#[test]
+fn valid_jaas_lines_yield_their_account() {
+    let package = "org.apache.kafka.common.security";
+    let options = r#"required username="alice" password="alice-secret""#;
+    for (mechanism, line, password) in [
+        (
+            "PLAIN",
+            format!("{package}.plain.PlainLoginModule {options};"),
+            "alice-secret",
+        ),
+        (
+            "SCRAM-SHA-256",
+            format!("{package}.scram.ScramLoginModule {options};"),
+            "alice-secret",
+        ),
+        (
+            "SCRAM-SHA-512",
+            format!("{package}.scram.ScramLoginModule {options} tokenauth=\"true\";"),
+            "alice-secret",
+        ),
+        (
+            "PLAIN",
+            "/* ; */ PlainLoginModule OPTIONAL // ;\n username = alice password=12;".into(),
+            "12",
+        ),
+        (
+            "PLAIN",
+            r#"PlainLoginModule required username='alice' password="\"\\\t;//}";"#.into(),
+            "\"\\\t;//}",
+        ),
+    ] {
+        let credentials = load(&format!(
+            "{SASL}|sasl.mechanism={mechanism}|sasl.jaas.config={line}"
+        ))
+        .unwrap();
+        let login = credentials.login.as_ref().unwrap();
+        assert_eq!(
+            (login.user.as_str(), login.password.expose()),
+            ("alice", password)
+        );
+        let first = client(login, ScramHash::Sha256).first_message();
+        assert_eq!(
+            first.ends_with(",tokenauth=true"),
+            line.contains("tokenauth")
+        );
+    }
+    let credentials = load("java.security.auth.login.config=@consumer.jaas").unwrap();
+    assert_eq!(credentials.zookeeper.identity().unwrap(), "sasl:consumer");
+}
+
+#[test]
+fn invalid_jaas_lines_name_the_cause() {
+    for row in [
+        " => class of a login module",
+        "PlainLoginModule password=hunter2; => followed by `required`",
+        "PlainLoginModule required password=hunter2 => expected `;`",
+        "PlainLoginModule required password=\"hunter2; => quote is not closed",
+        "PlainLoginModule required password hunter2; => name=\"value\"",
+        "PlainLoginModule required password=hunter2; => username is missing",
+        "PlainLoginModule required; /* => comment is not closed",
+        "PlainLoginModule required; ScramLoginModule required; => exactly one",
+        "ScramLoginModule required; => ScramLoginModule is the wrong module; sasl.mechanism PLAIN",
+        "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true; => Kerberos",
+        "OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"alice\"; => wrong module",
+    ] {
+        assert_errors(SASL, &[&format!("sasl.jaas.config={row}")]);
+    }
+}
+
+/// The example of RFC 7677, and the same login with SHA-512.
+#[test]
+fn scram_matches_the_test_vectors() {
+    for (hash, expected, signature) in [
+        (
+            ScramHash::Sha256,
+            "p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=",
+            "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=",
+        ),
+        (
+            ScramHash::Sha512,
+            "p=gMGXRcevScNtxZ6/8lQYpGtnsNAc3mGcmNomv+xnoOMw+3R2xNJdMNnzMlTN8PPC6wdp6dybEmDYXYTxwnYPJQ==",
+            "v=ZQnYEgWQMFmmsM8aQMF0nDDCy/AgCzkwk8CmMZYcMg0vSVlKDanekLtifDSeVGT4+5ZxXnJq199RVG2rR7N7Zw==",
+        ),
+    ] {
+        let proof = client(&pencil(), hash).respond(CHALLENGE).unwrap();
+        assert!(proof.message.ends_with(expected));
+        proof.verify(signature).unwrap();
+        for wrong in ["", "v=", "e=other-error", &signature.replace('R', "S")] {
+            proof.verify(wrong).unwrap_err();
+        }
+    }
+}
+
+#[test]
+fn scram_rejects_a_hostile_challenge() {
+    for (part, replacement, expected) in [
+        ("rOpr", "xOpr", "nonce"),
+        ("%", ",x=", "nonce"),
+        ("4096", "4095", "4095 iterations"),
+        ("4096", "1000001", "1000001 iterations"),
+        ("s=W", "s=!", "salt"),
+    ] {
+        let error = client(&pencil(), ScramHash::Sha256)
+            .respond(&CHALLENGE.replace(part, replacement))
+            .err()
+            .unwrap();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+fn pencil() -> Login {
+    Login {
+        mechanism: Mechanism::Scram(ScramHash::Sha256),
+        user: "user".into(),
+        password: Secret::new("pencil"),
+        is_token: false,
+    }
+}
+
+fn client(login: &Login, hash: ScramHash) -> ScramClient<'_> {
+    ScramClient {
+        hash,
+        login,
+        nonce: NONCE.into(),
+    }
+}
+
+/// Parses `key=value|key=value`, where `@` is the folder of the fixtures.
+fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
+    text.split('|')
+        .filter_map(|pair| pair.split_once('='))
+        .map(|(key, value)| (key.into(), value.replace('@', &security_fixture(""))))
+}
+
+fn load(text: &str) -> Result<std::sync::Arc<Credentials>, crate::Error> {
+    let builder = ConsumerConfig::builder()
+        .zookeeper_connect("h")
+        .group_id("g");
+    Ok(builder
+        .properties(pairs(text))
+        .build()?
+        .security()
+        .credentials())
+}
+
+/// Checks rows of the form `properties => part of the error`.
+fn assert_errors(base: &str, rows: &[&str]) {
+    for row in rows {
+        let (text, expected) = row.split_once(" => ").unwrap();
+        let error = load(&format!("{base}|{text}")).err().expect(row).chain();
+        assert!(
+            error.contains(expected) && !error.contains("hunter2"),
+            "{row}: {error}"
+        );
+    }
+}

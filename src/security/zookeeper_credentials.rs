@@ -1,0 +1,140 @@
+//! The security settings for ZooKeeper.
+
+use crate::config::{ConnectString, invalid};
+use crate::error::Error;
+use crate::security::jaas::JaasLogin;
+use crate::security::properties::Properties;
+use crate::security::secret::Secret;
+use crate::security::tls_settings::{TlsSettings, server_name};
+
+/// Keys for which zookeeper-client has no option, with their defaults in Kafka.
+const FIXED: [(&str, &str); 6] = [
+    ("zookeeper.ssl.cipher.suites", ""),
+    ("zookeeper.ssl.crl.enable", "false"),
+    ("zookeeper.ssl.enabled.protocols", ""),
+    ("zookeeper.ssl.endpoint.identification.algorithm", "https"),
+    ("zookeeper.ssl.ocsp.enable", "false"),
+    ("zookeeper.ssl.protocol", "TLSv1.2"),
+];
+
+/// The certificates and logins for ZooKeeper.
+#[derive(Default)]
+pub(crate) struct ZooKeeperCredentials {
+    pub(crate) tls: Option<TlsSettings>,
+    /// User and password for DIGEST-MD5.
+    pub(crate) login: Option<(String, Secret)>,
+    /// User and password for `addauth digest`.
+    pub(crate) digest: Option<(String, Secret)>,
+    /// `zookeeper.set.acl`.
+    pub(crate) sets_acl: bool,
+}
+
+impl ZooKeeperCredentials {
+    pub(super) fn load(properties: &Properties) -> Result<Self, Error> {
+        let mut loaded = Self {
+            tls: tls(properties)?,
+            login: login(properties)?,
+            digest: digest(properties)?,
+            sets_acl: false,
+        };
+        let (key, has_identity) = ("zookeeper.set.acl", loaded.identity().is_some());
+        loaded.sets_acl = properties.flag(key)?.unwrap_or(has_identity);
+        if loaded.sets_acl && !has_identity {
+            return Err(invalid(
+                key,
+                "needs a login; set zookeeper.sasl.jaas.config",
+            ));
+        }
+        Ok(loaded)
+    }
+
+    /// Describes the identity of the client. `None` if it is anonymous.
+    pub(crate) fn identity(&self) -> Option<String> {
+        match (&self.login, &self.digest) {
+            (Some((user, _)), _) => Some(format!("sasl:{user}")),
+            (_, Some((user, _))) => Some(format!("digest:{user}")),
+            _ => self
+                .has_certificate()
+                .then(|| "the subject of its certificate".into()),
+        }
+    }
+
+    pub(crate) fn has_certificate(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.identity.is_some())
+    }
+
+    /// Rejects names for which zookeeper-client panics, or whose SNI the servers reject.
+    pub(super) fn check_hosts(&self, connect: &str) -> Result<(), Error> {
+        let connect = ConnectString::parse(connect)?;
+        let mut hosts = connect
+            .cycle()
+            .take(connect.len())
+            .map(|server| server.host);
+        match hosts.find(|host| host.contains('_') || server_name(host).is_err()) {
+            Some(host) if self.tls.is_some() => Err(invalid(
+                "zookeeper.connect",
+                format!(
+                    "`{host}` is invalid with TLS; use an IP address, or a DNS name without underscores"
+                ),
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn tls(properties: &Properties) -> Result<Option<TlsSettings>, Error> {
+    if properties.flag("zookeeper.ssl.client.enable")? != Some(true) {
+        properties.reject("zookeeper.ssl.", "zookeeper.ssl.client.enable to true")?;
+        return Ok(None);
+    }
+    for (key, default) in FIXED {
+        if properties
+            .get(key)
+            .is_some_and(|value| !value.eq_ignore_ascii_case(default))
+        {
+            return Err(invalid(
+                key,
+                "only the default is supported; remove the key",
+            ));
+        }
+    }
+    TlsSettings::load(properties, "zookeeper.ssl").map(Some)
+}
+
+fn login(properties: &Properties) -> Result<Option<(String, Secret)>, Error> {
+    let is_enabled = properties.flag("zookeeper.sasl.client")?;
+    if is_enabled == Some(false) {
+        return Ok(None);
+    }
+    let (key, named) = (
+        "zookeeper.sasl.jaas.config",
+        properties.get("zookeeper.sasl.clientconfig"),
+    );
+    let section = named.unwrap_or("Client");
+    let Some(jaas) = JaasLogin::load(properties, key, section)? else {
+        if is_enabled.is_some() || named.is_some() {
+            return Err(JaasLogin::missing(key, section));
+        }
+        return Ok(None);
+    };
+    // ZooKeeper's client takes the password from either module, and many installations use Kafka's.
+    let (user, password) = jaas.account(&["DigestLoginModule", "PlainLoginModule"], "ZooKeeper")?;
+    // zookeeper-client neither escapes nor converts these characters.
+    let is_unsupported = |c: char| !c.is_ascii() || matches!(c, '"' | '\\');
+    if user.contains(is_unsupported) || password.expose().contains(is_unsupported) {
+        return Err(invalid(
+            jaas.key,
+            "user name and password for ZooKeeper must be ASCII without quotes and backslashes",
+        ));
+    }
+    Ok(Some((user, password)))
+}
+
+fn digest(properties: &Properties) -> Result<Option<(String, Secret)>, Error> {
+    let key = "zookeeper.digest.auth";
+    match properties.get(key).map(|text| text.split_once(':')) {
+        None => Ok(None),
+        Some(None | Some(("", _) | (_, ""))) => Err(invalid(key, "is not user:password")),
+        Some(Some((user, password))) => Ok(Some((user.to_owned(), Secret::new(password)))),
+    }
+}
