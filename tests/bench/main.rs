@@ -4,6 +4,7 @@
 //! - `workload`: the topics, and the goals for each
 //! - `readers`: `kzc perf`, Kafka's consumer and kcat
 //! - `limit`: one thread that only reads a socket and checks messages
+//! - `tls`: speed and CPU time over TLS
 //! - `latency`: the time from a producer to the application
 //! - `rebalance`: the time until two members share a topic
 //! - `scale`: time to join, memory and idle CPU with many partitions
@@ -32,6 +33,7 @@ mod readers;
 mod rebalance;
 mod report;
 mod scale;
+mod tls;
 mod workload;
 
 use std::fs;
@@ -59,6 +61,9 @@ fn main() {
             let cluster = cluster.get_or_insert_with(|| start_broker(format));
             workload.run(cluster, &arguments, &mut report);
         }
+    }
+    if arguments.selects("tls") {
+        tls::run(&arguments, &mut report);
     }
     if arguments.selects("latency") {
         latency::run(&start_broker(MessageFormat::V0), &arguments, &mut report);

@@ -11,10 +11,19 @@ const TICKS: f64 = 100.0;
 
 /// CPU seconds of all threads, user and system. `None` if the process has ended.
 pub(crate) fn cpu_seconds(pid: u32) -> Option<f64> {
+    seconds_in_stat(pid, 11)
+}
+
+/// CPU seconds of the child processes that have ended.
+pub(crate) fn children_cpu_seconds() -> f64 {
+    seconds_in_stat(std::process::id(), 13).expect("the own process")
+}
+
+fn seconds_in_stat(pid: u32, field: usize) -> Option<f64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The process name in parentheses may contain anything.
     let (_, fields) = stat.rsplit_once(')')?;
-    let mut fields = fields.split_whitespace().skip(11);
+    let mut fields = fields.split_whitespace().skip(field);
     let user = fields.next()?.parse::<f64>().ok()?;
     let system = fields.next()?.parse::<f64>().ok()?;
     Some((user + system) / TICKS)

@@ -7,7 +7,7 @@ use std::time::Instant;
 use serde_json::Value;
 
 use crate::FETCH_SIZE;
-use crate::process_usage::{cpu_seconds, peak_resident_bytes};
+use crate::process_usage::{children_cpu_seconds, cpu_seconds, peak_resident_bytes};
 use crate::support::{ConsumerPerformance, ConsumerPerformanceOptions, KafkaVersion};
 use crate::workload::Workload;
 
@@ -22,12 +22,21 @@ pub(crate) struct Reading {
 }
 
 /// Runs `kzc perf`, which measures from joining the group to the last message.
-pub(crate) fn kzc(kzc: &Path, zookeeper: &str, workload: &Workload, fetchers: usize) -> Reading {
+pub(crate) fn kzc(
+    kzc: &Path,
+    zookeeper: &str,
+    workload: &Workload,
+    properties: &[&str],
+) -> Reading {
     let output = Command::new(kzc)
         .args(["perf", "--json", "--zookeeper", zookeeper])
         .args(["--topic", &workload.topic])
         .args(["--messages", &workload.messages.to_string()])
-        .args(["--property", &format!("num.consumer.fetchers={fetchers}")])
+        .args(
+            properties
+                .iter()
+                .flat_map(|property| ["--property", property]),
+        )
         // Same timeout as Kafka's tool, because a busy machine may pause for a second.
         .args(["--property", "consumer.timeout.ms=5000"])
         .output()
@@ -72,24 +81,31 @@ pub(crate) fn original(zookeeper: &str, workload: &Workload) -> Reading {
     }
 }
 
-/// Runs kcat without output on a 0.8.2.2 broker, and returns its messages per second.
-pub(crate) fn kcat(broker: &str, workload: &Workload) -> f64 {
+/// Runs kcat without output and measures its whole run.
+pub(crate) fn kcat(broker: &str, workload: &Workload, more: &[&str]) -> Reading {
     let properties = [
-        "api.version.request=false",
-        "broker.version.fallback=0.8.2.2",
         "check.crcs=true",
         "fetch.wait.max.ms=10",
         // librdkafka pauses for up to a second whenever its queue is full.
         "queued.min.messages=10000000",
         "queued.max.messages.kbytes=2000000",
     ];
-    let start = Instant::now();
+    let (start, cpu) = (Instant::now(), children_cpu_seconds());
     let status = Command::new("kcat")
         .args(["-C", "-q", "-b", broker, "-t", &workload.topic])
         .args(["-o", "0", "-f", "", "-c", &workload.messages.to_string()])
-        .args(properties.iter().flat_map(|property| ["-X", property]))
+        .args(
+            properties
+                .iter()
+                .chain(more)
+                .flat_map(|property| ["-X", property]),
+        )
         .stdout(Stdio::null())
         .status();
     assert!(status.expect("run kcat").success(), "kcat failed");
-    f64::from(workload.messages) / start.elapsed().as_secs_f64()
+    Reading {
+        speed: f64::from(workload.messages) / start.elapsed().as_secs_f64(),
+        cpu: (children_cpu_seconds() - cpu) / f64::from(workload.messages),
+        memory: None,
+    }
 }

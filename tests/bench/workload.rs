@@ -44,7 +44,7 @@ pub(crate) struct Workload {
     pub(crate) format: MessageFormat,
     pub(crate) partitions: i32,
     pub(crate) messages: i32,
-    value_size: usize,
+    pub(crate) value_size: usize,
     codec: Option<Codec>,
     goals: Goals,
 }
@@ -54,6 +54,10 @@ impl Workload {
         format: MessageFormat,
         arguments: &Arguments,
     ) -> impl Iterator<Item = Self> {
+        Self::all(format, arguments).filter(|it| arguments.selects(&it.name))
+    }
+
+    pub(crate) fn all(format: MessageFormat, arguments: &Arguments) -> impl Iterator<Item = Self> {
         let all = WORKLOADS.map(|(value_size, partitions, codec, messages, goals)| {
             let codec_name = codec.map_or("plain".to_owned(), |codec| codec.to_string());
             let name = format!("v{format}/{value_size}B/{partitions}p/{codec_name}");
@@ -68,7 +72,7 @@ impl Workload {
                 goals,
             }
         });
-        all.into_iter().filter(|it| arguments.selects(&it.name))
+        all.into_iter()
     }
 
     /// Fills the topic, and reads it with each reader in turn.
@@ -83,9 +87,14 @@ impl Workload {
         let mut add = |figure, goal, value| report.add(&self.name, figure, goal, value);
         let [with_one, with_two, cpu] = self.goals;
         for _ in 0..arguments.rounds {
-            let two = readers::kzc(Path::new(KZC), &zookeeper, self, 2);
+            let two = readers::kzc(
+                Path::new(KZC),
+                &zookeeper,
+                self,
+                &["num.consumer.fetchers=2"],
+            );
             let limit = limit::read(&broker, self, buffer);
-            let ours = readers::kzc(Path::new(KZC), &zookeeper, self, 1);
+            let ours = readers::kzc(Path::new(KZC), &zookeeper, self, &[]);
             let mut add_speed = |figure, goal, speed| add(figure, goal, speed / limit.speed);
             add_speed("speed, ours / limit", AtLeast(with_one), ours.speed);
             add_speed("speed, two fetchers / limit", AtLeast(with_two), two.speed);
@@ -93,12 +102,16 @@ impl Workload {
             add("million messages/s, ours", Any, ours.speed / 1e6);
             add("MiB, ours", Any, ours.memory.unwrap() / MEBIBYTE);
             if let Some(other) = &arguments.kzc {
-                let other = readers::kzc(other, &zookeeper, self, 1);
+                let other = readers::kzc(other, &zookeeper, self, &[]);
                 add("speed, ours / other build", Any, ours.speed / other.speed);
                 add("CPU, ours / other build", Any, ours.cpu / other.cpu);
             }
             if self.format == MessageFormat::V0 && !arguments.no_other_clients {
-                let kcat = readers::kcat(&broker, self);
+                let version = [
+                    "api.version.request=false",
+                    "broker.version.fallback=0.8.2.2",
+                ];
+                let kcat = readers::kcat(&broker, self, &version).speed;
                 let original = readers::original(&zookeeper, self);
                 add("speed, kcat / limit", Any, kcat / limit.speed);
                 add("speed, original / limit", Any, original.speed / limit.speed);
@@ -108,7 +121,7 @@ impl Workload {
         }
     }
 
-    fn fill(&self, cluster: &RealCluster) {
+    pub(crate) fn fill(&self, cluster: &RealCluster) {
         cluster.create_topic(&self.topic, self.partitions, 1);
         let producer = producer(cluster);
         let mut values = Values::default();
