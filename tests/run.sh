@@ -25,6 +25,7 @@ main() {
     step cargo clippy --quiet --all-targets --all-features -- -D warnings
     step cargo clippy --quiet --all-targets --no-default-features -- -D warnings
     RUSTDOCFLAGS="-D warnings" step cargo doc --quiet --no-deps --all-features --document-private-items
+    step without_security
     step examples
     if [ -n "$quick" ]; then
         step cargo test
@@ -37,6 +38,13 @@ main() {
     step tests/readme.sh
     real_brokers
     [ -z "$all_brokers" ] || later_brokers
+}
+
+# A build without the feature `security` must contain none of its crates.
+without_security() {
+    local crates
+    crates=$(cargo tree --no-default-features --edges normal --prefix none)
+    ! grep -E '^(aws-lc|rcgen|rsasl|rustls|zeroize)' <<<"$crates"
 }
 
 # Each example must print the values "order 1" to "order 20" once.
@@ -52,7 +60,7 @@ examples() {
 
 later_brokers() {
     real_brokers --ignored broker_groups:: every_broker:: mixed_filters:: mixed_groups:: mixed_round_robin:: \
-        producing:: upgrades::
+        producing:: security:: upgrades::
 }
 
 # Runs tests on the versions that setup.sh has installed. Two at a time, because each runs several JVMs.

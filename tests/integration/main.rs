@@ -36,5 +36,7 @@ mod offsets;
 mod on_embedded;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod random_run;
+#[cfg(all(feature = "cli", feature = "embedded", feature = "security"))]
+mod security;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod streams;

@@ -20,4 +20,5 @@ mod brokers;
 mod every_broker;
 mod jvm_members;
 mod readme;
+mod security;
 mod servers;

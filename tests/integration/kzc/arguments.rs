@@ -109,7 +109,7 @@ fn log_hides_values_of_possible_secrets() {
     let properties = [
         "zookeeper.connection.timeout.ms=100",
         "security.protocol=plaintext",
-        "ssl.key.password=hunter2",
+        "database.password=hunter2",
         "client.id=hunter2",
     ];
     let more = properties.iter().flat_map(|it| ["--property", it]);
@@ -118,7 +118,7 @@ fn log_hides_values_of_possible_secrets() {
     for line in [
         "zookeeper.connection.timeout.ms is set to 100",
         "client.id is set",
-        "ssl.key.password is unknown",
+        "database.password is unknown",
     ] {
         assert!(stderr.contains(line), "no {line:?} in {stderr}");
     }

@@ -72,7 +72,7 @@ fn names_another_service_on_the_port() {
         ),
         (
             service(&[0x15, 3, 3, 0, 2, 2, 10]),
-            "requires TLS, which is not supported",
+            "requires TLS; set zookeeper.ssl.client.enable to true",
         ),
     ] {
         let words = ["consume", "--zookeeper", &address, "--topic", "orders"];

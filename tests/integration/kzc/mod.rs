@@ -15,6 +15,8 @@ mod produce;
 mod reports;
 #[cfg(feature = "embedded")]
 mod running;
+#[cfg(all(feature = "embedded", feature = "security"))]
+mod security;
 #[cfg(all(feature = "embedded", target_os = "linux"))]
 mod terminal;
 

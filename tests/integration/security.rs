@@ -1,0 +1,230 @@
+//! Groups on embedded brokers with TLS and logins.
+
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use kafka_zk_consumer::SecurityProtocol::{SaslPlaintext, SaslSsl, Ssl};
+use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V0_9_0, V0_10_2, V2_3, V4_4};
+use kafka_zk_consumer::embedded::{
+    Api, BrokerVersion, ClusterBuilder, EmbeddedCluster, ResponseFault,
+};
+use kafka_zk_consumer::net::{SyncProducer, SyncProducerOptions};
+use kafka_zk_consumer::protocol::ProduceRequest;
+use kafka_zk_consumer::{
+    ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, OffsetsStorage, SecurityProtocol,
+};
+
+use crate::members::*;
+use crate::support::*;
+
+#[test]
+fn groups_read_over_each_protocol_and_mechanism() {
+    for version in [V0_9_0, V0_10_2, V2_3, V4_4] {
+        assert_reads(member(&start(secure(version, Ssl)), version));
+    }
+    for version in [V0_10_2, V2_3, V4_4] {
+        for protocol in [SaslPlaintext, SaslSsl] {
+            let cluster = start(secure(version, protocol));
+            cluster.set_password("a=b,c", "p\u{e4}ss");
+            for mechanism in ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] {
+                let config = member(&cluster, version)
+                    .set("sasl.username", "a=b,c")
+                    .set("sasl.password", "p\u{e4}ss");
+                assert_reads(config.group_id(mechanism).set("sasl.mechanism", mechanism));
+            }
+        }
+    }
+}
+
+/// Tokens in frames without a header are not listed as requests.
+#[test]
+fn a_login_sends_api_versions_once_and_tokens_by_version() {
+    use Api::{ApiVersions, Produce, SaslAuthenticate, SaslHandshake};
+    for (version, expected) in [
+        (V0_10_2, &[ApiVersions, SaslHandshake, Produce][..]),
+        (
+            V2_3,
+            &[ApiVersions, SaslHandshake, SaslAuthenticate, Produce],
+        ),
+    ] {
+        let cluster = start(secure(version, SaslPlaintext));
+        let config = member(&cluster, version).set("sasl.mechanism", "PLAIN");
+        producer(&cluster, config)
+            .send(&ProduceRequest::default())
+            .unwrap();
+        assert_eq!(requests(&cluster), expected);
+    }
+}
+
+/// The producer never retries, so it fails unless it reconnects before the request.
+#[test]
+fn an_expiring_session_is_renewed_without_loss() {
+    let lifetime = Duration::from_secs(2);
+    let cluster = start(secure(V2_3, SaslSsl).connections_max_reauth(lifetime));
+    let producer = producer(&cluster, member(&cluster, V2_3));
+    let (connector, reader) = join(member(&cluster, V2_3), &[TOPIC]);
+    producer.send(&ProduceRequest::default()).unwrap();
+    for number in 5..30 {
+        produce_numbers(&cluster, TOPIC, 2, number..number + 1);
+        thread::sleep(lifetime / 10);
+    }
+    producer.send(&ProduceRequest::default()).unwrap();
+    reader.until_numbers(2, 30);
+    reader.assert_once_in_order(2, 30);
+    assert!(reader.errors().is_empty());
+    connector.commit_offsets().unwrap();
+}
+
+#[test]
+fn a_broker_without_the_protocol_receives_nothing() {
+    for version in [V0_8_2, V2_3] {
+        let cluster = start(secure(version, SecurityProtocol::Plaintext));
+        let login = [
+            ("sasl.mechanism", "PLAIN"),
+            ("sasl.username", "a"),
+            ("sasl.password", "b"),
+        ];
+        let config = quick_config(&cluster, GROUP)
+            .security_protocol(SaslPlaintext)
+            .properties(login);
+        let (connector, _reader) = join(config, &[TOPIC]);
+        wait_for_text(&connector, "no SASL_PLAINTEXT listener");
+        wait_for_text(&connector, "no metadata");
+        assert_eq!(requests(&cluster), []);
+    }
+}
+
+#[test]
+fn connecting_fails_only_if_every_broker_rejects_the_login() {
+    for version in [V2_3, V4_4] {
+        let cluster = start(secure(version, SaslSsl).brokers(2));
+        let wrong = member(&cluster, version).set("sasl.password", "wrong");
+        let error = ConsumerConnector::connect(wrong.build().unwrap()).unwrap_err();
+        assert!(
+            matches!(error, Error::Authentication { .. }) && !error.is_retriable(),
+            "{error:?}"
+        );
+        assert_eq!(logins(&cluster), 2);
+
+        let fault = ResponseFault::Error(ErrorCode::SaslAuthenticationFailed);
+        cluster
+            .spoil_response(0, Api::SaslAuthenticate, fault)
+            .unwrap();
+        connect(member(&cluster, version));
+    }
+}
+
+#[test]
+fn a_wrong_password_causes_at_most_8_logins_in_30_s() {
+    let cluster = start(secure(V2_3, SaslPlaintext));
+    let (connector, reader) = join(member(&cluster, V2_3), &[TOPIC]);
+    reader.until_numbers(2, 5);
+    cluster.set_password("alice", "changed");
+    cluster.take_requests();
+    cluster.cut_connections(0).unwrap();
+    let end = Instant::now() + Duration::from_secs(30);
+    wait_for_text(&connector, "broker rejected the login of alice");
+    thread::sleep(end.saturating_duration_since(Instant::now()));
+    let logins = logins(&cluster);
+    assert!((2..=8).contains(&logins), "{logins}");
+}
+
+#[test]
+fn a_rotated_password_is_read_from_the_jaas_file() {
+    let cluster = start(secure(V2_3, SaslPlaintext));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let rotate = |password| {
+        let login = format!("PlainLoginModule required username=alice password={password}");
+        fs::write(&file, format!("KafkaClient {{ {login}; }};")).unwrap();
+        cluster.set_password("alice", password);
+        cluster.cut_connections(0).unwrap();
+    };
+    rotate("old");
+    let config = quick_config(&cluster, GROUP)
+        .security_protocol(SaslPlaintext)
+        .set("sasl.mechanism", "PLAIN");
+    let (_connector, reader) = join(
+        config.set(JAAS_FILE, file.path().to_str().unwrap()),
+        &[TOPIC],
+    );
+    reader.until_numbers(2, 5);
+    rotate("new");
+    produce_numbers(&cluster, TOPIC, 2, 5..10);
+    reader.until_numbers(2, 10);
+}
+
+#[test]
+fn a_denied_fetch_names_the_user_and_no_secret() {
+    let cluster = start(secure(V2_3, SaslSsl));
+    let fault = ResponseFault::Error(ErrorCode::TopicAuthorizationFailed);
+    cluster.spoil_response(0, Api::Fetch, fault).unwrap();
+    let (connector, _reader) = join(member(&cluster, V2_3), &[TOPIC]);
+    wait_for_text(&connector, "alice is not authorized to read topic orders");
+    assert!(!format!("{connector:?} {cluster:?}").contains("alice-secret"));
+}
+
+fn secure(version: BrokerVersion, protocol: SecurityProtocol) -> ClusterBuilder {
+    quick_cluster()
+        .version(version)
+        .listener(protocol)
+        .user("alice", "alice-secret")
+}
+
+fn start(builder: ClusterBuilder) -> EmbeddedCluster {
+    let cluster = builder
+        .topic(TOPIC, 2, 1)
+        .offsets_topic(1, 1)
+        .start()
+        .unwrap();
+    produce_numbers(&cluster, TOPIC, 2, 0..5);
+    cluster
+}
+
+fn member(cluster: &EmbeddedCluster, version: BrokerVersion) -> ConsumerConfigBuilder {
+    let config = match version {
+        V4_4 => broker_config(&cluster.addresses(), GROUP),
+        _ => config(&cluster.connect_string(), GROUP)
+            .zookeeper_session_timeout(Duration::from_secs(30)),
+    };
+    config.properties(cluster.client_properties())
+}
+
+fn producer(cluster: &EmbeddedCluster, config: ConsumerConfigBuilder) -> SyncProducer {
+    let options = SyncProducerOptions {
+        security: config.build().unwrap().security().clone(),
+        ..SyncProducerOptions::default()
+    };
+    SyncProducer::new(cluster.bootstrap().remove(0), options).unwrap()
+}
+
+fn assert_reads(config: ConsumerConfigBuilder) {
+    let connector = connect(
+        config
+            .offsets_storage(OffsetsStorage::Kafka)
+            .offsets_channel_backoff(Duration::from_millis(100)),
+    );
+    let mut stream = only_stream(&connector, TOPIC);
+    assert_eq!(numbers(take(&mut stream, 10)), each(2, 0, 5));
+    connector.commit_offsets().unwrap();
+}
+
+fn requests(cluster: &EmbeddedCluster) -> Vec<Api> {
+    cluster
+        .take_requests()
+        .into_iter()
+        .map(|(api, _)| api)
+        .collect()
+}
+
+fn logins(cluster: &EmbeddedCluster) -> usize {
+    requests(cluster)
+        .iter()
+        .filter(|api| **api == Api::SaslHandshake)
+        .count()
+}
+
+fn wait_for_text(connector: &ConsumerConnector, text: &str) {
+    wait_for_event(&connector.events(), text, |event| {
+        event.to_string().contains(text)
+    });
+}

@@ -1,0 +1,4 @@
+//! Do TLS and logins work with real servers? The checks of one version share its servers.
+
+mod brokers;
+mod zookeeper;

@@ -1,0 +1,277 @@
+//! ZooKeeper with TLS, DIGEST-MD5 and ACLs.
+
+use std::fs;
+use std::time::Duration;
+
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error, Event};
+
+use crate::members::*;
+use crate::support::*;
+
+const JAAS: &str = "zookeeper.sasl.jaas.config";
+const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+
+#[test]
+fn logins_and_acls_work_on_3_4_6() {
+    let mut server = secure_zookeeper(ZooKeeperVersion::V3_4_6, "");
+    let base = member(&server.connect_string());
+    check_logins(
+        &mut server,
+        &base,
+        "on ZooKeeper 3.4 this usually means a wrong user name or password",
+    );
+}
+
+#[test]
+fn tls_logins_and_acls_work_on_3_8() {
+    check_tls(ZooKeeperVersion::Debian);
+}
+
+#[test]
+fn an_ignored_login_fails_on_3_4_6_and_3_8() {
+    check_ignored_logins(ZooKeeperVersion::V3_4_6);
+    check_ignored_logins(ZooKeeperVersion::Debian);
+}
+
+#[test]
+fn a_changed_password_is_reported_and_read_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, suffix| {
+        let (path, text) = (
+            folder.path().join(name),
+            fs::read_to_string(security_fixture(name)).unwrap(),
+        );
+        fs::write(&path, text.replace("secret", suffix)).unwrap();
+        path.display().to_string()
+    };
+    let mut server = start(
+        ZooKeeperVersion::V3_4_6,
+        &format!(
+            "{PROVIDER}\n{JAAS_FILE}={}\n",
+            write("zookeeper.jaas", "old")
+        ),
+    );
+    let connector =
+        connect(member(&server.connect_string()).set(JAAS_FILE, write("consumer.jaas", "old")));
+    let (_stream, events) = (only_stream(&connector, TOPIC), connector.events());
+    write("zookeeper.jaas", "new");
+    write("consumer.jaas", "new");
+    server.restart();
+    wait_for_event(&events, "a failed login", |event| {
+        matches!(event, Event::ZooKeeperLoginFailed { .. })
+    });
+    wait_for_event(&events, "a login", |event| {
+        matches!(
+            event,
+            Event::ZooKeeperReconnected | Event::SessionEstablished { .. }
+        )
+    });
+}
+
+mod on_2_8_2 {
+    use super::*;
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn tls_logins_and_acls_work_on_3_5_9() {
+        check_tls(ZooKeeperVersion::BesideKafka(KafkaVersion::V2_8_2));
+    }
+}
+
+mod on_3_9_2 {
+    use super::*;
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn tls_logins_and_acls_work_on_3_8_4() {
+        let version = ZooKeeperVersion::BesideKafka(KafkaVersion::V3_9_2);
+        check_tls(version);
+        check_ignored_logins(version);
+    }
+}
+
+fn check_tls(version: ZooKeeperVersion) {
+    let (port, keys, trusted) = (
+        free_port(),
+        security_fixture("test-server.p12"),
+        security_fixture("test-trust.jks"),
+    );
+    let lines = format!(
+        "secureClientPortAddress=127.0.0.1\nsecureClientPort={port}\nssl.clientAuth=want\n\
+         serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n\
+         ssl.keyStore.location={keys}\nssl.keyStore.password=changeit\n\
+         ssl.trustStore.location={trusted}\nssl.trustStore.password=changeit\n"
+    );
+    let mut server = secure_zookeeper(version, &lines);
+    let clear = member(&format!("127.0.0.1:{port}"));
+    let tls = clear
+        .clone()
+        .set("zookeeper.ssl.client.enable", "true")
+        .set("zookeeper.ssl.truststore.location", trusted);
+    check_logins(
+        &mut server,
+        &tls,
+        "the server rejected the login of sasl:consumer",
+    );
+
+    let certified = tls
+        .clone()
+        .group_id("certified")
+        .set(
+            "zookeeper.ssl.keystore.location",
+            security_fixture("test-client.p12"),
+        )
+        .set("zookeeper.ssl.keystore.password", "changeit");
+    try_join(certified.clone()).unwrap();
+    try_join(certified.set(JAAS, login("consumer", "consumer-secret"))).unwrap();
+    assert_fails(
+        tls.clone().group_id("certified"),
+        "it belongs to x509:CN=consumer",
+    );
+
+    let stranger = tls.clone().set(
+        "zookeeper.ssl.truststore.location",
+        security_fixture("test-other-ca.pem"),
+    );
+    assert_fails(
+        stranger,
+        "test-other-ca.pem; set zookeeper.ssl.truststore.location",
+    );
+    for mismatch in [clear, tls.zookeeper_connect(server.connect_string())] {
+        // The client retries these until its timeout, in which a busy server may not respond.
+        let mismatch = mismatch.zookeeper_connection_timeout(Duration::from_secs(1));
+        wait_until(LIMIT, "the key in the error", || {
+            try_join(mismatch.clone())
+                .unwrap_err()
+                .chain()
+                .contains("zookeeper.ssl.client.enable")
+        });
+    }
+}
+
+fn check_logins(server: &mut ZooKeeper, base: &ConsumerConfigBuilder, rejection: &str) {
+    let (shell, broker) = (
+        ZooKeeperShell::connect(&server.connect_string()),
+        cluster_with_orders(1, 3),
+    );
+    for path in ["/brokers/ids/0", "/brokers/topics/orders"] {
+        shell.put(path, &broker.shell().get(path).unwrap()).unwrap();
+    }
+    let connector = connect(
+        base.clone()
+            .set(JAAS_FILE, security_fixture("consumer.jaas"))
+            .consumer_id("ours"),
+    );
+    let mut stream = only_stream(&connector, TOPIC);
+    take(&mut stream, 2);
+    connector.commit_offsets().unwrap();
+    assert_acls(&shell, "ours", "sasl:consumer");
+    drop(shell);
+
+    server.restart();
+    wait_for_event(&connector.events(), "the same session", |event| {
+        *event == Event::ZooKeeperReconnected
+    });
+    take(&mut stream, 1);
+    connector.shutdown();
+    let shell = ZooKeeperShell::connect(&server.connect_string());
+    assert!(stored_offset(&shell, GROUP, TOPIC, 0) >= Some(2));
+
+    let with = |key, value: &str| base.clone().set(key, value);
+    assert_fails(with(JAAS, &login("consumer", "wrong")), rejection);
+    for (config, state) in [
+        (base.clone(), "not logged in"),
+        (
+            with(JAAS, &login("kafka", "kafka-secret")),
+            "logged in as sasl:kafka",
+        ),
+        (
+            with("zookeeper.digest.auth", "bob:secret"),
+            "logged in as digest:bob",
+        ),
+    ] {
+        assert_fails(
+            config,
+            &format!("it belongs to sasl:consumer, but this member is {state}"),
+        );
+    }
+    let bob = with("zookeeper.digest.auth", "bob:secret");
+    try_join(bob.clone().group_id("closed")).unwrap();
+    assert_fails(with("group.id", "closed"), "it belongs to digest:bob, but");
+    try_join(bob.group_id("open").set("zookeeper.set.acl", "false")).unwrap();
+    try_join(with("group.id", "open")).unwrap();
+}
+
+/// One server has no section `Server`, and the other allows failed clients.
+fn check_ignored_logins(version: ZooKeeperVersion) {
+    for server in [
+        start(version, ""),
+        secure_zookeeper(version, "allowSaslFailedClients=true\n"),
+    ] {
+        let config = member(&server.connect_string()).set(JAAS, login("consumer", "wrong"));
+        let text = "accepted the connection but not the login of consumer";
+        assert_fails(config.clone(), text);
+        if version != ZooKeeperVersion::V3_4_6 {
+            assert_fails(config.set("zookeeper.digest.auth", "bob:secret"), text);
+        }
+    }
+}
+
+/// Starts a server with the users `kafka` and `consumer`.
+pub(super) fn secure_zookeeper(version: ZooKeeperVersion, lines: &str) -> ZooKeeper {
+    let jaas = security_fixture("zookeeper.jaas");
+    start(version, &format!("{PROVIDER}\n{JAAS_FILE}={jaas}\n{lines}"))
+}
+
+fn start(version: ZooKeeperVersion, lines: &str) -> ZooKeeper {
+    let mut server = ZooKeeper::launch(version, None, lines);
+    server.wait_until_serving();
+    server
+}
+
+pub(super) fn assert_acls(shell: &ZooKeeperShell, member: &str, identity: &str) {
+    for path in [
+        "/consumers",
+        "/consumers/g",
+        "/consumers/g/ids",
+        &id_path(member),
+    ] {
+        assert_eq!(shell.acl(path).unwrap(), ["world:anyone:31"], "{path}");
+    }
+    for folder in ["owners", "offsets"] {
+        for below in ["", "/orders", "/orders/0"] {
+            let path = format!("/consumers/g/{folder}{below}");
+            let acl = wait_for(LIMIT, &path, || shell.acl(&path).ok());
+            assert_eq!(acl, [&format!("{identity}:31"), "world:anyone:1"], "{path}");
+        }
+    }
+}
+
+/// Checks that joining fails with `text`, and not only after the timeout or all retries.
+#[track_caller]
+pub(super) fn assert_fails(config: ConsumerConfigBuilder, text: &str) {
+    let error = try_join(config).unwrap_err().chain();
+    assert!(error.contains(text), "{error}");
+    assert!(
+        !error.contains("within") && !error.contains("attempts"),
+        "{error}"
+    );
+}
+
+fn try_join(config: ConsumerConfigBuilder) -> Result<(), Error> {
+    ConsumerConnector::connect(config.build()?)?
+        .create_message_stream(TOPIC)
+        .map(drop)
+}
+
+fn member(zookeeper: &str) -> ConsumerConfigBuilder {
+    config(zookeeper, GROUP)
+        .zookeeper_session_timeout(Duration::from_secs(60))
+        .zookeeper_connection_timeout(LIMIT)
+}
+
+fn login(user: &str, password: &str) -> String {
+    format!(
+        "org.apache.zookeeper.server.auth.DigestLoginModule required username={user} password={password};"
+    )
+}
