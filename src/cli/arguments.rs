@@ -134,10 +134,10 @@ pub(crate) struct CommonArguments {
     #[arg(long, value_name = "HOST:PORT,...")]
     pub(crate) zookeeper: Option<String>,
 
-    /// Brokers, for a group without ZooKeeper
+    /// HOST:PORT,... of brokers, for a group without ZooKeeper
     ///
     /// Requires Kafka 2.4 or later. This option sets bootstrap.servers and group.coordination=kafka.
-    #[arg(long, aliases = ["broker", "broker-list"], value_name = "HOST:PORT,...", conflicts_with = "zookeeper")]
+    #[arg(long, aliases = ["broker", "broker-list"], value_name = "BROKERS", conflicts_with = "zookeeper")]
     pub(crate) bootstrap_server: Option<String>,
 
     /// Group to join; by default a temporary one

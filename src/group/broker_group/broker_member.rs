@@ -36,7 +36,7 @@ pub(super) struct BrokerMember {
     reported: Vec<Event>,
 }
 
-/// A difference between the topics of the last rebalance and those that a broker lists.
+/// A difference in the topics since the last rebalance.
 pub(super) enum TopicChange {
     Added,
     Deleted,
