@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use kafka_zk_consumer::{
-    AutoOffsetReset, ConnectorState, ConsumerConnector, Error, Event, MessageStream,
+    AutoOffsetReset, BatchLimits, ConnectorState, ConsumerConnector, Error, Event, MessageStream,
     PartitionStats, TopicFilter, TopicPartition, delete_group,
 };
 
@@ -121,7 +121,14 @@ impl GroupSession<'_> {
         thread::scope(|scope| {
             for (number, stream) in streams.iter_mut().enumerate() {
                 let thread = thread::Builder::new().name(format!("stream-{number}"));
-                let body = move || read(&self.connector, number, stream);
+                let body = move || {
+                    read(&self.connector, number, stream);
+                    // Consumes the last batch. Otherwise the shutdown would wait for it, and the next run repeat it.
+                    let _ = stream.next_batch(BatchLimits {
+                        messages: Some(0),
+                        ..BatchLimits::default()
+                    });
+                };
                 if let Err(error) = thread.spawn_scoped(scope, body) {
                     let failure = ExitError::runtime("starting a thread for a stream", &error);
                     return self.ending.fail(failure);

@@ -152,7 +152,7 @@ impl Consumption<'_> {
                 self.ending.end();
                 break;
             }
-            match stream.next_batch(self.limits(BATCH)) {
+            match stream.next_batch(self.limits()) {
                 Ok(None) => {
                     self.open_streams.fetch_sub(1, Ordering::Relaxed);
                     return;
@@ -172,14 +172,12 @@ impl Consumption<'_> {
                 Err(error) => self.report(&error),
             }
         }
-        // Marks the last batch as consumed. Otherwise the next run would repeat it.
-        let _ = stream.next_batch(self.limits(0));
     }
 
-    fn limits(&self, messages: usize) -> BatchLimits {
+    fn limits(&self) -> BatchLimits {
         BatchLimits {
             wait: self.idle.poll_interval(),
-            messages: Some(self.message_limit.at_most(messages)),
+            messages: Some(self.message_limit.at_most(BATCH)),
             ..BatchLimits::default()
         }
     }

@@ -362,6 +362,7 @@ fn perf_reads_all_or_the_requested_messages() {
     let perf = |more: &[&str]| {
         let (status, stdout, stderr) = run(&cluster, "perf", more);
         assert_eq!(status, 0, "{stderr}");
+        assert!(!stderr.contains("drain.timeout.ms"), "{stderr}");
         stdout.lines().map(str::to_owned).collect::<Vec<_>>()
     };
     let lines = perf(&["--json", "--streams", "2"]);
