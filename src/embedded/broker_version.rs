@@ -283,8 +283,12 @@ mod tests {
             OffsetCommitRequest::VERSIONS,
             OffsetFetchRequest::VERSIONS,
             FindCoordinatorRequest::VERSIONS,
+            #[cfg(feature = "security")]
+            SaslHandshakeRequest::VERSIONS,
             ApiVersionsRequest::VERSIONS,
             OffsetForLeaderEpochRequest::VERSIONS,
+            #[cfg(feature = "security")]
+            SaslAuthenticateRequest::VERSIONS,
         ];
         let supported = BrokerVersion::V2_3.behaviour().supported();
         assert_eq!(supported.len(), known.len());

@@ -20,6 +20,7 @@ pub(super) fn explain(tls: &TlsSettings, error: &Error, is_negotiated: bool) -> 
         // Brokers up to 2.8 send a corrupted alert.
         Error::AlertReceived(Alert::HandshakeFailure)
         | Error::InappropriateHandshakeMessage { .. }
+        | Error::InappropriateMessage { .. }
         | Error::DecryptError
         | Error::InvalidMessage(_)
             if is_negotiated =>

@@ -514,7 +514,7 @@ fn debug_output_contains_no_secrets() {
         .security_protocol(SecurityProtocol::Plaintext)
         .properties(secrets);
     let text = format!("{builder:?} {:?}", builder.clone().build().unwrap());
-    for shown in ["ssl.key.password", "fetch_min_bytes: 1"] {
+    for shown in ["database.password", "fetch_min_bytes: 1"] {
         assert!(text.contains(shown), "{text}");
     }
     assert!(!text.contains("hunter2"), "{text}");

@@ -20,9 +20,13 @@ impl Components {
         debian(&["slf4j-log4j12.jar", "log4j-1.2.jar"])
     }
 
-    /// Class path of Debian's ZooKeeper 3.8. Its manifest names all jars except a logger.
+    /// Class path of Debian's ZooKeeper 3.8. Its manifest lacks a logger and the codec for TLS.
     pub fn zookeeper_debian() -> String {
-        format!("{}:{}", debian(&["zookeeper.jar"]), Self::logger())
+        format!(
+            "{}:{}",
+            debian(&["zookeeper.jar", "netty-codec.jar"]),
+            Self::logger()
+        )
     }
 }
 

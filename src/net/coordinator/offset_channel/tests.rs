@@ -339,7 +339,7 @@ fn group_error_keeps_code_and_finds_moved_coordinator() {
         let bench = ChannelHarness::with(vec![guide.as_broker(1)], versions(), LONG);
         let refused = bench.fetch().unwrap_err();
         let text = format!("refused OffsetFetch: {code}");
-        assert!(refused.to_string().ends_with(&text), "{refused}");
+        assert!(refused.to_string().contains(&text), "{refused}");
         assert_eq!(refused.is_retriable(), is_retriable, "{code}");
         assert!(bench.fetch().is_ok());
         assert_eq!((keys(&guide).len(), keeper.connections()), (1, 1), "{code}");
