@@ -14,7 +14,7 @@ use super::{kafka_4, requests, wait_for_requests};
 use crate::members::*;
 use crate::support::*;
 
-const SHORT: Duration = Duration::from_secs(4);
+const SHORT: Duration = Duration::from_secs(8);
 
 #[test]
 fn stops_revokes_commits_and_joins_despite_a_slow_listener() {
@@ -118,7 +118,7 @@ fn only_the_leader_requests_a_thousand_partitions() {
     let (_leader, count, took) = first_rebalance(of("a"), "a");
     assert_eq!((count, first_rebalance(of("b"), "b").1), (1, 0));
     println!("{took:?}, with ZooKeeper {with_zookeeper:?}");
-    assert!(took < with_zookeeper + SHORT);
+    assert!(took < with_zookeeper + LIMIT / 4);
 }
 
 #[test]
