@@ -95,6 +95,8 @@ impl BrokerRebalancer {
             if !is_settled || self.member.lacks_topic() {
                 next_check = next_check.min(checked + config.rebalance_backoff());
             }
+            // A backoff of 0 must not flood the brokers with requests.
+            next_check = next_check.max(checked + SHORTEST_BACKOFF);
             if next_check <= Instant::now() {
                 let change = self.member.check_topics();
                 checked = Instant::now();

@@ -137,6 +137,18 @@ fn missing_topic_is_reported_and_read_once_it_exists() {
 }
 
 #[test]
+fn missing_topic_without_backoff_causes_no_busy_loop() {
+    let cluster = kafka_4().start().unwrap();
+    let config = broker_config(&cluster.servers(), GROUP).rebalance_backoff(Duration::ZERO);
+    let _stream = only_stream(&connect(config), TOPIC);
+    let ((), took) = timed(|| {
+        cluster.take_requests();
+        wait_for_requests(&cluster, GROUP, Api::Metadata, 21);
+    });
+    assert!(took >= Duration::from_millis(900), "{took:?}");
+}
+
+#[test]
 fn stop_at_end_reports_a_deleted_topic() {
     let cluster = kafka_4().topic(TOPIC, 1, 1).start().unwrap();
     produce_numbers(&cluster, TOPIC, 1, 0..100);
