@@ -206,7 +206,8 @@ keys! {
         /// `auto.commit.enable`. Creating the streams fails if a topic does not exist.
         ///
         /// Members that were in ZooKeeper before this one may have crashed. While they have partitions, the streams stay
-        /// open, up to `zookeeper.session.timeout.ms` plus 3 s after the join.
+        /// open, up to `zookeeper.session.timeout.ms` plus 3 s after the join. Without ZooKeeper, only the leader
+        /// waits, up to `session.timeout.ms` plus 3 s.
         stop_at_end("stop.at.end"): bool = "false";
 
         /// Action after a corrupt or too large message: wait for the application, or continue.

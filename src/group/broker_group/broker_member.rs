@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::config::PartitionAssignmentStrategy;
@@ -20,6 +21,9 @@ use crate::group::idle_threads::idle_threads;
 use crate::net::CallEnd;
 use crate::offsets::GroupSession;
 
+/// Time that the coordinator may need to remove a member whose session has expired.
+const REMOVAL_TIME: Duration = Duration::from_secs(3);
+
 /// A member with everything that a rebalance needs.
 pub(super) struct BrokerMember {
     /// The id in the names of its threads. The coordinator assigns another one.
@@ -34,6 +38,8 @@ pub(super) struct BrokerMember {
     assigned: Partitions,
     /// Problems that the last assignment found. Each is reported once, not by every rebalance.
     reported: Vec<Event>,
+    /// When the coordinator has removed crashed followers. `None` unless the streams wait for that.
+    followers_expiry: Option<Instant>,
 }
 
 /// A difference in the topics since the last rebalance.
@@ -61,6 +67,7 @@ impl BrokerMember {
             subscribed: TopicCount::empty(),
             assigned: Partitions::new(),
             reported: Vec::new(),
+            followers_expiry: None,
         }
     }
 
@@ -81,6 +88,7 @@ impl BrokerMember {
         membership.heartbeat(claim, &end.stop)?;
         let assignment = self.assign_to_streams(&partitions)?;
         self.report_problems(&assignment);
+        self.await_followers(&partitions);
         self.delivery
             .start(
                 &assignment.of_member(&self.id),
@@ -121,6 +129,34 @@ impl BrokerMember {
             |it: &TopicPartition| view.topic(it.topic()).is_some_and(|it| it.error.is_some());
         self.assigned.values().any(Vec::is_empty)
             || self.delivery.owned().partitions.keys().any(has_error)
+    }
+
+    /// Lets the streams end once a heartbeat shows that the followers have outlasted a crashed one.
+    pub(super) fn trust_followers(&mut self, lease_ends: Instant) {
+        let lease = self.delivery.context.config.heartbeat_lease();
+        let has_passed = |expiry: &mut Instant| *expiry + lease <= lease_ends;
+        if self.followers_expiry.take_if(has_passed).is_some() {
+            self.delivery.queues.set_awaited(&[]);
+        }
+    }
+
+    /// Keeps the leader's streams open in its first generation, with `stop.at.end`.
+    ///
+    /// An earlier job that was killed during its JoinGroup still gets partitions, which would stay unread.
+    fn await_followers(&mut self, mine: &[TopicPartition]) {
+        let config = &self.delivery.context.config;
+        let mut awaited = Vec::new();
+        if config.stop_at_end() && self.delivery.owned().generation == 0 {
+            let mine: BTreeSet<&TopicPartition> = mine.iter().collect();
+            for topic in self.subscribed.topics() {
+                let numbers = self.assigned.get(topic).into_iter().flatten();
+                let all = numbers.map(|number| TopicPartition::new(topic, *number));
+                awaited.extend(all.filter(|partition| !mine.contains(partition)));
+            }
+        }
+        let expiry = Instant::now() + config.session_timeout() + REMOVAL_TIME;
+        self.followers_expiry = (!awaited.is_empty()).then_some(expiry);
+        self.delivery.queues.set_awaited(&awaited);
     }
 
     fn revoke(&self) -> Result<(), Error> {

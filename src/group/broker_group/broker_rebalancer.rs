@@ -77,7 +77,7 @@ impl BrokerRebalancer {
     }
 
     /// Waits for the reason of the next rebalance. `None` at the shutdown.
-    fn await_trigger(&self) -> Option<&'static str> {
+    fn await_trigger(&mut self) -> Option<&'static str> {
         let (config, stop) = (&self.context.config, &self.delivery.stop);
         let usual_pause = config
             .metadata_max_age()
@@ -90,6 +90,7 @@ impl BrokerRebalancer {
                 Status::Rebalancing => return Some("the group is rebalancing"),
                 status => return Some(self.lose_partitions(status)),
             };
+            self.member.trust_followers(lease_ends);
             self.show_consuming();
             let mut next_check = checked + usual_pause;
             if !is_settled || self.member.lacks_topic() {

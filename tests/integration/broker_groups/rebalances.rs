@@ -1,5 +1,6 @@
 //! The steps of a rebalance.
 
+use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
@@ -165,6 +166,16 @@ fn stop_at_end_reports_a_deleted_topic() {
 }
 
 #[test]
+fn job_reads_the_share_of_a_member_killed_while_joining() {
+    assert_eq!(lead_job(2 * LIMIT, SHORT, true), each(4, 0, 1));
+}
+
+#[test]
+fn job_ends_although_a_live_follower_stays() {
+    assert_eq!(lead_job(SHORT, 2 * LIMIT, false), each(2, 0, 1));
+}
+
+#[test]
 fn rejected_join_names_the_key_to_change() {
     let delay = Duration::from_secs(1);
     let cluster = kafka_4()
@@ -183,6 +194,35 @@ fn rejected_join_names_the_key_to_change() {
         assert!(error.to_string().contains(key), "{error}");
     }
     group.finish([member]);
+}
+
+/// Returns the messages of a job that joins as the leader, together with another process.
+fn lead_job(session: Duration, other_session: Duration, kills_other: bool) -> Numbers {
+    let cluster = kafka_4().topic(TOPIC, 4, 1).start().unwrap();
+    produce_numbers(&cluster, TOPIC, 4, 0..1);
+    let config = |id| broker_config(&cluster.servers(), GROUP).client_id(id);
+    // A slow shutdown delays the rebalance until both have sent JoinGroup.
+    let (slow, calls, release) = blocking_in("revoke", config("a").session_timeout(LIMIT / 4));
+    let _stream = only_stream(&slow, TOPIC);
+    let leaving = thread::spawn(move || slow.shutdown());
+    expect_calls(&calls, &["assign", "revoke"]);
+    let job = connect(config("b").session_timeout(session).stop_at_end(true));
+    let joining = thread::spawn(move || only_stream(&job, TOPIC));
+    wait_for_requests(&cluster, "b", Api::JoinGroup, 2);
+    let words = format!(
+        "consume --bootstrap-server {} --topic {TOPIC} --group {GROUP} --no-commit \
+         --property client.id=c --property session.timeout.ms={}",
+        cluster.address(0),
+        other_session.as_millis()
+    );
+    let mut other = Process::start(Command::new(env!("CARGO_BIN_EXE_kzc")).args(words.split(' ')));
+    wait_for_requests(&cluster, "c", Api::JoinGroup, 2);
+    if kills_other {
+        other.kill();
+    }
+    drop(release);
+    leaving.join().unwrap();
+    numbers(Reader::read_to_the_end([joining.join().unwrap()]).all_values())
 }
 
 /// Connects with a listener that reports its calls, and blocks in `method` until the sender is dropped.
