@@ -1,5 +1,6 @@
 //! The steps of a rebalance.
 
+use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use super::{kafka_4, requests, wait_for_requests};
 use crate::members::*;
 use crate::support::*;
 
-const SHORT: Duration = Duration::from_secs(4);
+const SHORT: Duration = Duration::from_secs(8);
 
 #[test]
 fn stops_revokes_commits_and_joins_despite_a_slow_listener() {
@@ -118,7 +119,7 @@ fn only_the_leader_requests_a_thousand_partitions() {
     let (_leader, count, took) = first_rebalance(of("a"), "a");
     assert_eq!((count, first_rebalance(of("b"), "b").1), (1, 0));
     println!("{took:?}, with ZooKeeper {with_zookeeper:?}");
-    assert!(took < with_zookeeper + SHORT);
+    assert!(took < with_zookeeper + LIMIT / 4);
 }
 
 #[test]
@@ -137,6 +138,18 @@ fn missing_topic_is_reported_and_read_once_it_exists() {
 }
 
 #[test]
+fn missing_topic_without_backoff_causes_no_busy_loop() {
+    let cluster = kafka_4().start().unwrap();
+    let config = broker_config(&cluster.servers(), GROUP).rebalance_backoff(Duration::ZERO);
+    let _stream = only_stream(&connect(config), TOPIC);
+    let ((), took) = timed(|| {
+        cluster.take_requests();
+        wait_for_requests(&cluster, GROUP, Api::Metadata, 21);
+    });
+    assert!(took >= Duration::from_millis(900), "{took:?}");
+}
+
+#[test]
 fn stop_at_end_reports_a_deleted_topic() {
     let cluster = kafka_4().topic(TOPIC, 1, 1).start().unwrap();
     produce_numbers(&cluster, TOPIC, 1, 0..100);
@@ -150,6 +163,16 @@ fn stop_at_end_reports_a_deleted_topic() {
         matches!(errors[..], [StreamError::Incomplete { .. }]),
         "{errors:?}"
     );
+}
+
+#[test]
+fn job_reads_the_share_of_a_member_killed_while_joining() {
+    assert_eq!(lead_job(2 * LIMIT, SHORT, true), each(4, 0, 1));
+}
+
+#[test]
+fn job_ends_although_a_live_follower_stays() {
+    assert_eq!(lead_job(SHORT, 2 * LIMIT, false), each(2, 0, 1));
 }
 
 #[test]
@@ -171,6 +194,35 @@ fn rejected_join_names_the_key_to_change() {
         assert!(error.to_string().contains(key), "{error}");
     }
     group.finish([member]);
+}
+
+/// Returns the messages of a job that joins as the leader, together with another process.
+fn lead_job(session: Duration, other_session: Duration, kills_other: bool) -> Numbers {
+    let cluster = kafka_4().topic(TOPIC, 4, 1).start().unwrap();
+    produce_numbers(&cluster, TOPIC, 4, 0..1);
+    let config = |id| broker_config(&cluster.servers(), GROUP).client_id(id);
+    // A slow shutdown delays the rebalance until both have sent JoinGroup.
+    let (slow, calls, release) = blocking_in("revoke", config("a").session_timeout(LIMIT / 4));
+    let _stream = only_stream(&slow, TOPIC);
+    let leaving = thread::spawn(move || slow.shutdown());
+    expect_calls(&calls, &["assign", "revoke"]);
+    let job = connect(config("b").session_timeout(session).stop_at_end(true));
+    let joining = thread::spawn(move || only_stream(&job, TOPIC));
+    wait_for_requests(&cluster, "b", Api::JoinGroup, 2);
+    let words = format!(
+        "consume --bootstrap-server {} --topic {TOPIC} --group {GROUP} --no-commit \
+         --property client.id=c --property session.timeout.ms={}",
+        cluster.address(0),
+        other_session.as_millis()
+    );
+    let mut other = Process::start(Command::new(env!("CARGO_BIN_EXE_kzc")).args(words.split(' ')));
+    wait_for_requests(&cluster, "c", Api::JoinGroup, 2);
+    if kills_other {
+        other.kill();
+    }
+    drop(release);
+    leaving.join().unwrap();
+    numbers(Reader::read_to_the_end([joining.join().unwrap()]).all_values())
 }
 
 /// Connects with a listener that reports its calls, and blocks in `method` until the sender is dropped.
