@@ -211,6 +211,27 @@ pub enum Error {
         nearest: Option<String>,
     },
 
+    /// The group does not exist.
+    #[error("group {group} does not exist{}", did_you_mean(nearest.as_deref()))]
+    UnknownGroup {
+        /// The group.
+        group: String,
+        /// The most similar name of an existing group.
+        nearest: Option<String>,
+    },
+
+    /// A group cannot be reset or deleted, because members are running.
+    #[error(
+        "group {group} has running members: {}; stop them and try again (a killed member remains until its session expires)",
+        Truncated(members)
+    )]
+    GroupRunning {
+        /// The group.
+        group: String,
+        /// The ids of the members, with their hosts if known.
+        members: Vec<String>,
+    },
+
     /// ZooKeeper cannot be reached or rejected an operation.
     #[error("zookeeper: {doing}")]
     ZooKeeper {
@@ -324,6 +345,8 @@ impl Error {
             | Self::MissingChroot { .. }
             | Self::MemberIdTaken { .. }
             | Self::OffsetFenced { .. }
+            | Self::UnknownGroup { .. }
+            | Self::GroupRunning { .. }
             | Self::UnknownTopic { .. }
             | Self::Request { .. }
             | Self::UnsupportedVersion { .. } => false,

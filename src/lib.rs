@@ -40,6 +40,8 @@
 //! | change the position | [`seek`](ConsumerConnector::seek), [`offsets_for_times`](ConsumerConnector::offsets_for_times) |
 //! | store results before partitions are revoked | [`RebalanceListener`] |
 //! | monitor the consumer | [`events`](ConsumerConnector::events), [`stats`](ConsumerConnector::stats), the `log` crate |
+//! | export metrics | [`prometheus_text`] |
+//! | inspect, reset or delete groups | [`GroupAdmin`] |
 //! | send requests to a single broker | [`net`] |
 //!
 //! The folder `docs/examples` has programs for thread pools, tokio, databases and batch jobs.
@@ -50,6 +52,7 @@
 // Marks the items that need a feature; docs.rs sets the condition.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod admin;
 mod cluster;
 mod config;
 mod consumer;
@@ -87,18 +90,22 @@ mod test_zookeeper;
 #[cfg(test)]
 mod tests;
 
+pub use admin::{
+    GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition, OffsetChange,
+    PartitionHealth, PartitionLog, PartitionStatus, ResetPlan, ResetTarget, TopicSelection,
+};
 pub use cluster::TopicPartition;
 pub use config::{
     AutoOffsetReset, BrokerAddressMap, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder,
     GroupCoordination, IsolationLevel, OffsetsStorage, OnBadMessage, PartitionAssignmentStrategy,
     RoundRobinVersion, SecurityProtocol,
 };
-pub use consumer::{ConsumerConnector, RebalanceListener, Topics, delete_group};
+pub use consumer::{ConsumerConnector, RebalanceListener, Topics};
 pub use coordination::TopicFilter;
 pub use error::{Error, ErrorCode, StreamError};
 pub use events::{Event, Events};
 pub use group::{ConnectorState, ListenerResult};
 pub use offsets::Offsets;
 pub use protocol::{Header, Headers, OffsetTime, Timestamp, TimestampType};
-pub use stats::{PartitionStats, StatsSnapshot};
+pub use stats::{PartitionStats, StatsSnapshot, prometheus_text};
 pub use stream::{Acker, BatchLimits, Message, MessageStream};

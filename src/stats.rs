@@ -1,25 +1,40 @@
 //! Counters and positions of a connector.
 
+mod prometheus_text;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 
+pub use prometheus_text::prometheus_text;
+
 macro_rules! counters {
-    ($($(#[$doc:meta])* $name:ident,)*) => {
+    ($(#[doc = $doc:literal] $name:ident,)*) => {
+        const COUNTERS: &[prometheus_text::Metric<StatsSnapshot, u64>] =
+            &[$((stringify!($name), $doc, |it| it.$name),)*];
+
         /// Counts since the connector was created.
         #[derive(Debug, Default)]
         pub(crate) struct Stats {
             $(pub(crate) $name: Counter,)*
+            pub(crate) fetch_micros: Counter,
+            pub(crate) rebalance_micros: Counter,
         }
 
         /// Counters of a connector, and its positions in each partition that it owns.
         #[derive(Clone, Debug, Default)]
         #[non_exhaustive]
         pub struct StatsSnapshot {
-            $($(#[$doc])* pub $name: u64,)*
+            $(#[doc = $doc] pub $name: u64,)*
             /// Events dropped because the application did not read them.
             pub events_dropped: u64,
+            /// Time spent in fetch requests (`FetchRequestRateAndTimeMs`).
+            pub fetch_time: Duration,
+            /// Time spent in finished rebalances (`RebalanceRateAndTime`).
+            pub rebalance_time: Duration,
+            /// Whether the [state](crate::ConnectorState) is `Consuming` or `Disconnected`.
+            pub is_consuming: bool,
             /// Time of the last metadata request.
             pub last_metadata_try: Option<Instant>,
             /// Time of the last successful metadata request.
@@ -33,6 +48,9 @@ macro_rules! counters {
                 StatsSnapshot {
                     $($name: self.$name.get(),)*
                     events_dropped: 0,
+                    fetch_time: Duration::from_micros(self.fetch_micros.get()),
+                    rebalance_time: Duration::from_micros(self.rebalance_micros.get()),
+                    is_consuming: false,
                     last_metadata_try: None,
                     last_metadata_success: None,
                     partitions: Vec::new(),
@@ -130,6 +148,10 @@ pub(crate) struct Counter(AtomicU64);
 impl Counter {
     pub(crate) fn add(&self, count: u64) {
         self.0.fetch_add(count, Ordering::Relaxed);
+    }
+
+    pub(crate) fn add_micros(&self, time: Duration) {
+        self.add(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
     }
 
     pub(crate) fn increment(&self) {

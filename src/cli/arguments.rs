@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{ArgAction, Args, Parser, Subcommand, value_parser};
 use clap_complete::Shell;
 
+use crate::cli::commands::admin::arguments as admin;
 use crate::cli::commands::output_format::OutputField;
 #[cfg(feature = "embedded")]
 use crate::cli::embedded_arguments::DemoArguments;
@@ -49,6 +50,7 @@ Exit status:
   0    ended by a limit, the end, a timeout, a signal or a closed pipe
   1    failed; standard error has the reason
   2    unusable command line or configuration
+  3    `groups check` found problems
   129  ended immediately by SIGHUP
   130  ended immediately by SIGINT: the second one, or before the connection
   143  ended immediately by SIGTERM";
@@ -108,6 +110,15 @@ pub(crate) enum Command {
     /// Write lines from standard input to a topic
     #[command(after_long_help = crate::cli::produce_arguments::EXAMPLE)]
     Produce(ProduceArguments),
+    /// List, describe, check, reset or delete groups
+    #[command(subcommand, after_long_help = admin::GROUPS_EXAMPLE)]
+    Groups(admin::GroupsCommand),
+    /// Watch the owners, lag, rates and rebalances of a group
+    #[command(after_long_help = admin::TOP_EXAMPLE)]
+    Top(admin::TopArguments),
+    /// Print the leaders and offset ranges of topics
+    #[command(after_long_help = admin::TOPICS_EXAMPLE)]
+    Topics(admin::TopicsArguments),
     /// Show a group at work on an embedded cluster
     #[cfg(feature = "embedded")]
     #[command(after_long_help = crate::cli::embedded_arguments::DEMO_EXAMPLE)]
@@ -326,7 +337,7 @@ fn interval(text: &str) -> Result<Duration, String> {
 /// Splits a property at its first `=`. The value can be empty.
 ///
 /// Unlike Kafka 1.1.1, the value can contain `=`, as in `broker.address.map`.
-fn property(text: &str) -> Result<(String, String), String> {
+pub(crate) fn property(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some(("", _)) => Err(String::from("the key is missing")),
         Some((key, value)) => Ok((key.trim().to_owned(), value.to_owned())),
@@ -390,17 +401,29 @@ mod tests {
         let common = "Common options of consume and perf";
         let mut command = Arguments::command();
         command.build();
-        for command in command.get_subcommands() {
-            let name = command.get_name();
+        let of_groups = command.find_subcommand("groups").unwrap().get_subcommands();
+        for command in command.get_subcommands().chain(of_groups) {
+            let name = command.get_bin_name().unwrap().trim_start_matches("kzc ");
             let mut documented = match name {
-                "help" | "completions" => continue,
+                "help" | "completions" | "groups" | "groups help" => continue,
+                _ if name.starts_with("groups") || name.starts_with("top") => {
+                    let mut options =
+                        in_manual(&manual, "Common options of groups, top and topics");
+                    options.retain(|option, _| {
+                        !matches!(
+                            (*option, name),
+                            ("group GROUP", "topics") | ("json", "top" | "groups export-offsets")
+                        )
+                    });
+                    options
+                }
                 "consume" | "perf" => in_manual(&manual, common),
                 _ => BTreeMap::new(),
             };
             documented.extend(in_manual(&manual, &format!("kzc {name}")));
             let options = command.get_arguments().filter(|option| {
                 let is_general = ["help", "verbose"].contains(&option.get_id().as_str());
-                !option.is_hide_set() && !is_general
+                !option.is_hide_set() && !is_general && !option.is_positional()
             });
             for option in options {
                 let mut words = option.get_long().unwrap().to_owned();

@@ -12,6 +12,8 @@ pub(crate) enum ExitError {
     Usage(String),
     /// The run failed.
     Runtime(String),
+    /// A check ran and found problems.
+    Unhealthy(String),
 }
 
 impl ExitError {
@@ -22,9 +24,13 @@ impl ExitError {
 
     /// Wraps an error of the library, which checks some of the configuration late.
     pub(crate) fn library(error: &kafka_zk_consumer::Error) -> Self {
-        use kafka_zk_consumer::Error::{InvalidArgument, InvalidConfig};
+        use kafka_zk_consumer::Error::{InvalidArgument, InvalidConfig, UnknownGroup};
         match error {
             InvalidArgument { .. } | InvalidConfig { .. } => Self::usage(error),
+            UnknownGroup { .. } => Self::Runtime(format!(
+                "{error}\nKafkaConsumer groups are not in ZooKeeper: \
+                 `kzc groups list` shows them with --bootstrap-server, and others with --zookeeper"
+            )),
             _ => Self::Runtime(chain(error)),
         }
     }
@@ -62,13 +68,20 @@ impl ExitError {
         match self {
             Self::Usage(_) => ExitCode::from(2),
             Self::Runtime(_) => ExitCode::FAILURE,
+            Self::Unhealthy(_) => ExitCode::from(3),
         }
     }
 
     pub(crate) fn text(&self) -> &str {
         match self {
-            Self::Usage(text) | Self::Runtime(text) => text,
+            Self::Usage(text) | Self::Runtime(text) | Self::Unhealthy(text) => text,
         }
+    }
+}
+
+impl From<kafka_zk_consumer::Error> for ExitError {
+    fn from(error: kafka_zk_consumer::Error) -> Self {
+        Self::library(&error)
     }
 }
 

@@ -10,6 +10,7 @@ use clap_complete::Shell;
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
 use crate::cli::arguments::{Arguments, Command};
+use crate::cli::commands::admin::{groups, top, topics};
 use crate::cli::commands::consume::consume;
 #[cfg(feature = "embedded")]
 use crate::cli::commands::demo::demo;
@@ -52,6 +53,9 @@ fn dispatch(command: &Command) -> Result<(), ExitError> {
         Command::Consume(arguments) => consume(arguments, &ending),
         Command::Perf(arguments) => perf(arguments, &ending),
         Command::Produce(arguments) => produce(arguments, &ending),
+        Command::Groups(command) => groups(command, &ending),
+        Command::Top(arguments) => top(arguments, &ending),
+        Command::Topics(arguments) => topics(arguments),
         #[cfg(feature = "embedded")]
         Command::Demo(arguments) => demo(arguments, &ending),
         #[cfg(feature = "embedded")]

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use kafka_zk_consumer::{
-    AutoOffsetReset, ConnectorState, ConsumerConnector, Error, Event, GroupCoordination,
-    MessageStream, PartitionStats, TopicFilter, TopicPartition, delete_group,
+    AutoOffsetReset, ConnectorState, ConsumerConnector, Error, Event, GroupAdmin,
+    GroupCoordination, MessageStream, PartitionStats, TopicFilter, TopicPartition,
 };
 
 use crate::cli::ending::Ending;
@@ -180,9 +180,8 @@ impl GroupSession<'_> {
 
 fn delete(settings: &Settings) {
     let group = settings.config.group_id();
-    match delete_group(&settings.config) {
-        Ok(true) => log::info!("temporary group {group} deleted"),
-        Ok(false) => log::warn!("temporary group {group} has other members and stays"),
+    match GroupAdmin::connect(&settings.config).and_then(|admin| admin.delete(group, None)) {
+        Ok(()) => log::info!("temporary group {group} deleted"),
         Err(error) => log::warn!("temporary group {group} stays: {}", error.chain()),
     }
 }

@@ -83,6 +83,12 @@ impl Settings {
         Self::build(builder, is_temporary)
     }
 
+    /// The group counts as temporary if none is configured.
+    pub(crate) fn for_admin(arguments: &CommonArguments) -> Result<Self, ExitError> {
+        let (builder, is_temporary) = common(arguments, "kzc", true)?;
+        Self::build(builder, is_temporary)
+    }
+
     fn build(mut builder: ConsumerConfigBuilder, is_temporary: bool) -> Result<Self, ExitError> {
         if builder.get("consumed.on") == Some("ack") {
             // The file can belong to an application that acknowledges messages. This tool does not.

@@ -190,6 +190,10 @@ impl ConsumerConnector {
     pub fn stats(&self) -> StatsSnapshot {
         let mut stats = self.core.parts.context.stats.snapshot();
         stats.events_dropped = self.core.parts.context.events.dropped();
+        stats.is_consuming = matches!(
+            self.state(),
+            ConnectorState::Consuming { .. } | ConnectorState::Disconnected
+        );
         stats.last_metadata_try = self.core.parts.metadata.last_try();
         stats.last_metadata_success = self.core.parts.metadata.last_success();
         let owned = self.core.parts.committer.owned();

@@ -171,12 +171,7 @@ impl ConsumerConnector {
         let times: BTreeMap<TopicPartition, OffsetTime> = times.into_iter().collect();
         times.iter().try_for_each(check_time)?;
         let config = &self.core.parts.context.config;
-        let options = SimpleConsumerOptions {
-            socket_timeout: config.socket_timeout(),
-            client_id: config.client_id().to_owned(),
-            address_map: config.broker_address_map().clone(),
-            ..SimpleConsumerOptions::default()
-        };
+        let options = SimpleConsumerOptions::of(config);
         let metadata = &self.core.parts.metadata;
         let found = metadata.offsets_for_times(&times, &options, &stop)?;
         Ok(found.into_iter().collect())

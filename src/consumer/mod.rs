@@ -18,7 +18,6 @@
 //! - `member_owner`: shuts the member down when the application has dropped its handles
 //! - `rebalance_listener`: the listener that an application implements
 //! - `topics`: the topics of a stream
-//! - `delete_group`: deletes a group without members
 
 mod chosen_partitions;
 mod connector;
@@ -26,13 +25,11 @@ mod connector_control;
 mod connector_parts;
 mod connector_shutdown;
 mod connector_streams;
-mod delete_group;
 mod group_backend;
 mod member_owner;
 mod rebalance_listener;
 mod topics;
 
 pub use connector::ConsumerConnector;
-pub use delete_group::delete_group;
 pub use rebalance_listener::RebalanceListener;
 pub use topics::Topics;

@@ -19,8 +19,7 @@ pub(crate) use ownership::Claim;
 #[cfg(all(test, any(feature = "embedded", feature = "real-brokers")))]
 pub(crate) use ownership::Owner;
 
-#[cfg(test)]
-pub(super) use offsets::parse as parse_offset;
+pub(crate) use offsets::parse as parse_offset;
 #[cfg(test)]
 pub(super) use ownership::text as owner_of;
 
@@ -78,7 +77,7 @@ impl GroupRegistry {
         format!("{}/ids", self.path)
     }
 
-    fn member_path(&self, member: &str) -> String {
+    pub(crate) fn member_path(&self, member: &str) -> String {
         format!("{}/ids/{member}", self.path)
     }
 
@@ -213,17 +212,31 @@ impl GroupRegistry {
     ///
     /// Uses several transactions if the group has too many nodes for one.
     pub(crate) fn delete_group(&self) -> Result<bool, Error> {
-        let members = self.members_path();
+        self.delete_tree(&self.path, &self.members_path())
+    }
+
+    /// Deletes the nodes of one topic. Returns `false`, without a change, if a partition has an owner.
+    pub(crate) fn delete_topic(&self, topic: &str) -> Result<bool, Error> {
+        let owners = format!("{}/owners/{topic}", self.path);
+        match self.zk.delete(&owners, None) {
+            Err(ZkError::NotEmpty { .. }) => Ok(false),
+            Err(error) => Err(error.into()),
+            Ok(_) => self.delete_tree(&format!("{}/offsets/{topic}", self.path), &owners),
+        }
+    }
+
+    /// Deletes `root` with its descendants, unless `guard` has children.
+    fn delete_tree(&self, root: &str, guard: &str) -> Result<bool, Error> {
         let mut result = Ok(());
         for _ in 0..DELETE_ATTEMPTS {
-            let mut tree = self.zk.tree(&self.path)?;
+            let mut tree = self.zk.tree(root)?;
             if tree.is_empty() {
                 return Ok(true);
             }
-            tree.retain(|path| *path != members);
-            result = self.delete_nodes(&members, &tree);
+            tree.retain(|path| *path != guard);
+            result = self.delete_nodes(guard, &tree);
             match &result {
-                Err(ZkError::NotEmpty { path }) if *path == members => return Ok(false),
+                Err(ZkError::NotEmpty { path }) if *path == guard => return Ok(false),
                 // Another client has changed the group in between.
                 Err(ZkError::NotEmpty { .. } | ZkError::NoNode { .. }) => {}
                 Ok(()) | Err(_) => break,
@@ -232,14 +245,15 @@ impl GroupRegistry {
         Ok(result.map(|()| true)?)
     }
 
-    /// Deletes `members` and `tree`, which lists parents before their children.
-    fn delete_nodes(&self, members: &str, tree: &[String]) -> Result<(), ZkError> {
+    /// Deletes `guard` and `tree`, which lists parents before their children.
+    fn delete_nodes(&self, guard: &str, tree: &[String]) -> Result<(), ZkError> {
         let longest = tree.iter().map(String::len).max().unwrap_or_default();
         let batch = LONGEST_TRANSACTION / (longest + DELETE_OVERHEAD);
         for nodes in tree.rchunks(batch.max(1)) {
             // Each transaction deletes this node first, so it fails if a member has joined.
-            self.zk.create(members, &[], CreateMode::Persistent)?;
-            let nodes = std::iter::once(members).chain(nodes.iter().rev().map(String::as_str));
+            self.zk
+                .create_with_parents(guard, &[], CreateMode::Persistent)?;
+            let nodes = std::iter::once(guard).chain(nodes.iter().rev().map(String::as_str));
             self.zk
                 .delete_together(nodes.map(str::to_owned).collect())?;
         }

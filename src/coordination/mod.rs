@@ -53,7 +53,9 @@ pub(crate) use assignment::{Assignment, AssignmentContext, PartitionAssignor};
 pub(crate) use broker_registry::BrokerRegistry;
 pub use broker_registry::registered_brokers;
 pub(crate) use consumer_id::{ConsumerThreadId, epoch_millis, member_id, utf16_order};
-pub(crate) use group_registry::{Claim, GroupRegistry, OwnedOffset, RegisteredMember, SeenNode};
+pub(crate) use group_registry::{
+    Claim, GroupRegistry, OwnedOffset, RegisteredMember, SeenNode, parse_offset,
+};
 pub(crate) use range_assignor::RangeAssignor;
 pub(crate) use round_robin_assignor::RoundRobinAssignor;
 pub(crate) use topic_count::{TopicCount, check_topic};

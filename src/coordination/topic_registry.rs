@@ -216,6 +216,7 @@ mod tests {
                 version: 0,
                 created: 7,
                 modified: 7,
+                modified_at: 0,
                 ephemeral_owner: None,
             })
         };

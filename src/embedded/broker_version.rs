@@ -3,6 +3,10 @@
 use std::fmt;
 
 use crate::embedded::faults::Api;
+use crate::protocol::group::delete_groups::DeleteGroupsRequest;
+use crate::protocol::group::describe_groups::DescribeGroupsRequest;
+use crate::protocol::group::list_groups::ListGroupsRequest;
+use crate::protocol::group::offset_delete::OffsetDeleteRequest;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
@@ -199,8 +203,12 @@ impl Behaviour {
             (HeartbeatRequest::KEY, Api::Heartbeat),
             (LeaveGroupRequest::KEY, Api::LeaveGroup),
             (SyncGroupRequest::KEY, Api::SyncGroup),
+            (DescribeGroupsRequest::KEY, Api::DescribeGroups),
+            (ListGroupsRequest::KEY, Api::ListGroups),
             (ApiVersionsRequest::KEY, Api::ApiVersions),
             (OffsetForLeaderEpochRequest::KEY, Api::OffsetForLeaderEpoch),
+            (DeleteGroupsRequest::KEY, Api::DeleteGroups),
+            (OffsetDeleteRequest::KEY, Api::OffsetDelete),
         ];
         let supported = apis.into_iter().filter_map(|(api_key, api)| {
             let (min_version, max_version) = match self.versions(api) {
@@ -229,6 +237,10 @@ impl Behaviour {
             Api::FindCoordinator => [AnyAs(0), UpTo(0), UpTo(0), UpTo(0), UpTo(1)],
             Api::ApiVersions => [None, None, UpTo(0), UpTo(0), UpTo(0)],
             Api::OffsetForLeaderEpoch => [None, None, None, UpTo(2), Between(2, 2)],
+            Api::ListGroups | Api::DescribeGroups | Api::OffsetDelete => {
+                [None, None, None, None, UpTo(0)]
+            }
+            Api::DeleteGroups => [None, None, None, None, Between(1, 1)],
             Api::JoinGroup => [None, None, None, None, Between(5, 5)],
             Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup => {
                 [None, None, None, None, Between(3, 3)]

@@ -38,6 +38,14 @@ pub enum Api {
     Heartbeat,
     /// Removes a member from its group.
     LeaveGroup,
+    /// Lists the groups of a broker.
+    ListGroups,
+    /// Returns the members of groups.
+    DescribeGroups,
+    /// Deletes groups.
+    DeleteGroups,
+    /// Deletes offsets of a group.
+    OffsetDelete,
 }
 
 /// A fault of one response.

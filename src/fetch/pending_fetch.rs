@@ -58,6 +58,7 @@ impl<'a> PendingFetch<'a> {
         let mut sink = ResponseSink::new(self.awaited, context);
         let begin = Instant::now();
         let result = exchange(&mut self.request, &mut sink);
+        context.stats().fetch_micros.add_micros(begin.elapsed());
         let unused_wait = self.request.max_wait.saturating_sub(begin.elapsed());
         FetchOutcome {
             requested: self.requested,

@@ -346,11 +346,13 @@ impl ZooKeeperRebalancer {
         match outcome {
             Rebalanced::NoBrokers => self.member.report(vec![Event::NoBrokers]),
             Rebalanced::Changed | Rebalanced::Unchanged => {
+                let took = since.map(|since| since.elapsed()).unwrap_or_default();
+                self.context.stats.rebalance_micros.add_micros(took);
                 self.context.stats.rebalances.increment();
                 self.context.events.send(Event::RebalanceFinished {
                     generation: owned.generation,
                     owned: owned.partitions.keys().cloned().collect(),
-                    took: since.map(|since| since.elapsed()).unwrap_or_default(),
+                    took,
                 });
             }
         }

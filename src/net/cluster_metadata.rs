@@ -243,6 +243,14 @@ impl ClusterMetadata {
         Ok(topics.collect())
     }
 
+    /// Requests the metadata of all topics. Does not change the view.
+    pub(crate) fn all_topics(&self, stop: &StopSignal) -> Result<MetadataResponse, Error> {
+        let names = [String::from("all topics")];
+        Ok(self
+            .request(&names, true, &Canceller::observing(stop), stop)?
+            .1)
+    }
+
     fn fresh_view_of(&self, partitions: &[TopicPartition]) -> Option<Arc<ClusterView>> {
         let state = self.state.lock();
         let is_young = state

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::cluster::BrokerAddress;
-use crate::config::BrokerAddressMap;
+use crate::config::{BrokerAddressMap, ConsumerConfig};
 use crate::error::Error;
 use crate::net::canceller::Canceller;
 use crate::net::fetch_session;
@@ -68,6 +68,15 @@ impl Default for SimpleConsumerOptions {
 }
 
 impl SimpleConsumerOptions {
+    pub(crate) fn of(config: &ConsumerConfig) -> Self {
+        Self {
+            socket_timeout: config.socket_timeout(),
+            client_id: config.client_id().to_owned(),
+            address_map: config.broker_address_map().clone(),
+            ..Self::default()
+        }
+    }
+
     /// Rejects characters that are invalid in the name of a broker's metric, and timeouts out of range.
     pub(super) fn check(&self) -> Result<(), Error> {
         let is_allowed = |it: char| it.is_ascii_alphanumeric() || matches!(it, '.' | '_' | '-');

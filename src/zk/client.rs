@@ -53,6 +53,8 @@ pub(crate) struct Znode {
     pub(crate) created: i64,
     /// Transaction that last wrote the data.
     pub(crate) modified: i64,
+    /// Time of that transaction, in milliseconds since 1970.
+    pub(crate) modified_at: i64,
     /// Session of an ephemeral node; `None` for a persistent node.
     pub(crate) ephemeral_owner: Option<i64>,
 }

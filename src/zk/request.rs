@@ -107,6 +107,7 @@ pub(super) fn znode(data: Vec<u8>, stat: &Stat) -> Znode {
         version: stat.version,
         created: stat.czxid,
         modified: stat.mzxid,
+        modified_at: stat.mtime,
         ephemeral_owner: owned.then_some(stat.ephemeral_owner),
     }
 }

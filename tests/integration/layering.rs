@@ -10,13 +10,17 @@ const LEAVES: [&str; 7] = [
 ];
 
 /// Each layer and the layers it may use.
-const LAYERS: [(&str, &[&str]); 10] = [
+const LAYERS: [(&str, &[&str]); 11] = [
     ("protocol", &[]),
     ("embedded", &["protocol"]),
     ("net", &["protocol"]),
     ("fetch", &["protocol", "net"]),
     ("zk", &[]),
     ("coordination", &["zk"]),
+    (
+        "admin",
+        &["protocol", "net", "zk", "coordination", "offsets"],
+    ),
     (
         "offsets",
         &["protocol", "net", "fetch", "zk", "coordination"],

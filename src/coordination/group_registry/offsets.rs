@@ -306,7 +306,7 @@ fn fenced(partition: &TopicPartition, path: &str, owner: Option<&Znode>) -> Erro
 /// Parses an offset. As in Kafka 0.8.2.2, -1 means that no offset is stored.
 ///
 /// Unlike there, other negative numbers are errors, and blanks are ignored because shells write them.
-pub(in crate::coordination) fn parse(node: &[u8]) -> StoredOffset {
+pub(crate) fn parse(node: &[u8]) -> StoredOffset {
     let text = String::from_utf8_lossy(node);
     match text.trim().parse::<i64>() {
         Ok(-1) => Ok(None),

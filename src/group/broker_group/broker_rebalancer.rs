@@ -182,11 +182,13 @@ impl BrokerRebalancer {
     fn succeeded(&self, pending: &PendingRebalance) {
         let owned = self.delivery.owned();
         self.show_consuming();
+        let took = pending.since.elapsed();
+        self.context.stats.rebalance_micros.add_micros(took);
         self.context.stats.rebalances.increment();
         self.context.events.send(Event::RebalanceFinished {
             generation: owned.generation,
             owned: owned.partitions.keys().cloned().collect(),
-            took: pending.since.elapsed(),
+            took,
         });
     }
 

@@ -106,6 +106,25 @@ impl OffsetChannel {
         Ok(self.results(&address, OffsetFetchRequest::API, partitions, found))
     }
 
+    /// Sends another request about the group. Fails with the code that `error_of` finds.
+    pub(crate) fn call<Q: Request>(
+        &self,
+        request: &Q,
+        end: &CallEnd,
+        error_of: impl Fn(&Q::Response) -> Option<ErrorCode>,
+    ) -> Result<Q::Response, Error> {
+        let (Broker { address, .. }, response) =
+            self.channel.call(request, Q::VERSIONS, None, end)?;
+        match error_of(&response) {
+            Some(code) => Err(Error::Refused {
+                address,
+                api: Q::API,
+                code,
+            }),
+            None => Ok(response),
+        }
+    }
+
     /// Makes the next call search for the coordinator.
     pub(crate) fn forget(&self) {
         self.channel.forget();

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use crate::config::OffsetsStorage;
 use crate::error::Error;
 use crate::net::simple_consumer::SimpleConsumer;
+use crate::protocol::group::list_groups::{ListGroupsRequest, ListedGroup};
 use crate::protocol::{
     FindCoordinatorRequest, FindCoordinatorResponse, OffsetCommitRequest, OffsetCommitResponse,
     OffsetFetchRequest, OffsetFetchResponse, Request,
@@ -29,6 +30,15 @@ impl SimpleConsumer {
             group: group.to_owned(),
         };
         self.call(&request, FindCoordinatorRequest::VERSIONS)
+    }
+
+    /// Requests the groups that this broker coordinates.
+    pub(crate) fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
+        let response = self.call(&ListGroupsRequest, ListGroupsRequest::VERSIONS)?;
+        match response.error {
+            Some(code) => Err(self.channel.lock().refused(ListGroupsRequest::API, code)),
+            None => Ok(response.groups),
+        }
     }
 
     /// Stores offsets of a group, without checking which member owns the partitions.

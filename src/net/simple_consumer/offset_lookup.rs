@@ -175,6 +175,20 @@ impl<'a> OffsetLookup<'a> {
         Ok(offsets.collect())
     }
 
+    /// Returns whether a lookup by time would use the times of files for any partition.
+    pub(crate) fn lacks_timestamps<'p>(
+        &self,
+        partitions: impl Iterator<Item = &'p TopicPartition>,
+    ) -> bool {
+        let wanted = partitions.map(|of| (of.clone(), OffsetTime::Timestamp(0)));
+        match self.request(wanted.collect(), VERSION_OF_FILES + 1..=*ANY_VERSION.end()) {
+            Ok(found) => found
+                .iter()
+                .any(|(_, _, it)| matches!(it, Ok(LogPosition::FilesOnly))),
+            Err(error) => matches!(error, Error::UnsupportedVersion { .. }),
+        }
+    }
+
     /// Adds the offset of each partition to `found`.
     fn find(&self, wanted: Times, found: &mut Offsets) -> Result<(), Error> {
         let (mut starts, mut after_all, mut by_files) = (Vec::new(), Vec::new(), Vec::new());

@@ -5,12 +5,17 @@
 //! ```
 //!
 //! - `join_group`, `sync_group`, `heartbeat`, `leave_group`: the request of that name and its response
+//! - `list_groups`, `describe_groups`, `delete_groups`, `offset_delete`: the requests of tools
 //! - `consumer_protocol`: the subscriptions and assignments inside them
 
 pub(crate) mod consumer_protocol;
+pub(crate) mod delete_groups;
+pub(crate) mod describe_groups;
 mod heartbeat;
 mod join_group;
 mod leave_group;
+pub(crate) mod list_groups;
+pub(crate) mod offset_delete;
 mod sync_group;
 
 pub(crate) use heartbeat::HeartbeatRequest;

@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use crate::error::ErrorCode;
 use crate::protocol::OffsetCommitRequest;
+use crate::protocol::group::describe_groups::{DescribedGroup, DescribedMember};
 use crate::protocol::group::{JoinGroupRequest, JoinGroupResponse, JoinedMember, SyncGroupRequest};
 
 /// The members of a group and their generation.
@@ -63,6 +64,41 @@ impl ConsumerGroup {
 
     pub(crate) fn is_unused(&self) -> bool {
         self.members.is_empty() && self.reserved.is_empty()
+    }
+
+    /// Describes the group, except for its name. `None` without members.
+    pub(crate) fn describe(&self) -> Option<DescribedGroup> {
+        let leader = &self.members.first()?.request;
+        let protocol = self.common_protocol(leader).unwrap_or_default();
+        let members = self.members.iter().map(|it| DescribedMember {
+            member: it.request.member.clone(),
+            // An id consists of the client id and the five parts of a UUID.
+            client_id: it
+                .request
+                .member
+                .rsplitn(6, '-')
+                .last()
+                .unwrap_or_default()
+                .to_owned(),
+            host: String::new(),
+            subscription: it.subscription(protocol).unwrap_or_default(),
+            assignment: match self.phase {
+                Phase::Stable => it.assignment.clone(),
+                _ => Bytes::new(),
+            },
+        });
+        let state = match self.phase {
+            Phase::Preparing => "PreparingRebalance",
+            Phase::Completing => "CompletingRebalance",
+            Phase::Stable => "Stable",
+        };
+        Some(DescribedGroup {
+            state: state.to_owned(),
+            protocol_type: leader.protocol_type.clone(),
+            protocol: protocol.to_owned(),
+            members: members.collect(),
+            ..DescribedGroup::default()
+        })
     }
 
     pub(crate) fn reserve_id(&mut self, id: String, expiry: Instant) {

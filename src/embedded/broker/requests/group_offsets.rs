@@ -1,6 +1,6 @@
 //! Responses about group offsets, which are in ZooKeeper or in the offsets topic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -83,6 +83,39 @@ impl RequestHandler {
         }
     }
 
+    /// Returns the groups with offsets in this broker's replicas of the offsets topic.
+    pub(super) fn groups_with_offsets(&self) -> BTreeSet<String> {
+        let mut loaded = LoadedOffsets::default();
+        self.shared.read(|state| {
+            for (number, _) in (0..).zip(state.topics.get(OFFSETS_TOPIC).into_iter().flatten()) {
+                loaded.read(&replicated(
+                    state,
+                    &TopicPartition::new(OFFSETS_TOPIC, number),
+                    self.id,
+                ));
+            }
+        });
+        loaded.offsets.into_keys().map(|key| key.group).collect()
+    }
+
+    pub(super) fn stored_partitions(&self, group: &str) -> Result<Vec<TopicPartition>, ErrorCode> {
+        self.with_loaded(group, |it| it.of_group(group).into_keys().collect())
+    }
+
+    /// Appends tombstones, so that the next coordinator does not load the offsets.
+    pub(super) fn delete_offsets(
+        &self,
+        group: &str,
+        partitions: &[TopicPartition],
+        stop: &StopSignal,
+    ) -> Result<(), ErrorCode> {
+        let keys = partitions.iter().map(|it| OffsetKey {
+            group: group.to_owned(),
+            topic_partition: it.clone(),
+        });
+        self.store(group, keys.map(|key| (key, None)).collect(), stop)
+    }
+
     fn commit_to_zookeeper(
         &self,
         request: &OffsetCommitRequest,
@@ -143,7 +176,8 @@ impl RequestHandler {
             if !behaviour.stores_offsets_of_unknown_topics {
                 self.check_known(&partition.topic_partition)?;
             }
-            records.push(record(request, partition, now));
+            let (key, value) = record(request, partition, now);
+            records.push((key, Some(value)));
             Ok(())
         });
         if let Err(code) = self.store(&request.group, records, context.stop) {
@@ -189,7 +223,7 @@ impl RequestHandler {
     fn store(
         &self,
         group: &str,
-        records: Vec<(OffsetKey, OffsetValue)>,
+        records: Vec<(OffsetKey, Option<OffsetValue>)>,
         stop: &StopSignal,
     ) -> Result<(), ErrorCode> {
         let tp = self.shared.read(|state| self.coordinated(state, group))?.0;
@@ -202,19 +236,25 @@ impl RequestHandler {
             .map_err(coordinator_error)?;
         self.with_loaded(group, |loaded| {
             for ((key, stored), position) in records.into_iter().zip(first..) {
-                loaded.put(key, position, stored);
+                match stored {
+                    Some(stored) => loaded.put(key, position, stored),
+                    None => drop(loaded.offsets.remove(&key)),
+                }
             }
         })
     }
 
-    fn set_of(&self, records: &[(OffsetKey, OffsetValue)]) -> Result<MessageSet, ErrorCode> {
+    fn set_of(
+        &self,
+        records: &[(OffsetKey, Option<OffsetValue>)],
+    ) -> Result<MessageSet, ErrorCode> {
         let too_large = ErrorCode::InvalidCommitOffsetSize;
         let schema = self.behaviour().offset_record;
         let mut set = MessageSetBuilder::new();
         for (key, stored) in records {
             let key = key.encode(schema).ok_or(too_large)?;
-            let value = stored.encode(schema).ok_or(too_large)?;
-            let added = set.message(0, Some(&key), Some(&value));
+            let value = stored.as_ref().map(|it| it.encode(schema).ok_or(too_large));
+            let added = set.message(0, Some(&key), value.transpose()?.as_deref());
             added.map_err(|_| too_large)?;
         }
         set.build().map_err(|_| too_large)

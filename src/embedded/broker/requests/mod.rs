@@ -4,12 +4,14 @@
 //! - `produce`, `fetch`, `list_offsets`, `leader_epochs`: read and write the logs
 //! - `fetch_sessions`: remembers the partitions of incremental fetch requests
 //! - `metadata`: describes topics, and creates missing ones
+//! - `group_admin`: lists, describes and deletes groups
 //! - `group_members`: lets members join and leave groups
 //! - `group_offsets`: stores the offsets of groups in ZooKeeper or in the offsets topic
 //! - `offset_record`: the encoding of these offsets in the topic
 
 mod fetch;
 mod fetch_sessions;
+mod group_admin;
 mod group_members;
 mod group_offsets;
 mod leader_epochs;

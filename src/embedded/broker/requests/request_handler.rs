@@ -13,6 +13,10 @@ use crate::embedded::broker::requests::group_offsets::LoadedOffsets;
 use crate::embedded::broker_version::{Behaviour, Unreadable};
 use crate::embedded::faults::{Api, BrokerFaults, ResponseFault};
 use crate::error::ErrorCode;
+use crate::protocol::group::delete_groups::DeleteGroupsRequest;
+use crate::protocol::group::describe_groups::DescribeGroupsRequest;
+use crate::protocol::group::list_groups::ListGroupsRequest;
+use crate::protocol::group::offset_delete::OffsetDeleteRequest;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
@@ -100,6 +104,16 @@ impl RequestHandler {
             SyncGroupRequest::KEY => self.respond(Api::SyncGroup, request, Self::sync_group),
             HeartbeatRequest::KEY => self.respond(Api::Heartbeat, request, Self::heartbeat),
             LeaveGroupRequest::KEY => self.respond(Api::LeaveGroup, request, Self::leave_group),
+            ListGroupsRequest::KEY => self.respond(Api::ListGroups, request, Self::list_groups),
+            DescribeGroupsRequest::KEY => {
+                self.respond(Api::DescribeGroups, request, Self::describe_groups)
+            }
+            DeleteGroupsRequest::KEY => {
+                self.respond(Api::DeleteGroups, request, Self::delete_groups)
+            }
+            OffsetDeleteRequest::KEY => {
+                self.respond(Api::OffsetDelete, request, Self::offset_delete)
+            }
             ApiVersionsRequest::KEY => self.handle_api_versions(request),
             OffsetForLeaderEpochRequest::KEY => {
                 let execute = Self::offset_for_leader_epoch;

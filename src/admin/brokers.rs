@@ -1,0 +1,183 @@
+//! Requests to leaders and coordinators.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::cluster::TopicPartition;
+use crate::config::{ConsumerConfig, IsolationLevel};
+use crate::error::Error;
+use crate::net::{
+    BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions, CoordinatorOptions,
+    OffsetChannel, OffsetLookup, SimpleConsumer, SimpleConsumerOptions,
+};
+use crate::protocol::OffsetTime;
+use crate::thread::Stopper;
+
+pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The brokers and the offset range of a partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PartitionLog {
+    /// The id of the leader. `None` if there is none.
+    pub leader: Option<i32>,
+    /// The ids of the replicas.
+    pub replicas: Vec<i32>,
+    /// The ids of the in-sync replicas.
+    pub isr: Vec<i32>,
+    /// The offset of the oldest message. `None` without a response from the leader.
+    pub start: Option<i64>,
+    /// The offset after the newest message. `None` without a response from the leader.
+    pub end: Option<i64>,
+}
+
+/// The brokers of the configured cluster.
+pub(super) struct Brokers {
+    pub(super) config: Arc<ConsumerConfig>,
+    directory: Arc<dyn BrokerDirectory>,
+    metadata: ClusterMetadata,
+    stopper: Stopper,
+}
+
+/// The partitions and the live brokers of one metadata response.
+#[derive(Default)]
+pub(super) struct Topology {
+    pub(super) logs: BTreeMap<TopicPartition, PartitionLog>,
+    pub(super) clients: BTreeMap<i32, SimpleConsumer>,
+}
+
+impl Brokers {
+    pub(super) fn new(config: Arc<ConsumerConfig>, directory: Arc<dyn BrokerDirectory>) -> Self {
+        let metadata =
+            ClusterMetadata::new(Arc::clone(&directory), ClusterMetadataOptions::of(&config));
+        Self {
+            config,
+            directory,
+            metadata,
+            stopper: Stopper::new(),
+        }
+    }
+
+    /// Requests all topics, because a request by name can create one.
+    pub(super) fn topology(&self) -> Result<Topology, Error> {
+        let stop = self.stopper.signal();
+        let response = self.metadata.all_topics(&stop)?;
+        let mut topology = Topology::default();
+        for broker in response.brokers {
+            let options = SimpleConsumerOptions {
+                broker_version: self.directory.version_of(broker.id, &stop)?,
+                ..SimpleConsumerOptions::of(&self.config)
+            };
+            topology
+                .clients
+                .insert(broker.id, SimpleConsumer::new(broker.address, options)?);
+        }
+        for topic in response.topics {
+            for it in topic.partitions {
+                let log = PartitionLog {
+                    leader: it.leader,
+                    replicas: it.replicas,
+                    isr: it.isr,
+                    start: None,
+                    end: None,
+                };
+                topology
+                    .logs
+                    .insert(TopicPartition::new(&*topic.topic, it.partition), log);
+            }
+        }
+        Ok(topology)
+    }
+
+    pub(super) fn offsets_at(
+        &self,
+        time: i64,
+        topology: &Topology,
+    ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
+        let times = topology
+            .logs
+            .keys()
+            .map(|it| (it.clone(), OffsetTime::Timestamp(time)));
+        let options = SimpleConsumerOptions::of(&self.config);
+        self.metadata
+            .offsets_for_times(&times.collect(), &options, &self.stopper.signal())
+    }
+
+    /// Runs `call` with the group's coordinator, and again while that moves or loads its offsets.
+    pub(super) fn with_coordinator<T>(
+        &self,
+        group: &str,
+        mut call: impl FnMut(&OffsetChannel, &CallEnd) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let options = CoordinatorOptions {
+            group: group.to_owned(),
+            rounds: 1,
+            ..CoordinatorOptions::of(&self.config)
+        };
+        let channel = OffsetChannel::new(Arc::clone(&self.directory), options);
+        let end = CallEnd::at(&self.stopper.signal());
+        self.retry(|| call(&channel, &end).inspect_err(|_| channel.forget()))
+    }
+
+    /// Repeats `call` after retriable errors, as often as a commit.
+    pub(super) fn retry<T>(&self, mut call: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+        for _ in 1..self.config.commit_attempts() {
+            match call() {
+                Err(error) if error.is_retriable() => log::debug!("retrying: {}", error.chain()),
+                result => return result,
+            }
+            self.stopper
+                .signal()
+                .pause(self.config.offsets_channel_backoff());
+        }
+        call()
+    }
+}
+
+impl Topology {
+    pub(super) fn topics(&self) -> Vec<String> {
+        let mut topics: Vec<&str> = self.logs.keys().map(TopicPartition::topic).collect();
+        topics.dedup();
+        topics.into_iter().map(str::to_owned).collect()
+    }
+
+    pub(super) fn partitions(&self, topic: &str) -> Vec<TopicPartition> {
+        let range = TopicPartition::new(topic, 0)..=TopicPartition::new(topic, i32::MAX);
+        self.logs.range(range).map(|(it, _)| it.clone()).collect()
+    }
+
+    /// Sets the start and end of all logs, with two requests per leader. Returns the failures.
+    pub(super) fn request_ends(&mut self) -> Vec<Error> {
+        let mut failures = Vec::new();
+        for (id, client) in &self.clients {
+            let led: Vec<_> = self
+                .logs
+                .iter_mut()
+                .filter(|(_, it)| it.leader == Some(*id))
+                .collect();
+            let lookup = OffsetLookup::new(client, IsolationLevel::default());
+            let request = |time| lookup.ends(led.iter().map(|(name, _)| *name), time);
+            let found = request(OffsetTime::Earliest)
+                .and_then(|starts| Ok(starts.into_iter().zip(request(OffsetTime::Latest)?)));
+            match found {
+                Ok(found) => {
+                    for ((_, log), (start, end)) in led.into_iter().zip(found) {
+                        log.start = start.ok();
+                        log.end = end.map_err(|error| failures.push(error)).ok();
+                    }
+                }
+                Err(error) => failures.push(error),
+            }
+        }
+        failures
+    }
+
+    /// Returns whether a leader knows only the times of whole segments.
+    pub(super) fn lacks_timestamps(&self) -> bool {
+        self.clients.iter().any(|(id, client)| {
+            let led = self.logs.iter().filter(|(_, it)| it.leader == Some(*id));
+            OffsetLookup::new(client, IsolationLevel::default())
+                .lacks_timestamps(led.map(|(name, _)| name))
+        })
+    }
+}

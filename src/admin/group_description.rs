@@ -1,0 +1,236 @@
+//! The members, owners, offsets and lag of a group at one time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::admin::topic_selection::TopicSelection;
+use crate::cluster::TopicPartition;
+use crate::error::Error;
+
+/// The members, owners, offsets and lag of a group at one time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupDescription {
+    /// The name of the group.
+    pub name: String,
+    /// The live members.
+    pub members: Vec<GroupMember>,
+    /// Ids whose znode is persistent. They are assigned partitions, but read none.
+    pub persistent_members: Vec<String>,
+    /// Whether members and owners are unknown, as with `group.protocol=consumer`.
+    pub hides_members: bool,
+    /// The partitions of subscribed topics, and all others with an offset or owner.
+    pub partitions: BTreeMap<TopicPartition, GroupPartition>,
+    /// Why the offsets that Kafka may store for a group in ZooKeeper are missing.
+    pub kafka_failure: Option<String>,
+    /// Invalid znodes and unreachable brokers.
+    pub(super) problems: Vec<String>,
+}
+
+/// A live member of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupMember {
+    /// The name of its znode, or the id from its coordinator.
+    pub id: String,
+    /// A short name: its `consumer.id` or host, or without ZooKeeper its `client.id`.
+    pub name: String,
+    /// Its host. `None` if its id in ZooKeeper contains none.
+    pub host: Option<String>,
+    /// The subscribed topics. `None` if unknown, as during the rebalance of a coordinator.
+    pub topics: Option<BTreeSet<String>>,
+}
+
+/// The owner and the offsets of one partition. Unknown values are `None`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupPartition {
+    /// The offset in ZooKeeper.
+    pub zookeeper_offset: Option<i64>,
+    /// The offset in Kafka.
+    pub kafka_offset: Option<i64>,
+    /// The time of the offset in ZooKeeper, in milliseconds since 1970.
+    pub last_commit: Option<i64>,
+    /// The offset of the oldest message.
+    pub log_start: Option<i64>,
+    /// The offset after the newest message.
+    pub log_end: Option<i64>,
+    /// The content of the owner znode, or the id of the assigned member.
+    pub owner: Option<String>,
+    /// The transaction that created the owner znode. Each rebalance of its owner changes it.
+    pub claim: Option<i64>,
+}
+
+impl GroupDescription {
+    pub(super) fn new(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Keeps only the selected partitions. An empty list keeps all.
+    pub fn select(&mut self, topics: &[TopicSelection]) {
+        self.partitions
+            .retain(|name, _| TopicSelection::contains(topics, name));
+    }
+
+    /// Returns the partitions, except those of topics that a running group no longer reads.
+    pub fn active_partitions(&self) -> impl Iterator<Item = (&TopicPartition, &GroupPartition)> {
+        self.partitions
+            .iter()
+            .filter(|(name, _)| self.is_active(name.topic()))
+    }
+
+    /// Returns the total lag of the active partitions. `None` if no lag is known.
+    pub fn lag(&self) -> Option<i64> {
+        self.active_partitions()
+            .filter_map(|(_, it)| it.lag())
+            .reduce(i64::saturating_add)
+    }
+
+    /// Returns the time of the latest commit to ZooKeeper, in milliseconds since 1970.
+    pub fn last_commit(&self) -> Option<i64> {
+        self.partitions
+            .values()
+            .filter_map(|it| it.last_commit)
+            .max()
+    }
+
+    /// Returns the live member that owns a partition.
+    pub fn owner_of(&self, partition: &GroupPartition) -> Option<&GroupMember> {
+        let owner = partition.owner.as_deref()?;
+        let find = |id: &str| self.members.iter().find(|it| it.id == id);
+        let thread = owner
+            .rsplit_once('-')
+            .filter(|(_, number)| number.parse::<u32>().is_ok());
+        // Some clients, such as kafka-node, write no thread number.
+        thread.and_then(|(id, _)| find(id)).or_else(|| find(owner))
+    }
+
+    /// Checks that no member subscribes to `topic`, or with `None` that no member runs.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::GroupRunning`] with these members.
+    pub fn check_stopped(&self, topic: Option<&str>) -> Result<(), Error> {
+        let running = self
+            .members
+            .iter()
+            .filter(|it| topic.is_none_or(|topic| it.may_read(topic)));
+        let mut members: BTreeSet<String> = running.map(GroupMember::label).collect();
+        if members.is_empty() {
+            let of_topic = self
+                .partitions
+                .iter()
+                .filter(|(name, _)| topic == Some(name.topic()));
+            members.extend(of_topic.filter_map(|(_, it)| it.owner.clone()));
+        }
+        if members.is_empty() {
+            return Ok(());
+        }
+        Err(Error::GroupRunning {
+            group: self.name.clone(),
+            members: members.into_iter().collect(),
+        })
+    }
+
+    /// Returns one line for each finding that the numbers do not show.
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = self.problems.clone();
+        notes.extend(
+            self.kafka_failure
+                .iter()
+                .map(|it| format!("offsets in Kafka are unknown: {it}")),
+        );
+        if self.hides_members {
+            notes
+                .push("members are unknown, because the group uses group.protocol=consumer".into());
+        }
+        for id in &self.persistent_members {
+            notes.push(format!(
+                "ids/{id} is a persistent znode, so its partitions are never read; delete it"
+            ));
+        }
+        let pairs = self
+            .partitions
+            .values()
+            .filter_map(|it| it.zookeeper_offset.zip(it.kafka_offset));
+        let count = pairs.filter(|(left, right)| left != right).count();
+        if count > 0 {
+            notes.push(format!(
+                "ZooKeeper and Kafka differ in {count} of the offsets; the larger one counts"
+            ));
+        }
+        let topics: BTreeSet<&str> = self.partitions.keys().map(TopicPartition::topic).collect();
+        for topic in topics.into_iter().filter(|it| !self.is_active(it)) {
+            notes.push(format!(
+                "no member reads {topic}, so totals exclude it; \
+                 `kzc groups delete {} --topic {topic}` deletes its offsets",
+                self.name
+            ));
+        }
+        notes.extend(
+            self.active_partitions()
+                .filter_map(|(name, it)| it.range_note(name)),
+        );
+        notes
+    }
+
+    pub(super) fn subscribed_topics(&self) -> BTreeSet<String> {
+        self.members
+            .iter()
+            .filter_map(|it| it.topics.clone())
+            .flatten()
+            .collect()
+    }
+
+    pub(super) fn partition(&mut self, name: TopicPartition) -> &mut GroupPartition {
+        self.partitions.entry(name).or_default()
+    }
+
+    fn is_active(&self, topic: &str) -> bool {
+        self.members.is_empty() || self.members.iter().any(|it| it.may_read(topic))
+    }
+}
+
+impl GroupMember {
+    pub(super) fn may_read(&self, topic: &str) -> bool {
+        self.topics.as_ref().is_none_or(|it| it.contains(topic))
+    }
+
+    fn label(&self) -> String {
+        match &self.host {
+            Some(host) => format!("{} on {host}", self.id),
+            None => self.id.clone(),
+        }
+    }
+}
+
+impl GroupPartition {
+    /// Returns the larger of both offsets, which a member with `dual.commit.enabled` uses too.
+    pub fn offset(&self) -> Option<i64> {
+        self.zookeeper_offset.max(self.kafka_offset)
+    }
+
+    /// Returns the end of the log minus the offset, at least 0.
+    pub fn lag(&self) -> Option<i64> {
+        Some(self.log_end?.saturating_sub(self.offset()?).max(0))
+    }
+
+    fn range_note(&self, name: &TopicPartition) -> Option<String> {
+        let (offset, start, end) = (self.offset()?, self.log_start?, self.log_end?);
+        if offset < start {
+            return Some(format!(
+                "{name}: {} messages from offset {offset} no longer exist; \
+                 the next start applies auto.offset.reset",
+                start.saturating_sub(offset)
+            ));
+        }
+        (offset > end).then(|| {
+            format!(
+                "{name}: offset {offset} is after the log end {end}; \
+             the topic was recreated or its log truncated"
+            )
+        })
+    }
+}

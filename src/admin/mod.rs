@@ -1,0 +1,31 @@
+//! Groups seen from outside: list, describe, check, reset and delete.
+//!
+//! ```text
+//!  ZooKeeperGroups --+                                        +--> GroupMonitor
+//!  BrokerGroups -----+--> GroupAdmin ---> GroupDescription ---+
+//!  Brokers (logs) ---+                                        +--> ResetPlan
+//! ```
+//!
+//! - `group_admin`: the application's handle
+//! - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
+//! - `brokers`: requests the ends of logs, and retries requests to coordinators
+//! - `group_description`: members, owners, offsets and lag at one time
+//! - `group_monitor`: status and rates, from a series of descriptions
+//! - `reset_plan`: finds, checks and writes new offsets
+//! - `topic_selection`: a topic or some of its partitions
+
+mod broker_groups;
+mod brokers;
+mod group_admin;
+mod group_description;
+mod group_monitor;
+mod reset_plan;
+mod topic_selection;
+mod zookeeper_groups;
+
+pub use brokers::PartitionLog;
+pub use group_admin::GroupAdmin;
+pub use group_description::{GroupDescription, GroupMember, GroupPartition};
+pub use group_monitor::{GroupMonitor, PartitionHealth, PartitionStatus};
+pub use reset_plan::{OffsetChange, ResetPlan, ResetTarget};
+pub use topic_selection::TopicSelection;

@@ -1,0 +1,230 @@
+//! Reads and deletes the groups in ZooKeeper.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::admin::brokers::{Brokers, OFFSETS_TOPIC};
+use crate::admin::group_description::{GroupDescription, GroupMember};
+use crate::cluster::TopicPartition;
+use crate::coordination::{GroupRegistry, TopicCount, TopicRegistry, parse_offset};
+use crate::error::{Error, ErrorCode};
+use crate::zk::{ZkClient, Znode};
+
+const ROOT: &str = "/consumers";
+
+/// Longest time to match the filter of one member against all topics.
+const FILTER_LIMIT: Duration = Duration::from_secs(5);
+
+/// The groups below `/consumers`.
+pub(super) struct ZooKeeperGroups {
+    pub(super) zk: Arc<ZkClient>,
+    pub(super) exclude_internal: bool,
+}
+
+/// The topics below `owners` or `offsets`, and the nodes of their partitions.
+type PartitionNodes = (Vec<String>, Vec<(TopicPartition, Znode)>);
+
+impl ZooKeeperGroups {
+    pub(super) fn names(&self) -> Result<Vec<String>, Error> {
+        Ok(self.zk.children(ROOT)?.unwrap_or_default())
+    }
+
+    pub(super) fn registry(&self, group: &str) -> Result<GroupRegistry, Error> {
+        path_of(group)?;
+        Ok(GroupRegistry::new(Arc::clone(&self.zk), group))
+    }
+
+    pub(super) fn exists(&self, group: &str) -> Result<bool, Error> {
+        Ok(self.zk.get(&path_of(group)?)?.is_some())
+    }
+
+    /// Reads members, owners and offsets. Requests Kafka's offsets of the group's topics and of `topics`.
+    pub(super) fn read(
+        &self,
+        name: &str,
+        mut topics: BTreeSet<String>,
+        brokers: &Brokers,
+    ) -> Result<GroupDescription, Error> {
+        let path = path_of(name)?;
+        let mut group = self.members(name)?;
+        let (owned, owners) = self.partition_nodes(&format!("{path}/owners"))?;
+        for (partition, node) in owners {
+            let partition = group.partition(partition);
+            partition.owner = Some(String::from_utf8_lossy(&node.data).into_owned());
+            partition.claim = Some(node.created);
+        }
+        let (stored, offsets) = self.partition_nodes(&format!("{path}/offsets"))?;
+        for (partition, node) in offsets {
+            let offset = parse_offset(&node.data).unwrap_or_else(|reason| {
+                group.problems.push(format!("offsets/{partition} {reason}"));
+                None
+            });
+            let partition = group.partition(partition);
+            partition.zookeeper_offset = offset;
+            partition.last_commit = offset.and(Some(node.modified_at));
+        }
+        let subscribed = group.subscribed_topics();
+        topics.extend(owned.into_iter().chain(stored).chain(subscribed.clone()));
+        let partitions = self.partitions(topics)?;
+        for partition in partitions
+            .iter()
+            .filter(|it| subscribed.contains(it.topic()))
+        {
+            group.partition(partition.clone());
+        }
+        // The search for a coordinator would create the topic, possibly with too few replicas.
+        if !partitions.is_empty()
+            && self
+                .zk
+                .get(&TopicRegistry::path_of(OFFSETS_TOPIC))?
+                .is_some()
+        {
+            group.kafka_failure = add_kafka_offsets(&mut group, &partitions, brokers)
+                .err()
+                .map(|it| it.chain());
+        }
+        Ok(group)
+    }
+
+    /// Returns a description without partitions.
+    pub(super) fn members(&self, name: &str) -> Result<GroupDescription, Error> {
+        let mut group = GroupDescription::new(name);
+        let registry = self.registry(name)?;
+        let ids = registry.member_ids()?;
+        let paths: Vec<String> = ids.iter().map(|id| registry.member_path(id)).collect();
+        for (id, node) in ids.into_iter().zip(self.zk.get_all(&paths)) {
+            let Some(node) = node? else { continue };
+            if node.ephemeral_owner.is_none() {
+                group.persistent_members.push(id);
+                continue;
+            }
+            let topics = self
+                .subscription(&node)?
+                .map_err(|reason| group.problems.push(format!("ids/{id}: {reason}")));
+            let short = id.strip_prefix(&format!("{name}_")).unwrap_or(&id);
+            let host = host_of(short);
+            group.members.push(GroupMember {
+                name: host.unwrap_or(short).to_owned(),
+                host: host.map(str::to_owned),
+                topics: topics.ok(),
+                id,
+            });
+        }
+        Ok(group)
+    }
+
+    pub(super) fn delete(&self, name: &str, topic: Option<&str>) -> Result<(), Error> {
+        let group = self.members(name)?;
+        group.check_stopped(topic)?;
+        let registry = self.registry(name)?;
+        let is_deleted = match topic {
+            Some(topic) => registry.delete_topic(topic)?,
+            None => {
+                for id in &group.persistent_members {
+                    self.zk.delete(&registry.member_path(id), None)?;
+                }
+                registry.delete_group()?
+            }
+        };
+        if is_deleted {
+            return Ok(());
+        }
+        Err(Error::GroupRunning {
+            group: group.name,
+            members: registry.member_ids()?,
+        })
+    }
+
+    /// Returns the topics of a registration. The inner error describes an invalid one.
+    fn subscription(&self, node: &Znode) -> Result<Result<BTreeSet<String>, String>, Error> {
+        let count = match TopicCount::parse(&node.data) {
+            Ok(count) if count.regex().is_some() => {
+                let topics = TopicRegistry::new(Arc::clone(&self.zk)).topics()?;
+                let start = Instant::now();
+                count.resolve_filter(&topics, self.exclude_internal, &|| {
+                    start.elapsed() > FILTER_LIMIT
+                })
+            }
+            count => count,
+        };
+        Ok(count.map(|it| it.topics().map(str::to_owned).collect()))
+    }
+
+    fn partitions(&self, topics: BTreeSet<String>) -> Result<Vec<TopicPartition>, Error> {
+        let found = TopicRegistry::new(Arc::clone(&self.zk)).partitions(&Vec::from_iter(topics))?;
+        let partitions = found.partitions.iter().flat_map(|(topic, numbers)| {
+            numbers
+                .iter()
+                .map(|it| TopicPartition::new(topic.as_str(), *it))
+        });
+        Ok(partitions.collect())
+    }
+
+    fn partition_nodes(&self, parent: &str) -> Result<PartitionNodes, Error> {
+        let topics = self.zk.children(parent)?.unwrap_or_default();
+        let paths: Vec<String> = topics.iter().map(|it| format!("{parent}/{it}")).collect();
+        let mut partitions = Vec::new();
+        for (topic, children) in topics.iter().zip(self.zk.children_all(&paths)) {
+            let numbers = children?
+                .into_iter()
+                .flatten()
+                .filter_map(|it| it.parse().ok());
+            partitions.extend(numbers.map(|it| TopicPartition::new(topic.as_str(), it)));
+        }
+        let paths: Vec<String> = partitions
+            .iter()
+            .map(|it| format!("{parent}/{it}"))
+            .collect();
+        let mut nodes = Vec::new();
+        for (partition, node) in partitions.into_iter().zip(self.zk.get_all(&paths)) {
+            nodes.extend(node?.map(|node| (partition, node)));
+        }
+        Ok((topics, nodes))
+    }
+}
+
+fn add_kafka_offsets(
+    group: &mut GroupDescription,
+    partitions: &[TopicPartition],
+    brokers: &Brokers,
+) -> Result<(), Error> {
+    let offsets: Vec<Option<i64>> = brokers.with_coordinator(&group.name, |channel, end| {
+        let offsets = channel
+            .fetch(partitions, end)?
+            .into_iter()
+            .map(|it| match it {
+                Err(Error::Partition {
+                    code: ErrorCode::UnknownTopicOrPartition,
+                    ..
+                }) => Ok(None),
+                offset => offset,
+            });
+        offsets.collect()
+    })?;
+    for (partition, offset) in partitions
+        .iter()
+        .zip(offsets)
+        .filter(|(_, it)| it.is_some())
+    {
+        group.partition(partition.clone()).kafka_offset = offset;
+    }
+    Ok(())
+}
+
+/// Rejects names that would address a part of another group, or all groups.
+fn path_of(group: &str) -> Result<String, Error> {
+    if matches!(group, "" | "." | "..") || group.contains('/') {
+        return Err(Error::InvalidArgument {
+            name: "group",
+            reason: format!("`{group}` is not the name of a znode"),
+        });
+    }
+    Ok(format!("{ROOT}/{group}"))
+}
+
+/// Returns the host of a generated id, `<host>-<milliseconds>-<random>`.
+fn host_of(id: &str) -> Option<&str> {
+    let (host, millis) = id.rsplit_once('-')?.0.rsplit_once('-')?;
+    (millis.len() == 13 && millis.parse::<u64>().is_ok()).then_some(host)
+}

@@ -1,0 +1,282 @@
+//! The command lines of `groups`, `top` and `topics`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, Subcommand, value_parser};
+use jiff::{Span, SpanRelativeTo};
+use kafka_zk_consumer::{ConsumerConfig, OffsetsStorage, TopicSelection};
+
+use crate::cli::arguments::{CommonArguments, property};
+use crate::cli::exit_error::ExitError;
+use crate::cli::settings::Settings;
+use crate::cli::start_position::time;
+
+pub(crate) const GROUPS_EXAMPLE: &str = "\
+Examples:
+  kzc groups list --bootstrap-server localhost:9092
+
+  export ZOOKEEPER=localhost:2181
+  kzc groups describe readers
+  kzc groups check readers --wait 60
+  kzc groups reset-offsets readers --topic orders --by-duration 6h --execute
+
+Nothing changes without --execute.";
+
+pub(crate) const TOP_EXAMPLE: &str = "\
+Examples:
+  kzc top readers --zookeeper localhost:2181
+  kzc top readers --bootstrap-server localhost:9092 > deployment.log";
+
+pub(crate) const TOPICS_EXAMPLE: &str = "\
+Examples:
+  kzc topics --zookeeper localhost:2181
+  kzc topics orders --bootstrap-server localhost:9092 --json";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum GroupsCommand {
+    /// Print the members, partitions and lag of each group
+    List {
+        #[command(flatten)]
+        groups: GroupArguments,
+        /// Print only the names
+        #[arg(long, conflicts_with = "json")]
+        names: bool,
+        #[command(flatten)]
+        format: Format,
+    },
+    /// Print the offset, lag and owner of each partition
+    Describe {
+        #[command(flatten)]
+        groups: GroupArguments,
+        /// Show only these partitions; may be repeated
+        #[arg(long, value_name = "TOPIC[:0,1]")]
+        topic: Vec<TopicSelection>,
+        /// Use the format of Kafka's ConsumerOffsetChecker
+        #[arg(long, conflicts_with = "json")]
+        offset_checker: bool,
+        #[command(flatten)]
+        format: Format,
+    },
+    /// Print offsets in the format of Kafka's ExportZkOffsets
+    ExportOffsets(GroupArguments),
+    /// Set the offsets of stopped groups
+    ResetOffsets(ResetArguments),
+    /// Exit with status 3 unless each partition has a leader and an owner
+    Check(CheckArguments),
+    /// Delete stopped groups, or their offsets of one topic
+    Delete {
+        #[command(flatten)]
+        groups: GroupArguments,
+        /// Delete only the offsets of this topic
+        #[arg(long)]
+        topic: Option<String>,
+        /// Apply the changes
+        #[arg(long)]
+        execute: bool,
+        #[command(flatten)]
+        format: Format,
+    },
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ClusterOptions {
+    /// ZooKeeper servers [env: ZOOKEEPER]
+    #[arg(long, value_name = "HOST:PORT,...")]
+    zookeeper: Option<String>,
+    /// Brokers, for groups without ZooKeeper
+    #[arg(long, value_name = "HOST:PORT,...", conflicts_with = "zookeeper")]
+    bootstrap_server: Option<String>,
+    /// Java properties file of a consumer
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Consumer property; overrides the file, and may be repeated
+    #[arg(long = "property", value_name = "KEY=VALUE", value_parser = property)]
+    properties: Vec<(String, String)>,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct GroupArguments {
+    /// Groups; by default group.id
+    #[arg(value_name = "GROUP")]
+    positional: Vec<String>,
+    /// The same as GROUP
+    #[arg(long)]
+    group: Vec<String>,
+    #[command(flatten)]
+    cluster: ClusterOptions,
+}
+
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct Format {
+    /// Print each row as a JSON object
+    #[arg(long)]
+    pub(super) json: bool,
+}
+
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("target").required(true))]
+#[command(group = ArgGroup::new("scope").required(true).multiple(true))]
+pub(crate) struct ResetArguments {
+    #[command(flatten)]
+    pub(super) groups: GroupArguments,
+    /// Reset these partitions; may be repeated
+    #[arg(long, group = "scope", value_name = "TOPIC[:0,1]")]
+    pub(super) topic: Vec<TopicSelection>,
+    /// Reset all topics of the group
+    #[arg(long, group = "scope", conflicts_with = "topic")]
+    all_topics: bool,
+    /// Move to the oldest message
+    #[arg(long, group = "target")]
+    pub(super) to_earliest: bool,
+    /// Move to the end of the log
+    #[arg(long, group = "target")]
+    pub(super) to_latest: bool,
+    /// Move to this offset
+    #[arg(long, group = "target", value_name = "N", allow_negative_numbers = true, value_parser = value_parser!(i64).range(0..))]
+    pub(super) to_offset: Option<i64>,
+    /// Add N, which may be negative, to each offset
+    #[arg(
+        long,
+        group = "target",
+        value_name = "N",
+        allow_negative_numbers = true
+    )]
+    pub(super) shift_by: Option<i64>,
+    /// Move to the first message of this time; UTC by default
+    #[arg(long, group = "target", value_name = "TIME", value_parser = datetime)]
+    pub(super) to_datetime: Option<i64>,
+    /// Move to this long before now: PT6H, 6h, "2 days"
+    #[arg(long, group = "target", value_name = "TIME", value_parser = duration_millis)]
+    pub(super) by_duration: Option<i64>,
+    /// Read lines of export-offsets or topic,partition,offset; - is standard input
+    #[arg(long, groups = ["target", "scope"], value_name = "FILE")]
+    pub(super) from_file: Option<PathBuf>,
+    /// Copy the offsets in zookeeper or kafka to the other storage
+    #[arg(
+        long,
+        group = "target",
+        value_name = "STORAGE",
+        conflicts_with = "bootstrap_server"
+    )]
+    pub(super) from_storage: Option<OffsetsStorage>,
+    /// Write even while members run in ZooKeeper
+    #[arg(long)]
+    pub(super) force: bool,
+    /// Apply the changes
+    #[arg(long)]
+    pub(super) execute: bool,
+    #[command(flatten)]
+    pub(super) format: Format,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct CheckArguments {
+    #[command(flatten)]
+    pub(super) groups: GroupArguments,
+    /// Repeat the check for this long, until it passes
+    #[arg(long, value_name = "SECONDS", default_value = "0")]
+    pub(super) wait: u32,
+    /// Also require progress in each partition with lag
+    ///
+    /// This can take twice auto.commit.interval.ms plus 10 seconds.
+    #[arg(long)]
+    pub(super) progress: bool,
+    #[command(flatten)]
+    pub(super) format: Format,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct TopArguments {
+    #[command(flatten)]
+    pub(super) groups: GroupArguments,
+    /// Show only these partitions; may be repeated
+    #[arg(long, value_name = "TOPIC[:0,1]")]
+    pub(super) topic: Vec<TopicSelection>,
+    /// Time between two refreshes
+    #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = interval)]
+    pub(super) interval: Duration,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct TopicsArguments {
+    /// Topics; by default all except Kafka's internal ones
+    #[arg(value_name = "TOPIC")]
+    pub(super) topics: Vec<String>,
+    #[command(flatten)]
+    pub(super) cluster: ClusterOptions,
+    #[command(flatten)]
+    pub(super) format: Format,
+}
+
+impl ClusterOptions {
+    pub(super) fn settings(&self) -> Result<Settings, ExitError> {
+        Settings::for_admin(&CommonArguments {
+            zookeeper: self.zookeeper.clone(),
+            bootstrap_server: self.bootstrap_server.clone(),
+            config: self.config.clone(),
+            properties: self.properties.clone(),
+            group: None,
+            streams: 1,
+        })
+    }
+}
+
+impl GroupArguments {
+    /// Returns the configuration and the sorted groups, which may be none.
+    pub(super) fn resolve(&self) -> Result<(ConsumerConfig, Vec<String>), ExitError> {
+        let settings = self.cluster.settings()?;
+        let mut names = [&self.positional[..], &self.group].concat();
+        if names.is_empty() && !settings.is_temporary {
+            names.push(settings.config.group_id().to_owned());
+        }
+        names.sort();
+        names.dedup();
+        Ok((settings.config, names))
+    }
+
+    /// Like [`resolve`](Self::resolve), but fails without a group.
+    pub(super) fn require(&self) -> Result<(ConsumerConfig, Vec<String>), ExitError> {
+        Some(self.resolve()?)
+            .filter(|(_, names)| !names.is_empty())
+            .ok_or_else(|| ExitError::Usage("no group: pass GROUP or set group.id".into()))
+    }
+}
+
+fn datetime(text: &str) -> Result<i64, String> {
+    time(text).or_else(|_| time(&format!("{text}Z")))
+}
+
+fn duration_millis(text: &str) -> Result<i64, String> {
+    let duration = text
+        .parse()
+        .and_then(|span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    let millis = duration
+        .ok()
+        .and_then(|it| i64::try_from(it.as_millis()).ok());
+    millis
+        .filter(|it| *it >= 0)
+        .ok_or_else(|| "not a duration such as PT6H, 6h or 2 days".into())
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    match text.parse() {
+        Ok(seconds @ 0.1..=3600.0) => Ok(Duration::from_secs_f64(seconds)),
+        _ => Err("not a number from 0.1 to 3600".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_times_and_durations() {
+        for text in ["1970-01-01T01:00:00.000", "1970-01-01T02:00:00+01:00"] {
+            assert_eq!(datetime(text), Ok(3_600_000));
+        }
+        for text in ["PT48H", "48h", "2 days"] {
+            assert_eq!(duration_millis(text), Ok(172_800_000));
+        }
+    }
+}

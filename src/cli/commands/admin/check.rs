@@ -1,0 +1,105 @@
+//! `kzc groups check`: verifies that each partition has a leader and a live owner.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use kafka_zk_consumer::{
+    Error, GroupAdmin, GroupDescription, GroupMonitor, PartitionHealth, PartitionStatus,
+};
+use serde_json::json;
+
+use crate::cli::commands::admin::arguments::CheckArguments;
+use crate::cli::commands::admin::groups::print_notes;
+use crate::cli::commands::admin::table::print_table;
+use crate::cli::ending::Ending;
+use crate::cli::exit_error::ExitError;
+use crate::cli::run::print_status;
+
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// A group with the partitions that are not known to pass.
+type Checked = (GroupDescription, Vec<PartitionHealth>);
+
+pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), ExitError> {
+    let (config, names) = arguments.groups.resolve()?;
+    let admin = GroupAdmin::connect(&config)?;
+    let start = Instant::now();
+    let mut monitors = BTreeMap::new();
+    let mut sample = |group: GroupDescription| {
+        let new = GroupMonitor::new(config.auto_commit_interval(), Duration::ZERO);
+        let mut rows = monitors
+            .entry(group.name.clone())
+            .or_insert(new)
+            .sample(&group, Instant::now());
+        rows.retain(|it| {
+            it.status == PartitionStatus::Stop
+                || (arguments.progress && it.status != PartitionStatus::Ok)
+        });
+        (group, rows)
+    };
+    loop {
+        let may_wait = start.elapsed().as_secs() < arguments.wait.into();
+        match admin.describe_all(&names) {
+            // The first member of a new group may still be starting.
+            Err(Error::UnknownGroup { .. }) if may_wait => {}
+            Err(error) if may_wait && error.is_retriable() => log::warn!("{}", error.chain()),
+            groups => {
+                let groups: Vec<Checked> = groups?.into_iter().map(&mut sample).collect();
+                let has_failed = groups.iter().any(|it| problem(it, arguments).is_some());
+                let is_certain = groups
+                    .iter()
+                    .flat_map(|(_, rows)| rows)
+                    .all(|it| it.status != PartitionStatus::Unknown);
+                if (has_failed && !may_wait) || (!has_failed && is_certain) {
+                    return report(&groups, arguments);
+                }
+            }
+        }
+        ending.pause(PAUSE);
+    }
+}
+
+fn problem((group, rows): &Checked, arguments: &CheckArguments) -> Option<String> {
+    let bad = rows
+        .iter()
+        .filter(|it| it.status <= PartitionStatus::Stall)
+        .count();
+    match group.active_partitions().count() {
+        0 => Some("the group reads no partition".into()),
+        all if bad > 0 => Some(format!("{bad} of {all} partitions are unhealthy")),
+        _ if group.hides_members && !arguments.progress => {
+            Some("the owners are unknown; pass --progress".into())
+        }
+        _ => None,
+    }
+}
+
+fn report(groups: &[Checked], arguments: &CheckArguments) -> Result<(), ExitError> {
+    let (mut rows, mut problems) = (Vec::new(), Vec::new());
+    for checked @ (group, partitions) in groups {
+        print_notes(&group.name, &group.notes());
+        for it in partitions.iter().filter(|it| it.reason.is_some()) {
+            rows.push(json!({
+                "group": group.name,
+                "topic": it.topic_partition.topic(),
+                "partition": it.topic_partition.partition(),
+                "status": it.status.to_string(),
+                "lag": it.partition.lag(),
+                "owner": it.partition.owner,
+                "reason": it.reason,
+            }));
+        }
+        match problem(checked, arguments) {
+            Some(problem) => problems.push(format!("{}: {problem}", group.name)),
+            None => print_status(&format!("{}: all partitions are healthy", group.name)),
+        }
+    }
+    if !rows.is_empty() {
+        let columns = "group topic partition status lag owner=CONSUMER-ID reason";
+        print_table(columns, &rows, arguments.format)?;
+    }
+    problems
+        .is_empty()
+        .then_some(())
+        .ok_or_else(|| ExitError::Unhealthy(problems.join("; ")))
+}

@@ -1,0 +1,267 @@
+//! `kzc groups`: lists, describes, exports and deletes groups.
+
+use std::collections::BTreeSet;
+
+use kafka_zk_consumer::{
+    GroupAdmin, GroupCoordination, GroupDescription, GroupMember, GroupPartition, TopicPartition,
+    TopicSelection,
+};
+use serde_json::{Value, json};
+
+use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsCommand};
+use crate::cli::commands::admin::check::check;
+use crate::cli::commands::admin::reset_offsets::reset_offsets;
+use crate::cli::commands::admin::table::{print_lines, print_table};
+use crate::cli::ending::Ending;
+use crate::cli::exit_error::ExitError;
+use crate::cli::run::print_status;
+
+const LIST: &str = "group members partitions unowned lag last_commit";
+const DESCRIBE: &str =
+    "group topic partition offset=CURRENT-OFFSET log_end_offset lag owner=CONSUMER-ID last_commit";
+
+pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), ExitError> {
+    match command {
+        GroupsCommand::List {
+            groups,
+            names: true,
+            ..
+        } => list_names(groups),
+        GroupsCommand::List { groups, format, .. } => {
+            let rows = Vec::from_iter(describe(groups, &[])?.iter().map(summary));
+            print_table(LIST, &rows, *format)
+        }
+        GroupsCommand::Describe {
+            groups,
+            topic,
+            offset_checker,
+            format,
+        } => {
+            let groups = describe(groups, topic)?;
+            if *offset_checker {
+                return print_lines(as_offset_checker(&groups));
+            }
+            let rows = groups.iter().flat_map(|it| rows(it, topic.is_empty()));
+            print_table(DESCRIBE, &Vec::from_iter(rows), *format)
+        }
+        GroupsCommand::ExportOffsets(groups) => export(&describe(groups, &[])?),
+        GroupsCommand::ResetOffsets(arguments) => reset_offsets(arguments),
+        GroupsCommand::Check(arguments) => check(arguments, ending),
+        GroupsCommand::Delete {
+            groups,
+            topic,
+            execute,
+            format,
+        } => delete(groups, topic.as_deref(), *execute, *format),
+    }
+}
+
+pub(super) fn print_notes(group: &str, notes: &[String]) {
+    for note in notes {
+        print_status(&format!("{group}: {note}"));
+    }
+}
+
+/// Prints planned or applied changes. Fails with the first `error` of a row.
+pub(super) fn print_changes(
+    columns: &str,
+    rows: &[Value],
+    execute: bool,
+    format: Format,
+) -> Result<(), ExitError> {
+    if let Some(error) = rows.iter().find_map(|row| row.get("error")?.as_str()) {
+        print_table(&format!("{columns} result"), rows, format)?;
+        return Err(ExitError::Runtime(error.to_owned()));
+    }
+    print_table(columns, rows, format)?;
+    if !execute {
+        print_status("dry run, nothing changed; pass --execute to apply");
+    }
+    Ok(())
+}
+
+pub(super) fn result(execute: bool, has_failed: bool) -> &'static str {
+    match (execute, has_failed) {
+        (false, _) => "planned",
+        (true, false) => "done",
+        (true, true) => "failed",
+    }
+}
+
+fn describe(
+    arguments: &GroupArguments,
+    topics: &[TopicSelection],
+) -> Result<Vec<GroupDescription>, ExitError> {
+    let (config, names) = arguments.resolve()?;
+    let mut groups = GroupAdmin::connect(&config)?.describe_all(&names)?;
+    for group in &mut groups {
+        group.select(topics);
+        print_notes(&group.name, &group.notes());
+    }
+    Ok(groups)
+}
+
+fn list_names(arguments: &GroupArguments) -> Result<(), ExitError> {
+    let (config, names) = arguments.resolve()?;
+    let admin = GroupAdmin::connect(&config)?;
+    if names.is_empty() {
+        return print_lines(admin.groups()?);
+    }
+    print_lines(admin.describe_all(&names)?.iter().map(|it| &it.name))
+}
+
+fn summary(group: &GroupDescription) -> Value {
+    let unowned = group
+        .active_partitions()
+        .filter(|(_, it)| group.owner_of(it).is_none());
+    json!({
+        "group": group.name,
+        "members": (!group.hides_members).then_some(group.members.len()),
+        "partitions": group.active_partitions().count(),
+        "unowned": (!group.hides_members).then_some(unowned.count()),
+        "lag": group.lag(),
+        "last_commit": group.last_commit(),
+    })
+}
+
+fn rows(group: &GroupDescription, with_idle_members: bool) -> Vec<Value> {
+    let row = |name: Option<&TopicPartition>, it: &GroupPartition, member: Option<&GroupMember>| {
+        json!({
+            "group": group.name,
+            "topic": name.map(TopicPartition::topic),
+            "partition": name.map(TopicPartition::partition),
+            "offset": it.offset(),
+            "zookeeper_offset": it.zookeeper_offset,
+            "kafka_offset": it.kafka_offset,
+            "log_start_offset": it.log_start,
+            "log_end_offset": it.log_end,
+            "lag": it.lag(),
+            "owner": it.owner.as_ref().or(member.map(|it| &it.id)),
+            "host": member.and_then(|it| it.host.as_ref()),
+            "last_commit": it.last_commit,
+        })
+    };
+    let mut rows = Vec::from_iter(
+        group
+            .partitions
+            .iter()
+            .map(|(name, it)| row(Some(name), it, group.owner_of(it))),
+    );
+    let owners: BTreeSet<_> = group
+        .partitions
+        .values()
+        .filter_map(|it| Some(&group.owner_of(it)?.id))
+        .collect();
+    let idle = group
+        .members
+        .iter()
+        .filter(|it| with_idle_members && !owners.contains(&it.id));
+    rows.extend(idle.map(|it| row(None, &GroupPartition::default(), Some(it))));
+    if rows.is_empty() {
+        rows.push(row(None, &GroupPartition::default(), None));
+    }
+    rows
+}
+
+fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
+    let line = |[group, topic, partition, offset, end, lag, owner]: [&str; 7]| {
+        format!("{group:15} {topic:30} {partition:3} {offset:15} {end:15} {lag:15} {owner}")
+    };
+    let mut lines = vec![line([
+        "Group", "Topic", "Pid", "Offset", "logSize", "Lag", "Owner",
+    ])];
+    for group in groups {
+        for (name, it) in &group.partitions {
+            let [offset, end, lag] = [it.offset(), it.log_end, it.lag()]
+                .map(|it| it.map_or("unknown".into(), |it| it.to_string()));
+            let (number, owner) = (
+                name.partition().to_string(),
+                it.owner.as_deref().unwrap_or("none"),
+            );
+            lines.push(line([
+                &group.name,
+                name.topic(),
+                &number,
+                &offset,
+                &end,
+                &lag,
+                owner,
+            ]));
+        }
+    }
+    lines
+}
+
+fn export(groups: &[GroupDescription]) -> Result<(), ExitError> {
+    let mut lines = Vec::new();
+    for GroupDescription {
+        name,
+        partitions,
+        kafka_failure,
+        ..
+    } in groups
+    {
+        if kafka_failure.is_some() {
+            return Err(ExitError::Runtime(format!(
+                "cannot export {name} without a response from its coordinator"
+            )));
+        }
+        for (partition, it) in partitions {
+            lines.extend(
+                it.offset()
+                    .map(|offset| format!("/consumers/{name}/offsets/{partition}:{offset}")),
+            );
+        }
+    }
+    print_lines(lines)
+}
+
+fn delete(
+    arguments: &GroupArguments,
+    topic: Option<&str>,
+    execute: bool,
+    format: Format,
+) -> Result<(), ExitError> {
+    let (config, names) = arguments.require()?;
+    let admin = GroupAdmin::connect(&config)?;
+    let mut groups = admin.describe_all(&names)?;
+    for group in &mut groups {
+        group.check_stopped(topic)?;
+        group
+            .partitions
+            .retain(|it, _| topic.is_none_or(|topic| topic == it.topic()));
+        if let Some(topic) = topic.filter(|_| group.partitions.is_empty()) {
+            print_status(&format!("{}: no offsets of {topic} exist", group.name));
+        }
+        let is_in_kafka = group
+            .partitions
+            .values()
+            .any(|it| it.kafka_offset.is_some());
+        if is_in_kafka && config.group_coordination() == GroupCoordination::ZooKeeper {
+            print_status(&format!(
+                "{}: offsets in Kafka remain until offsets.retention.minutes have passed",
+                group.name
+            ));
+        }
+    }
+    let rows = groups.iter().map(|group| {
+        let error = execute
+            .then(|| admin.delete(&group.name, topic))
+            .and_then(Result::err);
+        json!({
+            "group": group.name,
+            "topic": topic,
+            "members": (!group.hides_members).then_some(group.members.len()),
+            "offsets": group.partitions.values().filter_map(GroupPartition::offset).count(),
+            "last_commit": group.last_commit(),
+            "result": result(execute, error.is_some()),
+            "error": error.map(|it| it.chain()),
+        })
+    });
+    print_changes(
+        "group topic members offsets last_commit",
+        &Vec::from_iter(rows),
+        execute,
+        format,
+    )
+}

@@ -1,0 +1,85 @@
+//! `kzc groups reset-offsets`: plans new offsets, and writes them with `--execute`.
+
+use jiff::Timestamp;
+use kafka_zk_consumer::{Error, ErrorCode, GroupAdmin, ResetPlan, ResetTarget, TopicPartition};
+use serde_json::json;
+
+use crate::cli::commands::admin::arguments::ResetArguments;
+use crate::cli::commands::admin::groups::{print_changes, print_notes, result};
+use crate::cli::commands::admin::offsets_file::read_offsets;
+use crate::cli::exit_error::ExitError;
+
+pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError> {
+    let (config, targets) = match &arguments.from_file {
+        Some(path) => {
+            let (config, names) = arguments.groups.resolve()?;
+            (config, read_offsets(path, &names)?)
+        }
+        None => {
+            let (config, names) = arguments.groups.require()?;
+            let targets = names
+                .into_iter()
+                .filter_map(|it| Some((it, target(arguments)?)));
+            (config, targets.collect())
+        }
+    };
+    let admin = GroupAdmin::connect(&config)?;
+    let plans = targets
+        .iter()
+        .map(|(group, target)| admin.plan_reset(group, &arguments.topic, target, arguments.force));
+    let mut rows = Vec::new();
+    for plan in plans.collect::<Result<Vec<ResetPlan>, Error>>()? {
+        print_notes(&plan.group, &plan.notes);
+        let error = arguments
+            .execute
+            .then(|| admin.reset(&plan))
+            .and_then(Result::err);
+        for (name, change) in &plan.changes {
+            let error = error.as_ref().and_then(|it| failure_of(name, it));
+            rows.push(json!({
+                "group": plan.group,
+                "topic": name.topic(),
+                "partition": name.partition(),
+                "new_offset": change.new,
+                "current_offset": change.current,
+                "result": result(arguments.execute, error.is_some()),
+                "error": error,
+            }));
+        }
+    }
+    let columns = "group topic partition new_offset current_offset";
+    print_changes(columns, &rows, arguments.execute, arguments.format)
+}
+
+/// Returns the target of the flags. `None` only with `--from-file`.
+fn target(arguments: &ResetArguments) -> Option<ResetTarget> {
+    let earlier = arguments
+        .by_duration
+        .map(|it| Timestamp::now().as_millisecond().saturating_sub(it));
+    arguments
+        .to_datetime
+        .or(earlier)
+        .map(ResetTarget::Time)
+        .or(arguments.to_earliest.then_some(ResetTarget::Earliest))
+        .or(arguments.to_latest.then_some(ResetTarget::Latest))
+        .or(arguments.to_offset.map(ResetTarget::Offset))
+        .or(arguments.shift_by.map(ResetTarget::Shift))
+        .or(arguments.from_storage.map(ResetTarget::Stored))
+}
+
+fn failure_of(partition: &TopicPartition, error: &Error) -> Option<String> {
+    use ErrorCode::{IllegalGeneration, RebalanceInProgress, UnknownMemberId};
+    match error {
+        Error::CommitFailed { failed, .. } => {
+            failure_of(partition, &failed.iter().find(|(it, _)| it == partition)?.1)
+        }
+        Error::Partition {
+            code: code @ (IllegalGeneration | RebalanceInProgress | UnknownMemberId),
+            ..
+        } => Some(format!(
+            "the coordinator rejected the offsets: {code}; \
+             stop the members without ZooKeeper, such as KafkaConsumer, that use this group name"
+        )),
+        error => Some(error.chain()),
+    }
+}

@@ -1,0 +1,107 @@
+//! Prints rows as aligned columns or as JSON objects.
+
+use std::fmt::Display;
+use std::io::{self, Write};
+
+use console::{Alignment, measure_text_width, pad_str};
+use jiff::Timestamp;
+use serde_json::Value;
+
+use crate::cli::commands::admin::arguments::Format;
+use crate::cli::exit_error::ExitError;
+
+/// Prints JSON objects, or a table of their `columns`.
+///
+/// Spaces separate the columns. Each is a key, or `key=HEADER` if the header is not the key in capitals.
+pub(super) fn print_table(columns: &str, rows: &[Value], format: Format) -> Result<(), ExitError> {
+    if format.json {
+        print_lines(rows)
+    } else {
+        print_lines(table(columns, rows))
+    }
+}
+
+/// Returns the header and one line per row. See [`print_table`] for `columns`.
+pub(super) fn table(columns: &str, rows: &[Value]) -> Vec<String> {
+    let mut lines = vec![String::new(); rows.len() + 1];
+    for column in columns.split_whitespace() {
+        let (key, header) = column.split_once('=').unwrap_or((column, column));
+        let mut cells = vec![header.to_uppercase().replace('_', "-")];
+        cells.extend(
+            rows.iter()
+                .map(|row| cell(key, row.get(key).unwrap_or(&Value::Null))),
+        );
+        let width = cells
+            .iter()
+            .map(|it| measure_text_width(it))
+            .max()
+            .unwrap_or(0);
+        for (line, cell) in lines.iter_mut().zip(&cells) {
+            line.push_str(&pad_str(cell, width + 2, Alignment::Left, None));
+        }
+    }
+    lines.iter().map(|it| it.trim_end().to_owned()).collect()
+}
+
+/// Prints lines on standard output. A closed pipe is no error.
+pub(super) fn print_lines(lines: impl IntoIterator<Item = impl Display>) -> Result<(), ExitError> {
+    write(&String::from_iter(
+        lines.into_iter().map(|it| format!("{it}\n")),
+    ))
+    .map(drop)
+}
+
+/// Writes to standard output. Returns `false` if the pipe is closed.
+pub(super) fn write(text: &str) -> Result<bool, ExitError> {
+    match io::stdout().write_all(text.as_bytes()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(ExitError::runtime("writing to standard output", &error)),
+    }
+}
+
+/// Returns a text that is not empty and has no spaces, so that `awk` can split the line.
+fn cell(key: &str, value: &Value) -> String {
+    let text = match (value, value.as_i64()) {
+        (_, Some(time)) if key == "last_commit" => age(time),
+        (Value::Null, _) => String::new(),
+        (Value::String(text), _) => {
+            text.replace(|it: char| it.is_whitespace() || it.is_control(), "_")
+        }
+        (value, _) => value.to_string().replace(['[', ']'], ""),
+    };
+    if text.is_empty() { "-".into() } else { text }
+}
+
+fn age(millis: i64) -> String {
+    match Timestamp::now()
+        .as_millisecond()
+        .saturating_sub(millis)
+        .max(0)
+        / 1000
+    {
+        seconds @ ..120 => format!("{seconds}s"),
+        seconds @ ..7200 => format!("{}m", seconds / 60),
+        seconds @ ..172_800 => format!("{}h", seconds / 3600),
+        seconds => format!("{}d", seconds / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn cells_are_aligned_and_single_words() {
+        let time = Timestamp::now().as_millisecond() - 300_000_000;
+        let rows = [
+            json!({"a": "x y\n", "b": [1, 2], "last_commit": time}),
+            json!({"a": "", "b": []}),
+        ];
+        assert_eq!(
+            table("a b=C last_commit", &rows),
+            ["A     C    LAST-COMMIT", "x_y_  1,2  3d", "-     -    -"]
+        );
+    }
+}

@@ -1,0 +1,184 @@
+//! `kzc top`: shows the owners, lag, rates and rebalances of a group until a signal.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use console::measure_text_width;
+use kafka_zk_consumer::{
+    Error, GroupAdmin, GroupDescription, GroupMonitor, GroupPartition, PartitionHealth,
+    PartitionStatus,
+};
+use serde_json::json;
+
+use crate::cli::commands::admin::arguments::TopArguments;
+use crate::cli::commands::admin::live_table::LiveTable;
+use crate::cli::commands::admin::table::table;
+use crate::cli::ending::Ending;
+use crate::cli::exit_error::ExitError;
+
+/// The time without an owner that counts as a normal rebalance.
+const OWNER_GRACE: Duration = Duration::from_secs(10);
+
+/// The most partitions that one event names.
+const NAMED: usize = 3;
+
+/// The width of the columns PART, STATUS and LAG, which a long topic must not displace.
+const ESSENTIAL_WIDTH: usize = 22;
+
+pub(crate) fn top(arguments: &TopArguments, ending: &Ending) -> Result<(), ExitError> {
+    let (config, names) = arguments.groups.require()?;
+    let [name] = names.as_slice() else {
+        return Err(ExitError::Usage("top shows only one GROUP".into()));
+    };
+    let admin = GroupAdmin::connect(&config)?;
+    let mut monitor = GroupMonitor::new(config.auto_commit_interval(), OWNER_GRACE);
+    let mut screen = LiveTable::default();
+    let mut last: Option<GroupDescription> = None;
+    loop {
+        let is_open = match admin.describe(name) {
+            Ok(mut group) => {
+                if last.is_none() {
+                    ending.defer_signals();
+                }
+                group.select(&arguments.topic);
+                let mut rows = monitor.sample(&group, Instant::now());
+                rows.sort_by_key(|it| {
+                    (
+                        it.status.min(PartitionStatus::Unknown),
+                        Reverse(it.partition.lag()),
+                    )
+                });
+                let events = last
+                    .as_ref()
+                    .map_or_else(|| group.notes(), |last| changes(last, &group));
+                let group = last.insert(group);
+                screen.draw(&events, |width, height| view(group, &rows, width, height))?
+            }
+            Err(error)
+                if last.is_some()
+                    && (error.is_retriable() || matches!(error, Error::UnknownGroup { .. })) =>
+            {
+                screen.draw(&[], |_, _| vec![format!("retrying: {}", error.chain())])?
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if !is_open || !ending.pause(arguments.interval) {
+            return Ok(());
+        }
+    }
+}
+
+fn changes(before: &GroupDescription, after: &GroupDescription) -> Vec<String> {
+    let mut events = Vec::new();
+    for (with, without, verb) in [(before, after, "left"), (after, before, "joined")] {
+        let changed = with
+            .members
+            .iter()
+            .filter(|it| without.members.iter().all(|other| other.id != it.id));
+        events.extend(changed.map(|it| format!("{} {verb} ({})", it.name, it.id)));
+    }
+    let mut moves: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (name, new) in &after.partitions {
+        let old = before.partitions.get(name).cloned().unwrap_or_default();
+        let [from, to] =
+            [owner(before, &old), owner(after, new)].map(|it| it.unwrap_or("unowned".into()));
+        let change = if old.owner != new.owner {
+            format!("{from} -> {to}")
+        } else if old.claim != new.claim {
+            format!("{to} again")
+        } else {
+            continue;
+        };
+        moves.entry(change).or_default().push(name.to_string());
+    }
+    for (change, mut names) in moves {
+        if names.len() > NAMED + 1 {
+            let more = names.split_off(NAMED).len();
+            names.push(format!("{more} more"));
+        }
+        events.push(format!("{}: {change}", names.join(", ")));
+    }
+    events
+}
+
+/// Returns the short name of the owner, with its thread.
+fn owner(group: &GroupDescription, partition: &GroupPartition) -> Option<String> {
+    let owner = partition.owner.as_ref()?;
+    Some(
+        group
+            .owner_of(partition)
+            .map_or(owner.clone(), |it| owner.replacen(&it.id, &it.name, 1)),
+    )
+}
+
+fn view(
+    group: &GroupDescription,
+    rows: &[PartitionHealth],
+    width: usize,
+    height: usize,
+) -> Vec<String> {
+    let (shown, hidden) = rows.split_at(rows.len().min(height.saturating_sub(2)));
+    let topic_width = width.saturating_sub(ESSENTIAL_WIDTH).max(6);
+    let cells = Vec::from_iter(shown.iter().map(|it| {
+        json!({
+            "topic": console::truncate_str(it.topic_partition.topic(), topic_width, "~"),
+            "part": it.topic_partition.partition(),
+            "status": it.status.to_string(),
+            "lag": it.partition.lag(),
+            "read/s": rate(it.read_rate),
+            "written/s": rate(it.write_rate),
+            "owner": owner(group, &it.partition),
+        })
+    }));
+    let mut lines = table("topic part status lag read/s written/s owner", &cells);
+    if lines.iter().any(|it| measure_text_width(it) > width) {
+        lines = table("topic part status lag owner", &cells);
+    }
+    lines.insert(0, summary(group, rows, hidden, width));
+    lines
+}
+
+/// Omits totals from the end until the number of hidden rows fits.
+fn summary(
+    group: &GroupDescription,
+    rows: &[PartitionHealth],
+    hidden: &[PartitionHealth],
+    width: usize,
+) -> String {
+    let total = |of: fn(&PartitionHealth) -> Option<f64>| {
+        rate(rows.iter().filter_map(of).reduce(|sum, it| sum + it))
+    };
+    let totals = [
+        (!group.hides_members).then(|| count(group.members.len(), "member")),
+        Some(count(rows.len(), "partition")),
+        group.lag().map(|it| format!("lag {it}")),
+        total(|it| it.read_rate).map(|it| format!("read {it}/s")),
+        total(|it| it.write_rate).map(|it| format!("written {it}/s")),
+    ];
+    let mut totals = Vec::from_iter(totals.into_iter().flatten());
+    let are_ok = hidden.iter().all(|it| it.status == PartitionStatus::Ok);
+    let more = count(hidden.len(), "more row") + if are_ok { ", all OK" } else { "" };
+    loop {
+        let parts = [
+            (!totals.is_empty()).then(|| totals.join(", ")),
+            (!hidden.is_empty()).then(|| more.clone()),
+        ];
+        let line = format!(
+            "{}: {}",
+            group.name,
+            Vec::from_iter(parts.into_iter().flatten()).join("; ")
+        );
+        if measure_text_width(&line) <= width || totals.pop().is_none() {
+            return line;
+        }
+    }
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+fn rate(rate: Option<f64>) -> Option<String> {
+    rate.map(|it| format!("{it:.0}"))
+}

@@ -1,0 +1,26 @@
+//! `kzc topics`: prints the brokers and the offset range of each partition.
+
+use kafka_zk_consumer::GroupAdmin;
+use serde_json::json;
+
+use crate::cli::commands::admin::arguments::TopicsArguments;
+use crate::cli::commands::admin::table::print_table;
+use crate::cli::exit_error::ExitError;
+
+pub(crate) fn topics(arguments: &TopicsArguments) -> Result<(), ExitError> {
+    let admin = GroupAdmin::connect(&arguments.cluster.settings()?.config)?;
+    let logs = admin.topics(&arguments.topics)?;
+    let rows = logs.iter().map(|(name, log)| {
+        json!({
+            "topic": name.topic(),
+            "partition": name.partition(),
+            "leader": log.leader,
+            "replicas": log.replicas,
+            "isr": log.isr,
+            "earliest": log.start,
+            "latest": log.end,
+        })
+    });
+    let columns = "topic partition leader replicas isr earliest latest";
+    print_table(columns, &Vec::from_iter(rows), arguments.format)
+}

@@ -1,0 +1,127 @@
+//! Responses to tools that list, describe and delete groups.
+
+use std::collections::BTreeSet;
+
+use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::error::ErrorCode;
+use crate::protocol::CommittedOffset;
+use crate::protocol::group::consumer_protocol::decode_subscription;
+use crate::protocol::group::delete_groups::{
+    DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup,
+};
+use crate::protocol::group::describe_groups::{
+    DEAD, DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
+};
+use crate::protocol::group::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use crate::protocol::group::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
+
+impl RequestHandler {
+    pub(crate) fn list_groups(
+        &self,
+        _: &ListGroupsRequest,
+        context: &Context<'_>,
+    ) -> ListGroupsResponse {
+        let mut names: BTreeSet<String> = self.groups_with_offsets();
+        self.shared
+            .read(|state| names.extend(state.groups.keys().cloned()));
+        let mut response = ListGroupsResponse {
+            error: context.fault,
+            groups: Vec::new(),
+        };
+        for group in names {
+            match self.described(&group, context) {
+                Ok(it) => response.groups.push(ListedGroup {
+                    group,
+                    protocol_type: it.protocol_type,
+                }),
+                Err(code @ ErrorCode::CoordinatorLoadInProgress) => response.error = Some(code),
+                Err(_) => {}
+            }
+        }
+        response
+    }
+
+    pub(crate) fn describe_groups(
+        &self,
+        request: &DescribeGroupsRequest,
+        context: &Context<'_>,
+    ) -> DescribeGroupsResponse {
+        let groups = request.groups.iter().map(|name| DescribedGroup {
+            group: name.clone(),
+            ..self
+                .described(name, context)
+                .unwrap_or_else(|code| DescribedGroup {
+                    error: (code != ErrorCode::GroupIdNotFound).then_some(code),
+                    state: DEAD.into(),
+                    ..DescribedGroup::default()
+                })
+        });
+        DescribeGroupsResponse {
+            groups: groups.collect(),
+        }
+    }
+
+    pub(crate) fn delete_groups(
+        &self,
+        request: &DeleteGroupsRequest,
+        context: &Context<'_>,
+    ) -> DeleteGroupsResponse {
+        let delete = |name: &str| {
+            if !self.described(name, context)?.members.is_empty() {
+                return Err(ErrorCode::NonEmptyGroup);
+            }
+            self.delete_offsets(name, &self.stored_partitions(name)?, context.stop)
+        };
+        let groups = request.groups.iter().map(|name| DeletedGroup {
+            group: name.clone(),
+            error: delete(name).err(),
+        });
+        DeleteGroupsResponse {
+            groups: groups.collect(),
+            ..DeleteGroupsResponse::default()
+        }
+    }
+
+    pub(crate) fn offset_delete(
+        &self,
+        request: &OffsetDeleteRequest,
+        context: &Context<'_>,
+    ) -> OffsetDeleteResponse {
+        let partitions = self.described(&request.group, context).and_then(|group| {
+            let topics: BTreeSet<String> = group
+                .members
+                .iter()
+                .flat_map(|it| decode_subscription(&it.subscription).unwrap_or_default())
+                .collect();
+            let mut unused = request.partitions.clone();
+            unused.retain(|it| !topics.contains(it.topic()));
+            self.delete_offsets(&request.group, &unused, context.stop)?;
+            let results = request.partitions.iter().map(|it| CommittedOffset {
+                topic_partition: it.clone(),
+                error: topics
+                    .contains(it.topic())
+                    .then_some(ErrorCode::GroupSubscribedToTopic),
+            });
+            Ok(results.collect())
+        });
+        OffsetDeleteResponse {
+            error: partitions.as_ref().err().copied(),
+            partitions: partitions.unwrap_or_default(),
+            ..OffsetDeleteResponse::default()
+        }
+    }
+
+    /// Describes a group that has members or offsets.
+    fn described(&self, name: &str, context: &Context<'_>) -> Result<DescribedGroup, ErrorCode> {
+        context.check()?;
+        let stored = self.stored_partitions(name)?;
+        match self.shared.read(|state| state.groups.get(name)?.describe()) {
+            Some(group) => Ok(group),
+            None if stored.is_empty() => Err(ErrorCode::GroupIdNotFound),
+            None => Ok(DescribedGroup {
+                state: "Empty".into(),
+                ..DescribedGroup::default()
+            }),
+        }
+    }
+}

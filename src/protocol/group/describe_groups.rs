@@ -1,0 +1,55 @@
+//! The DescribeGroups request.
+
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+
+use crate::error::ErrorCode;
+use crate::protocol::field::fields;
+use crate::protocol::request::{Request, Response};
+
+/// The state of an unknown group, and of a group with the protocol of KIP-848.
+pub(crate) const DEAD: &str = "Dead";
+
+fields! {
+    /// Requests the members of groups from their coordinator.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct DescribeGroupsRequest {
+        pub(crate) groups: Vec<String>,
+    }
+
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct DescribeGroupsResponse {
+        pub(crate) groups: Vec<DescribedGroup>,
+    }
+
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct DescribedGroup {
+        pub(crate) error: Option<ErrorCode>,
+        pub(crate) group: String,
+        pub(crate) state: String,
+        pub(crate) protocol_type: String,
+        pub(crate) protocol: String,
+        pub(crate) members: Vec<DescribedMember>,
+    }
+
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct DescribedMember {
+        pub(crate) member: String,
+        pub(crate) client_id: String,
+        pub(crate) host: String,
+        pub(crate) subscription: Bytes,
+        pub(crate) assignment: Bytes,
+    }
+}
+
+impl Request for DescribeGroupsRequest {
+    const API: &'static str = "DescribeGroups";
+    const KEY: i16 = 15;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    type Response = DescribeGroupsResponse;
+}
+
+impl Response for DescribeGroupsResponse {
+    type Request = DescribeGroupsRequest;
+}

@@ -1,0 +1,113 @@
+//! Formats snapshots in the text format of Prometheus.
+
+use crate::stats::{COUNTERS, PartitionStats, StatsSnapshot};
+
+/// The name, help text and value of a metric.
+pub(super) type Metric<T, V> = (&'static str, &'static str, fn(&T) -> V);
+
+const OF_CONNECTOR: [Metric<StatsSnapshot, f64>; 5] = [
+    (
+        "events_dropped_total",
+        "Events that the application did not read.",
+        |it| it.events_dropped as f64,
+    ),
+    (
+        "fetch_seconds_total",
+        "Time spent in fetch requests.",
+        |it| it.fetch_time.as_secs_f64(),
+    ),
+    (
+        "rebalance_seconds_total",
+        "Time spent in rebalances.",
+        |it| it.rebalance_time.as_secs_f64(),
+    ),
+    (
+        "consuming",
+        "1 while the member reads its partitions.",
+        |it| it.is_consuming.into(),
+    ),
+    ("owned_partitions", "Owned partitions.", |it| {
+        it.partitions.len() as f64
+    }),
+];
+
+const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 4] = [
+    ("consumed_offset", "Next offset to commit.", |it| {
+        it.consumed
+    }),
+    ("lag", "High watermark minus consumed offset.", |it| {
+        Some(it.high_watermark?.saturating_sub(it.consumed?).max(0))
+    }),
+    ("fetch_lag", "High watermark minus fetched offset.", |it| {
+        it.lag()?.try_into().ok()
+    }),
+    ("stopped", "1 while waiting for a seek or a skip.", |it| {
+        it.stopped_at.and(Some(1))
+    }),
+];
+
+/// Formats snapshots as Prometheus text. Each snapshot needs its own set of labels.
+///
+/// Use `group` as a label, but not the member id, which changes with each start. Label names must be valid in
+/// Prometheus, and differ from `topic` and `partition`. Unknown values have no sample.
+///
+/// ```
+/// # let stats = kafka_zk_consumer::StatsSnapshot::default();
+/// let text = kafka_zk_consumer::prometheus_text(&[(&[("group", "readers")], &stats)]);
+/// assert!(text.contains("kzc_messages_total{group=\"readers\"} 0\n"));
+/// ```
+pub fn prometheus_text(snapshots: &[(&[(&str, &str)], &StatsSnapshot)]) -> String {
+    let mut text = String::new();
+    for &(name, help, value) in COUNTERS {
+        let prefix = if name == "bytes" { "fetched_" } else { "" };
+        let samples = snapshots
+            .iter()
+            .map(|(labels, it)| sample(labels, value(it)));
+        text += &family(&format!("{prefix}{name}_total"), help.trim(), samples);
+    }
+    for (name, help, value) in OF_CONNECTOR {
+        text += &family(
+            name,
+            help,
+            snapshots
+                .iter()
+                .map(|(labels, it)| sample(labels, value(it))),
+        );
+    }
+    for (name, help, value) in OF_PARTITION {
+        let samples = snapshots.iter().flat_map(|(labels, snapshot)| {
+            snapshot.partitions.iter().filter_map(move |it| {
+                let number = it.topic_partition.partition().to_string();
+                let own = [
+                    ("topic", it.topic_partition.topic()),
+                    ("partition", &number),
+                ];
+                Some(sample(&[labels, &own[..]].concat(), value(it)?))
+            })
+        });
+        text += &family(name, help, samples);
+    }
+    text
+}
+
+fn family(name: &str, help: &str, samples: impl Iterator<Item = String>) -> String {
+    let kind = if name.ends_with("_total") {
+        "counter"
+    } else {
+        "gauge"
+    };
+    let mut text = format!("# HELP kzc_{name} {help}\n# TYPE kzc_{name} {kind}\n");
+    text.extend(samples.map(|sample| format!("kzc_{name}{sample}\n")));
+    text
+}
+
+fn sample(labels: &[(&str, &str)], value: impl std::fmt::Display) -> String {
+    let pairs = labels.iter().map(|(name, text)| {
+        let text = text
+            .replace('\\', "\\\\")
+            .replace('"', "\\\"")
+            .replace('\n', "\\n");
+        format!("{name}=\"{text}\"")
+    });
+    format!("{{{}}} {value}", Vec::from_iter(pairs).join(","))
+}
