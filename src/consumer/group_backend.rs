@@ -116,6 +116,7 @@ fn member(
         created: BTreeMap::new(),
         renewed: BTreeSet::new(),
         found: Vec::new(),
+        earlier: None,
     }
 }
 

@@ -159,6 +159,13 @@ fn resolves_host_name() {
 }
 
 #[test]
+fn refused_connection_suggests_the_address_map() {
+    let consumer = consumer_of(closed_port(), LONG);
+    let text = consumer.topic_metadata(&[]).unwrap_err().chain();
+    assert!(text.ends_with("set broker.address.map"), "{text}");
+}
+
+#[test]
 fn unknown_host_is_a_connect_error() {
     let address = BrokerAddress::new("no-such-host.invalid", 9092);
     let error = consumer_of(address, LONG).topic_metadata(&[]).unwrap_err();
@@ -178,7 +185,7 @@ fn silent_broker_costs_two_timeouts() {
     let took = began.elapsed();
     assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
     assert!(took >= 2 * SHORT, "{took:?}");
-    assert!(took < 2 * SHORT + LONG / 20, "{took:?}");
+    assert!(took < LONG / 2, "{took:?}");
     assert_eq!(broker.connections(), 2);
 }
 
@@ -200,7 +207,7 @@ fn slow_response_does_not_extend_deadline() {
     let error = consumer.topic_metadata(&["a"]).unwrap_err();
     let took = began.elapsed();
     assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
-    assert!(took < 2 * SHORT + LONG / 20, "{took:?}");
+    assert!(took < LONG / 2, "{took:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::support::{Relay, ZooKeeperShell, wait_until};
 use crate::test_zookeeper::{TestZooKeeper, scenarios};
 use crate::zk::CreateMode::{Ephemeral, Persistent};
 use crate::zk::tests::{
-    LIMIT, await_event, await_new_session, await_session, changed, connect, connect_to,
+    LIMIT, SOON, await_event, await_new_session, await_session, changed, connect, connect_to,
 };
 use crate::zk::{CreateOutcome, SessionEvent, ZkError, ZkEvent};
 
@@ -83,7 +83,7 @@ fn a_hanging_server_ends_the_session(mut server: Box<dyn TestZooKeeper>) {
     server.pause();
     let paused = Instant::now();
     await_session(&events, SessionEvent::Disconnected);
-    assert!(paused.elapsed() < Duration::from_secs(2));
+    assert!(paused.elapsed() < SOON);
     wait_until(LIMIT, "the session to be over by far", || {
         paused.elapsed() > Duration::from_secs(5)
     });

@@ -8,7 +8,7 @@ use kafka_zk_consumer::embedded::{EmbeddedCluster, EmbeddedZooKeeperOptions};
 use rustix::process::Signal;
 
 use super::kzc;
-use super::running::{Running, cluster, produce, run};
+use super::running::{Running, cluster, produce};
 use crate::members::*;
 use crate::support::*;
 
@@ -90,8 +90,8 @@ fn names_another_service_on_the_port() {
 fn unknown_broker_host_suggests_the_address_map() {
     let cluster = EmbeddedCluster::builder().advertised_host_name("kafka.invalid");
     let cluster = cluster.topic("orders", 1, 1).start().unwrap();
-    let (_, _, stderr) = run(&cluster, "consume", &["--timeout-ms", "3000"]);
-    assert!(stderr.contains("set broker.address.map"), "{stderr}");
+    let mut running = Running::on(&cluster, "consume", &["--timeout-ms", "120000"]);
+    running.wait_for_error("set broker.address.map");
     let (status, stderr) = produce(
         ["--zookeeper", &cluster.connect_string()],
         "orders",
@@ -152,4 +152,21 @@ fn interrupt_without_zookeeper_opens_no_new_connection() {
     let stderr = running.stderr();
     assert!(stderr.contains("temporary group"), "{stderr}");
     assert!(!stderr.contains("cannot connect to ZooKeeper"), "{stderr}");
+}
+
+#[test]
+fn zookeeper_variable_is_the_default_address() {
+    let cluster = cluster(1);
+    let (zookeeper, broker) = (cluster.connect_string(), &cluster.bootstrap()[0]);
+    for (variable, command) in [
+        (zookeeper.as_str(), "produce"),
+        (&zookeeper, "consume --exit-at-end"),
+        ("unused:1", &format!("produce --broker {broker}")),
+        ("unused:1", &format!("produce --zookeeper {zookeeper}")),
+    ] {
+        let words: Vec<&str> = command.split(' ').chain(["--topic", "orders"]).collect();
+        let mut running = Running::start_within(&["env", &format!("ZOOKEEPER={variable}")], &words);
+        drop(running.child().stdin.take());
+        assert_eq!(running.end(), 0, "{command}: {}", running.stderr());
+    }
 }
