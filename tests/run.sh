@@ -52,7 +52,7 @@ examples() {
 
 later_brokers() {
     real_brokers --ignored broker_groups:: every_broker:: mixed_filters:: mixed_groups:: mixed_round_robin:: \
-        producing:: upgrades::
+        operations:: producing:: upgrades::
 }
 
 # Runs tests on the versions that setup.sh has installed. Two at a time, because each runs several JVMs.

@@ -45,6 +45,7 @@ main() {
 }
 
 later_brokers() {
+    promtool
     # Kafka 0.10 and 0.11 need classes that Java 11 removed. ZooKeeper 3.4.14 of Kafka 2.3 cannot connect on Java 14
     # and later (ZOOKEEPER-3779).
     kafka_of_maven 0.10.2.2 kafka_2.11 \
@@ -89,6 +90,20 @@ debian_package() {
         quietly apt-get install -y --no-install-recommends "$@"
     fi
     echo "$1: installed"
+}
+
+# Unpacks only this program, because the package of Debian 12 would start a server.
+promtool() {
+    local package=prometheus folder
+    if [ ! -x "$components/promtool" ]; then
+        quietly apt-get update
+        [ -z "$(apt-cache search --names-only '^promtool$')" ] || package=promtool
+        folder=$(mktemp -d)
+        (cd "$folder" && quietly apt-get download "$package" && dpkg-deb --extract ./*.deb .)
+        mv "$folder/usr/bin/promtool" "$components/promtool"
+        rm -r "$folder"
+    fi
+    echo "promtool: $components/promtool"
 }
 
 # kafka_of_npm VERSION PACKAGE FOLDER (SHA256 JAR)...: installs the jars in FOLDER of an npm package.

@@ -25,6 +25,8 @@ mod scenarios;
 mod support;
 
 #[cfg(all(feature = "cli", feature = "embedded"))]
+mod admin;
+#[cfg(all(feature = "cli", feature = "embedded"))]
 mod broker_groups;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod brokers;

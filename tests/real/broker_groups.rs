@@ -1,7 +1,7 @@
 //! Groups that real brokers coordinate, also with Java's `KafkaConsumer`. Scenarios share a broker to save time.
 
 use crate::members::*;
-use crate::scenarios::{broker_groups, for_broker_groups, leaving_zookeeper};
+use crate::scenarios::{broker_groups, for_broker_groups, leaving_zookeeper, operations};
 use crate::support::*;
 
 mod on_4_4_0 {
@@ -61,6 +61,7 @@ mod on_2_8_2 {
     #[ignore = "for tests/run.sh --all-brokers"]
     fn members_of_1_1_1_migrate_from_zookeeper() {
         let cluster = KafkaVersion::V2_8_2.start(1);
+        leaving_zookeeper::stopped_group_migrates_and_rolls_back(&cluster);
         leaving_zookeeper::migrates_and_rolls_back(&cluster, |topic, properties| {
             let options = ConsoleConsumerOptions {
                 properties,
@@ -110,6 +111,7 @@ fn run_scenarios(cluster: &mut impl Coordinators) {
             $(broker_groups::$scenario(cluster);)*
         };
     }
+    operations::manages_a_group_without_zookeeper(cluster);
     for_broker_groups!(run);
 }
 
@@ -190,6 +192,11 @@ fn mix(
     assert!(!has_led(&mut java));
     leader.leave();
     wait_for_single_owners(&group, &java, &["java"]);
+    describe_java(
+        cluster,
+        &group,
+        properties.contains(&("group.protocol", "consumer")),
+    );
     let follower = join("a");
     change_members(&java);
 
@@ -208,6 +215,27 @@ fn mix(
     });
     follower.leave();
     has_led(&mut java)
+}
+
+/// Checks `kzc groups` for a group whose only member is Java's.
+fn describe_java(cluster: &impl Coordinators, group: &BrokerGroup, is_hidden: bool) {
+    let (kzc, name) = (Operator::of_brokers(&cluster.servers()), group.name);
+    let reset = format!("reset-offsets {name} --all-topics --to-earliest --execute");
+    if is_hidden {
+        let table = kzc.reports(&format!("describe {name}"), 0, "group.protocol=consumer");
+        assert_eq!(columns(&table, &[6]), ["-"; 4]);
+        kzc.reports(&reset, 1, "KafkaConsumer");
+        kzc.reports(&format!("delete {name} --execute"), 1, "(code 68)");
+    } else {
+        kzc.groups(&format!("check {name} --wait 120"));
+        assert_eq!(
+            kzc.groups(&format!("describe {name}"))
+                .matches(" console-consumer-")
+                .count(),
+            4
+        );
+        kzc.reports(&reset, 1, " on 127.0.0.1");
+    }
 }
 
 fn start_java(

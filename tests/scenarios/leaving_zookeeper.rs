@@ -38,6 +38,13 @@ pub(crate) fn migrates_and_rolls_back<Stop: FnOnce() -> Vec<String>>(
     let stop_old = start_old(group.name, &dual);
     group.wait_for_commits();
 
+    Operator::of(cluster).groups("check moving --wait 60");
+    let kzc = Operator::of_brokers(&cluster.servers());
+    assert_eq!(
+        columns(&kzc.groups("describe moving"), &[2]),
+        ["0", "1", "2", "3"]
+    );
+
     // Step 2
     let guarded = group
         .config("a")
@@ -59,6 +66,8 @@ pub(crate) fn migrates_and_rolls_back<Stop: FnOnce() -> Vec<String>>(
     let member = Member::of(connector, "a", joining.join().unwrap(), &group.journal);
     group.wait_for_commits();
 
+    kzc.groups("check moving --wait 60");
+
     // Step 4
     member.leave();
     let member = group.join("b");
@@ -78,6 +87,32 @@ pub(crate) fn migrates_and_rolls_back<Stop: FnOnce() -> Vec<String>>(
         .for_each(|numbers| numbers.sort_unstable());
     let once = written.iter().map(|end| (0..*end).collect());
     assert_eq!(seen, (0..).zip(once).collect());
+}
+
+/// Replaces step 1 by a copy of the offsets, and rolls back in the same way.
+pub(crate) fn stopped_group_migrates_and_rolls_back(cluster: &(impl Cluster + Coordinators)) {
+    let (group, kzc) = (BrokerGroup::start(cluster, "copied"), Operator::of(cluster));
+    let old = || {
+        group.join_with(
+            "old",
+            connect(
+                config(&cluster.connect_string(), group.name)
+                    .zookeeper_session_timeout(LIMIT / 4)
+                    .drain_timeout(LIMIT),
+            ),
+        )
+    };
+    let stop_and_copy = |member: Member, storage| {
+        group.journal.wait_for_flow(4);
+        member.leave();
+        kzc.groups(&format!(
+            "reset-offsets copied --all-topics --from-storage {storage} --execute"
+        ));
+    };
+    stop_and_copy(old(), "zookeeper");
+    stop_and_copy(group.join("new"), "kafka");
+    let member = old();
+    group.finish([member]).assert_without_repeats();
 }
 
 pub(crate) fn both_modes_at_once_lose_nothing(cluster: &(impl Cluster + Coordinators)) {

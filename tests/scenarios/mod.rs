@@ -26,6 +26,7 @@ pub(crate) mod consuming;
 pub(crate) mod killed_members;
 pub(crate) mod leader_change;
 pub(crate) mod leaving_zookeeper;
+pub(crate) mod operations;
 pub(crate) mod outages;
 pub(crate) mod positions;
 pub(crate) mod resuming;

@@ -26,6 +26,7 @@ fn live_group_migrates_from_zookeeper() {
     let cluster = kafka_4().start().unwrap();
     assert!(std::net::TcpStream::connect(cluster.connect_string()).is_err());
     cluster.zookeeper().refuse_connections(false).unwrap();
+    leaving_zookeeper::stopped_group_migrates_and_rolls_back(&cluster);
     leaving_zookeeper::migrates_and_rolls_back(&cluster, |topic, properties| {
         let config = config(&cluster.connect_string(), topic).drain_timeout(LIMIT);
         let old = InProcess::join(config.properties(properties.iter().copied()), topic, 1);

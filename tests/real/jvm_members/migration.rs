@@ -83,7 +83,10 @@ fn move_offsets_and_back(group: &mut Migration<'_>) {
     let quiet = usize::try_from(QUIET).unwrap();
     let is = group.in_kafka()[quiet];
     assert_eq!((group.in_zookeeper()[quiet], is), (10, 20));
-    group.shell.set(&node(QUIET), &is.to_string()).unwrap();
+    Operator::of(group.cluster).groups(&format!(
+        "reset-offsets {GROUP} --topic {TOPIC}:{QUIET} --from-storage kafka --force --execute"
+    ));
+    assert_eq!(group.in_zookeeper()[quiet], is);
     group.restart_all(Storage::ZooKeeper);
     group.check_commits_in(Storage::ZooKeeper);
 }
@@ -237,6 +240,7 @@ impl Migration<'_> {
             .collect();
         let threads: Vec<&str> = threads.iter().map(String::as_str).collect();
         wait_for_range(&self.shell, GROUP, TOPIC, PARTITIONS, &threads);
+        Operator::of(self.cluster).groups(&format!("check {GROUP} --wait 60"));
         let end = self.written();
         self.wait_until_stored(&end, what);
         self.changes.push(MigrationChange {

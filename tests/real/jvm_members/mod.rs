@@ -7,3 +7,4 @@ mod mixed_filters;
 mod mixed_groups;
 mod mixed_round_robin;
 pub(crate) mod offsets_in_kafka;
+mod operations;

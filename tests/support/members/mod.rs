@@ -8,6 +8,7 @@
 //!   process                members in other processes
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
 //!   broker_group           a group without ZooKeeper, and the clusters for it
+//!   operator               the commands of kzc that show and change groups
 //!   events                 waits for reports of a connector
 //! ```
 
@@ -20,6 +21,7 @@ mod events;
 mod journal;
 mod member;
 mod numbers;
+mod operator;
 mod owners;
 mod pair;
 mod process;
@@ -34,6 +36,7 @@ pub(crate) use events::*;
 pub(crate) use journal::*;
 pub(crate) use member::*;
 pub(crate) use numbers::*;
+pub(crate) use operator::*;
 pub(crate) use owners::*;
 pub(crate) use pair::*;
 pub(crate) use process::*;

@@ -99,6 +99,11 @@ impl Process {
     #[track_caller]
     pub(crate) fn stop(&mut self) {
         self.signal(Signal::TERM);
+        self.wait_for_success();
+    }
+
+    #[track_caller]
+    pub(crate) fn wait_for_success(&mut self) {
         let ended = wait_for(LIMIT, "a process to end", || {
             self.child.0.try_wait().unwrap()
         });

@@ -15,6 +15,13 @@ impl Components {
         format!("{}/*", folder.display())
     }
 
+    /// The program of Prometheus that checks metrics.
+    pub fn promtool() -> PathBuf {
+        let path = root().join("promtool");
+        assert_present(&path);
+        path
+    }
+
     /// Logger that Kafka from 1.0 on needs but does not depend on.
     pub fn logger() -> String {
         debian(&["slf4j-log4j12.jar", "log4j-1.2.jar"])

@@ -62,6 +62,21 @@ impl JavaCommand {
         self
     }
 
+    /// Serves JMX on a loopback port.
+    pub fn jmx(mut self, port: u16) -> Self {
+        let settings = [
+            &format!("port={port}"),
+            "host=127.0.0.1",
+            "authenticate=false",
+            "ssl=false",
+        ];
+        self.options
+            .extend(settings.map(|it| format!("-Dcom.sun.management.jmxremote.{it}")));
+        self.options
+            .push("-Djava.rmi.server.hostname=127.0.0.1".into());
+        self
+    }
+
     /// Sets the maximum heap, in the format of `-Xmx`. Default: 256m.
     pub fn heap(mut self, heap: &str) -> Self {
         heap.clone_into(&mut self.heap);

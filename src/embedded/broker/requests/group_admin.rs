@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::embedded::broker::requests::request_handler::{Context, RequestHandler};
+use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::CommittedOffset;
 use crate::protocol::group::consumer_protocol::decode_subscription;
@@ -19,7 +19,7 @@ impl RequestHandler {
     pub(crate) fn list_groups(
         &self,
         _: &ListGroupsRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> ListGroupsResponse {
         let mut names: BTreeSet<String> = self.groups_with_offsets();
         self.shared
@@ -44,7 +44,7 @@ impl RequestHandler {
     pub(crate) fn describe_groups(
         &self,
         request: &DescribeGroupsRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> DescribeGroupsResponse {
         let groups = request.groups.iter().map(|name| DescribedGroup {
             group: name.clone(),
@@ -64,7 +64,7 @@ impl RequestHandler {
     pub(crate) fn delete_groups(
         &self,
         request: &DeleteGroupsRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> DeleteGroupsResponse {
         let delete = |name: &str| {
             if !self.described(name, context)?.members.is_empty() {
@@ -85,7 +85,7 @@ impl RequestHandler {
     pub(crate) fn offset_delete(
         &self,
         request: &OffsetDeleteRequest,
-        context: &Context<'_>,
+        context: &RequestContext<'_>,
     ) -> OffsetDeleteResponse {
         let partitions = self.described(&request.group, context).and_then(|group| {
             let topics: BTreeSet<String> = group
@@ -112,7 +112,11 @@ impl RequestHandler {
     }
 
     /// Describes a group that has members or offsets.
-    fn described(&self, name: &str, context: &Context<'_>) -> Result<DescribedGroup, ErrorCode> {
+    fn described(
+        &self,
+        name: &str,
+        context: &RequestContext<'_>,
+    ) -> Result<DescribedGroup, ErrorCode> {
         context.check()?;
         let stored = self.stored_partitions(name)?;
         match self.shared.read(|state| state.groups.get(name)?.describe()) {

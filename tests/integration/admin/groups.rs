@@ -1,0 +1,172 @@
+//! Describing, resetting and deleting groups.
+
+use kafka_zk_consumer::embedded::BrokerVersion;
+use kafka_zk_consumer::{Error, GroupAdmin, ResetTarget};
+
+use crate::members::*;
+use crate::scenarios::operations;
+use crate::support::*;
+
+#[test]
+fn passes_the_scenarios_with_zookeeper() {
+    let cluster = BrokerVersion::V0_8_2.start_with(1, &[("auto.create.topics.enable", "true")]);
+    operations::reads_and_dry_runs_change_nothing(&cluster);
+    operations::offsets_never_pass_the_log_end(&cluster, 100);
+    operations::deletion_keeps_a_joining_member(&cluster, 20);
+}
+
+#[test]
+fn manages_a_group_without_zookeeper() {
+    operations::manages_a_group_without_zookeeper(&BrokerVersion::V4_4.start(2));
+}
+
+#[test]
+fn unknown_values_are_dashes() {
+    let cluster = quick_cluster().brokers(2).start().unwrap();
+    cluster
+        .create_assigned_topic(TOPIC, &[vec![0], vec![1]])
+        .unwrap();
+    produce(&cluster, TOPIC, 2, 0, 9);
+    let (kzc, shell) = (Operator::of(&cluster), cluster.shell());
+    kzc.import("readers", "orders,0,4\norders,1,5");
+    shell.put("/consumers/readers/offsets/gone/0", "7").unwrap();
+    shell.put("/consumers/empty/ids", "").unwrap();
+    cluster.stop(1).unwrap();
+    let rows = [
+        "empty - - - - - -",
+        "readers gone 0 7 - - -",
+        "readers orders 0 4 9 5 -",
+        "readers orders 1 5 - - -",
+    ];
+    assert_eq!(
+        columns(&kzc.groups("describe"), &[0, 1, 2, 3, 4, 5, 6]),
+        rows
+    );
+    assert_eq!(
+        columns(&kzc.groups("list"), &[0, 1, 2, 3, 4]),
+        ["empty 0 0 0 -", "readers 0 3 3 5"]
+    );
+    let json = kzc.groups("describe --group readers --topic orders:0 --json");
+    let row: serde_json::Value = serde_json::from_str(&json).unwrap();
+    assert!(
+        row["lag"] == 5
+            && row["kafka_offset"].is_null()
+            && row["last_commit"].as_i64() > Some(1 << 40),
+        "{row}"
+    );
+    assert!(
+        kzc.reports("check readers", 3, "3 of 3")
+            .contains("no-leader")
+    );
+    kzc.run(
+        "groups reset-offsets readers --all-topics --to-latest --execute",
+        "",
+        1,
+    );
+    assert_eq!(
+        kzc.reports(
+            "describe raeders",
+            1,
+            "did you mean readers?\nKafkaConsumer"
+        ),
+        ""
+    );
+    cluster.stop(0).unwrap();
+    assert_eq!(kzc.offsets("readers"), ["7", "4", "5"]);
+}
+
+#[test]
+fn offsets_outside_the_log_get_notes() {
+    let cluster = cluster_with_orders(2, 60);
+    let kzc = Operator::of(&cluster);
+    kzc.import("g", "orders,1,10");
+    cluster
+        .shell()
+        .put(&offset_path("g", TOPIC, 0), "100")
+        .unwrap();
+    cluster.set_log_start(TOPIC, 1, 50).unwrap();
+    let table = kzc.reports("describe g", 0, "offset 100 is after the log end 60");
+    assert_eq!(columns(&table, &[5]), ["0", "50"]);
+    kzc.reports(
+        "describe g",
+        0,
+        "40 messages from offset 10 no longer exist",
+    );
+    kzc.reports(
+        "reset-offsets g --all-topics --shift-by -5 --execute",
+        0,
+        "95 is outside the log",
+    );
+    assert_eq!(kzc.offsets("g"), ["60", "50"]);
+}
+
+#[test]
+fn invalid_arguments_and_files_write_nothing() {
+    let cluster = cluster_with_orders(1, 9);
+    let (kzc, shell) = (Operator::of(&cluster), cluster.shell());
+    kzc.import("g", "orders,0,4");
+    let before = znodes(&shell, "/consumers");
+    let two_groups = "/consumers/a/offsets/orders/0:1\n/consumers/b/offsets/orders/0:1";
+    for (words, file, part) in [
+        ("g --to-latest", "", "--all-topics"),
+        ("g --all-topics", "", "--to-earliest"),
+        ("--all-topics --to-latest", "", "GROUP"),
+        ("g --all-topics --to-latest --shift-by 1", "", "--shift-by"),
+        ("g --all-topics --topic orders --to-latest", "", "--topic"),
+        ("g --topic orders:x --to-latest", "", "--topic"),
+        ("g --topic orders:0,7 --to-latest", "", "orders/7"),
+        ("g --all-topics --to-offset -1", "", "--to-offset"),
+        ("g --all-topics --to-datetime noon", "", "--to-datetime"),
+        ("g --all-topics --by-duration 6", "", "--by-duration"),
+        ("g --all-topics --from-storage disk", "", "--from-storage"),
+        ("g --from-file /missing", "", "/missing"),
+        ("g --from-file -", "\n", "no offsets"),
+        ("g --from-file -", "orders,0,1\norders 0", "line 2"),
+        ("g --from-file -", "orders,0,1\n\norders,0,2", "line 3"),
+        ("g --from-file -", two_groups, "line 2"),
+        ("--from-file -", "orders,0,1", "line 1"),
+    ] {
+        let (stdout, stderr) = kzc.run(&format!("groups reset-offsets {words} --execute"), file, 2);
+        assert!(
+            stdout.is_empty() && stderr.contains(part),
+            "{words}: {stderr}"
+        );
+    }
+    kzc.reports("delete --execute", 2, "GROUP");
+    kzc.reports("delete g/offsets --execute", 2, "g/offsets");
+    assert_eq!(znodes(&shell, "/consumers"), before);
+}
+
+#[test]
+fn member_that_joins_after_the_plan_stops_all_changes() {
+    let cluster = cluster_with_orders(1, 9);
+    let kzc = Operator::of(&cluster);
+    kzc.import("a g", "orders,0,9");
+    let settings = || member_config(&cluster.connect_string(), "web", LIMIT / 4);
+    let admin = GroupAdmin::connect(&settings().build().unwrap()).unwrap();
+    let plan = admin
+        .plan_reset("g", &[], &ResetTarget::Earliest, false)
+        .unwrap();
+    let connector = connect(settings());
+    let _stream = connector
+        .create_message_stream(kafka_zk_consumer::TopicFilter::whitelist("ord.*").unwrap())
+        .unwrap();
+    assert!(matches!(
+        admin.reset(&plan),
+        Err(Error::GroupRunning { .. })
+    ));
+    kzc.reports("delete a g --execute", 1, "g_web");
+    assert_eq!(kzc.offsets("a g"), ["9", "9"]);
+}
+
+#[test]
+fn persistent_member_is_reported_and_deleted() {
+    let cluster = cluster_with_orders(1, 0);
+    let (kzc, shell) = (Operator::of(&cluster), cluster.shell());
+    shell.put("/consumers/g/ids/g_copy", "{}").unwrap();
+    shell.put(&owner_path(0), "g_copy-0").unwrap();
+    let table = kzc.reports("check g", 3, "ids/g_copy is a persistent znode");
+    assert_eq!(columns(&table, &[3, 6]), ["STOP owner-not-live"]);
+    kzc.groups("delete g --execute");
+    assert!(!shell.exists("/consumers/g"));
+}
