@@ -31,7 +31,7 @@ pub enum PartitionStatus {
     Stop,
     /// It had lag during the whole window, and its offset has not moved.
     Stall,
-    /// None of the last three commits has lowered its lag.
+    /// It is more than one commit late, and three commits have not lowered its lag.
     Warn,
     /// No other status is certain yet.
     Unknown,
@@ -160,15 +160,24 @@ impl History {
                 PartitionStatus::Stall,
                 Some(format!("no-progress-for-{}s", window.as_secs())),
             )
-        } else if self.commits.len() > SLOW_COMMITS
-            && self.commits.iter().rev().is_sorted_by_key(|(_, lag)| lag)
-        {
+        } else if self.is_slow() {
             (PartitionStatus::Warn, Some("lag-not-falling".into()))
         } else if self.commits.is_empty() {
             (PartitionStatus::Unknown, None)
         } else {
             (PartitionStatus::Ok, None)
         }
+    }
+
+    fn is_slow(&self) -> bool {
+        // The lag of a fast member varies with the time between commit and sample, so a rise alone proves nothing.
+        let previous_end = self
+            .commits
+            .get(1)
+            .map(|((_, offset), lag)| offset.saturating_add(*lag));
+        self.offset < previous_end
+            && self.commits.len() > SLOW_COMMITS
+            && self.commits.iter().rev().is_sorted_by_key(|(_, lag)| lag)
     }
 
     fn read_rate(&self, window: Duration, now: Instant) -> Option<f64> {
@@ -232,6 +241,12 @@ mod tests {
             (5, 9, 18),
         ];
         assert_eq!(statuses("a-0", &samples), "- OK OK OK WARN OK");
+    }
+
+    #[test]
+    fn member_that_reaches_each_previous_end_is_ok() {
+        let samples = [0, 1, 2, 3, 4].map(|it: i64| (it.unsigned_abs(), it * 100, it * 101 + 1));
+        assert_eq!(statuses("a-0", &samples), "- OK OK OK OK");
     }
 
     #[test]

@@ -95,7 +95,7 @@ fn top_reports_members_and_owners_within_two_refreshes() {
     let mut written = 0;
     let mut assert_reported = |threads: &[&str], events: [&str; 2]| {
         wait_for_range(&shell, GROUP, TOPIC, 2, threads);
-        // A new partition row marks a refresh, whatever the delay of the pipe.
+        // A new partition row marks a refresh, even if the pipe is slow.
         for _ in 0..2 {
             shell
                 .put(&offset_path(GROUP, TOPIC, 9 + written), "0")
