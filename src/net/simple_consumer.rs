@@ -73,7 +73,8 @@ impl SimpleConsumerOptions {
             socket_timeout: config.socket_timeout(),
             client_id: config.client_id().to_owned(),
             address_map: config.broker_address_map().clone(),
-            ..Self::default()
+            receive_buffer_bytes: 0,
+            broker_version: ProtocolVersion::Probe,
         }
     }
 

@@ -223,9 +223,12 @@ impl Comparison {
         );
         self.kzc.import("left right", "dry,0,1");
         for group in ["left", "right"] {
-            self.shell
-                .put(&format!("/consumers/{group}/owners/dry"), "")
-                .unwrap();
+            // Kafka's tool needs the nodes that members leave.
+            for node in ["ids", "owners/dry", "owners/orders"] {
+                self.shell
+                    .put(&format!("/consumers/{group}/{node}"), "")
+                    .unwrap();
+            }
         }
         let delete = |topic| {
             self.tool(&format!("{GROUP_COMMAND} --delete --group left {topic}"));

@@ -84,8 +84,8 @@ pub(crate) struct ClusterOptions {
     /// ZooKeeper servers [env: ZOOKEEPER]
     #[arg(long, value_name = "HOST:PORT,...")]
     zookeeper: Option<String>,
-    /// Brokers, for groups without ZooKeeper
-    #[arg(long, value_name = "HOST:PORT,...", conflicts_with = "zookeeper")]
+    /// HOST:PORT,... of brokers, for groups without ZooKeeper
+    #[arg(long, value_name = "BROKERS", conflicts_with = "zookeeper")]
     bootstrap_server: Option<String>,
     /// Java properties file of a consumer
     #[arg(long, value_name = "FILE")]
