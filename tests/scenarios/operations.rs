@@ -8,6 +8,9 @@ use kafka_zk_consumer::{Error, GroupAdmin};
 use crate::members::*;
 use crate::support::*;
 
+/// Threads that share repeated steps, because each step mostly waits for ZooKeeper.
+const THREADS: u64 = 10;
+
 /// Needs a cluster without the offsets topic, which it creates at the end.
 pub(crate) fn reads_and_dry_runs_change_nothing(cluster: &impl Cluster) {
     let (kzc, shell) = (Operator::of(cluster), cluster.shell());
@@ -53,21 +56,21 @@ pub(crate) fn reads_and_dry_runs_change_nothing(cluster: &impl Cluster) {
     assert!(!kzc.run("topics", "", 0).0.contains("__consumer_offsets"));
 }
 
-pub(crate) fn offsets_never_pass_the_log_end(cluster: &impl Cluster, samples: usize) {
+pub(crate) fn offsets_never_pass_the_log_end(cluster: &impl Cluster, samples: u64) {
     cluster.create_topic("busy", 1, 1);
     let producer = NumberedProducer::start(cluster, "busy", 1, Duration::from_millis(1));
     let settings = || config(&cluster.connect_string(), "busy");
-    let member = InProcess::join(settings().set("auto.commit.interval.ms", "1"), "busy", 1);
+    let member = InProcess::join(settings().set("auto.commit.interval.ms", "5"), "busy", 1);
     let admin = GroupAdmin::connect(&settings().build().unwrap()).unwrap();
     let sample = || {
         let (_, partition) = admin.describe("busy").ok()?.partitions.pop_first()?;
         partition.offset().zip(partition.log_end)
     };
     let first = wait_for(LIMIT, "a commit", sample);
-    for _ in 0..samples {
+    in_parallel(samples, |_| {
         let (offset, end) = wait_for(LIMIT, "a description", sample);
         assert!(offset <= end, "{offset} is after {end}");
-    }
+    });
     wait_until(LIMIT, "progress", || {
         sample().is_some_and(|it| it.0 > first.0)
     });
@@ -78,36 +81,32 @@ pub(crate) fn offsets_never_pass_the_log_end(cluster: &impl Cluster, samples: us
 pub(crate) fn deletion_keeps_a_joining_member(cluster: &impl Cluster, runs: u64) {
     cluster.create_topic("race", 1, 1);
     produce(cluster, "race", 1, 0, 1);
-    let settings = || {
-        config(&cluster.connect_string(), "race")
+    let zookeeper = cluster.connect_string();
+    let settings = |group: &str| {
+        config(&zookeeper, group)
             .consumer_id("a")
             .auto_commit_enable(false)
-            .zookeeper_session_timeout(Duration::from_secs(30))
+            .zookeeper_session_timeout(LIMIT / 4)
     };
-    let (admin, shell) = (
-        GroupAdmin::connect(&settings().build().unwrap()).unwrap(),
-        cluster.shell(),
-    );
-    for run in 0..runs {
-        shell.put(&offset_path("race", "race", 0), "0").unwrap();
-        wait_until(LIMIT, "an empty group", || {
-            !shell.exists("/consumers/race/ids/race_a")
-        });
-        let connector = connect(settings());
+    let admin = GroupAdmin::connect(&settings("admin").build().unwrap()).unwrap();
+    in_parallel(runs, |run| {
+        let (group, shell) = (format!("race{run}"), ZooKeeperShell::connect(&zookeeper));
+        shell.put(&offset_path(&group, "race", 0), "0").unwrap();
+        let connector = connect(settings(&group));
         let mut stream = thread::scope(|scope| {
-            scope.spawn(|| match admin.delete("race", None) {
+            scope.spawn(|| match admin.delete(&group, None) {
                 Ok(()) | Err(Error::GroupRunning { .. }) => {}
                 Err(error) => panic!("{error:?}"),
             });
-            thread::sleep(Duration::from_micros(run * 6000 / runs));
+            thread::sleep(Duration::from_micros(run * 50_000 / runs));
             only_stream(&connector, "race")
         });
-        assert!(shell.exists("/consumers/race/ids/race_a"));
+        assert!(shell.exists(&format!("/consumers/{group}/ids/{group}_a")));
         assert_eq!(take(&mut stream, 1), ["0/0"]);
         assert_eq!(connector.stats().nodes_lost, 0);
         drop(stream);
         connector.shutdown();
-    }
+    });
 }
 
 pub(crate) fn manages_a_group_without_zookeeper(cluster: &impl Coordinators) {
@@ -156,4 +155,17 @@ pub(crate) fn manages_a_group_without_zookeeper(cluster: &impl Coordinators) {
         "{names}"
     );
     kzc.reports("describe managed", 1, "does not exist");
+}
+
+fn in_parallel(count: u64, step: impl Fn(u64) + Sync) {
+    thread::scope(|scope| {
+        for thread in 0..THREADS {
+            let step = &step;
+            scope.spawn(move || {
+                (0..count)
+                    .filter(|it| it % THREADS == thread)
+                    .for_each(step)
+            });
+        }
+    });
 }
