@@ -31,7 +31,6 @@ awk '
     exit 1
 }
 
-cargo build --quiet --bin kzc
 PATH="${CARGO_TARGET_DIR:-$PWD/target}/debug:$PATH" KZC_SCRIPT="$work/examples.sh" \
     cargo test --quiet --features real-brokers --test real -- \
     --ignored --exact --nocapture readme::every_marked_example_succeeds

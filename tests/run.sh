@@ -31,8 +31,8 @@ main() {
         step cargo test
         return
     fi
-    step cargo test --features real-brokers --lib --bins
     # More threads than processors, because most tests wait most of the time.
+    step cargo test --features real-brokers --lib --bins -- --test-threads=4
     step cargo test --features real-brokers --test integration -- --test-threads=4
     step cargo test --features real-brokers --doc
     step tests/readme.sh
@@ -47,14 +47,14 @@ without_security() {
     ! grep -E '^(aws-lc|rcgen|rsasl|rustls|zeroize)' <<<"$crates"
 }
 
-# Each example must print the values "order 1" to "order 20" once.
+# Each example must print the values "order 1" to "order 20" once. The features of the tests save a build.
 examples() {
     local file name
-    cargo build --quiet --examples
+    cargo build --quiet --features real-brokers --examples
     for file in docs/examples/*.rs; do
         name=$(basename "$file" .rs)
         echo "$name"
-        cargo run --quiet --example "$name" | grep -o "order [0-9]*" | sort -V | diff - <(seq -f "order %g" 20)
+        cargo run --quiet --features real-brokers --example "$name" | grep -o "order [0-9]*" | sort -V | diff - <(seq -f "order %g" 20)
     done
 }
 
