@@ -58,6 +58,11 @@ impl Brokers {
         }
     }
 
+    /// Fails if every broker rejects the TLS handshake or the login.
+    pub(super) fn check_security(&self) -> Result<(), Error> {
+        self.metadata.check_security(&self.stopper.signal())
+    }
+
     /// Requests all topics, because a request by name can create one.
     pub(super) fn topology(&self) -> Result<Topology, Error> {
         let stop = self.stopper.signal();

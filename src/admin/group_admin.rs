@@ -62,8 +62,10 @@ impl GroupAdmin {
             events: event_channel().0,
         };
         let directory = Arc::new(ZooKeeperDirectory::new(context, Arc::clone(&zk)));
+        let brokers = Brokers::new(shared, directory);
+        brokers.check_security()?;
         Ok(Self {
-            brokers: Brokers::new(shared, directory),
+            brokers,
             zookeeper: Some(ZooKeeperGroups {
                 zk,
                 exclude_internal: config.exclude_internal_topics(),

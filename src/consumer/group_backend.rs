@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use crossbeam_channel::Receiver;
 
-use crate::config::{
-    ConsumerConfig, GroupCoordination, PartitionAssignmentStrategy, SecurityProtocol,
-};
+use crate::config::{ConsumerConfig, GroupCoordination, PartitionAssignmentStrategy};
 use crate::consumer::connector_parts::ConnectorParts;
 use crate::context::Context;
 use crate::coordination::{
@@ -72,9 +70,7 @@ impl GroupBackend {
         let (zk, events) = ZkClient::connect(ZkConfig::of(&context.config))?;
         let directory = ZooKeeperDirectory::new(context.clone(), Arc::clone(&zk));
         let metadata = metadata(&context, Arc::new(directory));
-        if context.config.security_protocol() != SecurityProtocol::Plaintext {
-            metadata.check_security(&zk.cancel_signal())?;
-        }
+        metadata.check_security(&zk.cancel_signal())?;
         let store = built_in_store(&context, &zk);
         let parts = ConnectorParts::new(context, zk.clone(), store, metadata);
         Ok((Self::ZooKeeper(zk, events), parts))

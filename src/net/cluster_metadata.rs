@@ -9,7 +9,7 @@ use crossbeam_channel::select;
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
-use crate::config::{BrokerAddressMap, ConsumerConfig};
+use crate::config::{BrokerAddressMap, ConsumerConfig, SecurityProtocol};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::broker_order::BrokerOrder;
@@ -147,6 +147,9 @@ impl ClusterMetadata {
 
     /// Fails if every broker rejects the TLS handshake or the login. Leaves other failures to later requests.
     pub(crate) fn check_security(&self, stop: &StopSignal) -> Result<(), Error> {
+        if self.options.security.protocol() == SecurityProtocol::Plaintext {
+            return Ok(());
+        }
         let timeout = FIRST_TIMEOUT.min(self.options.socket_timeout);
         let mut result = Ok(());
         for broker in self.directory.brokers(stop)?.brokers {

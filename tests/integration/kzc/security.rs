@@ -9,7 +9,7 @@ use tempfile::NamedTempFile;
 
 use super::kzc;
 use super::running::Running;
-use crate::support::security_fixture;
+use crate::support::{ZooKeeperShell, security_fixture};
 
 const CONSUME: [&str; 3] = ["consume", "--from-beginning", "--exit-at-end"];
 
@@ -25,6 +25,58 @@ fn commands_connect_with_the_file_of_dev_cluster() {
         assert!(stdout == line && !stderr.contains("chmod"), "{stderr}");
         let (status, _, stderr) = run(&file, &["perf"], "");
         assert_eq!(status, 0, "{stderr}");
+    }
+}
+
+#[test]
+fn operator_commands_log_in_and_protect_new_znodes() {
+    for version in ["2.3", "4.4"] {
+        let (_cluster, file) =
+            dev_cluster(&["--kafka-version", version], "zookeeper.digest.auth=bob:b");
+        let config = ["--config", file.path().to_str().unwrap()];
+        let words = |line: &'static str| line.split(' ').chain(config).collect::<Vec<_>>();
+        let offsets = "/consumers/g/offsets/t/0:11\n/consumers/h/offsets/t/0:11\n";
+        let assert_rejected = |line| {
+            let (status, _, stderr) = kzc(
+                &[words(line), vec!["--property", "sasl.password=x"]].concat(),
+                offsets,
+            );
+            assert_eq!(status, 1, "{line}: {stderr}");
+            assert!(stderr.contains("kzc: cannot log in"), "{line}: {stderr}");
+        };
+        assert_eq!(run(&file, &["produce"], &"x\n".repeat(77)).0, 0);
+        for (line, expected_status, expected) in [
+            ("topics", 0, "77"),
+            ("groups reset-offsets --from-file - --execute", 0, "11"),
+            ("groups list", 0, "66"),
+            ("groups describe g", 0, "66"),
+            ("groups export-offsets g", 0, "11"),
+            ("groups check g", 3, ""),
+            ("groups delete h --execute", 0, ""),
+        ] {
+            assert_rejected(line);
+            let (status, stdout, stderr) = kzc(&words(line), offsets);
+            assert_eq!(status, expected_status, "{line}: {stderr}");
+            assert!(stdout.contains(expected), "{line}: {stdout}");
+        }
+        assert_rejected("top g");
+        let mut top = Running::start(&words("top g"));
+        assert!(
+            top.lines()
+                .take(20)
+                .any(|it| it.unwrap().contains("lag 66"))
+        );
+
+        let builder = ConsumerConfig::builder().load(&file).unwrap();
+        if let Some(zookeeper) = builder
+            .get("zookeeper.connect")
+            .map(ZooKeeperShell::connect)
+        {
+            for node in ["offsets", "offsets/t", "offsets/t/0"] {
+                let acl = zookeeper.acl(&format!("/consumers/g/{node}")).unwrap();
+                assert_eq!(acl, ["auth::31", "world:anyone:1"], "{node}");
+            }
+        }
     }
 }
 
