@@ -38,13 +38,24 @@ impl BootstrapDirectory {
             .into_iter()
             .flat_map(|timeout| servers.iter().map(move |server| (server, timeout)));
         let mut listed = Ok(Vec::new());
+        let mut rejecting = Vec::new();
         for (server, timeout) in attempts {
-            listed = request_brokers(server, timeout, config);
-            if !listed
-                .as_ref()
-                .is_err_and(|error| error.is_retriable() || error.is_rejection())
-            {
-                break;
+            // A second login with a wrong password could lock the account.
+            if rejecting.contains(&server) {
+                continue;
+            }
+            match request_brokers(server, timeout, config) {
+                Err(error) if error.is_rejection() => {
+                    rejecting.push(server);
+                    listed = Err(error);
+                }
+                // An unreachable server must not hide a rejection.
+                Err(error) if error.is_retriable() && !rejecting.is_empty() => {}
+                Err(error) if error.is_retriable() => listed = Err(error),
+                result => {
+                    listed = result;
+                    break;
+                }
             }
         }
         let listed = Mutex::new(listed?);

@@ -115,6 +115,16 @@ fn connecting_fails_only_if_every_broker_rejects_the_login() {
 }
 
 #[test]
+fn an_unreachable_server_does_not_hide_a_wrong_password() {
+    let cluster = start(secure(V4_4, SaslPlaintext));
+    let config = member(&cluster, V4_4)
+        .bootstrap_servers(format!("{},127.0.0.1:1", cluster.bootstrap()[0]))
+        .set("sasl.password", "wrong");
+    let error = ConsumerConnector::connect(config.build().unwrap()).unwrap_err();
+    assert!(matches!(error, Error::Authentication { .. }), "{error:?}");
+}
+
+#[test]
 fn a_wrong_password_causes_at_most_8_logins_in_30_s() {
     let cluster = start(secure(V2_3, SaslPlaintext));
     let (connector, reader) = join(member(&cluster, V2_3), &[TOPIC]);
