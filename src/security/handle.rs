@@ -84,7 +84,14 @@ impl Security {
         }
         *reloaded = Some(Instant::now());
         drop(reloaded);
+        let had_login = self.credentials().zookeeper.login.is_some();
         match Credentials::load(self.0.protocol, &self.0.properties) {
+            // A half-written JAAS file must not make the client anonymous, and its new nodes unprotected.
+            Ok(credentials) if had_login && credentials.zookeeper.login.is_none() => {
+                log::warn!(
+                    "keeping the previous credentials: the JAAS file has no login for ZooKeeper"
+                );
+            }
             Ok(credentials) => *self.0.credentials.lock() = Arc::new(credentials),
             Err(error) => log::warn!("keeping the previous credentials: {error}"),
         }

@@ -9,8 +9,8 @@ use super::credentials::Credentials;
 use super::key_store::{Identity, KeyStore};
 use super::properties::Properties;
 use super::scram::{ScramClient, ScramHash};
-use super::{Login, Mechanism, Secret, keys};
-use crate::config::ConsumerConfig;
+use super::{Login, Mechanism, Secret, Security, keys};
+use crate::config::{ConsumerConfig, SecurityProtocol};
 use crate::support::security_fixture;
 
 const TLS: &str = "security.protocol=SSL|ssl.truststore.location=@test-ca.pem";
@@ -257,6 +257,25 @@ fn invalid_jaas_lines_name_the_cause() {
     ] {
         assert_errors(SASL, &[&format!("sasl.jaas.config={row}")]);
     }
+}
+
+#[test]
+fn reloading_an_empty_jaas_file_keeps_the_zookeeper_login() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(
+        &file,
+        "Client { DigestLoginModule required username=a password=b; };",
+    )
+    .unwrap();
+    let properties = pairs("sasl.mechanism=PLAIN|sasl.username=a|sasl.password=b")
+        .chain([(keys::JAAS_FILE.into(), file.path().display().to_string())]);
+    let security = Security::new(SecurityProtocol::SaslPlaintext, &properties.collect()).unwrap();
+    fs::write(&file, "").unwrap();
+    security.reload();
+    assert_eq!(
+        security.credentials().zookeeper.identity().unwrap(),
+        "sasl:a"
+    );
 }
 
 /// The example of RFC 7677, and the same login with SHA-512.
