@@ -102,7 +102,7 @@ impl ConsumerConfigBuilder {
             .cloned()
             .collect();
         for key in &keys {
-            let nearest = nearest_key::find(key, known());
+            let nearest = nearest_key::equivalent(key).or_else(|| nearest_key::find(key, known()));
             if security_keys::affects_security(key)
                 || nearest.is_some_and(security_keys::affects_security)
             {

@@ -72,6 +72,7 @@ const IGNORED: &[&str] = &[
 ];
 
 const PREFIXES: &[&str] = &[
+    "javax.net.ssl.",
     "sasl.",
     "security.",
     "ssl.",

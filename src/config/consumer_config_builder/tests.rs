@@ -375,6 +375,8 @@ fn misspelled_security_keys_are_errors() {
         ("security.protocl", "mean security.protocol?"),
         ("securty.protocol", "mean security.protocol?"),
         ("ssl.truststore.locaton", "mean ssl.truststore.location?"),
+        ("zookeeper.client.secure", "zookeeper.ssl.client.enable?"),
+        ("javax.net.ssl.trustStore", "mean ssl.truststore.location?"),
         ("zookeeper.sasl.x", "security key"),
     ] {
         refused(&[(key, "SSL")], key, &[hint]);
