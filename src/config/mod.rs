@@ -30,7 +30,10 @@ pub(crate) use connect_string::ConnectString;
 pub(crate) use nearest_key::find as nearest;
 pub(crate) use value::invalid;
 #[cfg(feature = "security")]
-pub(crate) use {key_table::trimmed, property_file::read_bounded};
+pub(crate) use {
+    key_table::trimmed,
+    property_file::{mode_warning, read_bounded},
+};
 
 pub use broker_address_map::BrokerAddressMap;
 pub use choices::{

@@ -25,18 +25,24 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Error> {
     };
     let bytes = read_bounded(path).map_err(|error| failed(None, error.to_string()))?;
     let properties = parse(&decode(bytes)).map_err(|(line, reason)| failed(Some(line), reason))?;
-    #[cfg(unix)]
     if properties
         .iter()
         .any(|(key, _)| crate::security::keys::is_secret(key))
-        && path.metadata().is_ok_and(|file| file.mode() & 0o077 != 0)
+        && let Some(warning) = mode_warning(path)
     {
-        log::warn!(
-            "other users can access the secrets in {}; run chmod 600 on it",
-            path.display()
-        );
+        log::warn!("{warning}");
     }
     Ok(properties)
+}
+
+/// Returns a warning if other users can access a file with secrets.
+pub(crate) fn mode_warning(path: &Path) -> Option<String> {
+    #[cfg(unix)]
+    let is_shared = path.metadata().is_ok_and(|file| file.mode() & 0o077 != 0);
+    #[cfg(not(unix))]
+    let is_shared = false;
+    let path = path.display();
+    is_shared.then(|| format!("other users can access the secrets in {path}; run chmod 600 on it"))
 }
 
 /// Reads a file up to the limit, because devices can be endless.

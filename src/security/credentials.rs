@@ -1,6 +1,6 @@
 //! The checked security settings, with the contents of their files.
 
-use crate::config::{SecurityProtocol, invalid};
+use crate::config::{SecurityProtocol, invalid, mode_warning};
 use crate::error::Error;
 use crate::security::keys::{JAAS_FILE, is_ignored};
 use crate::security::login::{Login, Mechanism};
@@ -51,6 +51,14 @@ impl Credentials {
     pub(super) fn warnings(&self, properties: &Properties, has_zookeeper: bool) -> Vec<String> {
         let tls = self.tls.iter().chain(&self.zookeeper.tls);
         let mut warnings: Vec<String> = tls.flat_map(|tls| tls.warnings.clone()).collect();
+        warnings.extend(
+            properties
+                .get(JAAS_FILE)
+                .and_then(|path| mode_warning(path.as_ref())),
+        );
+        if self.zookeeper.digest.is_some() && self.zookeeper.tls.is_none() {
+            warnings.push("zookeeper.digest.auth is sent unencrypted; set zookeeper.ssl.client.enable to true".into());
+        }
         let ignored: Vec<&str> = properties.keys().filter(|key| is_ignored(key)).collect();
         if !ignored.is_empty() {
             warnings.push(format!(

@@ -93,6 +93,7 @@ fn risky_and_ignored_settings_cause_one_warning() {
             "not verified",
         ),
         (SASL, "sasl.username=a|sasl.password=b", "unencrypted"),
+        ("", "zookeeper.digest.auth=a:b", "unencrypted"),
     ] {
         let text = format!("{base}|{more}");
         let properties = Properties::select(&pairs(&text).collect()).unwrap();
@@ -101,6 +102,26 @@ fn risky_and_ignored_settings_cause_one_warning() {
             matches!(&warnings[..], [warning] if warning.contains(expected)),
             "{warnings:?}"
         );
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn secrets_in_a_file_that_others_can_read_cause_a_warning() {
+    use std::os::unix::fs::PermissionsExt;
+    for (key, fixture) in [
+        (keys::JAAS_FILE, "consumer.jaas"),
+        ("ssl.keystore.location", "test-client.pem"),
+    ] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::copy(security_fixture(fixture), &file).unwrap();
+        let all = pairs(TLS).chain([(key.into(), file.path().display().to_string())]);
+        let properties = Properties::select(&all.collect()).unwrap();
+        for (mode, expected) in [(0o600, 0), (0o644, 1)] {
+            fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
+            let credentials = Credentials::load(SecurityProtocol::Ssl, &properties).unwrap();
+            assert_eq!(credentials.warnings(&properties, true).len(), expected);
+        }
     }
 }
 

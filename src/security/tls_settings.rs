@@ -9,7 +9,7 @@ use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, SupportedProtocolVersion};
 
-use crate::config::invalid;
+use crate::config::{invalid, mode_warning};
 use crate::error::Error;
 use crate::security::any_name_verifier::AnyNameVerifier;
 use crate::security::key_store::{Identity, KeyStore, StoreFormat};
@@ -150,6 +150,10 @@ impl<'a> TlsKeys<'a> {
             store.certificates = self.store(chain, "keystore")?.certificates;
         }
         let password = self.get("key.password").or(self.get("keystore.password"));
+        if password.is_none() && key.ends_with(".location") {
+            self.warnings
+                .extend(mode_warning(self.name_of(key).as_ref()));
+        }
         let password_key = if self.prefix == "ssl" {
             "key.password"
         } else {
