@@ -191,6 +191,25 @@ fn unreadable_stores_name_the_key_or_a_command() {
     );
 }
 
+#[test]
+fn a_pkcs12_store_with_too_many_safes_is_rejected() {
+    let der = |tag, body: &[u8]| [&[tag, 0x81, body.len().try_into().unwrap()], body].concat();
+    let data = |items: &[u8]| {
+        let kind = der(6, b"\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01");
+        der(
+            0x30,
+            &[kind, der(0xa0, &der(4, &der(0x30, items)))].concat(),
+        )
+    };
+    for (safes, is_valid) in [(8, true), (9, false)] {
+        let store = der(
+            0x30,
+            &[der(2, &[3]), data(&data(&[]).repeat(safes))].concat(),
+        );
+        assert_eq!(KeyStore::read(&store, None).is_ok(), is_valid);
+    }
+}
+
 proptest! {
     #[test]
     fn damaged_stores_cause_no_panic(

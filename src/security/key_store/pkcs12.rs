@@ -9,12 +9,18 @@ const KEY_BAG: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x01";
 const ENCRYPTED_KEY_BAG: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x02";
 const CERTIFICATE_BAG: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x03";
 
+/// Each safe can need seconds for its key. Java and OpenSSL write at most two.
+const MAX_SAFES: usize = 8;
+
 pub(super) fn read(bytes: &[u8], password: &str) -> Result<KeyStore, StoreError> {
     let mut file = Der(bytes).value(SEQUENCE)?;
     let _version = file.value(INTEGER)?;
     let mut safes = content(&mut file)?.1.value(OCTETS)?.value(SEQUENCE)?;
     let mut store = KeyStore::default();
-    while !safes.0.is_empty() {
+    for _ in 0..MAX_SAFES {
+        if safes.0.is_empty() {
+            break;
+        }
         match content(&mut safes)? {
             (DATA, mut safe) => read_bags(safe.value(OCTETS)?.0, &mut store)?,
             (ENCRYPTED_DATA, mut safe) => {
@@ -28,7 +34,11 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<KeyStore, StoreError>
             _ => return Err(StoreError::Malformed),
         }
     }
-    Ok(store)
+    safes
+        .0
+        .is_empty()
+        .then_some(store)
+        .ok_or(StoreError::Malformed)
 }
 
 fn read_bags(safe: &[u8], store: &mut KeyStore) -> Result<(), StoreError> {
