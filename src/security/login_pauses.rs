@@ -77,3 +77,20 @@ impl Rejection {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pause_doubles_up_to_a_minute_until_a_reset() {
+        let (pauses, address) = (LoginPauses::default(), BrokerAddress::new("h", 1));
+        for seconds in [1, 2, 4, 8, 16, 32, 60, 60] {
+            pauses.start(&address, Rejection::Tls(String::new()));
+            assert_eq!(pauses.0.lock()[&address].length.as_secs(), seconds);
+        }
+        pauses.admit(&address).unwrap_err();
+        pauses.reset(&address);
+        pauses.admit(&address).unwrap();
+    }
+}

@@ -124,19 +124,24 @@ fn an_unreachable_server_does_not_hide_a_wrong_password() {
     assert!(matches!(error, Error::Authentication { .. }), "{error:?}");
 }
 
+/// The limit grows with the measured time, to 8 logins after 30 s.
 #[test]
-fn a_wrong_password_causes_at_most_8_logins_in_30_s() {
+fn logins_with_a_wrong_password_become_less_frequent() {
     let cluster = start(secure(V2_3, SaslPlaintext));
     let (connector, reader) = join(member(&cluster, V2_3), &[TOPIC]);
     reader.until_numbers(2, 5);
     cluster.set_password("alice", "changed");
     cluster.take_requests();
+    let start = Instant::now();
     cluster.cut_connections(0).unwrap();
-    let end = Instant::now() + Duration::from_secs(30);
     wait_for_text(&connector, "broker rejected the login of alice");
-    thread::sleep(end.saturating_duration_since(Instant::now()));
-    let logins = logins(&cluster);
-    assert!((2..=8).contains(&logins), "{logins}");
+    let mut count = 0;
+    wait_until(LIMIT, "a second login, and 5 s", || {
+        count += logins(&cluster);
+        count >= 2 && start.elapsed() >= Duration::from_secs(5)
+    });
+    let pauses = (start.elapsed().as_secs() + 1).ilog2();
+    assert!(count <= 4 + usize::try_from(pauses).unwrap(), "{count}");
 }
 
 #[test]
