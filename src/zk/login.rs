@@ -189,13 +189,15 @@ async fn diagnose_tls(server: &BrokerAddress, tls: &TlsSettings) -> io::Result<O
     let mut stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
     // The server closes the connection after its response, which ends the loop.
     connection.writer().write_all(STATUS_COMMAND)?;
+    // Endless data would keep this task from yielding to its timeout.
+    let mut input = stream.clone().take(1 << 20);
     let mut buffer = [0; 1024];
     loop {
         let mut records = Vec::new();
         connection.write_tls(&mut records)?;
         // An alert can be readable after a failed write.
         let _ = stream.write_all(&records).await;
-        let length = stream.read(&mut buffer).await.unwrap_or(0);
+        let length = input.read(&mut buffer).await.unwrap_or(0);
         let mut received = buffer.get(..length).unwrap_or_default();
         while !received.is_empty() && connection.read_tls(&mut received)? > 0 {
             if let Err(error) = connection.process_new_packets() {
