@@ -85,7 +85,11 @@ impl Settings {
 
     /// The group counts as temporary if none is configured.
     pub(crate) fn for_admin(arguments: &CommonArguments) -> Result<Self, ExitError> {
-        let (builder, is_temporary) = common(arguments, "kzc", true)?;
+        let (mut builder, is_temporary) = common(arguments, "kzc", true)?;
+        if arguments.zookeeper.is_some() {
+            // The file must not redirect a deletion to the brokers' group of the same name.
+            builder = builder.group_coordination(GroupCoordination::ZooKeeper);
+        }
         Self::build(builder, is_temporary)
     }
 

@@ -170,3 +170,23 @@ fn persistent_member_is_reported_and_deleted() {
     kzc.groups("delete g --execute");
     assert!(!shell.exists("/consumers/g"));
 }
+
+#[test]
+fn zookeeper_flag_overrides_the_configured_coordination() {
+    let (old, new) = (cluster_with_orders(1, 9), brokers_with_orders());
+    let (kzc, other) = (Operator::of(&old), Operator::of_brokers(&new.servers()));
+    kzc.import("g", "orders,0,4");
+    other.import("g", "orders,0,0");
+    kzc.groups(&format!(
+        "delete g --execute --property group.coordination=kafka --property bootstrap.servers={}",
+        new.servers().join(",")
+    ));
+    assert!(!old.shell().exists("/consumers/g"));
+    assert_eq!(other.offsets("g"), ["0"]);
+}
+
+fn brokers_with_orders() -> impl Coordinators {
+    let cluster = BrokerVersion::V4_4.start(1);
+    cluster.create(TOPIC, 1);
+    cluster
+}
