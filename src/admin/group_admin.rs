@@ -131,6 +131,17 @@ impl GroupAdmin {
         Ok(groups)
     }
 
+    /// Checks that [`delete`](Self::delete) accepts a group, and changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// As `delete`, and [`Error::InvalidArgument`] for an invalid name of a topic.
+    pub fn check_delete(&self, group: &GroupDescription, topic: Option<&str>) -> Result<(), Error> {
+        topic.map(check_topic).transpose()?;
+        group.check_stopped(topic)?;
+        self.check_migration(&group.name)
+    }
+
     /// Deletes a group, or its offsets of one topic. An unknown group counts as deleted.
     ///
     /// In ZooKeeper, this is one transaction, which fails if a member joins during the call. Several thousand
@@ -143,7 +154,10 @@ impl GroupAdmin {
         topic.map(check_topic).transpose()?;
         match &self.zookeeper {
             Some(zookeeper) => zookeeper.delete(group, topic),
-            None => BrokerGroups(&self.brokers).delete(group, topic),
+            None => {
+                self.check_migration(group)?;
+                BrokerGroups(&self.brokers).delete(group, topic)
+            }
         }
     }
 
@@ -169,6 +183,22 @@ impl GroupAdmin {
             log::warn!("{}", failure.chain());
         }
         Ok(topology.logs)
+    }
+
+    /// Rejects a group of the brokers that still has members in ZooKeeper.
+    ///
+    /// These members commit to the coordinator, which reports the group as empty.
+    pub(super) fn check_migration(&self, group: &str) -> Result<(), Error> {
+        let config = &self.brokers.config;
+        if self.zookeeper.is_some() || config.zookeeper_connect().is_none() {
+            return Ok(());
+        }
+        let (zk, _events) = ZkClient::connect(ZkConfig::of(config))?;
+        let groups = ZooKeeperGroups {
+            zk,
+            exclude_internal: config.exclude_internal_topics(),
+        };
+        groups.members(group)?.check_stopped(None)
     }
 
     pub(super) fn unknown_group(&self, group: &str) -> Error {

@@ -103,6 +103,9 @@ impl GroupAdmin {
             Some(_) => plan.check_stopped(&group, selected.iter())?,
             None => group.check_stopped(None)?,
         }
+        if !force {
+            self.check_migration(&group.name)?;
+        }
         topology.logs.retain(|name, _| selected.contains(name));
         let mut at_time = BTreeMap::new();
         if let ResetTarget::Time(time) = *target {
@@ -161,11 +164,13 @@ impl GroupAdmin {
         self.check_members(plan)
     }
 
-    /// Checks a group in ZooKeeper. A coordinator checks its own groups with each commit.
+    /// Checks the members in ZooKeeper. A coordinator checks its own members with each commit.
     fn check_members(&self, plan: &ResetPlan) -> Result<(), Error> {
-        self.zookeeper.as_ref().map_or(Ok(()), |it| {
-            plan.check_stopped(&it.members(&plan.group)?, plan.changes.keys())
-        })
+        match &self.zookeeper {
+            Some(it) => plan.check_stopped(&it.members(&plan.group)?, plan.changes.keys()),
+            None if plan.is_forced => Ok(()),
+            None => self.check_migration(&plan.group),
+        }
     }
 
     fn read_for_reset(

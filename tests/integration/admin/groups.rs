@@ -132,6 +132,7 @@ fn invalid_arguments_and_files_write_nothing() {
             "{words}: {stderr}"
         );
     }
+    kzc.reports("delete g --topic ..", 2, "invalid topic name");
     kzc.reports("delete --execute", 2, "GROUP");
     kzc.reports("delete g/offsets --execute", 2, "g/offsets");
     assert_eq!(znodes(&shell, "/consumers"), before);
@@ -183,6 +184,24 @@ fn zookeeper_flag_overrides_the_configured_coordination() {
     ));
     assert!(!old.shell().exists("/consumers/g"));
     assert_eq!(other.offsets("g"), ["0"]);
+}
+
+#[test]
+fn members_in_zookeeper_protect_a_migrating_group() {
+    let (old, new) = (cluster_with_orders(1, 0), brokers_with_orders());
+    let mut kzc = Operator::of_brokers(&new.servers());
+    kzc.options += &format!(" --property zookeeper.connect={}", old.connect_string());
+    kzc.import("a g", "orders,0,0");
+    let member = InProcess::join(
+        member_config(&old.connect_string(), "web", LIMIT / 4),
+        TOPIC,
+        1,
+    );
+    kzc.reports("reset-offsets g --all-topics --to-latest", 1, "g_web");
+    kzc.reports("delete a g --execute", 1, "g_web");
+    assert_eq!(kzc.offsets("a g"), ["0", "0"]);
+    member.leave();
+    kzc.groups("delete g --execute");
 }
 
 fn brokers_with_orders() -> impl Coordinators {

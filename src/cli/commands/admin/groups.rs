@@ -226,7 +226,7 @@ fn delete(
     let admin = GroupAdmin::connect(&config)?;
     let mut groups = admin.describe_all(&names)?;
     for group in &mut groups {
-        group.check_stopped(topic)?;
+        admin.check_delete(group, topic)?;
         group
             .partitions
             .retain(|it, _| topic.is_none_or(|topic| topic == it.topic()));
