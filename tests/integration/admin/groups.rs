@@ -1,7 +1,7 @@
 //! Describing, resetting and deleting groups.
 
 use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::{Error, GroupAdmin, ResetTarget};
+use kafka_zk_consumer::{ConsumerConfig, Error, GroupAdmin, ResetTarget};
 
 use crate::members::*;
 use crate::scenarios::operations;
@@ -202,6 +202,28 @@ fn members_in_zookeeper_protect_a_migrating_group() {
     assert_eq!(kzc.offsets("a g"), ["0", "0"]);
     member.leave();
     kzc.groups("delete g --execute");
+}
+
+#[test]
+fn odd_names_are_not_printed_as_other_groups() {
+    let cluster = brokers_with_orders();
+    let kzc = Operator::of_brokers(&cluster.servers());
+    kzc.import("a_b", "orders,0,0");
+    let settings = ConsumerConfig::builder()
+        .group_id("admin")
+        .bootstrap_servers(cluster.servers().join(","));
+    let admin = GroupAdmin::connect(&settings.build().unwrap()).unwrap();
+    let target = ResetTarget::Offsets([(orders(0), 0)].into());
+    for name in ["a\nb", "a b"] {
+        let plan = admin.plan_reset(name, &[], &target, false).unwrap();
+        admin.reset(&plan).unwrap();
+    }
+    assert_eq!(
+        columns(&kzc.groups("list"), &[0]),
+        ["a%0Ab", "a%20b", "a_b"]
+    );
+    assert_eq!(kzc.groups("list --names"), "a%0Ab\na%20b\na_b\n");
+    assert_eq!(kzc.reports("export-offsets", 1, "control characters"), "");
 }
 
 fn brokers_with_orders() -> impl Coordinators {

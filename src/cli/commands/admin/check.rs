@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::cli::commands::admin::arguments::CheckArguments;
 use crate::cli::commands::admin::groups::print_notes;
-use crate::cli::commands::admin::table::print_table;
+use crate::cli::commands::admin::table::{print_table, word};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::run::print_status;
@@ -90,8 +90,11 @@ fn report(groups: &[Checked], arguments: &CheckArguments) -> Result<(), ExitErro
             }));
         }
         match problem(checked, arguments) {
-            Some(problem) => problems.push(format!("{}: {problem}", group.name)),
-            None => print_status(&format!("{}: all partitions are healthy", group.name)),
+            Some(problem) => problems.push(format!("{}: {problem}", word(&group.name))),
+            None => print_status(&format!(
+                "{}: all partitions are healthy",
+                word(&group.name)
+            )),
         }
     }
     if !rows.is_empty() {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsCommand};
 use crate::cli::commands::admin::check::check;
 use crate::cli::commands::admin::reset_offsets::reset_offsets;
-use crate::cli::commands::admin::table::{print_lines, print_table};
+use crate::cli::commands::admin::table::{print_lines, print_table, word};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::run::print_status;
@@ -58,7 +58,7 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
 
 pub(super) fn print_notes(group: &str, notes: &[String]) {
     for note in notes {
-        print_status(&format!("{group}: {note}"));
+        print_status(&format!("{group}: {note}").replace(char::is_control, "_"));
     }
 }
 
@@ -105,9 +105,9 @@ fn list_names(arguments: &GroupArguments) -> Result<(), ExitError> {
     let (config, names) = arguments.resolve()?;
     let admin = GroupAdmin::connect(&config)?;
     if names.is_empty() {
-        return print_lines(admin.groups()?);
+        return print_lines(admin.groups()?.iter().map(|it| word(it)));
     }
-    print_lines(admin.describe_all(&names)?.iter().map(|it| &it.name))
+    print_lines(admin.describe_all(&names)?.iter().map(|it| word(&it.name)))
 }
 
 fn summary(group: &GroupDescription) -> Value {
@@ -179,13 +179,13 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
                 it.owner.as_deref().unwrap_or("none"),
             );
             lines.push(line([
-                &group.name,
+                &word(&group.name),
                 name.topic(),
                 &number,
                 &offset,
                 &end,
                 &lag,
-                owner,
+                &word(owner),
             ]));
         }
     }
@@ -201,6 +201,12 @@ fn export(groups: &[GroupDescription]) -> Result<(), ExitError> {
         ..
     } in groups
     {
+        // After a line break, the rest of the name could address another group.
+        if name.contains(char::is_control) {
+            return Err(ExitError::Runtime(format!(
+                "cannot export {name:?}: its name has control characters; pass the other groups as GROUP"
+            )));
+        }
         if kafka_failure.is_some() {
             return Err(ExitError::Runtime(format!(
                 "cannot export {name} without a response from its coordinator"

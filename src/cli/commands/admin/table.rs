@@ -60,14 +60,27 @@ pub(super) fn write(text: &str) -> Result<bool, ExitError> {
     }
 }
 
+/// Encodes spaces and control characters as in a URL.
+///
+/// With `_` instead, a script that deletes the listed groups could delete another group.
+pub(super) fn word(text: &str) -> String {
+    let mut word = String::new();
+    for it in text.chars() {
+        if it.is_whitespace() || it.is_control() {
+            word.extend(it.to_string().bytes().map(|byte| format!("%{byte:02X}")));
+        } else {
+            word.push(it);
+        }
+    }
+    word
+}
+
 /// Returns a text that is not empty and has no spaces, so that `awk` can split the line.
 fn cell(key: &str, value: &Value) -> String {
     let text = match (value, value.as_i64()) {
         (_, Some(time)) if key == "last_commit" => age(time),
         (Value::Null, _) => String::new(),
-        (Value::String(text), _) => {
-            text.replace(|it: char| it.is_whitespace() || it.is_control(), "_")
-        }
+        (Value::String(text), _) => word(text),
         (value, _) => value.to_string().replace(['[', ']'], ""),
     };
     if text.is_empty() { "-".into() } else { text }
@@ -101,7 +114,11 @@ mod tests {
         ];
         assert_eq!(
             table("a b=C last_commit", &rows),
-            ["A     C    LAST-COMMIT", "x_y_  1,2  3d", "-     -    -"]
+            [
+                "A         C    LAST-COMMIT",
+                "x%20y%0A  1,2  3d",
+                "-         -    -"
+            ]
         );
     }
 }
