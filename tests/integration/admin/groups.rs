@@ -117,6 +117,7 @@ fn invalid_arguments_and_files_write_nothing() {
         ("g --topic orders:0,7 --to-latest", "", "orders/7"),
         ("g --all-topics --to-offset -1", "", "--to-offset"),
         ("g --all-topics --to-datetime noon", "", "--to-datetime"),
+        ("g --all-topics --to-datetime 20150301", "", "--to-datetime"),
         ("g --all-topics --by-duration 6", "", "--by-duration"),
         ("g --all-topics --from-storage disk", "", "--from-storage"),
         ("g --from-file /missing", "", "/missing"),

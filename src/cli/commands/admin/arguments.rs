@@ -4,13 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand, value_parser};
-use jiff::{Span, SpanRelativeTo};
+use jiff::{Span, SpanRelativeTo, Timestamp};
 use kafka_zk_consumer::{ConsumerConfig, OffsetsStorage, TopicSelection};
 
 use crate::cli::arguments::{CommonArguments, property};
 use crate::cli::exit_error::ExitError;
 use crate::cli::settings::Settings;
-use crate::cli::start_position::time;
 
 pub(crate) const GROUPS_EXAMPLE: &str = "\
 Examples:
@@ -243,8 +242,12 @@ impl GroupArguments {
     }
 }
 
+/// Rejects numbers: as milliseconds, `20150301` would rewind a group to 1970.
 fn datetime(text: &str) -> Result<i64, String> {
-    time(text).or_else(|_| time(&format!("{text}Z")))
+    text.parse()
+        .or_else(|_| format!("{text}Z").parse())
+        .map(Timestamp::as_millisecond)
+        .map_err(|_| "not a time such as 2026-12-17T08:30:00Z".into())
 }
 
 fn duration_millis(text: &str) -> Result<i64, String> {
