@@ -93,7 +93,10 @@ impl GroupMonitor {
             let mut history = before.remove(name).unwrap_or_default();
             let fault = owner_fault(group, name, partition);
             history.unowned_since = fault.and(history.unowned_since.or(Some(now)));
-            history.add(partition, now);
+            // An offset that returns after a failure of the coordinator must not count as progress.
+            if group.kafka_failure.is_none() || partition.offset() >= history.offset {
+                history.add(partition, now);
+            }
             let (status, reason) = match history.unowned_since {
                 _ if partition.log_end.is_none() => {
                     (PartitionStatus::Stop, Some("no-leader".into()))
@@ -274,6 +277,19 @@ mod tests {
         .pop()
         .unwrap();
         assert_eq!((last.read_rate, last.write_rate), (Some(10.0), Some(20.0)));
+    }
+
+    #[test]
+    fn coordinator_failure_is_no_progress() {
+        let mut monitor = GroupMonitor::new(Duration::from_secs(1), Duration::MAX);
+        let (mut group, start) = (GroupDescription::new("g"), Instant::now());
+        let [.., last] = [(0, Some(5)), (6, None), (12, Some(5))].map(|(second, offset)| {
+            group.kafka_failure = offset.is_none().then(String::new);
+            let it = group.partition(TopicPartition::new("t", 0));
+            (it.kafka_offset, it.log_end) = (offset, Some(9));
+            monitor.sample(&group, start + Duration::from_secs(second))
+        });
+        assert_eq!(last[0].status, PartitionStatus::Stall);
     }
 
     fn statuses(owner: &str, samples: &[(u64, i64, i64)]) -> String {
