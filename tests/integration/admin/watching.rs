@@ -119,6 +119,25 @@ fn top_reports_members_and_owners_within_two_refreshes() {
     first.leave();
 }
 
+#[test]
+fn top_distinguishes_members_on_one_host() {
+    let cluster = cluster_with_orders(2, 0);
+    let members = ["web-1416808000000-1a2b3c4d", "web-1416808000311-5e6f7a8b"].map(|id| {
+        InProcess::join(
+            member_config(&cluster.connect_string(), id, LIMIT / 4),
+            TOPIC,
+            1,
+        )
+    });
+    let top = Top::start(&Operator::of(&cluster), None);
+    top.wait_for("web#3c4d-0");
+    top.wait_for("web#7a8b-0");
+    top.interrupt();
+    for member in members {
+        member.leave();
+    }
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn top_fits_small_terminals_with_the_worst_row_first() {

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use console::measure_text_width;
 use kafka_zk_consumer::{
-    Error, GroupAdmin, GroupDescription, GroupMonitor, GroupPartition, PartitionHealth,
-    PartitionStatus,
+    Error, GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition,
+    PartitionHealth, PartitionStatus,
 };
 use serde_json::json;
 
@@ -105,11 +105,23 @@ fn changes(before: &GroupDescription, after: &GroupDescription) -> Vec<String> {
 /// Returns the short name of the owner, with its thread.
 fn owner(group: &GroupDescription, partition: &GroupPartition) -> Option<String> {
     let owner = partition.owner.as_ref()?;
-    Some(
-        group
-            .owner_of(partition)
-            .map_or(owner.clone(), |it| owner.replacen(&it.id, &it.name, 1)),
-    )
+    Some(group.owner_of(partition).map_or(owner.clone(), |it| {
+        owner.replacen(&it.id, &short_name(group, it), 1)
+    }))
+}
+
+/// Adds the end of the id if members share a host or `client.id`.
+fn short_name(group: &GroupDescription, member: &GroupMember) -> String {
+    let GroupMember { id, name, .. } = member;
+    if !group
+        .members
+        .iter()
+        .any(|it| it.name == *name && it.id != *id)
+    {
+        return name.clone();
+    }
+    let end = id.get(id.len().saturating_sub(4)..).unwrap_or(id);
+    format!("{name}#{end}")
 }
 
 fn view(
