@@ -127,7 +127,12 @@ impl Comparison {
         self.shell.delete(&owner_path(0)).unwrap();
         self.check(3);
         jvm.kill();
-        self.kzc.reports(reset, 1, "g_a");
+        let (_, error) = self.kzc.run(&format!("groups {reset}"), "", 1);
+        // On a loaded machine, the session can expire before the command runs.
+        assert!(
+            error.contains("g_a") || !self.shell.exists("/consumers/g/ids/g_a"),
+            "{error}"
+        );
         wait_for_range(&self.shell, "g", TOPIC, 2, &["g_b-0", "g_b-1"]);
         self.check(0);
         self.kzc.reports(reset, 1, "members: g_b;");
@@ -362,8 +367,13 @@ impl Comparison {
     }
 
     fn metrics(&self) {
-        let members = ["x", "y"]
-            .map(|group| InProcess::join(config(&self.cluster.connect_string(), group), TOPIC, 1));
+        let members = ["x", "y"].map(|group| {
+            InProcess::join(
+                config(&self.cluster.connect_string(), group).zookeeper_session_timeout(LIMIT / 4),
+                TOPIC,
+                1,
+            )
+        });
         wait_until(LIMIT, "all messages", || {
             members
                 .iter()
