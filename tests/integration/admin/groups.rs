@@ -1,7 +1,7 @@
 //! Describing, resetting and deleting groups.
 
 use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::{Error, GroupAdmin, ResetTarget};
+use kafka_zk_consumer::{ConsumerConfig, Error, GroupAdmin, ResetTarget};
 
 use crate::members::*;
 use crate::scenarios::operations;
@@ -117,6 +117,7 @@ fn invalid_arguments_and_files_write_nothing() {
         ("g --topic orders:0,7 --to-latest", "", "orders/7"),
         ("g --all-topics --to-offset -1", "", "--to-offset"),
         ("g --all-topics --to-datetime noon", "", "--to-datetime"),
+        ("g --all-topics --to-datetime 20150301", "", "--to-datetime"),
         ("g --all-topics --by-duration 6", "", "--by-duration"),
         ("g --all-topics --from-storage disk", "", "--from-storage"),
         ("g --from-file /missing", "", "/missing"),
@@ -132,6 +133,7 @@ fn invalid_arguments_and_files_write_nothing() {
             "{words}: {stderr}"
         );
     }
+    kzc.reports("delete g --topic ..", 2, "invalid topic name");
     kzc.reports("delete --execute", 2, "GROUP");
     kzc.reports("delete g/offsets --execute", 2, "g/offsets");
     assert_eq!(znodes(&shell, "/consumers"), before);
@@ -169,4 +171,64 @@ fn persistent_member_is_reported_and_deleted() {
     assert_eq!(columns(&table, &[3, 6]), ["STOP owner-not-live"]);
     kzc.groups("delete g --execute");
     assert!(!shell.exists("/consumers/g"));
+}
+
+#[test]
+fn zookeeper_flag_overrides_the_configured_coordination() {
+    let (old, new) = (cluster_with_orders(1, 9), brokers_with_orders());
+    let (kzc, other) = (Operator::of(&old), Operator::of_brokers(&new.servers()));
+    kzc.import("g", "orders,0,4");
+    other.import("g", "orders,0,0");
+    kzc.groups(&format!(
+        "delete g --execute --property group.coordination=kafka --property bootstrap.servers={}",
+        new.servers().join(",")
+    ));
+    assert!(!old.shell().exists("/consumers/g"));
+    assert_eq!(other.offsets("g"), ["0"]);
+}
+
+#[test]
+fn members_in_zookeeper_protect_a_migrating_group() {
+    let (old, new) = (cluster_with_orders(1, 0), brokers_with_orders());
+    let mut kzc = Operator::of_brokers(&new.servers());
+    kzc.options += &format!(" --property zookeeper.connect={}", old.connect_string());
+    kzc.import("a g", "orders,0,0");
+    let member = InProcess::join(
+        member_config(&old.connect_string(), "web", LIMIT / 4),
+        TOPIC,
+        1,
+    );
+    kzc.reports("reset-offsets g --all-topics --to-latest", 1, "g_web");
+    kzc.reports("delete a g --execute", 1, "g_web");
+    assert_eq!(kzc.offsets("a g"), ["0", "0"]);
+    member.leave();
+    kzc.groups("delete g --execute");
+}
+
+#[test]
+fn odd_names_are_not_printed_as_other_groups() {
+    let cluster = brokers_with_orders();
+    let kzc = Operator::of_brokers(&cluster.servers());
+    kzc.import("a_b", "orders,0,0");
+    let settings = ConsumerConfig::builder()
+        .group_id("admin")
+        .bootstrap_servers(cluster.servers().join(","));
+    let admin = GroupAdmin::connect(&settings.build().unwrap()).unwrap();
+    let target = ResetTarget::Offsets([(orders(0), 0)].into());
+    for name in ["a\nb", "a b"] {
+        let plan = admin.plan_reset(name, &[], &target, false).unwrap();
+        admin.reset(&plan).unwrap();
+    }
+    assert_eq!(
+        columns(&kzc.groups("list"), &[0]),
+        ["a%0Ab", "a%20b", "a_b"]
+    );
+    assert_eq!(kzc.groups("list --names"), "a%0Ab\na%20b\na_b\n");
+    assert_eq!(kzc.reports("export-offsets", 1, "control characters"), "");
+}
+
+fn brokers_with_orders() -> impl Coordinators {
+    let cluster = BrokerVersion::V4_4.start(1);
+    cluster.create(TOPIC, 1);
+    cluster
 }
