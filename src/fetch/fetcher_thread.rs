@@ -72,12 +72,9 @@ impl FetcherThread {
         context: FetchContext,
     ) -> Result<Self, Error> {
         let options = SimpleConsumerOptions {
-            socket_timeout: context.config().socket_timeout(),
             receive_buffer_bytes: context.config().socket_receive_buffer_bytes().unwrap_or(0),
-            client_id: context.config().client_id().to_owned(),
             broker_version: version,
-            address_map: context.config().broker_address_map().clone(),
-            security: context.config().security().clone(),
+            ..SimpleConsumerOptions::of(context.config())
         };
         let (wake, woken) = bounded(1);
         let shared = Arc::new(FetcherState {

@@ -98,11 +98,7 @@ fn request_brokers(
 ) -> Result<Vec<Broker>, Error> {
     let options = SimpleConsumerOptions {
         socket_timeout,
-        receive_buffer_bytes: 0,
-        client_id: config.client_id().to_owned(),
-        broker_version: ProtocolVersion::Probe,
-        address_map: config.broker_address_map().clone(),
-        security: config.security().clone(),
+        ..SimpleConsumerOptions::of(config)
     };
     let mut channel = RequestChannel::new(server.clone(), options, Canceller::new());
     channel.common_version::<JoinGroupRequest>(JoinGroupRequest::VERSIONS)?;
