@@ -47,7 +47,7 @@ impl Subscription {
 }
 
 /// A connector and the state of its run.
-struct GroupSession<'a> {
+struct ConnectorRun<'a> {
     connector: ConsumerConnector,
     settings: &'a Settings,
     ending: &'a Ending,
@@ -70,7 +70,7 @@ pub(crate) fn run(
     let connector = ConsumerConnector::connect(settings.config.clone())
         .map_err(|error| ExitError::library(&error))?;
     ending.defer_signals();
-    let session = GroupSession {
+    let session = ConnectorRun {
         connector,
         settings,
         ending,
@@ -101,7 +101,7 @@ pub(crate) fn run(
     ending.outcome()
 }
 
-impl GroupSession<'_> {
+impl ConnectorRun<'_> {
     /// Returns the streams, which must exist until the shutdown. Empty if joining failed.
     fn join_and_read(
         &self,

@@ -169,9 +169,10 @@ impl Member {
             let topic = info.topic_partition().topic();
             if self.renewed.contains(topic) {
                 info.commits()
-                    .end_topic(match self.created.contains_key(topic) {
-                        true => Successor::Exists,
-                        false => Successor::Missing,
+                    .end_topic(if self.created.contains_key(topic) {
+                        Successor::Exists
+                    } else {
+                        Successor::Missing
                     });
             }
         }

@@ -19,7 +19,7 @@ pub(super) struct JaasLogin {
     options: BTreeMap<String, Secret>,
 }
 
-enum Token {
+enum JaasToken {
     Text(Secret),
     Symbol(char),
 }
@@ -119,8 +119,8 @@ impl JaasLogin {
         ))
     }
 
-    fn parse(key: &'static str, tokens: &[Token]) -> Result<Self, &'static str> {
-        use Token::{Symbol, Text};
+    fn parse(key: &'static str, tokens: &[JaasToken]) -> Result<Self, &'static str> {
+        use JaasToken::{Symbol, Text};
         let is_flag = |text: &Secret| {
             FLAGS
                 .iter()
@@ -151,10 +151,10 @@ impl JaasLogin {
 }
 
 fn find_section<'a>(
-    tokens: &'a [Token],
+    tokens: &'a [JaasToken],
     wanted: &str,
-) -> Result<Option<&'a [Token]>, &'static str> {
-    use Token::{Symbol, Text};
+) -> Result<Option<&'a [JaasToken]>, &'static str> {
+    use JaasToken::{Symbol, Text};
     const MALFORMED: &str = "expected sections of the form `Name { ... };`";
     let mut rest = tokens;
     while let [Text(name), Symbol('{'), after @ ..] = rest {
@@ -170,7 +170,7 @@ fn find_section<'a>(
     rest.is_empty().then_some(None).ok_or(MALFORMED)
 }
 
-fn tokenize(text: &str) -> Result<Vec<Token>, &'static str> {
+fn tokenize(text: &str) -> Result<Vec<JaasToken>, &'static str> {
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '.' | '_' | '-' | '$');
     let mut tokens = Vec::new();
     let mut rest = text.chars();
@@ -189,15 +189,15 @@ fn tokenize(text: &str) -> Result<Vec<Token>, &'static str> {
                     .1
                     .chars()
             }
-            Some(quote @ ('"' | '\'')) => tokens.push(Token::Text(
+            Some(quote @ ('"' | '\'')) => tokens.push(JaasToken::Text(
                 quoted(&mut rest, quote).ok_or("a quote is not closed")?,
             )),
             Some(c) if is_word(c) => {
                 let (word, after) = text.split_at(text.find(|c| !is_word(c)).unwrap_or(text.len()));
-                tokens.push(Token::Text(Secret::new(word)));
+                tokens.push(JaasToken::Text(Secret::new(word)));
                 rest = after.chars();
             }
-            Some(symbol) => tokens.push(Token::Symbol(symbol)),
+            Some(symbol) => tokens.push(JaasToken::Symbol(symbol)),
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::zk::watches::Watches;
 /// How long a failed call waits for another link before it uses the same one again.
 const SAME_LINK_AFTER: Duration = Duration::from_millis(200);
 
-/// LinkState that the calls, on any thread, share with the supervisor on `zk-session`.
+/// The state that the calls, on any thread, share with the supervisor on `zk-session`.
 pub(super) struct ZkSession {
     pub(super) config: ZkConfig,
     pub(super) connect: ConnectString,

@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::Successor;
 use crate::group::broker_group::broker_session::BrokerSession;
-use crate::group::broker_group::membership::Status;
+use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
 use crate::group::delivery::Delivery;
 use crate::group::idle_threads::idle_threads;
@@ -103,7 +103,7 @@ impl BrokerMember {
         // A silent broker must not delay a rebalance or the end of the lease.
         let membership = Arc::clone(&self.session.membership);
         let end = CallEnd::unless(&self.delivery.stop, move || {
-            matches!(membership.status(), Status::Stable(_))
+            matches!(membership.status(), MemberStatus::Stable(_))
         });
         let topics: Vec<String> = self.assigned.keys().cloned().collect();
         let (subscribed, partitions) =

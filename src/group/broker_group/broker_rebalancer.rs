@@ -11,7 +11,7 @@ use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::broker_group::broker_member::{BrokerMember, TopicChange};
 use crate::group::broker_group::broker_session::BrokerSession;
-use crate::group::broker_group::membership::{Membership, Status, code_of};
+use crate::group::broker_group::membership::{MemberStatus, Membership, code_of};
 use crate::group::broker_group::migration_guard::await_zookeeper_members;
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::delivery::Delivery;
@@ -86,8 +86,8 @@ impl BrokerRebalancer {
         let (mut checked, mut is_settled, mut deleted_since) = (Instant::now(), false, None);
         while !stop.is_stopped() {
             let lease_ends = match self.membership.status() {
-                Status::Stable(lease_ends) => lease_ends,
-                Status::Rebalancing => return Some("the group is rebalancing"),
+                MemberStatus::Stable(lease_ends) => lease_ends,
+                MemberStatus::Rebalancing => return Some("the group is rebalancing"),
                 status => return Some(self.lose_partitions(status)),
             };
             self.member.trust_followers(lease_ends);
@@ -125,13 +125,13 @@ impl BrokerRebalancer {
     }
 
     /// Stops the delivery without a commit. Returns the reason for the next rebalance.
-    fn lose_partitions(&self, status: Status) -> &'static str {
+    fn lose_partitions(&self, status: MemberStatus) -> &'static str {
         if !self.delivery.owned().partitions.is_empty() {
             self.context.stats.sessions_lost.increment();
         }
         self.delivery.lose();
         self.state.set(ConnectorState::SessionLost);
-        if status != Status::LeaseEnded {
+        if status != MemberStatus::LeaseEnded {
             return "the generation has ended";
         }
         self.context.events.send(Event::LeaseEnded);

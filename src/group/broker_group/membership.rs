@@ -49,7 +49,7 @@ struct MemberState {
 
 /// The state of a member in its last generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Status {
+pub(super) enum MemberStatus {
     /// The member owns its partitions until this time, at least.
     Stable(Instant),
     /// The member still owns its partitions, and the group waits for their release.
@@ -72,7 +72,7 @@ impl Membership {
         }
     }
 
-    pub(super) fn status(&self) -> Status {
+    pub(super) fn status(&self) -> MemberStatus {
         self.state.lock().status()
     }
 
@@ -87,7 +87,11 @@ impl Membership {
 
     pub(super) fn is_leased(&self, claim: i64) -> bool {
         let state = self.state.lock();
-        state.claim == claim && matches!(state.status(), Status::Stable(_) | Status::Rebalancing)
+        state.claim == claim
+            && matches!(
+                state.status(),
+                MemberStatus::Stable(_) | MemberStatus::Rebalancing
+            )
     }
 
     pub(super) fn generation(&self, claim: i64) -> Option<Generation> {
@@ -229,12 +233,12 @@ impl Membership {
 }
 
 impl MemberState {
-    fn status(&self) -> Status {
+    fn status(&self) -> MemberStatus {
         match self.lease_ends.filter(|end| Instant::now() < *end) {
-            _ if self.generation.is_none() => Status::Out,
-            None => Status::LeaseEnded,
-            Some(_) if self.is_rebalancing => Status::Rebalancing,
-            Some(end) => Status::Stable(end),
+            _ if self.generation.is_none() => MemberStatus::Out,
+            None => MemberStatus::LeaseEnded,
+            Some(_) if self.is_rebalancing => MemberStatus::Rebalancing,
+            Some(end) => MemberStatus::Stable(end),
         }
     }
 

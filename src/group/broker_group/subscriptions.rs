@@ -12,9 +12,9 @@ use crate::protocol::group::{JoinedMember, MemberAssignment, SyncGroupRequest};
 pub(super) type Partitions = BTreeMap<String, Vec<i32>>;
 
 /// The members in Java's order, so that a change of leader moves no partitions.
-pub(super) struct Subscriptions(Vec<Subscription>);
+pub(super) struct Subscriptions(Vec<MemberSubscription>);
 
-struct Subscription {
+struct MemberSubscription {
     member: String,
     /// The name for the assignor, which sorts by name.
     rank: String,
@@ -35,7 +35,7 @@ impl Subscriptions {
             let topics = decode_subscription(&joined.subscription)
                 .inspect_err(|error| log::warn!("subscription of {member} is ignored: {error}"))
                 .unwrap_or_default();
-            Subscription {
+            MemberSubscription {
                 member,
                 rank: format!("{rank:010}"),
                 topics: TopicCount::Static(topics.into_iter().map(|topic| (topic, 1)).collect()),
@@ -58,7 +58,7 @@ impl Subscriptions {
     ) -> Result<Vec<MemberAssignment>, Error> {
         let members = self.0.iter().map(|it| (it.rank.as_str(), &it.topics));
         let all = assignor.assign(&AssignmentContext::new(partitions.clone(), members))?;
-        let of_member = |it: &Subscription| {
+        let of_member = |it: &MemberSubscription| {
             let (partitions, _): (Vec<_>, Vec<_>) = all.of_member(&it.rank).into_iter().unzip();
             let assignment = encode_assignment(&partitions).map_err(|source| Error::Request {
                 api: SyncGroupRequest::API,

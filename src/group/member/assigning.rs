@@ -31,15 +31,17 @@ impl Member {
         };
         let has_filter = |member: &RegisteredMember| member.topic_count.regex().is_some();
         let others_count = !self.assignor.is_by_topic() && members.iter().any(has_filter);
-        let all_topics = match self.topic_count.regex().is_some() || others_count {
-            true => self.topics.watch_topics()?,
-            false => Vec::new(),
+        let all_topics = if self.topic_count.regex().is_some() || others_count {
+            self.topics.watch_topics()?
+        } else {
+            Vec::new()
         };
         let mine = self.own_topics(&all_topics)?;
         self.passing = names(&mine);
-        let judged = match self.assignor.is_by_topic() {
-            true => &self.passing,
-            false => &all_topics,
+        let judged = if self.assignor.is_by_topic() {
+            &self.passing
+        } else {
+            &all_topics
         };
         let exclude_internal = self.context.config.exclude_internal_topics();
         let members: Vec<RegisteredMember> = members

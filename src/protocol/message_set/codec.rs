@@ -81,8 +81,8 @@ impl Codec {
             Self::Zstd => return Err(CorruptReason::CodecLeftOut(self)),
         };
         result.map_err(|failure| match failure {
-            Failure::OverLimit => CorruptReason::OverLimit { limit },
-            Failure::Malformed(reason) => CorruptReason::Decompression {
+            CodecError::OverLimit => CorruptReason::OverLimit { limit },
+            CodecError::Malformed(reason) => CorruptReason::Decompression {
                 codec: self,
                 reason,
             },
@@ -129,14 +129,14 @@ pub(super) fn lengthen(out: &mut Vec<u8>, more: usize, limit: usize) {
 
 /// Why a payload cannot be decompressed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum CodecError {
     /// Its content exceeds the limit.
     OverLimit,
     /// It is invalid.
     Malformed(String),
 }
 
-impl Failure {
+impl CodecError {
     pub(super) fn malformed(reason: impl fmt::Display) -> Self {
         Self::Malformed(reason.to_string())
     }

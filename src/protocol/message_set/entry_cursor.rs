@@ -35,7 +35,7 @@ pub(crate) enum Entry {
 #[derive(Clone, Debug)]
 pub(crate) struct EntryCursor {
     position: usize,
-    level: Level,
+    level: Nesting,
     /// The batch whose records are being read.
     batch: Option<RecordBatch>,
     /// The offset after the last batch, even if it contained no records.
@@ -48,7 +48,7 @@ pub(crate) struct EntryCursor {
 
 /// The nesting level of the buffer.
 #[derive(Clone, Copy, Debug)]
-enum Level {
+enum Nesting {
     Outer,
     /// The content of a wrapper or batch.
     Inner(Parent),
@@ -79,7 +79,7 @@ impl EntryCursor {
     pub(crate) fn without(aborted: AbortedTransactions) -> Self {
         Self {
             aborted,
-            ..Self::at_start(Level::Outer)
+            ..Self::at_start(Nesting::Outer)
         }
     }
 
@@ -102,7 +102,7 @@ impl EntryCursor {
             Content::Records(batch) => of_batch(batch, reason),
             Content::V0 | Content::V1 { .. } => CorruptMessage::entry(wrapper.offset, reason),
         };
-        if matches!(self.level, Level::Nested(_)) {
+        if matches!(self.level, Nesting::Nested(_)) {
             return Err(corrupt(CorruptReason::NestedTooDeep));
         }
         let payload = set.get(wrapper.payload.clone()).unwrap_or_default();
@@ -113,8 +113,8 @@ impl EntryCursor {
         }
         let parent = Parent::of(wrapper, out).map_err(corrupt)?;
         let mut inner = Self::at_start(match self.level {
-            Level::Outer => Level::Inner(parent),
-            Level::Inner(_) | Level::Nested(_) => Level::Nested(parent),
+            Nesting::Outer => Nesting::Inner(parent),
+            Nesting::Inner(_) | Nesting::Nested(_) => Nesting::Nested(parent),
         });
         if let Content::Records(batch) = &wrapper.content {
             inner.batch = Some(RecordBatch::clone(batch).in_buffer_of(out.len()));
@@ -221,18 +221,18 @@ impl EntryCursor {
     #[inline]
     fn in_level(&self, offset: i64, magic: u8) -> Result<(i64, Option<Timestamp>), &Parent> {
         match &self.level {
-            Level::Outer => Ok((offset, None)),
-            Level::Inner(parent) | Level::Nested(parent) if parent.format.magic() != magic => {
+            Nesting::Outer => Ok((offset, None)),
+            Nesting::Inner(parent) | Nesting::Nested(parent) if parent.format.magic() != magic => {
                 Err(parent)
             }
-            Level::Inner(parent) => {
+            Nesting::Inner(parent) => {
                 Ok((parent.base.saturating_add(offset), parent.log_append_time))
             }
-            Level::Nested(parent) => Ok((parent.offset, parent.log_append_time)),
+            Nesting::Nested(parent) => Ok((parent.offset, parent.log_append_time)),
         }
     }
 
-    fn at_start(level: Level) -> Self {
+    fn at_start(level: Nesting) -> Self {
         Self {
             position: 0,
             level,
@@ -337,11 +337,11 @@ impl EntryCursor {
         self.position = set.len();
         // Unlike Kafka 0.8.2.2, which also ignores a cut inner set, and loses messages.
         match self.level {
-            Level::Inner(parent) | Level::Nested(parent) if bytes > 0 => {
+            Nesting::Inner(parent) | Nesting::Nested(parent) if bytes > 0 => {
                 let reason = CorruptReason::CutTail { bytes };
                 Some(Err(CorruptMessage::entry(parent.offset, reason)))
             }
-            Level::Outer | Level::Inner(_) | Level::Nested(_) => None,
+            Nesting::Outer | Nesting::Inner(_) | Nesting::Nested(_) => None,
         }
     }
 
@@ -358,8 +358,8 @@ impl EntryCursor {
         let least = format.least_size();
         let reason = CorruptReason::EntrySize { size, least };
         match self.level {
-            Level::Outer => CorruptMessage::rest(offset, reason),
-            Level::Inner(parent) | Level::Nested(parent) => {
+            Nesting::Outer => CorruptMessage::rest(offset, reason),
+            Nesting::Inner(parent) | Nesting::Nested(parent) => {
                 CorruptMessage::entry(parent.offset, reason)
             }
         }

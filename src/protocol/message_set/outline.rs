@@ -241,10 +241,10 @@ impl<'a> OuterEntries<'a> {
     pub(crate) fn end(&self) -> SetEnd {
         let cut = |offset, needed| SetEnd::Cut { offset, needed };
         let Some((offset, size, message)) = framing(self.rest) else {
-            return match self.rest.is_empty() {
-                true => SetEnd::Whole,
-                false if self.rest.starts_with(&FILLER) => SetEnd::Filler,
-                false => cut(None, None),
+            return match self.rest {
+                [] => SetEnd::Whole,
+                rest if rest.starts_with(&FILLER) => SetEnd::Filler,
+                _ => cut(None, None),
             };
         };
         let least = least_size(message);

@@ -42,7 +42,7 @@ fn killed_thread_pools_lose_no_message() {
             let values: Vec<String> = values.collect();
             cluster.produce("orders", partition, &values).unwrap();
         }
-        let mut member = Member::start(&cluster);
+        let mut member = PoolProcess::start(&cluster);
         member.run(1 + random.below(300), &committed, &mut handled);
         member.kill(&cluster);
         member.run(usize::MAX, &committed, &mut handled);
@@ -56,7 +56,7 @@ fn killed_thread_pools_lose_no_message() {
     assert!(committed.values().all(|next| *next > 0), "{committed:?}");
     let all = (0..PARTITIONS).flat_map(|it| (0..KILLS * MESSAGES).map(move |offset| (it, offset)));
     let all: BTreeSet<Place> = all.collect();
-    let mut member = Member::start(&cluster);
+    let mut member = PoolProcess::start(&cluster);
     while handled != all {
         member.run(1, &committed, &mut handled);
     }
@@ -64,14 +64,14 @@ fn killed_thread_pools_lose_no_message() {
 }
 
 /// A child process that is killed.
-struct Member {
+struct PoolProcess {
     process: KilledOnDrop,
     lines: Box<dyn Iterator<Item = String>>,
     /// Partitions that have delivered a message.
     started: BTreeSet<i32>,
 }
 
-impl Member {
+impl PoolProcess {
     fn start(cluster: &EmbeddedCluster) -> Self {
         let mut process = Command::new(env::current_exe().unwrap())
             .args([

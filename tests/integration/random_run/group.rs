@@ -8,7 +8,7 @@ use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder};
 use parking_lot::Mutex;
 
 use crate::members::*;
-use crate::random_run::member::Member;
+use crate::random_run::member::RandomMember;
 use crate::random_run::topic::Log;
 use crate::random_run::world::World;
 use crate::random_run::{GROUP, JOIN_LIMIT, LEAVE_LIMIT, TOPIC};
@@ -25,7 +25,7 @@ pub(super) struct Group {
 
 #[derive(Default)]
 struct Members {
-    present: Vec<Arc<Member>>,
+    present: Vec<Arc<RandomMember>>,
     joining: usize,
 }
 
@@ -39,7 +39,7 @@ impl Group {
         }
     }
 
-    pub(super) fn members(&self) -> Vec<Arc<Member>> {
+    pub(super) fn members(&self) -> Vec<Arc<RandomMember>> {
         self.members.lock().present.clone()
     }
 
@@ -74,7 +74,7 @@ impl Group {
         // A coordinator also waits for the sessions of members that have dropped their ids.
         let limit = JOIN_LIMIT * if self.world.has_zookeeper { 1 } else { 3 };
         self.world.jobs.start(name.clone(), limit, move || {
-            let joined = Member::join(config, streams, pace, &record);
+            let joined = RandomMember::join(config, streams, pace, &record);
             let mut members = members.lock();
             members.joining -= 1;
             match joined {
@@ -238,11 +238,11 @@ impl Group {
         .pop()?
     }
 
-    fn choose(&mut self) -> Option<Arc<Member>> {
+    fn choose(&mut self) -> Option<Arc<RandomMember>> {
         self.random.choice(&self.members.lock().present).cloned()
     }
 
-    fn take(&mut self) -> Option<Arc<Member>> {
+    fn take(&mut self) -> Option<Arc<RandomMember>> {
         let present = &mut self.members.lock().present;
         match present.len() {
             0 => None,
@@ -250,19 +250,19 @@ impl Group {
         }
     }
 
-    fn shut_down(&self, member: Arc<Member>) {
+    fn shut_down(&self, member: Arc<RandomMember>) {
         let name = format!("{} leaves", member.id);
         self.world
             .jobs
             .start(name, LEAVE_LIMIT, move || member.leave());
     }
 
-    fn resume(&self, member: Arc<Member>) {
+    fn resume(&self, member: Arc<RandomMember>) {
         let name = format!("{} resumes", member.id);
         self.world.jobs.call(name, move || member.resume());
     }
 
-    fn expire(&self, member: &Member) {
+    fn expire(&self, member: &RandomMember) {
         if let Some(session) = self.session_of(member) {
             self.world
                 .note(format!("the session of {} expires", member.id));
@@ -271,7 +271,7 @@ impl Group {
         }
     }
 
-    fn session_of(&self, member: &Member) -> Option<i64> {
+    fn session_of(&self, member: &RandomMember) -> Option<i64> {
         let session = self.world.cluster.zookeeper().local_session();
         let path = format!("/consumers/{GROUP}/ids/{}", member.id);
         session.exists(&path).ok()??.ephemeral_owner

@@ -35,7 +35,7 @@ impl Orders {
     }
 }
 
-pub(super) struct Member {
+pub(super) struct RandomMember {
     /// Id in ZooKeeper, which contains the group.
     pub(super) id: String,
     pub(super) connector: ConsumerConnector,
@@ -44,7 +44,7 @@ pub(super) struct Member {
     record: Arc<Record>,
 }
 
-impl Member {
+impl RandomMember {
     /// Joins the group. The application takes `pace` for each message.
     pub(super) fn join(
         config: ConsumerConfigBuilder,

@@ -26,7 +26,7 @@ pub(crate) struct ConsumerGroup {
     delayed_until: Option<Instant>,
     generation: i32,
     /// In the order of their arrival. The first is the leader.
-    members: Vec<GroupMember>,
+    members: Vec<KnownMember>,
     /// Ids that have not joined yet, with their expiry.
     reserved: BTreeMap<String, Instant>,
     /// The term of the coordinator at the last tick.
@@ -41,7 +41,7 @@ enum Phase {
 }
 
 #[derive(Debug)]
-struct GroupMember {
+struct KnownMember {
     request: JoinGroupRequest,
     last_contact: Instant,
     /// Whether it has sent the request of this phase. It needs no heartbeats then.
@@ -122,7 +122,7 @@ impl ConsumerGroup {
             if self.members.is_empty() || self.delayed_until.is_some() {
                 self.delayed_until = Some(now + delay);
             }
-            self.members.push(GroupMember {
+            self.members.push(KnownMember {
                 request: request.clone(),
                 last_contact: now,
                 is_waiting: false,
@@ -231,12 +231,12 @@ impl ConsumerGroup {
         self.reserved.retain(|_, expiry| now < *expiry);
         let before = (self.phase, self.members.len());
         let is_overdue = self.is_overdue(now);
-        let is_expired = |it: &GroupMember| it.last_contact + it.request.session_timeout <= now;
+        let is_expired = |it: &KnownMember| it.last_contact + it.request.session_timeout <= now;
         self.remove(|it| !it.is_waiting && (is_overdue || is_expired(it)), now);
         before != (self.phase, self.members.len())
     }
 
-    fn remove(&mut self, is_removed: impl Fn(&GroupMember) -> bool, now: Instant) {
+    fn remove(&mut self, is_removed: impl Fn(&KnownMember) -> bool, now: Instant) {
         let count = self.members.len();
         self.members.retain(|it| !is_removed(it));
         if self.members.is_empty() {
@@ -266,7 +266,7 @@ impl ConsumerGroup {
     }
 
     fn is_overdue(&self, now: Instant) -> bool {
-        let has_passed = |it: &GroupMember| self.since + it.request.rebalance_timeout <= now;
+        let has_passed = |it: &KnownMember| self.since + it.request.rebalance_timeout <= now;
         self.phase != Phase::Stable && self.members.iter().all(has_passed)
     }
 
@@ -298,13 +298,13 @@ impl ConsumerGroup {
             .is_some_and(|it| it.request.member == id)
     }
 
-    fn member(&self, id: &str) -> Result<&GroupMember, ErrorCode> {
+    fn member(&self, id: &str) -> Result<&KnownMember, ErrorCode> {
         let member = self.members.iter().find(|it| it.request.member == id);
         member.ok_or(ErrorCode::UnknownMemberId)
     }
 
     /// Restarts the session timeout of a member.
-    fn contact(&mut self, id: &str, now: Instant) -> Result<&mut GroupMember, ErrorCode> {
+    fn contact(&mut self, id: &str, now: Instant) -> Result<&mut KnownMember, ErrorCode> {
         let member = self.members.iter_mut().find(|it| it.request.member == id);
         let member = member.ok_or(ErrorCode::UnknownMemberId)?;
         member.last_contact = now;
@@ -312,7 +312,7 @@ impl ConsumerGroup {
     }
 }
 
-impl GroupMember {
+impl KnownMember {
     fn subscription(&self, protocol: &str) -> Option<Bytes> {
         let protocol = self.request.protocols.iter().find(|it| it.name == protocol);
         protocol.map(|it| it.subscription.clone())

@@ -10,7 +10,7 @@ use std::io::Write;
 use flate2::write::GzEncoder;
 use flate2::{Compression, Decompress, FlushDecompress, Status};
 
-use crate::protocol::message_set::codec::Failure;
+use crate::protocol::message_set::codec::CodecError;
 #[cfg(feature = "libdeflate")]
 use crate::protocol::message_set::codec::libdeflate;
 
@@ -29,7 +29,11 @@ thread_local! {
 }
 
 /// Replaces the content of `out` by that of `payload`.
-pub(super) fn decompress(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Failure> {
+pub(super) fn decompress(
+    payload: &[u8],
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CodecError> {
     #[cfg(feature = "libdeflate")]
     if libdeflate::decompress_member(payload, limit, out) {
         return Ok(());
@@ -56,7 +60,7 @@ fn member<'a>(
     inflate: &mut Decompress,
     limit: usize,
     out: &mut Vec<u8>,
-) -> Result<&'a [u8], Failure> {
+) -> Result<&'a [u8], CodecError> {
     let start = out.len();
     let deflated = after_header(bytes)?;
     let after = inflated(deflated, inflate, limit, out)?;
@@ -68,7 +72,9 @@ fn member<'a>(
     };
     let content = out.get(start..).unwrap_or_default();
     if u32::from_le_bytes(*checksum) != crc32fast::hash(content) {
-        return Err(Failure::malformed("the checksum of a gzip member is wrong"));
+        return Err(CodecError::malformed(
+            "the checksum of a gzip member is wrong",
+        ));
     }
     Ok(after)
 }
@@ -79,11 +85,11 @@ fn inflated<'a>(
     inflate: &mut Decompress,
     limit: usize,
     out: &mut Vec<u8>,
-) -> Result<&'a [u8], Failure> {
+) -> Result<&'a [u8], CodecError> {
     inflate.reset(false);
     loop {
         if out.len() > limit {
-            return Err(Failure::OverLimit);
+            return Err(CodecError::OverLimit);
         }
         // One byte more than the limit shows that the content exceeds it.
         let left = limit.saturating_sub(out.len()).saturating_add(1);
@@ -92,12 +98,12 @@ fn inflated<'a>(
         let before = (inflate.total_in(), out.len());
         let status = inflate
             .decompress_vec(bytes, out, FlushDecompress::None)
-            .map_err(Failure::malformed)?;
+            .map_err(CodecError::malformed)?;
         let consumed = inflate.total_in().saturating_sub(before.0);
         let consumed = usize::try_from(consumed).unwrap_or(usize::MAX);
         bytes = bytes.get(consumed..).unwrap_or_default();
         match status {
-            Status::StreamEnd if out.len() > limit => return Err(Failure::OverLimit),
+            Status::StreamEnd if out.len() > limit => return Err(CodecError::OverLimit),
             Status::StreamEnd => return Ok(bytes),
             Status::Ok | Status::BufError if consumed == 0 && out.len() == before.1 => {
                 return Err(cut());
@@ -108,12 +114,12 @@ fn inflated<'a>(
 }
 
 /// Returns the bytes after the header of a member.
-fn after_header(bytes: &[u8]) -> Result<&[u8], Failure> {
+fn after_header(bytes: &[u8]) -> Result<&[u8], CodecError> {
     let Some((header, mut rest)) = bytes.split_first_chunk::<10>() else {
         return Err(cut());
     };
     let [0x1f, 0x8b, 8, flags, ..] = *header else {
-        return Err(Failure::malformed("not a gzip member"));
+        return Err(CodecError::malformed("not a gzip member"));
     };
     if flags & EXTRA != 0 {
         let (size, after) = rest.split_first_chunk().ok_or_else(cut)?;
@@ -132,6 +138,6 @@ fn after_header(bytes: &[u8]) -> Result<&[u8], Failure> {
     Ok(rest)
 }
 
-fn cut() -> Failure {
-    Failure::malformed("a gzip member is cut")
+fn cut() -> CodecError {
+    CodecError::malformed("a gzip member is cut")
 }

@@ -7,7 +7,7 @@
 use lz4_flex::block;
 use lz4_flex::block::DecompressError;
 
-use crate::protocol::message_set::codec::{Failure, lengthen};
+use crate::protocol::message_set::codec::{CodecError, lengthen};
 use crate::protocol::message_set::format::MessageFormat;
 
 const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
@@ -35,7 +35,11 @@ const WINDOW: usize = 64 * 1024;
 const MOST_PER_BYTE: usize = 256;
 
 /// Decompresses `payload` into `out`, which is empty. Ignores bytes after the frame, like Java clients.
-pub(super) fn decompress(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Failure> {
+pub(super) fn decompress(
+    payload: &[u8],
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CodecError> {
     let (frame, mut rest) = Frame::parse(payload)?;
     loop {
         let size = u32::from_le_bytes(*take(&mut rest, "size of a block")?);
@@ -46,7 +50,7 @@ pub(super) fn decompress(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Res
         let size = usize::try_from(size & !STORED).unwrap_or(usize::MAX);
         let Some((block, after)) = rest.split_at_checked(size) else {
             let left = rest.len();
-            return Err(Failure::malformed(format_args!(
+            return Err(CodecError::malformed(format_args!(
                 "a block claims {size} bytes, but {left} are left"
             )));
         };
@@ -62,7 +66,7 @@ pub(super) fn decompress(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Res
     }
     let size = u64::try_from(out.len()).unwrap_or(u64::MAX);
     match frame.content_size {
-        Some(claimed) if claimed != size => Err(Failure::malformed(format_args!(
+        Some(claimed) if claimed != size => Err(CodecError::malformed(format_args!(
             "the frame claims {claimed} bytes of content, but contains {size}"
         ))),
         _ => Ok(()),
@@ -103,17 +107,17 @@ struct Frame {
 
 impl Frame {
     /// Reads the header. Also returns the bytes after it.
-    fn parse(payload: &[u8]) -> Result<(Self, &[u8]), Failure> {
+    fn parse(payload: &[u8]) -> Result<(Self, &[u8]), CodecError> {
         let mut rest = payload;
         if *take::<4>(&mut rest, "magic number")? != MAGIC {
-            return Err(Failure::malformed("not an lz4 frame"));
+            return Err(CodecError::malformed("not an lz4 frame"));
         }
         let [flags, block_size] = *take(&mut rest, "frame descriptor")?;
         if flags >> 6 != 1 {
-            return Err(Failure::malformed("unknown version of the lz4 frame"));
+            return Err(CodecError::malformed("unknown version of the lz4 frame"));
         }
         if flags & 1 != 0 {
-            return Err(Failure::malformed("the lz4 frame needs a dictionary"));
+            return Err(CodecError::malformed("the lz4 frame needs a dictionary"));
         }
         let content_size = match flags & 8 {
             0 => None,
@@ -129,26 +133,26 @@ impl Frame {
                 5 => 256 * 1024,
                 6 => 1024 * 1024,
                 7 => 4 * 1024 * 1024,
-                _ => return Err(Failure::malformed("unknown block size of the lz4 frame")),
+                _ => return Err(CodecError::malformed("unknown block size of the lz4 frame")),
             },
         };
         Ok((frame, rest))
     }
 
-    fn store(&self, block: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Failure> {
+    fn store(&self, block: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CodecError> {
         if block.len() > self.block_size {
-            return Err(Failure::malformed(
+            return Err(CodecError::malformed(
                 "a block is larger than the frame allows",
             ));
         }
         if block.len() > limit.saturating_sub(out.len()) {
-            return Err(Failure::OverLimit);
+            return Err(CodecError::OverLimit);
         }
         out.extend_from_slice(block);
         Ok(())
     }
 
-    fn decompress(&self, block: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Failure> {
+    fn decompress(&self, block: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CodecError> {
         let start = out.len();
         let left = limit.saturating_sub(start);
         let possible = block.len().saturating_mul(MOST_PER_BYTE);
@@ -164,15 +168,17 @@ impl Frame {
                 out.truncate(start.saturating_add(size));
                 Ok(())
             }
-            Err(DecompressError::OutputTooSmall { .. }) if room == left => Err(Failure::OverLimit),
-            Err(error) => Err(Failure::malformed(error)),
+            Err(DecompressError::OutputTooSmall { .. }) if room == left => {
+                Err(CodecError::OverLimit)
+            }
+            Err(error) => Err(CodecError::malformed(error)),
         }
     }
 }
 
 /// Splits `N` bytes from the front of `rest`.
-fn take<'a, const N: usize>(rest: &mut &'a [u8], what: &str) -> Result<&'a [u8; N], Failure> {
-    let cut = || Failure::malformed(format_args!("{what} is cut"));
+fn take<'a, const N: usize>(rest: &mut &'a [u8], what: &str) -> Result<&'a [u8; N], CodecError> {
+    let cut = || CodecError::malformed(format_args!("{what} is cut"));
     let (taken, after) = rest.split_first_chunk().ok_or_else(cut)?;
     *rest = after;
     Ok(taken)

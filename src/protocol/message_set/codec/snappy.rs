@@ -5,7 +5,7 @@ use std::io;
 use byteorder::{BigEndian, ReadBytesExt, WriteBytesExt};
 use snap::raw;
 
-use crate::protocol::message_set::codec::{Failure, lengthen};
+use crate::protocol::message_set::codec::{CodecError, lengthen};
 
 /// The start of the framing. No valid block starts with these bytes.
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
@@ -22,30 +22,34 @@ const MOST_PER_BYTE: usize = 22;
 /// Decompresses `payload` into `out`. After an error, the content of `out` is undefined.
 ///
 /// Overwrites the old content without clearing it, which would require zeroing it again.
-pub(super) fn decompress(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Failure> {
+pub(super) fn decompress(
+    payload: &[u8],
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CodecError> {
     let size = overwrite(payload, limit, out)?;
     out.truncate(size);
     Ok(())
 }
 
 /// Decompresses to the start of `out`, which grows if necessary. Returns the decompressed size.
-fn overwrite(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<usize, Failure> {
+fn overwrite(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<usize, CodecError> {
     let mut decoder = raw::Decoder::new();
     let Some(framed) = payload.strip_prefix(&XERIAL_MAGIC) else {
         return block(&mut decoder, payload, limit, out, 0);
     };
     let Some((_versions, mut chunks)) = framed.split_first_chunk::<8>() else {
-        return Err(Failure::malformed("xerial header is cut"));
+        return Err(CodecError::malformed("xerial header is cut"));
     };
     let mut end = 0;
     while !chunks.is_empty() {
         let Ok(size) = chunks.read_i32::<BigEndian>() else {
-            return Err(Failure::malformed("size of a xerial chunk is cut"));
+            return Err(CodecError::malformed("size of a xerial chunk is cut"));
         };
         let chunk = usize::try_from(size).ok();
         let Some((chunk, rest)) = chunk.and_then(|size| chunks.split_at_checked(size)) else {
             let left = chunks.len();
-            return Err(Failure::malformed(format_args!(
+            return Err(CodecError::malformed(format_args!(
                 "xerial chunk claims {size} bytes, but {left} are left"
             )));
         };
@@ -74,13 +78,13 @@ fn block(
     limit: usize,
     out: &mut Vec<u8>,
     start: usize,
-) -> Result<usize, Failure> {
-    let size = raw::decompress_len(block).map_err(Failure::malformed)?;
+) -> Result<usize, CodecError> {
+    let size = raw::decompress_len(block).map_err(CodecError::malformed)?;
     if size > limit.saturating_sub(start) {
-        return Err(Failure::OverLimit);
+        return Err(CodecError::OverLimit);
     }
     if size > block.len().saturating_mul(MOST_PER_BYTE) {
-        return Err(Failure::malformed(format_args!(
+        return Err(CodecError::malformed(format_args!(
             "a block of {} bytes claims a decompressed size of {size}",
             block.len()
         )));
@@ -92,6 +96,6 @@ fn block(
     let target = out.get_mut(start..end).unwrap_or_default();
     decoder
         .decompress(block, target)
-        .map_err(Failure::malformed)?;
+        .map_err(CodecError::malformed)?;
     Ok(end)
 }

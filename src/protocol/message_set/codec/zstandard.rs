@@ -9,7 +9,7 @@ use std::io;
 use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode;
 use zstd::zstd_safe::{DCtx, get_error_name, is_error_kind};
 
-use crate::protocol::message_set::codec::Failure;
+use crate::protocol::message_set::codec::CodecError;
 
 /// The smallest output buffer.
 const LEAST_ROOM: usize = 4 * 1024;
@@ -32,7 +32,11 @@ thread_local! {
 }
 
 /// Decompresses all frames of `payload` into `out`, which is empty.
-pub(super) fn decompress(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Failure> {
+pub(super) fn decompress(
+    payload: &[u8],
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CodecError> {
     let most = most_content(payload).min(limit);
     let likely = payload.len().saturating_mul(RATIO).max(LEAST_ROOM);
     let mut room = likely.max(out.capacity()).min(most);
@@ -44,14 +48,14 @@ pub(super) fn decompress(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Res
         }
         let result = CONTEXT.with_borrow_mut(|context| context.decompress(out, payload));
         match result {
-            Ok(size) if size > limit => return Err(Failure::OverLimit),
+            Ok(size) if size > limit => return Err(CodecError::OverLimit),
             Ok(_) => return Ok(()),
             Err(code) if !is_error_kind(code, ZSTD_ErrorCode::ZSTD_error_dstSize_tooSmall) => {
-                return Err(Failure::malformed(get_error_name(code)));
+                return Err(CodecError::malformed(get_error_name(code)));
             }
             Err(_) if room < most => room = room.saturating_mul(RATIO).min(most),
-            Err(_) if most == limit => return Err(Failure::OverLimit),
-            Err(code) => return Err(Failure::malformed(get_error_name(code))),
+            Err(_) if most == limit => return Err(CodecError::OverLimit),
+            Err(code) => return Err(CodecError::malformed(get_error_name(code))),
         }
     }
 }
