@@ -56,6 +56,13 @@ impl Credentials {
                 .get(JAAS_FILE)
                 .and_then(|path| mode_warning(path.as_ref())),
         );
+        // No error, because a JVM consumer can share its file with other clients.
+        if self.login.is_none() && Login::is_in_jaas(properties) {
+            warnings.push(
+                "the JAAS section KafkaClient has no effect; set security.protocol to SASL_SSL"
+                    .into(),
+            );
+        }
         if self.zookeeper.digest.is_some() && self.zookeeper.tls.is_none() {
             warnings.push("zookeeper.digest.auth is sent unencrypted; set zookeeper.ssl.client.enable to true".into());
         }

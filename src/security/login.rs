@@ -9,6 +9,7 @@ use crate::security::secret::Secret;
 
 const MECHANISM: &str = "sasl.mechanism";
 const JAAS: &str = "sasl.jaas.config";
+const SECTION: &str = "KafkaClient";
 
 /// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,12 +50,17 @@ pub(crate) struct Login {
 }
 
 impl Login {
+    /// Returns whether the JAAS settings contain a login for brokers.
+    pub(super) fn is_in_jaas(properties: &Properties) -> bool {
+        matches!(JaasLogin::load(properties, JAAS, SECTION), Ok(Some(_)))
+    }
+
     pub(super) fn load(properties: &Properties) -> Result<Self, Error> {
         let mechanism = mechanism(properties)?;
         let jaas = match JaasLogin::from_account_keys(properties)? {
             Some(jaas) => properties.one_of(&[JAAS, jaas.key]).map(|_| jaas)?,
-            None => JaasLogin::load(properties, JAAS, "KafkaClient")?
-                .ok_or_else(|| JaasLogin::missing(JAAS, "KafkaClient"))?,
+            None => JaasLogin::load(properties, JAAS, SECTION)?
+                .ok_or_else(|| JaasLogin::missing(JAAS, SECTION))?,
         };
         let module = match mechanism {
             Mechanism::Plain => "PlainLoginModule",

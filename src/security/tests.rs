@@ -79,7 +79,12 @@ fn incomplete_settings_are_errors_with_a_cure() {
 
 #[test]
 fn risky_and_ignored_settings_cause_one_warning() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let login = "{ PlainLoginModule required username=a password=b; };";
+    fs::write(&file, format!("KafkaClient {login} Client {login}")).unwrap();
+    let jaas = format!("{}={}", keys::JAAS_FILE, file.path().display());
     for (base, more, expected) in [
+        ("", jaas.as_str(), "KafkaClient has no effect"),
         (
             TLS,
             "ssl.provider=x|security.providers=y",
