@@ -45,7 +45,8 @@ pub(super) fn theirs(
     properties: &Properties,
 ) -> ConsoleConsumer {
     let options = ConsoleConsumerOptions {
-        properties,
+        // Older tools always use `largest`. With `smallest`, that of 1.1 rejects a group that has offsets.
+        properties: &[&properties[..], &[("auto.offset.reset", "largest")]].concat(),
         ..ConsoleConsumerOptions::default()
     };
     ConsoleConsumer::start(version, &cluster.connect_string(), selector, &options)

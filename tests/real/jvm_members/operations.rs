@@ -452,13 +452,11 @@ impl Comparison {
     }
 
     fn jvm(&self, topic: &str, properties: &Properties) -> ConsoleConsumer {
-        // With `smallest`, the tool of Kafka 1.1 rejects a group that has offsets.
-        let properties = [&properties[..], &[("auto.offset.reset", "largest")]].concat();
         theirs(
             &self.cluster,
             self.cluster.version(),
             ["--topic", topic],
-            &properties,
+            properties,
         )
     }
 
