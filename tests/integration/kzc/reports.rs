@@ -8,6 +8,7 @@ use std::time::Duration;
 use kafka_zk_consumer::embedded::{CreateMode, EmbeddedCluster};
 
 use crate::members::*;
+use crate::support::{Cluster, LIMIT};
 
 #[test]
 fn reports_an_unusable_registration_once() {
@@ -91,17 +92,17 @@ fn reports_an_outage_of_zookeeper_once() {
 
 #[test]
 fn reports_the_conflict_that_fails_the_first_rebalance_once() {
-    let cluster = quick_cluster()
-        .topic("bills", 3, 1)
-        .topic("orders", 2, 1)
-        .start()
-        .unwrap();
-    let all = ["--whitelist", ".*"];
-    let mut first = Consumer::start(&cluster, &all);
-    first.wait_for(1, "rebalance finished");
-    let strategy = ["--property", "partition.assignment.strategy=roundrobin"];
-    let quick = ["--property", "rebalance.backoff.ms=500"];
-    let mut second = Consumer::start(&cluster, &[all, strategy, quick].concat());
+    let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
+    // A live owner would release the partition in its own rebalance, and could lose the race for it.
+    let owner = "/consumers/g/owners/orders/0";
+    cluster.shell().put(owner, "g_first-0").unwrap();
+    let words = [
+        "--topic",
+        "orders",
+        "--property",
+        "rebalance.backoff.ms=500",
+    ];
+    let mut second = Consumer::start(&cluster, &words);
     second.end();
     let conflicts = second
         .log
@@ -163,7 +164,9 @@ impl Consumer {
 
     /// Waits for the end of the process, and returns all that it logged.
     fn end(&mut self) -> &[String] {
-        self.log.extend(self.lines.iter());
+        while let Ok(line) = self.lines.recv_timeout(LIMIT) {
+            self.log.push(line);
+        }
         &self.log
     }
 
