@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -86,7 +86,7 @@ pub(crate) fn shut_down(connector: &ConsumerConnector) {
     assert!(took < SHUTDOWN_LIMIT, "the shutdown took {took:?}");
 }
 
-/// Collects the messages of streams in order, until their connector shuts down.
+/// Collects the messages of streams in order, until their connector shuts down or the reader is dropped.
 pub(crate) struct Reader {
     seen: Arc<Mutex<Seen>>,
     threads: Vec<JoinHandle<()>>,
@@ -103,7 +103,7 @@ impl Reader {
     pub(crate) fn start(streams: impl IntoIterator<Item = MessageStream>) -> Self {
         let seen = Arc::<Mutex<Seen>>::default();
         let start = |stream| {
-            let seen = Arc::clone(&seen);
+            let seen = Arc::downgrade(&seen);
             thread::spawn(move || keep(stream, &seen))
         };
         Self {
@@ -254,11 +254,19 @@ impl Reader {
     }
 }
 
-fn keep(stream: MessageStream, seen: &Mutex<Seen>) {
-    for message in stream {
+/// Ends with the reader. A member that outlived its test would join the next cluster that gets the same port.
+fn keep(mut stream: MessageStream, seen: &Weak<Mutex<Seen>>) {
+    let one = BatchLimits {
+        wait: Duration::from_millis(200),
+        messages: Some(1),
+        ..BatchLimits::default()
+    };
+    while let Some(batch) = stream.next_batch(one).transpose()
+        && let Some(seen) = seen.upgrade()
+    {
         let mut seen = seen.lock().unwrap();
-        match message {
-            Ok(message) => {
+        match batch.map(|mut batch| batch.pop()) {
+            Ok(Some(message)) => {
                 let value = message.value().unwrap_or_default();
                 let word = value.split(|byte| *byte == b' ').next().unwrap_or_default();
                 let word = String::from_utf8_lossy(word).into_owned();
@@ -268,7 +276,7 @@ fn keep(stream: MessageStream, seen: &Mutex<Seen>) {
                     .or_default()
                     .push((message.offset(), word));
             }
-            Err(StreamError::Timeout) => {}
+            Ok(None) => {}
             Err(error) => seen.errors.push(error),
         }
     }
