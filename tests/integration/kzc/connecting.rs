@@ -134,7 +134,13 @@ fn reports_members_that_get_in_the_way() {
         ),
     ] {
         let cluster = cluster(4);
-        let _first = member(&cluster, first);
+        let first = member(&cluster, first);
+        let shell = cluster.shell();
+        wait_until(LIMIT, "all partitions", || {
+            (0..4).all(|it| shell.exists(&owner_path(it)))
+        });
+        // A running member could lose the race for a partition, and report the conflict itself.
+        first.0.signal(Signal::STOP);
         join(&cluster, second).wait_for_error(reason);
     }
 }
