@@ -113,7 +113,17 @@ fn join(cluster: &EmbeddedCluster, property: &str) -> Running {
 
 /// Starts a member of the group `g` and waits until it owns `orders/0`.
 pub(super) fn member(cluster: &EmbeddedCluster, property: &str) -> Running {
-    let running = join(cluster, property);
+    // The session of a suspended member must outlast the attempts of the next one.
+    let session = "zookeeper.session.timeout.ms=60000";
+    let words = [
+        "--group",
+        "g",
+        "--property",
+        property,
+        "--property",
+        session,
+    ];
+    let running = Running::on(cluster, "consume", &words);
     let shell = cluster.shell();
     wait_until(LIMIT, "a partition", || shell.exists(&owner_path(0)));
     running

@@ -1,6 +1,5 @@
 //! `kzc dev-cluster` and `kzc demo`.
 
-use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 
 use rustix::process::Signal;
@@ -142,7 +141,7 @@ fn demo_works_with_one_member_and_kills_a_leader() {
 #[test]
 fn interrupted_demo_prints_its_verdict() {
     let mut demo = Running::start(&["demo", "--seconds", "600"]);
-    let mut lines = BufReader::new(demo.child().stdout.take().unwrap()).lines();
+    let mut lines = demo.lines();
     let mut until = |part: &str| {
         let found = lines.find(|line| line.as_ref().unwrap().contains(part));
         assert!(found.is_some(), "the demo ended without {part:?}");
@@ -151,7 +150,7 @@ fn interrupted_demo_prints_its_verdict() {
     demo.0.signal(Signal::INT);
     until("  lost      0");
     // Read the rest, so that the process does not write to a closed pipe.
-    assert!(lines.count() > 0);
+    assert!(lines.map_while(Result::ok).count() > 0);
     assert_eq!(demo.end(), 0);
 }
 

@@ -1,9 +1,12 @@
 //! Runs `kzc` on the topic `orders` of an embedded cluster.
 
-use std::io::{BufRead, BufReader, Lines};
+use std::io::{self, BufRead, BufReader, Lines, Read};
+use std::os::fd::AsFd;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Instant;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::Signal;
 
 use super::kzc;
@@ -83,16 +86,21 @@ impl Running {
     }
 
     /// Lines of standard output. Dropping them closes the pipe.
-    pub(super) fn lines(&mut self) -> Lines<BufReader<ChildStdout>> {
-        BufReader::new(self.child().stdout.take().unwrap()).lines()
+    pub(super) fn lines(&mut self) -> Lines<BufReader<Pipe<ChildStdout>>> {
+        Pipe::lines(self.child().stdout.take().unwrap())
     }
 
     /// Waits for a line on standard error that contains `part`.
     #[track_caller]
     pub(super) fn wait_for_error(&mut self, part: &str) {
-        let mut lines = BufReader::new(self.child().stderr.take().unwrap()).lines();
-        let line = lines.find(|line| line.as_ref().unwrap().contains(part));
-        assert!(line.is_some(), "kzc ended without {part:?}");
+        let mut others = Vec::new();
+        for line in Pipe::lines(self.child().stderr.take().unwrap()).map_while(Result::ok) {
+            if line.contains(part) {
+                return;
+            }
+            others.push(line);
+        }
+        panic!("no {part:?} in {others:#?}");
     }
 
     /// Sends a signal and waits for the exit status.
@@ -109,6 +117,30 @@ impl Running {
 
     /// Returns all of standard error after the end.
     pub(super) fn stderr(&mut self) -> String {
-        std::io::read_to_string(self.child().stderr.take().unwrap()).unwrap()
+        io::read_to_string(self.child().stderr.take().unwrap()).unwrap()
+    }
+}
+
+/// An output of `kzc` whose reads time out after [`LIMIT`].
+pub(super) struct Pipe<R> {
+    output: R,
+    deadline: Instant,
+}
+
+impl<R: Read + AsFd> Pipe<R> {
+    fn lines(output: R) -> Lines<BufReader<Self>> {
+        let deadline = Instant::now() + LIMIT;
+        BufReader::new(Self { output, deadline }).lines()
+    }
+}
+
+impl<R: Read + AsFd> Read for Pipe<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        let mut polled = [PollFd::new(&self.output, PollFlags::IN)];
+        match poll(&mut polled, Some(&Timespec::try_from(left).unwrap()))? {
+            0 => Err(io::ErrorKind::TimedOut.into()),
+            _ => self.output.read(buffer),
+        }
     }
 }
