@@ -1,11 +1,13 @@
 //! JVM child processes that end with their owner.
 
+use std::cell::RefCell;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::Once;
 use std::time::{Duration, Instant};
-use std::{fs, io, thread};
+use std::{fs, io, panic, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -145,6 +147,7 @@ impl JavaCommand {
 
     /// Starts the JVM. Its output is appended to `<folder>/<name>.log`.
     pub fn start(self, folder: &Path) -> JavaProcess {
+        record_panics();
         let log = folder.join(format!("{}.log", self.name));
         let log_file = File::options()
             .create(true)
@@ -326,9 +329,27 @@ impl Drop for JavaProcess {
     fn drop(&mut self) {
         if thread::panicking() {
             eprintln!("--- end of the log of {}\n{}", self.name, self.log_tail());
+            // A truncated report keeps only its last lines.
+            LAST_PANIC.with_borrow(|text| eprintln!("--- the test {text}"));
         }
         self.kill();
     }
+}
+
+thread_local! {
+    /// Location and first lines of this thread's last panic.
+    static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
+}
+
+fn record_panics() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let previous = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            LAST_PANIC.set(Vec::from_iter(info.to_string().lines().take(8)).join("\n"));
+            previous(info);
+        }));
+    });
 }
 
 /// Sends a signal to a child that has not been waited for, so its id is still valid.
