@@ -219,14 +219,18 @@ pub(crate) fn restores_deleted_nodes(version: impl Version) {
 
     // Deletes all nodes at once, like `--delete-consumer-offsets` of Kafka's tools.
     let since = Instant::now();
-    shell.delete(&id_path("a")).unwrap();
     for partition in 0..PARTITIONS {
-        shell.delete(&owner_path(partition)).unwrap();
+        // A member that notices one loss deletes its other nodes itself.
+        if let Err(error) = shell.delete(&owner_path(partition)) {
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
+        }
     }
+    // Last, because it starts a rebalance at once.
+    shell.delete(&id_path("a")).unwrap();
     let is_done = |event: &Event| matches!(event, Event::RebalanceFinished { .. });
     member.wait_for_event(since, "a rebalance", is_done);
     wait_for_owners(&shell, &["a"; 4]);
-    assert!(shell.exists(&id_path("a")));
+    wait_until(LIMIT, "the registration", || shell.exists(&id_path("a")));
     journal.wait_for_flow(PARTITIONS);
     let written = producer.stop();
     journal.wait_for_all(&written);

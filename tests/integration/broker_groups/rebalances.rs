@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kafka_zk_consumer::embedded::Api;
 use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, Error, Event, ListenerResult, RebalanceListener,
-    StreamError, TopicPartition,
+    ConsumerConfigBuilder, ConsumerConnector, Error, Event, GroupAdmin, ListenerResult,
+    RebalanceListener, StreamError, TopicPartition,
 };
 
 use super::{kafka_4, requests, wait_for_requests};
@@ -216,7 +216,11 @@ fn lead_job(session: Duration, other_session: Duration, kills_other: bool) -> Nu
         other_session.as_millis()
     );
     let mut other = Process::start(Command::new(env!("CARGO_BIN_EXE_kzc")).args(words.split(' ')));
-    wait_for_requests(&cluster, "c", Api::JoinGroup, 2);
+    // The broker lists a request before it adds the member.
+    let admin = GroupAdmin::connect(&config("admin").build().unwrap()).unwrap();
+    wait_until(LIMIT, "three members", || {
+        admin.describe(GROUP).is_ok_and(|it| it.members.len() == 3)
+    });
     if kills_other {
         other.kill();
     }

@@ -183,6 +183,9 @@ fn does_not_commit_partitions_of_an_expired_session() {
     let cluster = cluster_with_orders(2, 10);
     let settings = quick_config(&cluster, "g").auto_commit_interval(Duration::from_secs(3600));
     let connector = connect(settings.consumer_id("a"));
+    // Without offsets, the commit after `auto.offset.reset` could include consumed messages.
+    let start = [(orders(0), 0), (orders(1), 0)];
+    connector.commit_offsets_for(start).unwrap();
     let (recorder, calls) = Recorder::new();
     connector.set_rebalance_listener(recorder).unwrap();
     let reading = Reader::start(streams(&connector, "orders", 1));
@@ -200,8 +203,7 @@ fn does_not_commit_partitions_of_an_expired_session() {
     });
     assert_eq!(names(&calls), ["on_assign", "on_lost", "on_assign"]);
     assert_eq!(calls.lock().unwrap()[1].1, "rebalance");
-    // The first position may be committed.
-    assert_eq!(stored(&cluster, 0).unwrap_or(0), 0);
+    assert_eq!(stored(&cluster, 0), Some(0));
 }
 
 #[test]
@@ -216,7 +218,7 @@ fn calls_on_lost_if_the_session_expires_during_shutdown() {
     cluster.zookeeper().stop();
     // The partitions count as owned until the disconnect is noticed.
     wait_until(LIMIT, "a lost connection", || {
-        connector.state() == ConnectorState::Disconnected
+        connector.stats().zookeeper_disconnects > 0
     });
     connector.shutdown();
     assert_eq!(names(&calls), ["on_assign", "on_lost"]);

@@ -110,7 +110,12 @@ fn while_zookeeper_hangs() {
     // Kafka 0.8.2.2: calls never returned while ZooKeeper was unreachable.
     assert_quick_after("while_zookeeper_hangs", |running| {
         running.cluster.pause_zookeeper();
-        let (committed, took) = timed(|| running.member.connector.commit_offsets());
+        // A commit of unchanged offsets succeeds without a request.
+        let connector = &running.member.connector;
+        let consumed = || connector.stats().partitions.first().map(|it| it.consumed);
+        let before = consumed();
+        wait_until(LIMIT, "an uncommitted message", || consumed() != before);
+        let (committed, took) = timed(|| connector.commit_offsets());
         assert_eq!(committed.unwrap_or_default(), []);
         assert!(took < Duration::from_secs(30), "{took:?}");
         false
@@ -208,7 +213,8 @@ fn threads() -> Vec<String> {
 #[track_caller]
 fn assert_quick(connector: &ConsumerConnector) {
     let is_running = connector.state() != ConnectorState::ShutDown;
-    assert_eq!(threads().contains(&"zk-session".to_owned()), is_running);
+    // `/proc` can still list a thread that was just joined.
+    assert!(!is_running || threads().contains(&"zk-session".to_owned()));
     shut_down(connector);
     wait_until(Duration::from_secs(10), "the end of all threads", || {
         threads().is_empty()

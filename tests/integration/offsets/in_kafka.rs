@@ -237,12 +237,14 @@ fn retries_explicit_commits_but_not_those_of_the_timer() {
     let mut stream = only_stream(&connector, "orders");
     assert_eq!(next(&mut stream).unwrap().offset(), 3);
     consume(&mut stream);
-    let before = connector.stats().kafka_commits;
     spoil(3);
-    wait_until(LIMIT, "a commit by the timer", || {
-        all_spoilt() && connector.stats().kafka_commits > before
+    wait_until(LIMIT, "three failed commits", || {
+        all_spoilt() && connector.stats().commit_failures >= 3
     });
-    assert!(connector.stats().commit_failures >= 3);
+    let before = connector.stats().kafka_commits;
+    wait_until(LIMIT, "a commit by the timer", || {
+        connector.stats().kafka_commits > before
+    });
     connector.shutdown();
     assert_eq!(read_some(in_kafka(&cluster), 1), 4);
 }

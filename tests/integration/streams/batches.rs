@@ -195,6 +195,9 @@ fn minimum_batch_size_waits_until_the_timeout() {
         assert_eq!(reading.join().unwrap().unwrap().unwrap().len(), 2);
     });
     produce_numbers(&cluster, "orders", 1, 2..3);
+    wait_until(LIMIT, "the last message to be fetched", || {
+        connector.stats().partitions[0].fetched == Some(3)
+    });
     let begun = Instant::now();
     let short = BatchLimits {
         wait: Duration::from_secs(1),
