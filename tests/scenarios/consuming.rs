@@ -1,7 +1,7 @@
 //! Delivers messages of all codecs, each once and in order.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::net::{BrokerAddress, SyncProducer, SyncProducerOptions};
 use kafka_zk_consumer::protocol::{
@@ -70,10 +70,14 @@ fn consume_all(cluster: &impl Cluster, group: &str, streams: usize) {
         .create_message_streams([("orders", streams)])
         .unwrap();
     let streams = topics.remove("orders").unwrap();
-    let threads: Vec<_> = streams
-        .into_iter()
-        .map(|stream| std::thread::spawn(move || read_until_silence(stream)))
-        .collect();
+    let deadline = Instant::now() + LIMIT;
+    let total = u64::try_from(PARTITIONS * 4 * PER_KIND).unwrap();
+    let start = |stream| {
+        let connector = connector.clone();
+        let may_end = move || connector.stats().messages >= total || Instant::now() > deadline;
+        std::thread::spawn(move || read_until_silence(stream, may_end))
+    };
+    let threads: Vec<_> = streams.into_iter().map(start).collect();
     let mut seen = BTreeMap::new();
     for thread in threads {
         for (partition, values) in thread.join().unwrap() {
@@ -93,7 +97,10 @@ fn consume_all(cluster: &impl Cluster, group: &str, streams: usize) {
     }
 }
 
-fn read_until_silence(stream: MessageStream) -> BTreeMap<i32, Vec<String>> {
+fn read_until_silence(
+    stream: MessageStream,
+    may_end: impl Fn() -> bool,
+) -> BTreeMap<i32, Vec<String>> {
     let mut values: BTreeMap<i32, Vec<String>> = BTreeMap::new();
     for message in stream {
         match message {
@@ -105,7 +112,9 @@ fn read_until_silence(stream: MessageStream) -> BTreeMap<i32, Vec<String>> {
                 );
                 values.entry(message.partition()).or_default().push(value);
             }
-            Err(StreamError::Timeout) => break,
+            Err(StreamError::Timeout) if may_end() => break,
+            // A broker that has just started can be slow.
+            Err(StreamError::Timeout) => {}
             Err(error) => panic!("{error}"),
         }
     }

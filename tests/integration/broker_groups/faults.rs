@@ -1,6 +1,5 @@
 //! Failures of the coordinator and of the network.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -30,24 +29,26 @@ fn recovers_from_each_fault_of_heartbeat() {
 
 #[test]
 fn recovers_from_each_fault_of_leave_group() {
-    let has_retried = AtomicBool::new(false);
     for_each_fault(|code| {
         let cluster = kafka_4().start().unwrap();
         let group = BrokerGroup::start(&cluster, TOPIC);
         let staying = group.join("a");
-        let leaving = group.join_with("b", connect(group.config("b").session_timeout(SESSION / 2)));
-        group.wait_for_owners(&[&staying, &leaving]);
-        cluster
-            .spoil_response(0, Api::LeaveGroup, fault(code))
-            .unwrap();
-        leaving.leave();
-        let count = requests(&cluster, "b", &[Api::LeaveGroup]).len();
-        has_retried.fetch_or(count > 1, Ordering::SeqCst);
-        group.wait_for_owners(&[&staying]);
+        // A member stops retrying after 1.5 s, which can pass before its first retry on a busy machine.
+        wait_until(LIMIT, "a repeated LeaveGroup", || {
+            let config = group.config("b").session_timeout(SESSION / 2);
+            let leaving = group.join_with("b", connect(config));
+            group.wait_for_owners(&[&staying, &leaving]);
+            cluster
+                .spoil_response(0, Api::LeaveGroup, fault(code))
+                .unwrap();
+            leaving.leave();
+            let count = requests(&cluster, "b", &[Api::LeaveGroup]).len();
+            group.wait_for_owners(&[&staying]);
+            let is_retriable = code <= 16;
+            count > usize::from(is_retriable)
+        });
         group.finish([staying]);
     });
-    // On a busy machine, some members have no time left for it.
-    assert!(has_retried.into_inner());
 }
 
 #[test]

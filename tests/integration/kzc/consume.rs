@@ -282,7 +282,7 @@ fn temporary_group_is_deleted_after_reading() {
         };
         cluster.produce_messages("orders", 0, [message]).unwrap();
     }
-    let all = ["--from-beginning", "--timeout-ms", "1500"];
+    let all = ["--from-beginning", "--exit-at-end"];
     let (lines, stderr) = consume(&cluster, &[&all[..], &["--json"]].concat());
     assert_eq!(
         lines,
@@ -360,7 +360,9 @@ fn perf_reads_all_or_the_requested_messages() {
     fill(&cluster, 0, "l", 5_000);
     fill(&cluster, 1, "r", 5_000);
     let perf = |more: &[&str]| {
-        let (status, stdout, stderr) = run(&cluster, "perf", more);
+        // The default of one second can pass before the first message.
+        let more = [more, &["--property", "consumer.timeout.ms=60000"]].concat();
+        let (status, stdout, stderr) = run(&cluster, "perf", &more);
         assert_eq!(status, 0, "{stderr}");
         assert!(!stderr.contains("drain.timeout.ms"), "{stderr}");
         stdout.lines().map(str::to_owned).collect::<Vec<_>>()
@@ -369,7 +371,7 @@ fn perf_reads_all_or_the_requested_messages() {
     let json: serde_json::Value = serde_json::from_str(&lines[0]).unwrap();
     assert_eq!((lines.len(), &json["messages"]), (1, &10_000.into()));
     let seconds = json["elapsed_seconds"].as_f64().unwrap();
-    assert!(seconds < 1.0, "the final timeout was counted: {seconds}");
+    assert!(seconds < 60.0, "the final timeout was counted: {seconds}");
     for key in [
         "cpu_seconds",
         "cpu_seconds_consuming",

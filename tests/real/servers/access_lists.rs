@@ -54,11 +54,7 @@ fn denied_access_names_node_and_permission(version: ZooKeeperVersion) {
             format!("zookeeper denied {permission} on {path}: grant it to this client with setAcl")
         );
         assert!(!error.is_retriable());
-        let patience = config(&chroot, group).build().unwrap();
-        assert!(
-            begun.elapsed() < patience.rebalance_backoff() * 4,
-            "retried"
-        );
+        assert!(begun.elapsed() < LIMIT, "retried");
     }
 }
 
@@ -87,6 +83,9 @@ fn kzc_consume_reports_a_denied_read_without_v() {
 
 /// Joins the group and leaves it.
 fn join(zookeeper: &str, group: &str) -> Result<(), Error> {
-    let connector = ConsumerConnector::connect(config(zookeeper, group).build()?)?;
+    let config = config(zookeeper, group)
+        .rebalance_backoff(LIMIT)
+        .rebalance_max_retries(2);
+    let connector = ConsumerConnector::connect(config.build()?)?;
     connector.create_message_streams([("t", 1)]).map(drop)
 }

@@ -120,6 +120,7 @@ pub(crate) fn broker_config(servers: &[String], group: &str) -> ConsumerConfigBu
         .offsets_channel_backoff(Duration::from_millis(100))
         .refresh_leader_backoff(Duration::from_millis(50))
         .drain_timeout(LIMIT)
+        .consumer_timeout(Some(3 * LIMIT))
         .auto_offset_reset(AutoOffsetReset::Smallest)
 }
 
