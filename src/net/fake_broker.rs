@@ -266,8 +266,7 @@ fn receive(stream: &mut TcpStream, shared: &Shared) -> Option<Received> {
 
 /// A port without a listener, which refuses connections.
 pub(crate) fn closed_port() -> BrokerAddress {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-    BrokerAddress::new("127.0.0.1", listener.local_addr().unwrap().port())
+    BrokerAddress::new("127.0.0.1", crate::support::free_port())
 }
 
 /// A port with a full backlog, so that connecting hangs.

@@ -183,21 +183,15 @@ fn malformed_property_file_names_file_and_line() {
 
 #[test]
 fn unreachable_zookeeper_fails_in_time_with_its_address() {
-    // Bind and close a port, so that connections are refused.
-    let port = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
-    let address = format!("127.0.0.1:{port}");
+    let address = "127.0.0.1:1";
     let began = Instant::now();
-    let words = ["consume", "--zookeeper", &address, "--topic", "orders"];
+    let words = ["consume", "--zookeeper", address, "--topic", "orders"];
     let (status, _, stderr) = kzc(
         &words,
         &["--property", "zookeeper.connection.timeout.ms=500"],
     );
     assert_eq!(status, 1, "{stderr}");
-    assert!(stderr.contains(&address), "{stderr}");
+    assert!(stderr.contains(address), "{stderr}");
     assert!(began.elapsed() < Duration::from_secs(10));
 }
 

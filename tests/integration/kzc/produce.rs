@@ -1,11 +1,11 @@
 //! What `kzc produce` writes, and how it reports failures.
 
-use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
 use super::running::{cluster, consume, produce, run};
+use crate::support::free_port;
 
 fn broker(cluster: &EmbeddedCluster) -> String {
     cluster.bootstrap()[0].to_string()
@@ -63,10 +63,7 @@ fn kzc_uses_the_broker_address_map() {
 fn produce_names_a_missing_topic_or_broker() {
     let cluster = EmbeddedCluster::builder().start().unwrap();
     let began = Instant::now();
-    // Bind and close a port, so that connections are refused.
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let closed = listener.local_addr().unwrap().to_string();
-    drop(listener);
+    let closed = format!("127.0.0.1:{}", free_port());
     let zookeeper = cluster.connect_string();
     let chroot = format!("{zookeeper}/nowhere");
     let missing = [
