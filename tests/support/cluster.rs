@@ -95,7 +95,9 @@ pub trait Cluster {
         self.request_deletion(topic);
         let shell = self.shell();
         wait_until(ELECTION_LIMIT, "a topic to be deleted", || {
+            // The controller deletes the request last, after the settings that a new topic would write.
             !shell.exists(&topic_path(topic))
+                && !shell.exists(&format!("/admin/delete_topics/{topic}"))
         });
     }
 

@@ -5,6 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use crate::support::POLL;
 
@@ -26,6 +27,11 @@ struct State {
 
 impl Relay {
     pub fn start(server: u16) -> Self {
+        Self::start_with(server, Duration::ZERO)
+    }
+
+    /// Like [`start`](Self::start), and retries refused connections for `patience`.
+    pub fn start_with(server: u16, patience: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let state = Arc::new(State::default());
@@ -37,7 +43,7 @@ impl Relay {
                 }
                 if shared.is_cut.load(Ordering::SeqCst) {
                     shared.refused.fetch_add(1, Ordering::SeqCst);
-                } else if let Ok(server) = TcpStream::connect(("127.0.0.1", server)) {
+                } else if let Ok(server) = connect(server, patience) {
                     State::join(&shared, client, server);
                 }
             }
@@ -115,6 +121,16 @@ impl State {
     fn close_all(&self) {
         for connection in self.connections.lock().unwrap().drain(..) {
             let _ = connection.shutdown(Shutdown::Both);
+        }
+    }
+}
+
+fn connect(port: u16, patience: Duration) -> std::io::Result<TcpStream> {
+    let deadline = Instant::now() + patience;
+    loop {
+        match TcpStream::connect(("127.0.0.1", port)) {
+            Err(_) if Instant::now() < deadline => thread::sleep(POLL),
+            result => return result,
         }
     }
 }

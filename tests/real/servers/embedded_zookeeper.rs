@@ -50,7 +50,10 @@ fn comparable(text: &str) -> Vec<String> {
             .any(|start| line.starts_with(start))
     };
     let lines = text.lines().filter(|line| !varies(line));
-    lines.map(str::to_owned).collect()
+    let mut lines: Vec<String> = lines.map(str::to_owned).collect();
+    // Another thread prints the events, each line after an empty one.
+    lines.sort_by_key(|line| (line.is_empty(), line.to_lowercase().starts_with("watche")));
+    lines
 }
 
 #[test]
@@ -80,7 +83,12 @@ fn real_brokers_and_consumer_work_after_session_expiry() {
     })
     .unwrap();
     let connect_string = server.connect_string();
-    let mut brokers = [0, 1].map(|id| Kafka::start(VERSION, id, &connect_string, &[]));
+    // Java's client waits up to 2 s before it reconnects to the restarted server.
+    let session = ("zookeeper.session.timeout.ms", "10000");
+    let mut brokers = [
+        Kafka::start(VERSION, 0, &connect_string, &[]),
+        Kafka::start(VERSION, 1, &connect_string, &[session]),
+    ];
     let shell = ZooKeeperShell::connect(&connect_string);
     let topic = r#"{"version":1,"partitions":{"0":[0,1]}}"#;
     shell.put("/brokers/topics/letters", topic).unwrap();
@@ -94,7 +102,7 @@ fn real_brokers_and_consumer_work_after_session_expiry() {
     let all = format!("{},{}", brokers[0].address(), brokers[1].address());
     ConsoleProducer::produce(VERSION, &all, "letters", "none", &["a", "b"]);
     let options = ConsoleConsumerOptions {
-        properties: &[("group.id", "g"), ("zookeeper.session.timeout.ms", "2000")],
+        properties: &[("group.id", "g"), session],
         from_beginning: true,
         arguments: &[],
     };

@@ -63,6 +63,10 @@ fn group_survives_killed_and_restarted_servers() {
     for server in ensemble.by_role() {
         ensemble.server(server).restart();
     }
+    // Two servers are a quorum, and the third closes connections until it has joined them.
+    for server in ensemble.by_role() {
+        ensemble.server(server).wait_until_serving();
+    }
     wait_for_owners(&ZooKeeperShell::connect(&all), &["a", "b"]);
     group.finish();
 }

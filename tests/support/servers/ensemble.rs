@@ -27,9 +27,6 @@ impl ZooKeeperEnsemble {
     }
 
     /// Starts servers that can be [isolated](Self::isolate).
-    ///
-    /// Elections can take minutes: a relay accepts connections even while the port of the new leader is closed, so a
-    /// follower fails instead of retrying.
     pub fn start_with_relays(version: ZooKeeperVersion) -> Self {
         Self::launch(version, true)
     }
@@ -46,7 +43,9 @@ impl ZooKeeperEnsemble {
                     if from == to || !has_relays {
                         return port;
                     }
-                    let relay = Relay::start(port);
+                    // A follower retries for 4 s until the new leader listens, but not after a relay has accepted it.
+                    let seconds = if port == ports[0] { 4 } else { 0 };
+                    let relay = Relay::start_with(port, Duration::from_secs(seconds));
                     let port = relay.port();
                     relays.push(PeerLink { from, to, relay });
                     port
