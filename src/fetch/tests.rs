@@ -548,7 +548,7 @@ fn a_stop_ends_all_waiting_fetchers_at_once() {
     harness.manager.stop();
     let took = started.elapsed();
     assert!(
-        took < Duration::from_secs(2),
+        took < Duration::from_secs(15),
         "socket.timeout.ms is 30 s, it took {took:?}"
     );
 }

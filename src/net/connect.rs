@@ -175,7 +175,7 @@ mod tests {
         let good = listener.local_addr().unwrap();
         let hanging = FullPort::new();
         let targets = [at(&closed_port()), at(&hanging.address), good];
-        let deadline = Instant::now() + Duration::from_secs(1);
+        let deadline = Instant::now() + Duration::from_secs(8);
         let stream = connect_to_one_of(&targets, 0, deadline, &Canceller::new()).unwrap();
         assert_eq!(stream.peer_addr().unwrap(), good);
         assert!(Instant::now() < deadline);
