@@ -100,7 +100,7 @@ pub(crate) use message_set::rebuild;
 pub(crate) use message_set::set_log_append_time;
 pub(crate) use message_set::{
     AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead,
-    OuterEntries, RawMessage, RawWrapper, SetEnd, convert, wide,
+    OuterEntries, RawMessage, RawWrapper, SetEnd, Visitor, convert,
 };
 pub use message_set::{
     Codec, CorruptMessage, CorruptReason, Header, Headers, MessageAndOffset, MessageFormat,

@@ -1,5 +1,6 @@
 //! Reads the messages of a chunk, and unpacks compressed ones.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -8,6 +9,7 @@ use crate::fetch::{Charge, Chunk, PartitionTopicInfo, PooledBuffer, StoppedAt};
 use crate::protocol::{
     CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
 };
+use crate::stream::lender::{Lender, Stop};
 use crate::stream::message;
 use crate::stream::message::{Message, MessageBuffer};
 
@@ -165,36 +167,31 @@ impl ChunkReader {
                 Some(level) => level,
                 None => &mut self.outer,
             };
-            let bytes: &[u8] = &level.buffer.bytes;
-            let other = loop {
-                let raw = match level.cursor.next_message(bytes) {
-                    Some(raw) => raw,
-                    None => match level.cursor.next(bytes) {
-                        Some(Ok(Entry::Message(raw))) => raw,
-                        other => break other,
-                    },
-                };
-                let offset = raw.offset;
-                if offset < self.position {
-                    if self.within_entry == Some(self.position) {
-                        continue;
-                    }
-                    break Some(Err(out_of_order(offset, self.position)));
+            let mut lender = Lender {
+                info: &self.info,
+                epoch: self.epoch,
+                position: self.position,
+                end: self.end,
+                step: i64::from(level.shared_offset.is_none()),
+                count,
+                lent: &mut level.lent,
+                visit: &mut *visit,
+            };
+            let flow = lender.read(&mut level.cursor, &level.buffer.bytes);
+            (self.position, count) = (lender.position, lender.count);
+            let other = match flow {
+                ControlFlow::Continue(other) => other,
+                ControlFlow::Break(Stop::Before(_)) if self.within_entry == Some(self.position) => {
+                    continue;
                 }
-                if offset >= self.end {
-                    return (count, Rest::End);
+                ControlFlow::Break(Stop::Before(offset)) => {
+                    Some(Err(out_of_order(offset, self.position)))
                 }
-                if !self.info.is_current(self.epoch) {
-                    return (count, self.held_back());
-                }
-                let visited = visit(&mut level.lent, raw);
-                if visited == Visit::Leave {
+                ControlFlow::Break(Stop::End) => return (count, Rest::End),
+                ControlFlow::Break(Stop::HeldBack) => return (count, self.held_back()),
+                ControlFlow::Break(Stop::Taken) => return (count, Rest::Stopped),
+                ControlFlow::Break(Stop::Left) => {
                     self.is_left = true;
-                    return (count, Rest::Stopped);
-                }
-                self.position = level.position_after(offset);
-                count += 1;
-                if visited == Visit::TakeAndStop {
                     return (count, Rest::Stopped);
                 }
             };

@@ -1,12 +1,11 @@
 //! The messages that a stream returns.
 
 use std::fmt;
-use std::ops::Range;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::fetch::{MessageId, PartitionTopicInfo, PooledBuffer};
-use crate::protocol::{Headers, RawMessage, Timestamp, wide};
+use crate::protocol::{Headers, RawMessage, Timestamp};
 
 /// A fetched message set, or the unpacked content of a compressed message. Messages are slices of it.
 #[derive(Debug)]
@@ -75,13 +74,13 @@ impl Message {
     /// Returns the key, or `None` if it is null. An empty key is not null.
     #[inline]
     pub fn key(&self) -> Option<&[u8]> {
-        self.slice(self.raw.key.as_ref())
+        self.raw.key.of(&self.buffer.bytes)
     }
 
     /// Returns the value, or `None` if it is null, as in a tombstone. An empty value is not null.
     #[inline]
     pub fn value(&self) -> Option<&[u8]> {
-        self.slice(self.raw.value.as_ref())
+        self.raw.value.of(&self.buffer.bytes)
     }
 
     /// Returns the timestamp. `None` in message format 0, or if the producer set none.
@@ -91,7 +90,7 @@ impl Message {
 
     /// Returns the headers in order. There are none before message format 2 (Kafka 0.11).
     pub fn headers(&self) -> Headers<'_> {
-        Headers::new(self.slice(Some(&self.raw.headers)).unwrap_or_default())
+        Headers::new(self.raw.headers.of(&self.buffer.bytes).unwrap_or_default())
     }
 
     /// Returns the high watermark of the partition when the message was fetched, if known.
@@ -148,20 +147,13 @@ impl Message {
     /// Returns the number of bytes in key and value.
     #[inline]
     pub(crate) fn size(&self) -> usize {
-        // Called for each message, so it must not slice the buffer.
-        let length = |field: &Option<Range<u32>>| field.as_ref().map_or(0, Range::len);
-        length(&self.raw.key).saturating_add(length(&self.raw.value))
-    }
-
-    #[inline]
-    fn slice(&self, range: Option<&Range<u32>>) -> Option<&[u8]> {
-        self.buffer.bytes.get(wide(range?))
+        self.raw.key.len() + self.raw.value.len()
     }
 }
 
 /// Identifies a message among those of its partition.
 pub(crate) fn id(raw: &RawMessage) -> MessageId {
-    let content = raw.value.as_ref().or(raw.key.as_ref());
+    let content = raw.value.range().or(raw.key.range());
     (raw.offset, content.map_or(0, |range| range.end))
 }
 

@@ -9,7 +9,7 @@ use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo, REPORT_IN
 /// Offset of a message, and its place in the buffer.
 ///
 /// Messages within a compressed message that is itself within a compressed message share their offset.
-pub(crate) type MessageId = (i64, u32);
+pub(crate) type MessageId = (i64, usize);
 
 /// The unacknowledged messages of a partition, with `consumed.on=ack`.
 #[derive(Debug, Default)]

@@ -2,7 +2,9 @@
 
 use crate::protocol::message_set::checked::Checked;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
+use crate::protocol::message_set::entry_cursor::magic_at;
 use crate::protocol::message_set::outline::{BATCH, OuterEntries, OuterEntry, Outline};
+use crate::protocol::message_set::raw_message;
 use crate::protocol::message_set::record_batch::BatchHeader;
 
 /// The state of the checks of a message set of which a part has arrived.
@@ -47,6 +49,12 @@ impl Arrival {
         if self.before_damaged.is_some() {
             return;
         }
+        if self.position == self.checked.marked_end() {
+            match magic_at(set, 0) {
+                Some(0) => self.mark::<0>(set),
+                _ => self.mark::<1>(set),
+            }
+        }
         for entry in OuterEntries::at(set, self.position) {
             let last = entry.last_offset();
             let is_later = last >= self.next && (self.last.is_none() || entry.offset >= self.next);
@@ -54,10 +62,25 @@ impl Arrival {
                 self.before_damaged = Some(self.before_damaged(set, entry, is_later));
                 return;
             }
-            self.checked.add(&entry, self.size);
+            self.checked.verify(&entry);
             self.last = Some((self.position, self.next));
             self.position = entry.end();
             self.next = last.saturating_add(1);
+        }
+    }
+
+    /// Checks and marks uncompressed messages of format `MAGIC`, up to the first other or doubtful entry.
+    #[inline(never)]
+    fn mark<const MAGIC: u8>(&mut self, set: &[u8]) {
+        while let Some((message, end)) =
+            raw_message::uncompressed::<MAGIC>(set, self.position, false)
+            && (message.offset == self.next || (self.next..self.log_end).contains(&message.offset))
+            && let Some(next) = message.offset.checked_add(1)
+            && self.checked.mark(&message, end, self.size).is_some()
+        {
+            self.last = Some((self.position, self.next));
+            self.position = end;
+            self.next = next;
         }
     }
 
@@ -115,6 +138,7 @@ mod tests {
     use crate::protocol::message_set::corrupt_message::CorruptMessage;
     use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor};
     use crate::protocol::message_set::format::MessageFormat;
+    use crate::protocol::message_set::messages::First;
 
     use super::*;
 
@@ -142,7 +166,7 @@ mod tests {
 
     fn read(set: &[u8], mut cursor: EntryCursor) -> Vec<Result<Entry, CorruptMessage>> {
         let next = || {
-            let message = cursor.next_message(set);
+            let message = cursor.visit(set, &mut First).break_value();
             let message = message.map(|message| Ok(Entry::Message(message)));
             message.or_else(|| cursor.next(set))
         };

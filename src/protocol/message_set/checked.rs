@@ -1,12 +1,11 @@
 //! The part of a message set that its fetcher has checked.
 
-use std::num::NonZeroU32;
+use std::ops::ControlFlow;
 
-use crate::protocol::message_set::entry_cursor::FRAMING;
+use crate::protocol::message_set::entry_cursor::{FRAMING, Visitor};
 use crate::protocol::message_set::outline::OuterEntry;
-use crate::protocol::message_set::raw_message::{
-    RawMessage, V0_HEADER, V1_HEADER, timestamp, uncompressed,
-};
+use crate::protocol::message_set::raw_message::{RawMessage, header_size, timestamp};
+use crate::protocol::message_set::span::Span;
 
 /// The minimum average size of marked entries. Marks take up at most half as much memory as their entries.
 const LEAST_MARKED: usize = 2 * size_of::<Mark>();
@@ -19,24 +18,24 @@ const LEAST_MARKED: usize = 2 * size_of::<Mark>();
 pub(crate) struct Checked {
     /// The end of the verified entries.
     end: usize,
-    /// The marks of the first entries.
+    /// The marks of the first entries, which have the same format.
     marks: Vec<Mark>,
-    /// Whether an entry without a mark has followed.
-    has_unmarked: bool,
-    /// The format of the marked entries: 0 or 1.
-    magic: u8,
-    /// The offset of the first marked entry.
+    /// The number of marks that the stream has read.
+    read: usize,
+    /// The offset of the first entry.
     first_offset: i64,
 }
 
-/// An uncompressed message, as positions in its set. Key and value are `None` if they are null.
+/// An uncompressed message, as positions in its set.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
+    /// The end of the key's [`Span`].
+    key_end: u32,
+    /// The start of the value's [`Span`].
+    value_start: u32,
     /// The end of the entry and of its value.
     end: u32,
-    key_end: Option<NonZeroU32>,
-    value_start: Option<NonZeroU32>,
-    /// The offset, relative to the first marked entry.
+    /// The offset, relative to the first entry.
     offset: u32,
 }
 
@@ -52,85 +51,104 @@ impl Checked {
         position < self.end
     }
 
-    /// Returns entry `index` of `set` and its end. It starts at `position`. `None` if it has no mark.
+    /// The end of the marked entries.
+    pub(super) fn marked_end(&self) -> usize {
+        self.marks.last().map_or(0, |mark| mark.end as usize)
+    }
+
     #[inline]
-    pub(super) fn message(
-        &self,
-        index: usize,
-        position: usize,
+    pub(super) fn has_unread_marks(&self) -> bool {
+        self.read < self.marks.len()
+    }
+
+    /// Passes the unread marked messages to `visitor`. They start at `position`, which moves past each one.
+    #[inline(always)]
+    pub(super) fn visit<const MAGIC: u8, V: Visitor>(
+        &mut self,
         set: &[u8],
-    ) -> Option<(RawMessage, usize)> {
-        let mark = self.marks.get(index)?;
-        let is_v0 = self.magic == 0;
-        let key = |end: NonZeroU32| {
-            let header = if is_v0 { V0_HEADER } else { V1_HEADER };
-            let start = position.saturating_add(FRAMING + 4).saturating_add(header);
-            u32::try_from(start).unwrap_or(u32::MAX)..end.get()
-        };
-        let message = RawMessage {
-            offset: self.first_offset.saturating_add(i64::from(mark.offset)),
-            key: mark.key_end.map(key),
-            value: mark.value_start.map(|start| start.get()..mark.end),
-            timestamp: if is_v0 {
-                None
-            } else {
-                timestamp(set.get(position..)?.get(FRAMING..)?.first_chunk()?)
-            },
-            headers: 0..0,
-        };
-        Some((message, usize::try_from(mark.end).ok()?))
+        position: &mut usize,
+        visitor: &mut V,
+    ) -> ControlFlow<V::Break> {
+        let mut unread = self.marks.get(self.read..).unwrap_or_default().iter();
+        let (mut start, first_offset) = (*position, self.first_offset);
+        let mut flow = ControlFlow::Continue(());
+        while flow.is_continue()
+            && let Some(mark) = unread.next()
+        {
+            flow = visitor.visit(mark.message::<MAGIC>(set, start, first_offset));
+            start = mark.end as usize;
+        }
+        self.read = self.marks.len() - unread.len();
+        *position = start;
+        flow
     }
 
-    /// Verifies the next entry, unless one before it is damaged. The set will have about `set_size` bytes.
+    /// Verifies the next entry, unless one before it is damaged.
     #[inline]
-    pub(super) fn add(&mut self, entry: &OuterEntry<'_>, set_size: usize) {
-        if self.end != entry.position || entry.check().is_err() {
-            return;
+    pub(super) fn verify(&mut self, entry: &OuterEntry<'_>) {
+        if self.end == entry.position && entry.check().is_ok() {
+            self.end = entry.end();
         }
-        let end = entry.end();
-        if !self.has_unmarked {
-            match self.mark(entry, end, set_size) {
-                Some(mark) => self.marks.push(mark),
-                None => self.has_unmarked = true,
-            }
+    }
+
+    /// Marks the verified message after the marked ones, which ends at `end`. `None` if it cannot have a mark.
+    ///
+    /// The set will have about `set_size` bytes.
+    #[inline(always)]
+    pub(super) fn mark(&mut self, message: &RawMessage, end: usize, set_size: usize) -> Option<()> {
+        if self.marks.len() == self.marks.capacity() {
+            self.reserve(message.offset, end, set_size)?;
         }
+        self.marks.push(Mark {
+            key_end: message.key.end,
+            value_start: message.value.start,
+            end: Span::new(0..end).end,
+            offset: u32::try_from(message.offset.wrapping_sub(self.first_offset)).ok()?,
+        });
         self.end = end;
+        Some(())
     }
 
-    #[inline]
-    fn mark(&mut self, entry: &OuterEntry<'_>, end: usize, set_size: usize) -> Option<Mark> {
-        let magic = entry.magic();
-        if self.marks.len() >= end / LEAST_MARKED {
-            return None;
-        }
-        let RawMessage { key, value, .. } = uncompressed(entry)?;
+    /// Reserves marks for the rest of the set. `None` if the entries up to `end` are too small for marks.
+    #[cold]
+    fn reserve(&mut self, offset: i64, end: usize, set_size: usize) -> Option<()> {
         if self.marks.is_empty() {
-            self.magic = magic;
-            self.first_offset = entry.offset;
-            // Most sets have messages of equal size.
-            let expected = set_size / entry.size().max(LEAST_MARKED);
-            self.marks.reserve_exact(expected);
+            self.first_offset = offset;
         }
-        if magic != self.magic {
-            return None;
-        }
-        let end = u32::try_from(end).ok()?;
-        // Other bytes can follow a value.
-        if value.as_ref().is_some_and(|value| value.end != end) {
-            return None;
-        }
-        Some(Mark {
-            end,
-            key_end: key.and_then(|key| NonZeroU32::new(key.end)),
-            value_start: value.and_then(|value| NonZeroU32::new(value.start)),
-            offset: u32::try_from(entry.offset.checked_sub(self.first_offset)?).ok()?,
-        })
+        let average = end / (self.marks.len() + 1);
+        // A set that is larger than expected must not cause an allocation for each message.
+        let rest = set_size.checked_sub(end).unwrap_or(end);
+        (average >= LEAST_MARKED).then(|| self.marks.reserve_exact(rest / average + 1))
     }
 
     /// Forgets the entries after `end`, which are cut off.
     pub(super) fn truncate(&mut self, end: usize) {
         self.end = self.end.min(end);
-        let is_cut = |mark: &mut Mark| usize::try_from(mark.end).is_ok_and(|mark| mark > end);
-        while self.marks.pop_if(is_cut).is_some() {}
+        while self.marks.pop_if(|mark| mark.end as usize > end).is_some() {}
+    }
+}
+
+impl Mark {
+    /// Returns the message, whose entry starts at position `start` of `set`.
+    #[inline(always)]
+    fn message<const MAGIC: u8>(&self, set: &[u8], start: usize, first_offset: i64) -> RawMessage {
+        let header = start + FRAMING;
+        let key_start = header + header_size(MAGIC) + size_of::<i32>();
+        RawMessage {
+            offset: first_offset.wrapping_add(i64::from(self.offset)),
+            key: Span::new(key_start..self.key_end as usize),
+            value: Span {
+                start: self.value_start,
+                end: self.end,
+            },
+            timestamp: match MAGIC {
+                0 => None,
+                _ => set
+                    .get(header..)
+                    .and_then(<[u8]>::first_chunk)
+                    .and_then(timestamp),
+            },
+            headers: Span::default(),
+        }
     }
 }

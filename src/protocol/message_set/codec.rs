@@ -27,7 +27,8 @@ pub enum Codec {
 }
 
 impl Codec {
-    const MASK: u8 = 7;
+    /// The bits of the codec in the attributes.
+    pub(super) const MASK: u8 = 7;
 
     /// The codec of a message of format 0 or 1. The error is the number of an unknown codec.
     #[inline]

@@ -1,5 +1,7 @@
 //! Reads the entries of a message set.
 
+use std::ops::ControlFlow;
+
 use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::message_set::aborted_transactions::AbortedTransactions;
@@ -10,6 +12,7 @@ use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::outline::OuterEntries;
 use crate::protocol::message_set::raw_message::{Content, RawMessage, RawWrapper};
 use crate::protocol::message_set::record_batch::{BatchHeader, RecordBatch};
+use crate::protocol::message_set::span::Span;
 use crate::protocol::message_set::timestamp::Timestamp;
 use crate::protocol::message_set::{raw_message, record_batch};
 
@@ -28,6 +31,14 @@ pub(crate) enum Entry {
     Wrapper(RawWrapper),
 }
 
+/// Receives the messages of [`EntryCursor::visit`].
+pub(crate) trait Visitor {
+    /// The reason to end the visit.
+    type Break;
+
+    fn visit(&mut self, message: RawMessage) -> ControlFlow<Self::Break>;
+}
+
 /// Reads and checks the entries of an outer set or of a decompressed wrapper.
 ///
 /// Returns the records of a batch one by one. Skips control batches and batches of aborted transactions.
@@ -42,8 +53,6 @@ pub(crate) struct EntryCursor {
     after_batch: i64,
     aborted: AbortedTransactions,
     checked: Checked,
-    /// The number of marked messages that were read.
-    marks_read: usize,
 }
 
 /// The nesting level of the buffer.
@@ -106,7 +115,9 @@ impl EntryCursor {
             return Err(corrupt(CorruptReason::NestedTooDeep));
         }
         let payload = set.get(wrapper.payload.clone()).unwrap_or_default();
-        let decompressed = wrapper.codec.decompress(payload, limit, out);
+        let decompressed = wrapper
+            .codec
+            .decompress(payload, limit.min(Span::MAX_BUFFER), out);
         decompressed.map_err(corrupt)?;
         if out.is_empty() {
             return Err(corrupt(CorruptReason::EmptyWrapper));
@@ -134,34 +145,69 @@ impl EntryCursor {
         self.after_batch
     }
 
-    /// Returns the next entry if it is an intact, uncompressed message. If not, [`next`](Self::next) returns it.
+    /// Passes the next intact, uncompressed messages to `visitor`. Leaves other entries to [`next`](Self::next).
     ///
-    /// Faster than `next`, because the message stays in registers.
+    /// Faster than `next`, because each format has a loop of its own, whose state stays in registers.
     #[inline(always)]
-    pub(crate) fn next_message(&mut self, set: &[u8]) -> Option<RawMessage> {
-        if let Some((message, end)) = self.checked.message(self.marks_read, self.position, set) {
-            self.marks_read += 1;
-            self.position = end;
-            return Some(message);
+    pub(crate) fn visit<V: Visitor>(
+        &mut self,
+        set: &[u8],
+        visitor: &mut V,
+    ) -> ControlFlow<V::Break> {
+        if self.batch.is_some() {
+            return self.visit_records(set, visitor);
         }
-        if let Some(batch) = &mut self.batch {
-            let mut rest = set
-                .get(self.position..batch.end)
-                .filter(|_| !batch.is_read())?;
-            let record = batch.next(&mut rest).ok()?;
+        if self.checked.has_unread_marks() {
+            return match magic_at(set, 0) {
+                Some(0) => self.checked.visit::<0, V>(set, &mut self.position, visitor),
+                _ => self.checked.visit::<1, V>(set, &mut self.position, visitor),
+            };
+        }
+        match magic_at(set, self.position) {
+            Some(0) => self.visit_messages::<0, V>(set, visitor),
+            _ => self.visit_messages::<1, V>(set, visitor),
+        }
+    }
+
+    #[inline(always)]
+    fn visit_records<V: Visitor>(&mut self, set: &[u8], visitor: &mut V) -> ControlFlow<V::Break> {
+        let Some(batch) = &mut self.batch else {
+            return ControlFlow::Continue(());
+        };
+        let mut rest = set.get(self.position..batch.end).unwrap_or_default();
+        while !batch.is_read()
+            && let Ok(record) = batch.next(&mut rest)
+        {
             self.position = batch.end - rest.len();
-            return Some(record);
+            visitor.visit(record)?;
         }
-        let entry = OuterEntries::at(set, self.position).next()?;
-        let (offset, inherited) = self.in_level(entry.offset, entry.magic()).ok()?;
-        let message = raw_message::uncompressed(&entry)?;
-        self.check(raw_message::check, entry.message).ok()?;
-        self.position = entry.end();
-        Some(RawMessage {
-            offset,
-            timestamp: inherited.or(message.timestamp),
-            ..message
-        })
+        ControlFlow::Continue(())
+    }
+
+    #[inline(always)]
+    fn visit_messages<const FORMAT: u8, V: Visitor>(
+        &mut self,
+        set: &[u8],
+        visitor: &mut V,
+    ) -> ControlFlow<V::Break> {
+        let (Nesting::Outer | Nesting::Inner(_), Ok((base, inherited))) =
+            (self.level, self.in_level(0, FORMAT))
+        else {
+            return ControlFlow::Continue(());
+        };
+        let mut position = self.position;
+        while let Some((mut message, end)) =
+            raw_message::uncompressed::<FORMAT>(set, position, self.checked.covers(position))
+        {
+            if FORMAT > 0 {
+                message.offset = base.saturating_add(message.offset);
+                message.timestamp = inherited.or(message.timestamp);
+            }
+            position = end;
+            self.position = end;
+            visitor.visit(message)?;
+        }
+        ControlFlow::Continue(())
     }
 
     /// Returns the next entry, or `None` at the end of the set.
@@ -240,7 +286,6 @@ impl EntryCursor {
             after_batch: -1,
             aborted: AbortedTransactions::default(),
             checked: Checked::default(),
-            marks_read: 0,
         }
     }
 
@@ -453,10 +498,19 @@ pub(crate) fn is_one_entry(bytes: &[u8], size: usize) -> bool {
     entry.is_some_and(|entry| entry.saturating_add(FRAMING) == size)
 }
 
+/// The format of the entry at `position`. `None` if it is cut.
+#[inline]
+pub(super) fn magic_at(set: &[u8], position: usize) -> Option<u8> {
+    set.get(position + FRAMING + MAGIC).copied()
+}
+
 /// Splits the offset and size from the front of `bytes`.
 #[inline]
-pub(super) fn framing(mut bytes: &[u8]) -> Option<(i64, i32, &[u8])> {
-    let offset = bytes.read_i64::<BigEndian>().ok()?;
-    let size = bytes.read_i32::<BigEndian>().ok()?;
-    Some((offset, size, bytes))
+pub(super) fn framing(bytes: &[u8]) -> Option<(i64, i32, &[u8])> {
+    let (&[offset @ .., s0, s1, s2, s3], rest) = bytes.split_first_chunk::<FRAMING>()?;
+    Some((
+        i64::from_be_bytes(offset),
+        i32::from_be_bytes([s0, s1, s2, s3]),
+        rest,
+    ))
 }

@@ -1,11 +1,14 @@
 //! Iterates over the messages of a set.
 
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
 
 use crate::protocol::message_set::corrupt_message::CorruptMessage;
-use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor};
+use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor, Visitor};
 use crate::protocol::message_set::headers::Headers;
-use crate::protocol::message_set::raw_message::{RawMessage, wide};
+use crate::protocol::message_set::raw_message::RawMessage;
+use crate::protocol::message_set::span::Span;
 use crate::protocol::message_set::timestamp::Timestamp;
 
 /// A message and its offset.
@@ -55,7 +58,7 @@ impl Iterator for Messages {
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             let (set, cursor) = self.open.last_mut()?;
-            if let Some(message) = cursor.next_message(set) {
+            if let ControlFlow::Break(message) = cursor.visit(set, &mut First) {
                 return Some(Ok(owned(message, set)));
             }
             let wrapper = match cursor.next(set) {
@@ -76,12 +79,24 @@ impl Iterator for Messages {
     }
 }
 
+/// Ends a visit with its first message.
+pub(super) struct First;
+
+impl Visitor for First {
+    type Break = RawMessage;
+
+    fn visit(&mut self, message: RawMessage) -> ControlFlow<RawMessage> {
+        ControlFlow::Break(message)
+    }
+}
+
 fn owned(message: RawMessage, set: &Bytes) -> MessageAndOffset {
+    let slice = |span: Span| span.range().map(|range| set.slice(range));
     MessageAndOffset {
         offset: message.offset,
-        key: message.key.map(|range| set.slice(wide(&range))),
-        value: message.value.map(|range| set.slice(wide(&range))),
+        key: slice(message.key),
+        value: slice(message.value),
         timestamp: message.timestamp,
-        headers: set.slice(wide(&message.headers)),
+        headers: slice(message.headers).unwrap_or_default(),
     }
 }

@@ -28,7 +28,7 @@
 //! - `arrival`: the fetcher's checks
 //! - `checked`: their result, for the stream
 //! - `entry_cursor`: the reader of entries
-//! - `raw_message`: messages of formats 0 and 1
+//! - `raw_message`, `span`: messages of formats 0 and 1, and the positions of their fields
 //! - `record_batch`, `varint`: batches of format 2, and their numbers
 //! - `aborted_transactions`: the batches that `read_committed` skips
 //! - `set`, `messages`: the public message set and its iterator
@@ -49,6 +49,7 @@ mod headers;
 mod outline;
 mod raw_message;
 mod record_batch;
+mod span;
 mod varint;
 
 mod builder;
@@ -71,7 +72,7 @@ pub(crate) use conversion::down_convert;
 #[cfg(feature = "embedded")]
 pub(crate) use conversion::set_log_append_time;
 pub use corrupt_message::{CorruptMessage, CorruptReason};
-pub(crate) use entry_cursor::{Entry, EntryCursor, FRAMING, is_one_entry};
+pub(crate) use entry_cursor::{Entry, EntryCursor, FRAMING, Visitor, is_one_entry};
 pub use format::MessageFormat;
 pub use headers::{Header, Headers};
 pub use messages::{MessageAndOffset, Messages};
@@ -80,7 +81,7 @@ pub(crate) use outline::OuterEntry;
 #[cfg(test)]
 pub(crate) use outline::Outline;
 pub(crate) use outline::{EntryHead, OuterEntries, SetEnd};
-pub(crate) use raw_message::{RawMessage, RawWrapper, wide};
+pub(crate) use raw_message::{RawMessage, RawWrapper};
 #[cfg(feature = "embedded")]
 pub(crate) use rebuild::rebuild;
 pub(crate) use rebuild::{ConversionError, convert};

@@ -1,5 +1,6 @@
 //! Reads the framing of a message set without the messages.
 
+use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::entry_cursor::{
     Entry, FRAMING, MAGIC, claimed_last_offset, framing,
@@ -10,9 +11,8 @@ use crate::protocol::message_set::{raw_message, record_batch};
 /// The magic of a record batch. The offset of a batch is that of its first record.
 pub(super) const BATCH: u8 = 2;
 
-/// The position of the attributes after the framing in formats 0 and 1, and their codec bits.
+/// The position of the attributes after the framing in formats 0 and 1.
 const ATTRIBUTES: usize = 5;
-const CODEC: u8 = 7;
 
 /// The maximum size of a message that is decompressed only to count its content.
 const MOST_COUNTED: usize = 16 << 20;
@@ -137,9 +137,9 @@ impl OuterEntry<'_> {
 
     /// Whether this is a compressed message of format 0 or 1.
     #[inline]
-    pub(super) fn is_compressed(&self) -> bool {
+    fn is_compressed(&self) -> bool {
         let attributes = self.message.get(ATTRIBUTES).copied().unwrap_or_default();
-        matches!(self.magic(), 0 | 1) && attributes & CODEC != 0
+        matches!(self.magic(), 0 | 1) && attributes & Codec::MASK != 0
     }
 
     /// Whether the log can contain this entry if `next` is the next offset.

@@ -9,49 +9,31 @@ use libdeflater::crc32;
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
-use crate::protocol::message_set::entry_cursor::{Entry, FRAMING};
+use crate::protocol::message_set::entry_cursor::{Entry, FRAMING, framing};
 use crate::protocol::message_set::format::MessageFormat;
-use crate::protocol::message_set::outline::OuterEntry;
 use crate::protocol::message_set::record_batch::RecordBatch;
+use crate::protocol::message_set::span::Span;
 use crate::protocol::message_set::timestamp::{Timestamp, TimestampType};
 
 /// The size of checksum, magic and attributes, which all formats have before the key.
-pub(super) const V0_HEADER: usize = 6;
+const V0_HEADER: usize = 6;
 
 /// The size of the fields before the key in format 1, where a timestamp follows.
-pub(super) const V1_HEADER: usize = 14;
+const V1_HEADER: usize = 14;
 
 /// The attribute bit of a timestamp that the broker set.
 const LOG_APPEND_TIME: u8 = 8;
 
 /// A valid message of any format, as positions in its buffer.
-///
-/// `u32` positions suffice, because the size of a set is an `i32`, and its decompressed size is limited too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RawMessage {
     pub(crate) offset: i64,
-    /// `None` if the key is null.
-    pub(crate) key: Option<Range<u32>>,
-    /// `None` if the value is null.
-    pub(crate) value: Option<Range<u32>>,
+    pub(crate) key: Span,
+    pub(crate) value: Span,
     /// `None` in format 0, or if the producer set none.
     pub(crate) timestamp: Option<Timestamp>,
     /// The headers after their count. Empty without headers.
-    pub(crate) headers: Range<u32>,
-}
-
-/// Converts positions for slicing.
-#[inline]
-pub(crate) fn wide(range: &Range<u32>) -> Range<usize> {
-    let wide = |position| usize::try_from(position).unwrap_or(usize::MAX);
-    wide(range.start)..wide(range.end)
-}
-
-/// Converts positions for a [`RawMessage`].
-#[inline]
-pub(super) fn narrow(range: Range<usize>) -> Range<u32> {
-    let narrow = |position| u32::try_from(position).unwrap_or(u32::MAX);
-    narrow(range.start)..narrow(range.end)
+    pub(crate) headers: Span,
 }
 
 /// A message that contains compressed messages, or a compressed record batch. Its checksum is correct.
@@ -84,7 +66,7 @@ pub(super) fn v0(offset: i64, start: usize, message: &[u8]) -> Result<Entry, Cor
     };
     let [.., attributes] = *header;
     let codec = Codec::of_attributes(attributes).map_err(CorruptReason::Codec)?;
-    let (key, value) = key_and_value(start.saturating_add(V0_HEADER), fields)?;
+    let (key, value) = key_and_value(fields, start + message.len())?;
     entry(offset, codec, key, value, None, Content::V0)
 }
 
@@ -103,7 +85,7 @@ pub(super) fn v1(
     };
     let [_, _, _, _, _, attributes, ..] = *header;
     let codec = Codec::of_attributes(attributes).map_err(CorruptReason::Codec)?;
-    let (key, value) = key_and_value(start.saturating_add(V1_HEADER), fields)?;
+    let (key, value) = key_and_value(fields, start + message.len())?;
     let timestamp = inherited.or_else(|| timestamp(header));
     let is_of_broker = |it: &Timestamp| it.timestamp_type == TimestampType::LogAppendTime;
     let log_append_time = timestamp.filter(is_of_broker);
@@ -111,24 +93,44 @@ pub(super) fn v1(
     entry(offset, codec, key, value, timestamp, content)
 }
 
-/// Reads an uncompressed message of format 0 or 1. `None` for any other entry. Does not check the checksum.
+/// Reads the entry at `position` if it is an intact, uncompressed message of format `MAGIC`.
+///
+/// Also returns the end of the entry, where its value must end. Checks the checksum unless `is_verified`.
 #[inline(always)]
-pub(super) fn uncompressed(entry: &OuterEntry<'_>) -> Option<RawMessage> {
-    let (header, timestamp) = match entry.magic() {
-        _ if entry.is_compressed() => return None,
-        0 => (V0_HEADER, None),
-        1 => (V1_HEADER, timestamp(entry.message.first_chunk()?)),
-        _ => return None,
+pub(super) fn uncompressed<const MAGIC: u8>(
+    set: &[u8],
+    position: usize,
+    is_verified: bool,
+) -> Option<(RawMessage, usize)> {
+    let (offset, size, rest) = framing(set.get(position..)?)?;
+    let message = rest.get(..usize::try_from(size).ok()?)?;
+    // The shortest message of format 0 is as long as the header of format 1.
+    let header @ &[_, _, _, _, magic, attributes, ..] = message.first_chunk::<V1_HEADER>()?;
+    if magic != MAGIC || attributes & Codec::MASK != 0 {
+        return None;
+    }
+    if !is_verified {
+        check(message).ok()?;
+    }
+    let end = position + FRAMING + message.len();
+    let (key, fields) = field("key", message.get(header_size(MAGIC)..)?, end).ok()?;
+    let (value, []) = field("value", fields, end).ok()? else {
+        return None;
     };
-    let fields = entry.message.get(header..)?;
-    let (key, value) = key_and_value(entry.position + FRAMING + header, fields).ok()?;
-    Some(RawMessage {
-        offset: entry.offset,
-        key: key.map(narrow),
-        value: value.map(narrow),
-        timestamp,
-        headers: 0..0,
-    })
+    let message = RawMessage {
+        offset,
+        key,
+        value,
+        timestamp: timestamp(header).filter(|_| MAGIC > 0),
+        headers: Span::default(),
+    };
+    Some((message, end))
+}
+
+/// The size of the fields before the key in format 0 or 1.
+#[inline]
+pub(super) fn header_size(magic: u8) -> usize {
+    if magic == 0 { V0_HEADER } else { V1_HEADER }
 }
 
 /// The timestamp of a message of format 1 that is not compressed.
@@ -161,21 +163,21 @@ pub(super) fn check(message: &[u8]) -> Result<(), CorruptReason> {
 fn entry(
     offset: i64,
     codec: Option<Codec>,
-    key: Option<Range<usize>>,
-    value: Option<Range<usize>>,
+    key: Span,
+    value: Span,
     timestamp: Option<Timestamp>,
     content: Content,
 ) -> Result<Entry, CorruptReason> {
     let Some(codec) = codec else {
         return Ok(Entry::Message(RawMessage {
             offset,
-            key: key.map(narrow),
-            value: value.map(narrow),
+            key,
+            value,
             timestamp,
-            headers: 0..0,
+            headers: Span::default(),
         }));
     };
-    let payload = value.ok_or(CorruptReason::EmptyWrapper)?;
+    let payload = value.range().ok_or(CorruptReason::EmptyWrapper)?;
     Ok(Entry::Wrapper(RawWrapper {
         offset,
         codec,
@@ -184,24 +186,21 @@ fn entry(
     }))
 }
 
-/// The position of a field. `None` if it is null.
-type Field = Option<Range<usize>>;
-
-/// Finds key and value, which start at position `at`.
-#[inline(always)]
-fn key_and_value(mut at: usize, fields: &[u8]) -> Result<(Field, Field), CorruptReason> {
-    let (key, fields) = field("key", fields, &mut at)?;
-    let (value, _) = field("value", fields, &mut at)?;
+/// Finds key and value in `fields`, which end at position `end`.
+#[inline]
+fn key_and_value(fields: &[u8], end: usize) -> Result<(Span, Span), CorruptReason> {
+    let (key, fields) = field("key", fields, end)?;
+    let (value, _) = field("value", fields, end)?;
     Ok((key, value))
 }
 
-/// Finds the field at the start of `bytes`, which is position `at`. Also returns the bytes after it.
-#[inline]
+/// Finds the field at the start of `bytes`, which end at position `end`. Also returns the bytes after it.
+#[inline(always)]
 fn field<'a>(
     field: &'static str,
     bytes: &'a [u8],
-    at: &mut usize,
-) -> Result<(Field, &'a [u8]), CorruptReason> {
+    end: usize,
+) -> Result<(Span, &'a [u8]), CorruptReason> {
     let Some((length, rest)) = bytes.split_first_chunk::<4>() else {
         let left = bytes.len();
         return Err(CorruptReason::Length {
@@ -211,10 +210,8 @@ fn field<'a>(
         });
     };
     let length = i32::from_be_bytes(*length);
-    let start = *at + 4;
     if length == -1 {
-        *at = start;
-        return Ok((None, rest));
+        return Ok((Span::NULL, rest));
     }
     let Some(after) = usize::try_from(length)
         .ok()
@@ -227,9 +224,7 @@ fn field<'a>(
             left,
         });
     };
-    let end = start + (rest.len() - after.len());
-    *at = end;
-    Ok((Some(start..end), after))
+    Ok((Span::new(end - rest.len()..end - after.len()), after))
 }
 
 #[cold]

@@ -1,14 +1,14 @@
 //! Reads record batches (message format 2).
 
 use std::io;
-use std::ops::Range;
 
 use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::headers;
-use crate::protocol::message_set::raw_message::{RawMessage, narrow, wide};
+use crate::protocol::message_set::raw_message::RawMessage;
+use crate::protocol::message_set::span::Span;
 use crate::protocol::message_set::timestamp::Timestamp;
 use crate::protocol::message_set::varint::{varint, varlong};
 
@@ -157,14 +157,12 @@ impl RecordBatch {
         }
         let record = headers::field("record", rest)?.ok_or_else(|| self.wrong_count())?;
         // Positions are computed from the end of the record.
-        let end = self.end.saturating_sub(rest.len());
+        let end = self.end - rest.len();
         let mut fields = record.get(1..).unwrap_or_default();
         let timestamp = number("timestamp", varlong(&mut fields))?;
         let delta = number("offset", varint(&mut fields))?;
-        let key = headers::field("key", &mut fields)?.map(<[u8]>::len);
-        let key = place(end, fields, key);
-        let value = headers::field("value", &mut fields)?.map(<[u8]>::len);
-        let value = place(end, fields, value);
+        let key = span("key", &mut fields, end)?;
+        let value = span("value", &mut fields, end)?;
         let headers = headers(end, fields)?;
         match u32::try_from(delta) {
             Ok(delta) if delta <= self.last_offset_delta => {}
@@ -214,13 +212,8 @@ fn cut(batch: &[u8]) -> CorruptReason {
 /// Returns `false` for unknown and unreadable control records, which consumers ignore.
 pub(super) fn is_abort_marker(batch: RecordBatch, records: &[u8]) -> bool {
     let mut batch = batch.in_buffer_of(records.len());
-    let key = batch
-        .next(&mut &*records)
-        .ok()
-        .and_then(|marker| marker.key);
-    let key = key
-        .and_then(|key| records.get(wide(&key)))
-        .unwrap_or_default();
+    let marker = batch.next(&mut &*records).ok();
+    let key = marker.and_then(|it| it.key.of(records)).unwrap_or_default();
     let kind = key.get(2..).unwrap_or_default().read_i16::<BigEndian>();
     kind.is_ok_and(|kind| kind == ABORT)
 }
@@ -230,19 +223,23 @@ fn number<T>(field: &'static str, number: Option<T>) -> Result<T, CorruptReason>
     number.ok_or(CorruptReason::Varint { field })
 }
 
-/// The position of a field of `length` bytes, which `rest` follows up to position `end`.
-#[inline]
-fn place(end: usize, rest: &[u8], length: Option<usize>) -> Option<Range<u32>> {
-    let end = end.saturating_sub(rest.len());
-    Some(narrow(end.saturating_sub(length?)..end))
+/// Splits a field from the front of `fields`, which end at position `end`. Returns its position.
+#[inline(always)]
+fn span(name: &'static str, fields: &mut &[u8], end: usize) -> Result<Span, CorruptReason> {
+    let field = headers::field(name, fields)?;
+    let end = end - fields.len();
+    Ok(field.map_or(Span::NULL, |field| Span::new(end - field.len()..end)))
 }
 
 /// Checks the headers at the start of `fields`, and returns their position. `fields` ends at position `end`.
 #[inline(always)]
-fn headers(end: usize, fields: &[u8]) -> Result<Range<u32>, CorruptReason> {
+fn headers(end: usize, fields: &[u8]) -> Result<Span, CorruptReason> {
+    // Most records have no headers.
+    if fields.first() == Some(&0) {
+        return Ok(Span::default());
+    }
     let mut rest = fields;
     match number("header count", varint(&mut rest))? {
-        0 => Ok(0..0),
         count if count < 0 => Err(CorruptReason::Length {
             field: "header count",
             length: count,
@@ -250,7 +247,7 @@ fn headers(end: usize, fields: &[u8]) -> Result<Range<u32>, CorruptReason> {
         }),
         count => {
             headers::check(count, rest)?;
-            Ok(narrow(end.saturating_sub(fields.len())..end))
+            Ok(Span::new(end - fields.len()..end))
         }
     }
 }

@@ -95,11 +95,11 @@ impl MessageStream {
             self.queue.in_flight().leave();
             return Ok(Some(0));
         }
-        let mut lend = |lent: &mut Message, raw: RawMessage| {
+        let mut lend = move |lent: &mut Message, raw: RawMessage| {
             lent.move_to(raw);
-            visit(lent);
-            messages = messages.saturating_sub(1);
             bytes = bytes.saturating_sub(lent.size());
+            messages -= 1;
+            visit(lent);
             if messages == 0 || bytes == 0 {
                 Visit::TakeAndStop
             } else {

@@ -1,0 +1,82 @@
+//! Lends the messages of one buffer to the application.
+
+use std::ops::ControlFlow;
+
+use crate::fetch::PartitionTopicInfo;
+use crate::protocol::{CorruptMessage, Entry, EntryCursor, RawMessage, Visitor};
+use crate::stream::chunk_reader::Visit;
+use crate::stream::message::Message;
+
+/// The state that each message needs, copied from its `ChunkReader` so that it can stay in registers.
+pub(super) struct Lender<'a, V> {
+    pub(super) info: &'a PartitionTopicInfo,
+    pub(super) epoch: u64,
+    /// The next offset to deliver.
+    pub(super) position: i64,
+    /// The first offset that is not delivered.
+    pub(super) end: i64,
+    /// The distance from a message to the position after it: 1, or 0 if messages share their offset.
+    pub(super) step: i64,
+    /// The number of messages that `visit` has taken.
+    pub(super) count: usize,
+    pub(super) lent: &'a mut Message,
+    pub(super) visit: &'a mut V,
+}
+
+/// The reason why a [`Lender`] stopped at a message.
+pub(super) enum Stop {
+    /// It has this offset, which is before the position.
+    Before(i64),
+    /// It is at or after the end.
+    End,
+    /// A rebalance, seek or pause prevents its delivery.
+    HeldBack,
+    /// The visitor took it as its last one.
+    Taken,
+    /// The visitor left it for the next visit.
+    Left,
+}
+
+impl<V: FnMut(&mut Message, RawMessage) -> Visit> Lender<'_, V> {
+    /// Lends the messages at `cursor`. Continues with the first other entry, or `None` at the end of `set`.
+    #[inline(always)]
+    pub(super) fn read(
+        &mut self,
+        cursor: &mut EntryCursor,
+        set: &[u8],
+    ) -> ControlFlow<Stop, Option<Result<Entry, CorruptMessage>>> {
+        loop {
+            cursor.visit(set, self)?;
+            match cursor.next(set) {
+                Some(Ok(Entry::Message(message))) => self.visit(message)?,
+                other => return ControlFlow::Continue(other),
+            }
+        }
+    }
+}
+
+impl<V: FnMut(&mut Message, RawMessage) -> Visit> Visitor for Lender<'_, V> {
+    type Break = Stop;
+
+    #[inline(always)]
+    fn visit(&mut self, message: RawMessage) -> ControlFlow<Stop> {
+        let offset = message.offset;
+        if offset < self.position {
+            return ControlFlow::Break(Stop::Before(offset));
+        }
+        if offset >= self.end {
+            return ControlFlow::Break(Stop::End);
+        }
+        if !self.info.is_current(self.epoch) {
+            return ControlFlow::Break(Stop::HeldBack);
+        }
+        let flow = match (self.visit)(self.lent, message) {
+            Visit::TakeAndContinue => ControlFlow::Continue(()),
+            Visit::TakeAndStop => ControlFlow::Break(Stop::Taken),
+            Visit::Leave => return ControlFlow::Break(Stop::Left),
+        };
+        self.position = offset + self.step;
+        self.count += 1;
+        flow
+    }
+}
