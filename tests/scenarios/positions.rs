@@ -301,7 +301,9 @@ fn log_start(cluster: &impl Cluster) -> i64 {
     use kafka_zk_consumer::protocol::OffsetTime;
     let address = cluster.broker_list().parse().unwrap();
     let consumer = SimpleConsumer::new(address, SimpleConsumerOptions::default()).unwrap();
-    consumer
-        .earliest_or_latest_offset(&orders(0), OffsetTime::Earliest)
-        .unwrap()
+    // Kafka 0.8.2.2 can fail the request while it deletes segments.
+    wait_for(LIMIT, "the start of the log", || {
+        let start = consumer.earliest_or_latest_offset(&orders(0), OffsetTime::Earliest);
+        start.inspect_err(|error| println!("{error}")).ok()
+    })
 }
