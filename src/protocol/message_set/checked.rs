@@ -4,8 +4,7 @@ use std::ops::ControlFlow;
 
 use crate::protocol::message_set::entry_cursor::{FRAMING, Visitor};
 use crate::protocol::message_set::outline::OuterEntry;
-use crate::protocol::message_set::raw_message::{RawMessage, header_size, timestamp};
-use crate::protocol::message_set::span::Span;
+use crate::protocol::message_set::raw_message::{RawMessage, Span, header_size, timestamp};
 
 /// The minimum average size of marked entries. Marks take up at most half as much memory as their entries.
 const LEAST_MARKED: usize = 2 * size_of::<Mark>();
@@ -20,8 +19,6 @@ pub(crate) struct Checked {
     end: usize,
     /// The marks of the first entries, which have the same format.
     marks: Vec<Mark>,
-    /// The number of marks that the stream has read.
-    read: usize,
     /// The offset of the first entry.
     first_offset: i64,
 }
@@ -56,20 +53,22 @@ impl Checked {
         self.marks.last().map_or(0, |mark| mark.end as usize)
     }
 
+    /// The number of marked messages.
     #[inline]
-    pub(super) fn has_unread_marks(&self) -> bool {
-        self.read < self.marks.len()
+    pub(super) fn marked(&self) -> usize {
+        self.marks.len()
     }
 
-    /// Passes the unread marked messages to `visitor`. They start at `position`, which moves past each one.
+    /// Passes the marked messages from number `read` on to `visitor`. They start at `position`. Both move past them.
     #[inline(always)]
     pub(super) fn visit<const MAGIC: u8, V: Visitor>(
-        &mut self,
+        &self,
         set: &[u8],
+        read: &mut usize,
         position: &mut usize,
         visitor: &mut V,
     ) -> ControlFlow<V::Break> {
-        let mut unread = self.marks.get(self.read..).unwrap_or_default().iter();
+        let mut unread = self.marks.get(*read..).unwrap_or_default().iter();
         let (mut start, first_offset) = (*position, self.first_offset);
         let mut flow = ControlFlow::Continue(());
         while flow.is_continue()
@@ -78,7 +77,7 @@ impl Checked {
             flow = visitor.visit(mark.message::<MAGIC>(set, start, first_offset));
             start = mark.end as usize;
         }
-        self.read = self.marks.len() - unread.len();
+        *read = self.marks.len() - unread.len();
         *position = start;
         flow
     }

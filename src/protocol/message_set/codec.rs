@@ -68,8 +68,8 @@ impl Codec {
         limit: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), CorruptReason> {
-        // Snappy and gzip overwrite the old content.
-        if !matches!(self, Self::Snappy | Self::Gzip) {
+        // The other codecs overwrite the old content.
+        if self == Self::Zstd {
             out.clear();
         }
         let result = match self {

@@ -10,9 +10,8 @@ use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::{CorruptMessage, CorruptReason};
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::outline::OuterEntries;
-use crate::protocol::message_set::raw_message::{Content, RawMessage, RawWrapper};
+use crate::protocol::message_set::raw_message::{Content, RawMessage, RawWrapper, Span};
 use crate::protocol::message_set::record_batch::{BatchHeader, RecordBatch};
-use crate::protocol::message_set::span::Span;
 use crate::protocol::message_set::timestamp::Timestamp;
 use crate::protocol::message_set::{raw_message, record_batch};
 
@@ -53,6 +52,8 @@ pub(crate) struct EntryCursor {
     after_batch: i64,
     aborted: AbortedTransactions,
     checked: Checked,
+    /// The number of marked messages that were read.
+    marks_read: usize,
 }
 
 /// The nesting level of the buffer.
@@ -157,10 +158,11 @@ impl EntryCursor {
         if self.batch.is_some() {
             return self.visit_records(set, visitor);
         }
-        if self.checked.has_unread_marks() {
+        if self.marks_read < self.checked.marked() {
+            let (read, position) = (&mut self.marks_read, &mut self.position);
             return match magic_at(set, 0) {
-                Some(0) => self.checked.visit::<0, V>(set, &mut self.position, visitor),
-                _ => self.checked.visit::<1, V>(set, &mut self.position, visitor),
+                Some(0) => self.checked.visit::<0, V>(set, read, position, visitor),
+                _ => self.checked.visit::<1, V>(set, read, position, visitor),
             };
         }
         match magic_at(set, self.position) {
@@ -174,11 +176,12 @@ impl EntryCursor {
         let Some(batch) = &mut self.batch else {
             return ControlFlow::Continue(());
         };
-        let mut rest = set.get(self.position..batch.end).unwrap_or_default();
+        let (set, mut position) = (set.get(..batch.end).unwrap_or_default(), self.position);
         while !batch.is_read()
-            && let Ok(record) = batch.next(&mut rest)
+            && let Some((record, end)) = batch.next_short(set, position)
         {
-            self.position = batch.end - rest.len();
+            position = end;
+            self.position = end;
             visitor.visit(record)?;
         }
         ControlFlow::Continue(())
@@ -286,6 +289,7 @@ impl EntryCursor {
             after_batch: -1,
             aborted: AbortedTransactions::default(),
             checked: Checked::default(),
+            marks_read: 0,
         }
     }
 

@@ -7,8 +7,7 @@ use bytes::Bytes;
 use crate::protocol::message_set::corrupt_message::CorruptMessage;
 use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor, Visitor};
 use crate::protocol::message_set::headers::Headers;
-use crate::protocol::message_set::raw_message::RawMessage;
-use crate::protocol::message_set::span::Span;
+use crate::protocol::message_set::raw_message::{RawMessage, Span};
 use crate::protocol::message_set::timestamp::Timestamp;
 
 /// A message and its offset.

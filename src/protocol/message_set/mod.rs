@@ -28,7 +28,7 @@
 //! - `arrival`: the fetcher's checks
 //! - `checked`: their result, for the stream
 //! - `entry_cursor`: the reader of entries
-//! - `raw_message`, `span`: messages of formats 0 and 1, and the positions of their fields
+//! - `raw_message`: messages of formats 0 and 1, and the positions of their fields
 //! - `record_batch`, `varint`: batches of format 2, and their numbers
 //! - `aborted_transactions`: the batches that `read_committed` skips
 //! - `set`, `messages`: the public message set and its iterator
@@ -49,7 +49,6 @@ mod headers;
 mod outline;
 mod raw_message;
 mod record_batch;
-mod span;
 mod varint;
 
 mod builder;

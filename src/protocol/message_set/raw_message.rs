@@ -1,5 +1,7 @@
 //! Reads messages of formats 0 and 1.
 
+mod span;
+
 use std::ops::Range;
 
 #[cfg(not(feature = "libdeflate"))]
@@ -12,8 +14,9 @@ use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::entry_cursor::{Entry, FRAMING, framing};
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::record_batch::RecordBatch;
-use crate::protocol::message_set::span::Span;
 use crate::protocol::message_set::timestamp::{Timestamp, TimestampType};
+
+pub(super) use span::Span;
 
 /// The size of checksum, magic and attributes, which all formats have before the key.
 const V0_HEADER: usize = 6;

@@ -7,10 +7,9 @@ use byteorder::{BigEndian, ReadBytesExt};
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::headers;
-use crate::protocol::message_set::raw_message::RawMessage;
-use crate::protocol::message_set::span::Span;
+use crate::protocol::message_set::raw_message::{RawMessage, Span};
 use crate::protocol::message_set::timestamp::Timestamp;
-use crate::protocol::message_set::varint::{varint, varlong};
+use crate::protocol::message_set::varint::{short, varint, varlong};
 
 /// The size of a batch header without offset and size.
 pub(super) const HEADER: usize = 49;
@@ -22,6 +21,9 @@ const CHECKED: usize = 9;
 pub(super) const LOG_APPEND_TIME: u8 = 8;
 pub(super) const TRANSACTIONAL: u8 = 0x10;
 pub(super) const CONTROL: u8 = 0x20;
+
+/// The encoded length of a null field: -1.
+const NULL: u32 = 1;
 
 /// The type of the control record that ends an aborted transaction.
 const ABORT: i16 = 0;
@@ -149,8 +151,52 @@ impl RecordBatch {
         CorruptReason::RecordCount { claimed }
     }
 
-    /// Splits the next record from the front of `rest`, which ends with the batch. An error changes only `rest`.
+    /// Reads the record at `position` of `set`, which ends with the batch. Also returns its end.
+    ///
+    /// Faster than [`next`](Self::next), to which it leaves damaged records and those with long or negative numbers.
     #[inline(always)]
+    pub(super) fn next_short(
+        &mut self,
+        set: &[u8],
+        position: usize,
+    ) -> Option<(RawMessage, usize)> {
+        // An array of this size has room for four short numbers and the attributes, without bounds checks.
+        let head = set.get(position..)?.first_chunk::<9>()?;
+        let mut at = 0;
+        let length = short(head, &mut at)?;
+        let end = position + at + length as usize / 2;
+        at += 1;
+        let (timestamp, delta) = (short(head, &mut at)?, short(head, &mut at)?);
+        // The lowest bit is the sign.
+        if (length | timestamp | delta) & 1 != 0 || delta / 2 > self.last_offset_delta {
+            return None;
+        }
+        let key_length = short(head, &mut at)?;
+        let (record, mut at) = (set.get(..end)?, position + at);
+        let key = short_span(key_length, &mut at)?;
+        let value = short_span(short(record, &mut at)?, &mut at)?;
+        let headers = match record.get(at)? {
+            0 => Span::default(),
+            _ => headers(end, record.get(at..)?).ok()?,
+        };
+        let message = RawMessage {
+            offset: self.base_offset.checked_add(i64::from(delta / 2))?,
+            key,
+            value,
+            timestamp: self.timestamp(i64::from(timestamp / 2)),
+            headers,
+        };
+        self.left -= 1;
+        Some((message, end))
+    }
+
+    #[inline(always)]
+    fn timestamp(&self, delta: i64) -> Option<Timestamp> {
+        let create_time = || Timestamp::create_time(self.base_timestamp.wrapping_add(delta));
+        self.log_append_time.or_else(create_time)
+    }
+
+    /// Splits the next record from the front of `rest`, which ends with the batch.
     pub(super) fn next(&mut self, rest: &mut &[u8]) -> Result<RawMessage, CorruptReason> {
         if rest.is_empty() {
             return Err(self.wrong_count());
@@ -172,12 +218,11 @@ impl RecordBatch {
             }
         }
         self.left -= 1;
-        let create_time = || Timestamp::create_time(self.base_timestamp.saturating_add(timestamp));
         Ok(RawMessage {
             offset: self.base_offset.saturating_add(i64::from(delta)),
             key,
             value,
-            timestamp: self.log_append_time.or_else(create_time),
+            timestamp: self.timestamp(timestamp),
             headers,
         })
     }
@@ -231,15 +276,23 @@ fn span(name: &'static str, fields: &mut &[u8], end: usize) -> Result<Span, Corr
     Ok(field.map_or(Span::NULL, |field| Span::new(end - field.len()..end)))
 }
 
-/// Checks the headers at the start of `fields`, and returns their position. `fields` ends at position `end`.
+/// Returns the field at position `at`, which moves past it. `length` is encoded. `None` if it is invalid.
 #[inline(always)]
-fn headers(end: usize, fields: &[u8]) -> Result<Span, CorruptReason> {
-    // Most records have no headers.
-    if fields.first() == Some(&0) {
-        return Ok(Span::default());
+fn short_span(length: u32, at: &mut usize) -> Option<Span> {
+    if length & 1 != 0 {
+        return (length == NULL).then_some(Span::NULL);
     }
+    let start = *at;
+    *at += length as usize / 2;
+    Some(Span::new(start..*at))
+}
+
+/// Checks the headers at the start of `fields`, and returns their position. `fields` ends at position `end`.
+#[inline(never)]
+fn headers(end: usize, fields: &[u8]) -> Result<Span, CorruptReason> {
     let mut rest = fields;
     match number("header count", varint(&mut rest))? {
+        0 => Ok(Span::default()),
         count if count < 0 => Err(CorruptReason::Length {
             field: "header count",
             length: count,

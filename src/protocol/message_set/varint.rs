@@ -16,6 +16,19 @@ pub(super) fn varlong(bytes: &mut &[u8]) -> Option<i64> {
     Some((bits >> 1).cast_signed() ^ (bits & 1).cast_signed().wrapping_neg())
 }
 
+/// Reads the bits of an integer of one or two bytes at position `at`, which moves past it. `None` if it is longer.
+#[inline(always)]
+pub(super) fn short(bytes: &[u8], at: &mut usize) -> Option<u32> {
+    let low = u32::from(*bytes.get(*at)?);
+    *at += 1;
+    if low < 0x80 {
+        return Some(low);
+    }
+    let high = u32::from(*bytes.get(*at)?);
+    *at += 1;
+    (high < 0x80).then_some(low - 0x80 + (high << 7))
+}
+
 #[inline(always)]
 fn unsigned(bytes: &mut &[u8], most: u32) -> Option<u64> {
     let (bits, rest) = match *bytes {

@@ -97,7 +97,9 @@ impl MessageStream {
         }
         let mut lend = move |lent: &mut Message, raw: RawMessage| {
             lent.move_to(raw);
-            bytes = bytes.saturating_sub(lent.size());
+            if bytes < usize::MAX {
+                bytes = bytes.saturating_sub(lent.size());
+            }
             messages -= 1;
             visit(lent);
             if messages == 0 || bytes == 0 {

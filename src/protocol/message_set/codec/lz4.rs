@@ -34,13 +34,16 @@ const WINDOW: usize = 64 * 1024;
 /// An upper limit of the compression ratio.
 const MOST_PER_BYTE: usize = 256;
 
-/// Decompresses `payload` into `out`, which is empty. Ignores bytes after the frame, like Java clients.
+/// Decompresses `payload` into `out`. Ignores bytes after the frame, like Java clients.
+///
+/// Overwrites the old content without clearing it, which would require zeroing it again.
 pub(super) fn decompress(
     payload: &[u8],
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), CodecError> {
     let (frame, mut rest) = Frame::parse(payload)?;
+    let mut end = 0;
     loop {
         let size = u32::from_le_bytes(*take(&mut rest, "size of a block")?);
         if size == 0 {
@@ -58,12 +61,13 @@ pub(super) fn decompress(
         if frame.block_checksums {
             take::<4>(&mut rest, "checksum of a block")?;
         }
-        if stored {
-            frame.store(block, limit, out)?;
+        end += if stored {
+            frame.store(block, limit, out, end)?
         } else {
-            frame.decompress(block, limit, out)?;
-        }
+            frame.decompress(block, limit, out, end)?
+        };
     }
+    out.truncate(end);
     let size = u64::try_from(out.len()).unwrap_or(u64::MAX);
     match frame.content_size {
         Some(claimed) if claimed != size => Err(CodecError::malformed(format_args!(
@@ -139,40 +143,50 @@ impl Frame {
         Ok((frame, rest))
     }
 
-    fn store(&self, block: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CodecError> {
+    /// Copies a block to position `start` of `out`. Returns its size.
+    fn store(
+        &self,
+        block: &[u8],
+        limit: usize,
+        out: &mut Vec<u8>,
+        start: usize,
+    ) -> Result<usize, CodecError> {
         if block.len() > self.block_size {
             return Err(CodecError::malformed(
                 "a block is larger than the frame allows",
             ));
         }
-        if block.len() > limit.saturating_sub(out.len()) {
+        if block.len() > limit.saturating_sub(start) {
             return Err(CodecError::OverLimit);
         }
+        out.truncate(start);
         out.extend_from_slice(block);
-        Ok(())
+        Ok(block.len())
     }
 
-    fn decompress(&self, block: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CodecError> {
-        let start = out.len();
+    /// Decompresses a block to position `start` of `out`. Returns its decompressed size.
+    fn decompress(
+        &self,
+        block: &[u8],
+        limit: usize,
+        out: &mut Vec<u8>,
+        start: usize,
+    ) -> Result<usize, CodecError> {
         let left = limit.saturating_sub(start);
         let possible = block.len().saturating_mul(MOST_PER_BYTE);
         let room = self.block_size.min(possible).min(left);
-        lengthen(out, room, limit);
-        let (before, target) = out.split_at_mut_checked(start).unwrap_or_default();
+        let end = start.saturating_add(room);
+        lengthen(out, end.saturating_sub(out.len()), limit);
+        let used = out.get_mut(..end).unwrap_or_default();
+        let (before, target) = used.split_at_mut_checked(start).unwrap_or_default();
         let result = match before.get(start.saturating_sub(WINDOW)..) {
             Some(window) if self.linked => block::decompress_into_with_dict(block, target, window),
             _ => block::decompress_into(block, target),
         };
-        match result {
-            Ok(size) => {
-                out.truncate(start.saturating_add(size));
-                Ok(())
-            }
-            Err(DecompressError::OutputTooSmall { .. }) if room == left => {
-                Err(CodecError::OverLimit)
-            }
-            Err(error) => Err(CodecError::malformed(error)),
-        }
+        result.map_err(|error| match error {
+            DecompressError::OutputTooSmall { .. } if room == left => CodecError::OverLimit,
+            error => CodecError::malformed(error),
+        })
     }
 }
 

@@ -7,22 +7,22 @@ use std::ops::Range;
 /// A null field starts after its end. Unlike an `Option`, this adds no branch to the bounds check.
 #[derive(Clone, Copy, Debug, Default, Eq)]
 pub(crate) struct Span {
-    pub(super) start: u32,
-    pub(super) end: u32,
+    pub(crate) start: u32,
+    pub(crate) end: u32,
 }
 
 impl Span {
     /// The maximum size of a buffer, which is also that of a response.
-    pub(super) const MAX_BUFFER: usize = i32::MAX as usize;
+    pub(crate) const MAX_BUFFER: usize = i32::MAX as usize;
 
-    pub(super) const NULL: Self = Self {
+    pub(crate) const NULL: Self = Self {
         start: u32::MAX,
         end: 0,
     };
 
     #[inline]
     #[expect(clippy::cast_possible_truncation, reason = "see `MAX_BUFFER`")]
-    pub(super) fn new(range: Range<usize>) -> Self {
+    pub(crate) fn new(range: Range<usize>) -> Self {
         Self {
             start: range.start as u32,
             end: range.end as u32,
