@@ -280,7 +280,7 @@ pub(crate) struct PerfArguments {
 
     /// Bytes to request of each partition at once
     ///
-    /// This is also the largest message. By default fetch.message.max.bytes, which is 1048576 unless configured.
+    /// This is also the largest message. Sets fetch.message.max.bytes, whose default of 1 MiB grows during a backlog.
     #[arg(long, value_name = "BYTES")]
     pub(crate) fetch_size: Option<i32>,
 

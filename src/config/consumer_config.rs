@@ -29,6 +29,7 @@ use crate::security::Security;
 pub struct ConsumerConfig {
     pub(super) values: Values,
     pub(super) security: Security,
+    pub(super) is_fetch_size_explicit: bool,
     pub(super) unrecognised_keys: Vec<String>,
 }
 
@@ -51,6 +52,11 @@ impl ConsumerConfig {
     /// Returns the settings for TLS and logins, for the clients in the module `net`.
     pub fn security(&self) -> &Security {
         &self.security
+    }
+
+    /// Returns whether `fetch.message.max.bytes` is set. If not, fetches can be larger than its default.
+    pub(crate) fn is_fetch_size_explicit(&self) -> bool {
+        self.is_fetch_size_explicit
     }
 
     /// Returns the maximum number of attempts for an explicit commit.

@@ -71,6 +71,7 @@ impl ConsumerConfigBuilder {
         let config = ConsumerConfig {
             security,
             values,
+            is_fetch_size_explicit: self.properties.contains_key("fetch.message.max.bytes"),
             unrecognised_keys,
         };
         if config.group_coordination() == GroupCoordination::ZooKeeper {

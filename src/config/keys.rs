@@ -74,9 +74,12 @@ keys! {
         /// Number of fetcher threads for each broker.
         num_consumer_fetchers("num.consumer.fetchers"): usize = "1", at_least(1);
 
-        /// Maximum bytes of each partition in a fetch response.
+        /// Maximum bytes of each partition in a fetch response; if not set, grows up to 8 MiB during a backlog.
         ///
-        /// Brokers before 0.10.1 cannot send larger messages. Later ones send one message of any size.
+        /// It grows only while the stream waits for a distant or slow broker.
+        ///
+        /// Brokers before 0.10.1 cannot send larger messages, so set it if messages can exceed 1 MiB.
+        /// Later ones send one message of any size.
         fetch_message_max_bytes("fetch.message.max.bytes"): i32 = "1048576", at_least(1);
 
         /// Maximum bytes of a whole fetch response, except for a single larger message.
@@ -177,7 +180,7 @@ keys! {
         /// ```text
         /// 2 * queued.max.bytes + streams * (set + unpacked) + fetchers * set
         ///
-        /// set       fetch.message.max.bytes, or the largest message from 0.10.1 on, if that is larger
+        /// set       fetch.message.max.bytes (8 MiB if not set), or from 0.10.1 on a larger message
         /// unpacked  64 MiB, or queued.max.bytes if that is larger; messages that unpack to more are corrupt
         /// fetchers  brokers * num.consumer.fetchers
         /// ```

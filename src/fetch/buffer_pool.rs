@@ -54,6 +54,14 @@ impl BufferPool {
         recycled.unwrap_or_else(|| Vec::with_capacity(size))
     }
 
+    /// Frees one idle buffer. Otherwise a consumer would keep the memory for its largest backlog forever.
+    pub(crate) fn shrink(&self) {
+        let mut idle = self.idle.lock();
+        if let Some(buffer) = idle.buffers.pop() {
+            idle.bytes -= buffer.capacity();
+        }
+    }
+
     /// Counts a buffer as in use, and frees idle ones beyond the limit.
     fn note_in_use(&self, buffer: &Vec<u8>) {
         let mut idle = self.idle.lock();
@@ -80,6 +88,8 @@ impl BufferPool {
 #[derive(Debug)]
 pub(crate) struct PooledBuffer {
     bytes: Vec<u8>,
+    /// The number of unused bytes at the front.
+    start: usize,
     /// The checks of a fetched message set, until the stream takes them.
     checked: Checked,
     pool: Arc<BufferPool>,
@@ -87,14 +97,20 @@ pub(crate) struct PooledBuffer {
 
 impl PooledBuffer {
     pub(crate) fn new(bytes: Vec<u8>, pool: &Arc<BufferPool>) -> Self {
-        Self::checked(bytes, Checked::default(), pool)
+        Self::checked(bytes, 0, Checked::default(), pool)
     }
 
-    /// Creates the buffer of a message set that a fetcher has checked.
-    pub(crate) fn checked(bytes: Vec<u8>, checked: Checked, pool: &Arc<BufferPool>) -> Self {
+    /// Creates the buffer of a message set that a fetcher has checked. It begins at `start`.
+    pub(crate) fn checked(
+        bytes: Vec<u8>,
+        start: usize,
+        checked: Checked,
+        pool: &Arc<BufferPool>,
+    ) -> Self {
         pool.note_in_use(&bytes);
         Self {
             bytes,
+            start,
             checked,
             pool: Arc::clone(pool),
         }
@@ -105,7 +121,7 @@ impl PooledBuffer {
     }
 
     pub(crate) fn bytes_with_marks(&self) -> usize {
-        self.bytes.len().saturating_add(self.checked.bytes())
+        self.len().saturating_add(self.checked.bytes())
     }
 
     pub(crate) fn pool(&self) -> &Arc<BufferPool> {
@@ -116,8 +132,9 @@ impl PooledBuffer {
 impl Deref for PooledBuffer {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
-        &self.bytes
+        self.bytes.get(self.start..).unwrap_or_default()
     }
 }
 

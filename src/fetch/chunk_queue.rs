@@ -38,6 +38,17 @@ pub(crate) enum Full {
     Reserved,
 }
 
+/// How well a stream keeps up with its fetchers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StreamPace {
+    /// It has read all message sets.
+    Waiting,
+    /// It reads the last one.
+    Reading,
+    /// Message sets wait in the queue.
+    Lagging,
+}
+
 /// A bounded first-in, first-out queue from any number of fetchers to one stream.
 ///
 /// A fetcher reserves room before it sends a request, so pushing never blocks. A full queue holds back only the
@@ -281,6 +292,19 @@ impl ChunkQueue {
     /// Returns when the drop of the stream was last reported. `None` while the stream exists.
     pub(crate) fn dropped(&self) -> Option<Instant> {
         self.state.lock().dropped
+    }
+
+    pub(crate) fn max_bytes(&self) -> usize {
+        self.max_bytes
+    }
+
+    pub(crate) fn stream_pace(&self) -> StreamPace {
+        let state = self.state.lock();
+        match state.chunks {
+            0 if state.bytes == state.reserved => StreamPace::Waiting,
+            0 => StreamPace::Reading,
+            _ => StreamPace::Lagging,
+        }
     }
 
     /// Whether the queue has no entries.

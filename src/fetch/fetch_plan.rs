@@ -62,9 +62,10 @@ impl FetchPlan {
         epoch: u64,
         wake: &Sender<()>,
     ) {
+        let fetch_size = info.fetch_size().bytes(self.fetch_size);
         let bytes = info
             .estimate()
-            .bytes(usize::try_from(self.fetch_size).unwrap_or(0));
+            .bytes(usize::try_from(fetch_size).unwrap_or(0));
         let has_backlog = info.high_watermark().is_none_or(|end| end > offset);
         let partition = info.topic_partition();
         let queue = info.queue();
@@ -73,6 +74,7 @@ impl FetchPlan {
                 info: Arc::clone(info),
                 offset,
                 epoch,
+                fetch_size,
                 charge,
             }),
             Err(Full::Since(since)) => self.max_wait = self.max_wait.min(since.elapsed()),
@@ -125,7 +127,7 @@ impl FetchPlan {
         };
         let request = self.requested.iter().fold(request, |request, requested| {
             let topic_partition = requested.info.topic_partition().clone();
-            request.fetch(topic_partition, requested.offset, self.fetch_size)
+            request.fetch(topic_partition, requested.offset, requested.fetch_size)
         });
         let idle_pause = self.idle_pause(config);
         PendingFetch::new(request, self.requested, awaited, idle_pause)

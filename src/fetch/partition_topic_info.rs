@@ -5,6 +5,7 @@ mod bad_messages;
 mod commits;
 mod consumed_marks;
 mod ending;
+pub(super) mod fetch_size;
 mod leaders;
 mod size_estimate;
 mod skipped_entry;
@@ -28,6 +29,7 @@ use crate::fetch::partition_topic_info::bad_messages::{BadMessages, KnownDamage}
 use crate::fetch::partition_topic_info::commits::{CommitHistory, Commits};
 use crate::fetch::partition_topic_info::consumed_marks::ConsumedMarks;
 use crate::fetch::partition_topic_info::ending::Ending;
+use crate::fetch::partition_topic_info::fetch_size::FetchSize;
 use crate::fetch::partition_topic_info::leaders::{LeaderHistory, Leaders};
 use crate::fetch::partition_topic_info::size_estimate::SizeEstimate;
 use crate::fetch::queue_entry::{Chunk, Halt, QueueEntry};
@@ -74,6 +76,7 @@ pub(crate) struct PartitionTopicInfo {
     /// [`PAUSED`], [`DRAINING`] and [`REVOKED`]. One number, because it is read for each message.
     hold: AtomicU8,
     estimate: SizeEstimate,
+    fetch_size: FetchSize,
 }
 
 #[derive(Debug)]
@@ -135,6 +138,7 @@ impl PartitionTopicInfo {
             epoch: AtomicU64::new(0),
             hold: AtomicU8::new(0),
             estimate: SizeEstimate::new(),
+            fetch_size: FetchSize::default(),
         })
     }
 
@@ -148,6 +152,10 @@ impl PartitionTopicInfo {
 
     pub(crate) fn estimate(&self) -> &SizeEstimate {
         &self.estimate
+    }
+
+    pub(crate) fn fetch_size(&self) -> &FetchSize {
+        &self.fetch_size
     }
 
     pub(crate) fn acks(&self) -> Acks<'_> {

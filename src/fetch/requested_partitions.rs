@@ -33,10 +33,13 @@ impl RequestedPartitions {
         *self.0.lock() = by_topic;
     }
 
-    /// Returns the requested offset of a partition without a response.
-    pub(super) fn offset(&self, topic: &str, partition: i32) -> Option<i64> {
+    /// Returns the requested offset and size of a partition without a response.
+    pub(super) fn offset_and_size(&self, topic: &str, partition: i32) -> Option<(i64, i32)> {
         let requested = self.0.lock();
-        requested.get(topic)?.get(&partition).map(|it| it.offset)
+        requested
+            .get(topic)?
+            .get(&partition)
+            .map(|it| (it.offset, it.fetch_size))
     }
 
     pub(super) fn take(&self, topic: &str, partition: i32) -> Option<RequestedPartition> {
@@ -59,6 +62,7 @@ pub(crate) struct RequestedPartition {
     pub(super) info: Arc<PartitionTopicInfo>,
     pub(super) offset: i64,
     pub(super) epoch: u64,
+    pub(super) fetch_size: i32,
     pub(super) charge: Charge,
 }
 

@@ -1,19 +1,29 @@
 //! Processes a fetch response while it arrives.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::error::{ErrorCode, StreamError};
 use crate::fetch::buffer_pool::PooledBuffer;
+use crate::fetch::chunk_queue::StreamPace;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::fetch_position::Verdict;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::partition_topic_info::fetch_size::FetchTimes;
 use crate::fetch::queue_entry::Chunk;
 use crate::fetch::requested_partitions::{RequestedPartition, RequestedPartitions};
 use crate::net::{Absence, means_stale};
 use crate::protocol::{
-    AbortedTransactions, Arrival, CorruptReason, FetchSink, IsolationLevel, PartitionHeader, SetEnd,
+    AbortedTransactions, Arrival, ArrivingSet, CorruptReason, FetchSink, IsolationLevel,
+    PartitionHeader, SetEnd,
 };
+
+/// Unused bytes before each message set.
+///
+/// Large allocations begin 16 bytes after a page, and a log at a page. Some AMD processors copy several times slower
+/// between addresses that are so close within their pages.
+const PADDING: usize = 64;
 
 /// The result of a response, for the fetcher.
 #[derive(Default)]
@@ -45,10 +55,12 @@ pub(super) struct ResponseSink<'a> {
     context: &'a FetchContext,
     requested: &'a RequestedPartitions,
     results: PartitionResults,
-    /// The capacity of the buffer for the message set that arrives now.
-    capacity: usize,
-    /// The checks of that set.
-    arrival: Option<Arrival>,
+    /// The time of the request.
+    sent: Instant,
+    /// The time from then to the first partition of the response.
+    wait: Option<Duration>,
+    /// Partitions with a full message set, and the pace of their streams at its arrival.
+    full: Vec<(Arc<PartitionTopicInfo>, StreamPace)>,
 }
 
 impl<'a> ResponseSink<'a> {
@@ -57,8 +69,9 @@ impl<'a> ResponseSink<'a> {
             context,
             requested,
             results: PartitionResults::default(),
-            capacity: 0,
-            arrival: None,
+            sent: Instant::now(),
+            wait: None,
+            full: Vec::new(),
         }
     }
 
@@ -76,17 +89,33 @@ impl<'a> ResponseSink<'a> {
                     let high_watermark = requested.info.high_watermark();
                     self.no_messages(requested, high_watermark);
                 }
-                Some(Absence::Throttled) | None => {}
+                Some(Absence::Throttled) | None => requested.info.fetch_size().reset(),
             }
         }
         let is_complete = has_response && !self.results.is_filled;
+        if is_complete {
+            self.context.pool.shrink();
+        }
         for requested in std::mem::take(&mut self.results.empty) {
             requested
                 .info
                 .ending()
                 .record_empty(requested.offset, requested.epoch, is_complete);
         }
+        self.adapt_fetch_sizes();
         self.results
+    }
+
+    fn adapt_fetch_sizes(&self) {
+        let times = FetchTimes {
+            wait: self.wait.unwrap_or_default(),
+            total: self.sent.elapsed(),
+        };
+        for (info, pace) in &self.full {
+            let room = info.queue().max_bytes();
+            info.fetch_size()
+                .adapt(self.context.config(), times, *pace, room);
+        }
     }
 
     fn refused(&mut self, requested: RequestedPartition, code: ErrorCode) {
@@ -109,28 +138,34 @@ impl<'a> ResponseSink<'a> {
         &mut self,
         mut requested: RequestedPartition,
         header: PartitionHeader,
-        mut set: Vec<u8>,
+        message_set: ArrivingSet,
     ) {
+        let ArrivingSet {
+            mut bytes,
+            start,
+            arrival,
+        } = message_set;
+        let set = bytes.get(start..).unwrap_or_default();
         let high_watermark = header.high_watermark;
         let (readable, aborted) = self.apply_isolation(header);
         requested.info.ending().set_readable(readable);
         let bad_messages = requested.info.bad_messages();
-        let passed = bad_messages.pass_damage(requested.offset, requested.epoch, &set, readable);
+        let passed = bad_messages.pass_damage(requested.offset, requested.epoch, set, readable);
         let Some((position, begin)) = passed else {
             self.results.is_filled = true;
             return;
         };
-        set.drain(..begin);
+        let set = set.get(begin..).unwrap_or_default();
         let expected = if begin > 0 {
             position
         } else {
             requested.offset
         };
-        let arrival = self.arrival.take().filter(|_| begin == 0);
+        let arrival = arrival.filter(|_| begin == 0);
         let arrival = arrival.unwrap_or_else(|| Arrival::new(expected, high_watermark, set.len()));
-        let (outline, checked) = arrival.finish(&set);
+        let (outline, checked) = arrival.finish(set);
         requested.offset = position;
-        if let Some(reason) = bad_messages.take_misplaced(position, &set) {
+        if let Some(reason) = bad_messages.take_misplaced(position, set) {
             self.results.is_filled = true;
             return requested.stop_at_damage(&[], reason);
         }
@@ -141,11 +176,12 @@ impl<'a> ResponseSink<'a> {
             requested.info.estimate().update(bytes);
         }
         let Some(last) = outline.last_offset else {
-            return self.no_valid_entry(requested, high_watermark, outline.end, &set);
+            return self.no_valid_entry(requested, high_watermark, outline.end, set);
         };
+        self.record_size(&requested, set.len());
         // The next fetch begins with the entry that is cut off here.
-        set.truncate(outline.valid_bytes);
-        let set = PooledBuffer::checked(set, checked, &self.context.pool);
+        bytes.truncate(start + begin + outline.valid_bytes);
+        let set = PooledBuffer::checked(bytes, start + begin, checked, &self.context.pool);
         let next = last.saturating_add(1);
         if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = &outline.end
             && last < expected
@@ -164,6 +200,18 @@ impl<'a> ResponseSink<'a> {
             charge: requested.charge,
         };
         self.deliver(chunk, next);
+    }
+
+    /// Records a message set of `bytes`, on which the size of the partition's next fetch depends.
+    fn record_size(&mut self, requested: &RequestedPartition, bytes: usize) {
+        let info = &requested.info;
+        // Some brokers send only complete entries, so a full set can be smaller than requested.
+        if bytes > usize::try_from(requested.fetch_size / 2).unwrap_or(0) {
+            self.full
+                .push((Arc::clone(info), info.queue().stream_pace()));
+        } else {
+            info.fetch_size().reset();
+        }
     }
 
     /// Returns the end of the readable log, and the transactions to skip.
@@ -249,21 +297,24 @@ impl<'a> ResponseSink<'a> {
 }
 
 impl FetchSink for ResponseSink<'_> {
-    fn buffer(&mut self, _topic: &str, _partition: i32, size: usize) -> Vec<u8> {
-        self.arrival = None;
-        let fetch_size = usize::try_from(self.context.config().fetch_message_max_bytes());
-        self.capacity = size.min(fetch_size.unwrap_or(0));
-        self.context.pool.take(self.capacity)
-    }
-
-    fn arriving(&mut self, topic: &str, partition: i32, header: &PartitionHeader, front: &[u8]) {
-        if self.arrival.is_none() {
-            let offset = self.requested.offset(topic, partition);
-            let arrival = |offset| Arrival::new(offset, header.high_watermark, self.capacity);
-            self.arrival = offset.map(arrival);
-        }
-        if let Some(arrival) = &mut self.arrival {
-            arrival.advance(front);
+    fn buffer(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        size: usize,
+    ) -> ArrivingSet {
+        self.wait.get_or_insert_with(|| self.sent.elapsed());
+        let requested = self.requested.offset_and_size(topic, partition);
+        // An empty set never returns its buffer to the pool.
+        let Some((offset, fetch_size)) = requested.filter(|_| size > 0) else {
+            return ArrivingSet::default();
+        };
+        let capacity = size.min(usize::try_from(fetch_size).unwrap_or(0));
+        ArrivingSet {
+            bytes: self.context.pool.take(PADDING + capacity),
+            start: PADDING,
+            arrival: Some(Arrival::new(offset, header.high_watermark, capacity)),
         }
     }
 
@@ -272,7 +323,7 @@ impl FetchSink for ResponseSink<'_> {
         topic: &str,
         partition: i32,
         header: PartitionHeader,
-        message_set: Vec<u8>,
+        message_set: ArrivingSet,
     ) {
         let Some(requested) = self.requested.take(topic, partition) else {
             log::debug!("dropped a response for {topic}/{partition}: moved or not requested");

@@ -17,9 +17,9 @@ use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::silence_timer::SilenceTimer;
 use crate::protocol::{
-    FIRST_WITH_ONE_MESSAGE, FetchRequest, FetchResponse, FetchResponseHeader, FetchSink,
-    MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-    PartitionHeader, Request, read_fetch_response,
+    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchRequest, FetchResponse, FetchResponseHeader,
+    FetchSink, MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, PartitionHeader, Request, read_fetch_response,
 };
 use crate::security::Security;
 use crate::thread::StopSignal;
@@ -424,12 +424,14 @@ struct ObservedSink<'a> {
 }
 
 impl FetchSink for ObservedSink<'_> {
-    fn buffer(&mut self, topic: &str, partition: i32, size: usize) -> Vec<u8> {
-        self.sink.buffer(topic, partition, size)
-    }
-
-    fn arriving(&mut self, topic: &str, partition: i32, header: &PartitionHeader, front: &[u8]) {
-        self.sink.arriving(topic, partition, header, front);
+    fn buffer(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        size: usize,
+    ) -> ArrivingSet {
+        self.sink.buffer(topic, partition, header, size)
     }
 
     fn partition(
@@ -437,7 +439,7 @@ impl FetchSink for ObservedSink<'_> {
         topic: &str,
         partition: i32,
         header: PartitionHeader,
-        message_set: Vec<u8>,
+        message_set: ArrivingSet,
     ) {
         self.has_received.set(true);
         self.names_follower |= header.preferred_read_replica.is_some();

@@ -11,7 +11,7 @@ use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::fetch_metadata::FetchMetadata;
 use crate::protocol::fetch_stream;
-use crate::protocol::fetch_stream::FetchSink;
+use crate::protocol::fetch_stream::{ArrivingSet, FetchSink};
 use crate::protocol::field::{Field, fields};
 use crate::protocol::message_set::MessageSet;
 use crate::protocol::reader::Reader;
@@ -200,8 +200,8 @@ struct Collected {
 }
 
 impl FetchSink for Collected {
-    fn buffer(&mut self, _topic: &str, _partition: i32, _size: usize) -> Vec<u8> {
-        Vec::new()
+    fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, _: usize) -> ArrivingSet {
+        ArrivingSet::default()
     }
 
     fn partition(
@@ -209,12 +209,12 @@ impl FetchSink for Collected {
         topic: &str,
         partition: i32,
         header: PartitionHeader,
-        message_set: Vec<u8>,
+        message_set: ArrivingSet,
     ) {
         self.partitions.push(FetchedPartition {
             topic_partition: TopicPartition::new(topic, partition),
             header,
-            message_set: MessageSet::from(message_set),
+            message_set: MessageSet::from(message_set.bytes),
         });
     }
 }

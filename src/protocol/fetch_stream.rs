@@ -7,7 +7,7 @@ use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::fetch::{FetchRequest, PartitionHeader};
 use crate::protocol::field::Field;
-use crate::protocol::message_set::{FRAMING, is_one_entry};
+use crate::protocol::message_set::{Arrival, FRAMING, is_one_entry};
 use crate::protocol::reader::Reader;
 use crate::protocol::request::check_decoded;
 
@@ -20,28 +20,40 @@ pub(crate) trait FetchSink {
     ///
     /// A used buffer is faster than an empty one, since it needs no zeroing. It grows while bytes arrive, so the sink
     /// need not trust `size`.
-    fn buffer(&mut self, topic: &str, partition: i32, size: usize) -> Vec<u8>;
-
-    /// Receives the front of a message set while the rest arrives. `front` grows with each call.
-    ///
-    /// Called before [`partition`](Self::partition), for sinks that process the bytes while they are in the CPU's cache.
-    fn arriving(
+    fn buffer(
         &mut self,
-        _topic: &str,
-        _partition: i32,
-        _header: &PartitionHeader,
-        _front: &[u8],
-    ) {
-    }
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        size: usize,
+    ) -> ArrivingSet;
 
-    /// Receives a partition. `message_set` is the buffer with exactly the bytes of the set.
+    /// Receives a partition. The buffer of `message_set` ends with the set.
     fn partition(
         &mut self,
         topic: &str,
         partition: i32,
         header: PartitionHeader,
-        message_set: Vec<u8>,
+        message_set: ArrivingSet,
     );
+}
+
+/// The buffer for a message set, and the checks to run while its bytes are in the CPU's cache.
+#[derive(Default)]
+pub(crate) struct ArrivingSet {
+    pub(crate) bytes: Vec<u8>,
+    /// The position of the set in `bytes`.
+    pub(crate) start: usize,
+    pub(crate) arrival: Option<Arrival>,
+}
+
+impl From<Vec<u8>> for ArrivingSet {
+    fn from(bytes: Vec<u8>) -> Self {
+        Self {
+            bytes,
+            ..Self::default()
+        }
+    }
 }
 
 /// The fields of a Fetch response before its partitions.
@@ -108,11 +120,15 @@ fn read_partition<R: Read>(
     let partition = body.i32("partition")?;
     let header = PartitionHeader::read("header", body)?;
     let size = body.length("message_set")?;
-    let mut message_set = sink.buffer(topic, partition, size);
-    let mut start = 0;
+    let mut set = sink.buffer(topic, partition, &header, size);
+    let (start, bytes) = (set.start, &mut set.bytes);
+    bytes.resize(bytes.len().max(start), 0);
+    let mut read = 0;
     if size > limit.most {
-        body.fill("message_set", size.min(FRAMING), &mut message_set)?;
-        if !limit.allows_one_message || !is_one_entry(&message_set, size) {
+        read = size.min(FRAMING);
+        body.fill_from(start, "message_set", read, bytes, None)?;
+        let framing = bytes.get(start..).unwrap_or_default();
+        if !limit.allows_one_message || !is_one_entry(framing, size) {
             return Err(DecodeError::Oversized {
                 field: "message_set",
                 size,
@@ -120,15 +136,19 @@ fn read_partition<R: Read>(
             });
         }
         limit.allows_one_message = false;
-        start = message_set.len();
     }
+    let mut check = |front: &[u8]| {
+        if let Some(arrival) = &mut set.arrival {
+            arrival.advance(front.get(start..).unwrap_or_default());
+        }
+    };
     body.fill_from(
-        start,
+        start + read,
         "message_set",
-        size.saturating_sub(start),
-        &mut message_set,
-        Some(&mut |front| sink.arriving(topic, partition, &header, front)),
+        size - read,
+        bytes,
+        Some(&mut check),
     )?;
-    sink.partition(topic, partition, header, message_set);
+    sink.partition(topic, partition, header, set);
     Ok(())
 }

@@ -71,7 +71,7 @@ pub use fetch::{
 };
 pub use fetch_metadata::FetchMetadata;
 pub(crate) use fetch_stream::{
-    FIRST_WITH_ONE_MESSAGE, FetchResponseHeader, FetchSink, read_fetch_response,
+    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchResponseHeader, FetchSink, read_fetch_response,
 };
 pub use find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 pub use list_offsets::{

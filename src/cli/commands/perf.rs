@@ -22,7 +22,7 @@ use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
 
 /// Maximum number of messages that a stream reads before it updates the shared counters.
-const BATCH: usize = 1_024;
+const BATCH: usize = 8_192;
 
 /// State that the threads of all streams share.
 struct Measurement<'a> {

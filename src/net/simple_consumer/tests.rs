@@ -13,7 +13,7 @@ use crate::net::fake_broker::{
     FakeBroker, FakeBrokerBuilder, FullPort, Received, Then, await_hang_up, closed_port,
 };
 use crate::protocol::{
-    FetchedPartition, ListOffsetsRequest, ListOffsetsResponse, MessageSet, OffsetTime,
+    ArrivingSet, FetchedPartition, ListOffsetsRequest, ListOffsetsResponse, MessageSet, OffsetTime,
     PartitionHeader, PartitionOffsets, TopicMetadata,
 };
 
@@ -544,8 +544,8 @@ impl Sink {
 }
 
 impl FetchSink for Sink {
-    fn buffer(&mut self, _: &str, _: i32, size: usize) -> Vec<u8> {
-        Vec::with_capacity(size)
+    fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, size: usize) -> ArrivingSet {
+        Vec::with_capacity(size).into()
     }
 
     fn partition(
@@ -553,14 +553,14 @@ impl FetchSink for Sink {
         topic: &str,
         partition: i32,
         header: PartitionHeader,
-        message_set: Vec<u8>,
+        message_set: ArrivingSet,
     ) {
         assert_eq!(
             (topic, header.error, header.high_watermark),
             ("topic", None, Some(100))
         );
         self.partitions
-            .send((partition, message_set.len()))
+            .send((partition, message_set.bytes.len()))
             .unwrap();
     }
 }

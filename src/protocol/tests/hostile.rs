@@ -12,8 +12,8 @@ use crate::protocol::message_set::OuterEntries;
 use crate::protocol::tests::recorded;
 use crate::protocol::tests::recorded::Vector;
 use crate::protocol::{
-    ApiVersionsRequest, ApiVersionsResponse, Codec, CorruptReason, DecodeError, EntryCursor,
-    FetchRequest, FetchResponse, FetchSink, FetchedPartition, FindCoordinatorRequest,
+    ApiVersionsRequest, ApiVersionsResponse, ArrivingSet, Codec, CorruptReason, DecodeError,
+    EntryCursor, FetchRequest, FetchResponse, FetchSink, FetchedPartition, FindCoordinatorRequest,
     FindCoordinatorResponse, ListOffsetsRequest, ListOffsetsResponse, MessageFormat, MessageSet,
     MessageSetBuilder, MetadataRequest, MetadataResponse, OffsetCommitRequest,
     OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest,
@@ -209,14 +209,20 @@ fn partitions_before_a_broken_one_reach_the_sink() {
     #[derive(Default)]
     struct Kept(Vec<(i32, Vec<u8>)>, Vec<usize>);
     impl FetchSink for Kept {
-        fn buffer(&mut self, _: &str, _: i32, size: usize) -> Vec<u8> {
+        fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, size: usize) -> ArrivingSet {
             self.1.push(size);
             // The old content must not appear in the message set.
-            vec![9; 3]
+            vec![9; 3].into()
         }
 
-        fn partition(&mut self, _: &str, partition: i32, _: PartitionHeader, message_set: Vec<u8>) {
-            self.0.push((partition, message_set));
+        fn partition(
+            &mut self,
+            _: &str,
+            partition: i32,
+            _: PartitionHeader,
+            message_set: ArrivingSet,
+        ) {
+            self.0.push((partition, message_set.bytes));
         }
     }
     let mut body = vec![0, 0, 0, 1, 0, 1, b't', 0, 0, 0, 2];

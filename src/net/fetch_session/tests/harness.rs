@@ -1,6 +1,7 @@
 //! The setup that these tests share.
 
 use super::*;
+use crate::protocol::ArrivingSet;
 
 pub(super) const SESSION: i32 = 77;
 
@@ -21,11 +22,11 @@ pub(super) type Summary = (FetchMetadata, Vec<(i32, i64)>, Vec<i32>);
 pub(super) struct SessionSink;
 
 impl FetchSink for SessionSink {
-    fn buffer(&mut self, _: &str, _: i32, _: usize) -> Vec<u8> {
-        Vec::new()
+    fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, _: usize) -> ArrivingSet {
+        ArrivingSet::default()
     }
 
-    fn partition(&mut self, _: &str, _: i32, _: PartitionHeader, _: Vec<u8>) {}
+    fn partition(&mut self, _: &str, _: i32, _: PartitionHeader, _: ArrivingSet) {}
 }
 
 impl SessionHarness {

@@ -109,7 +109,7 @@ fn fetch(
         ..PartitionHeader::default()
     };
     pending.send(context, |_, sink| {
-        sink.partition("orders", 0, header, set);
+        sink.partition("orders", 0, header, set.into());
         Ok(Absence::Failed)
     });
     Ok(())
