@@ -23,23 +23,45 @@ const FRAMING: usize = 12;
 /// Size of the buffers for reading and for decompression. No entry of a workload is larger.
 const BUFFER: usize = 256 * 1024;
 
-/// Returns the `SO_RCVBUF` with which the limit is fastest. `None` lets the kernel choose.
-pub(crate) fn best_receive_buffer(address: &str, workload: &Workload) -> Option<usize> {
-    let sizes = [None, Some(512 << 10), Some(2 << 20)];
-    let speeds = sizes
-        .repeat(2)
-        .into_iter()
-        .map(|size| (size, read(address, workload, size).speed));
-    speeds.max_by(|a, b| a.1.total_cmp(&b.1))?.0
+/// The settings of the loop.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settings {
+    /// `SO_RCVBUF`. `None` lets the kernel choose.
+    receive_buffer: Option<usize>,
+    fetch_size: usize,
+}
+
+/// Returns the fastest settings with the default fetch size, and the fastest with any.
+pub(crate) fn best_settings(address: &str, workload: &Workload) -> (Settings, Settings) {
+    let fastest = |candidates: [Settings; 3]| {
+        let runs = candidates.repeat(3).into_iter();
+        let speeds = runs.map(|settings| (settings, read(address, workload, settings).speed));
+        speeds.max_by(|a, b| a.1.total_cmp(&b.1)).unwrap().0
+    };
+    let usual = fastest(
+        [None, Some(512 << 10), Some(2 << 20)].map(|receive_buffer| Settings {
+            receive_buffer,
+            fetch_size: FETCH_SIZE,
+        }),
+    );
+    let sizes = [FETCH_SIZE, 4 << 20, 8 << 20];
+    (
+        usual,
+        fastest(sizes.map(|fetch_size| Settings {
+            fetch_size,
+            ..usual
+        })),
+    )
 }
 
 /// Reads all messages of a workload.
-pub(crate) fn read(address: &str, workload: &Workload, receive_buffer: Option<usize>) -> Reading {
+pub(crate) fn read(address: &str, workload: &Workload, settings: Settings) -> Reading {
     let mut fetcher = FetchLoop::connect(address, &workload.topic, workload.partitions);
     if workload.format != MessageFormat::V0 {
         fetcher.version = 4;
     }
-    if let Some(size) = receive_buffer {
+    fetcher.fetch_size = settings.fetch_size;
+    if let Some(size) = settings.receive_buffer {
         let socket = SockRef::from(&fetcher.input.socket);
         socket.set_recv_buffer_size(size).expect("SO_RCVBUF");
     }
@@ -61,6 +83,7 @@ pub(crate) struct FetchLoop {
     input: Input,
     /// The version of Fetch: 0 or 4.
     version: i16,
+    fetch_size: usize,
     topic: String,
     offsets: Vec<i64>,
     checker: Checker,
@@ -78,6 +101,7 @@ impl FetchLoop {
                 end: 0,
             },
             version: 0,
+            fetch_size: FETCH_SIZE,
             topic: topic.to_owned(),
             offsets: vec![0; partitions as usize],
             checker: Checker {
@@ -135,7 +159,7 @@ impl FetchLoop {
         for (partition, offset) in (0..).zip(&self.offsets) {
             body.put_i32(partition);
             body.put_i64(*offset);
-            body.put_u32(FETCH_SIZE as u32);
+            body.put_u32(self.fetch_size as u32);
         }
         let frame = [&(body.len() as u32).to_be_bytes(), &body[..]].concat();
         self.input.socket.write_all(&frame).expect("send a request");

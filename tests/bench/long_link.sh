@@ -23,7 +23,7 @@ main() {
             jq -r '"TCP stream: \(.end.sum_received.bits_per_second / 8 / 1048576 | round) MiB/s"'
         measure 64
         measure 4
-        measure 4 --fetch-size $((8 << 20))
+        measure 4 --fetch-size $((1 << 20))
     done
     messages=5000 measure 4 --property socket.receive.buffer.bytes=65536
 }

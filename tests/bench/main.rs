@@ -46,7 +46,7 @@ use report::Report;
 use support::{KafkaVersion, RealCluster};
 use workload::Workload;
 
-/// Fetch size per partition, the default of all readers.
+/// Fetch size per partition, with which all readers begin.
 pub(crate) const FETCH_SIZE: usize = 1024 * 1024;
 
 /// The `kzc` of this build.

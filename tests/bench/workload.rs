@@ -12,7 +12,7 @@ use kafka_zk_consumer::protocol::{
 };
 
 use crate::arguments::Arguments;
-use crate::process_usage::MEBIBYTE;
+use crate::process_usage::{MEBIBYTE, cpu_seconds};
 use crate::report::Goal::{Any, AtLeast, AtMost};
 use crate::report::Report;
 use crate::support::{Cluster, RealCluster};
@@ -76,14 +76,18 @@ impl Workload {
     }
 
     /// Fills the topic, and reads it with each reader in turn.
-    pub(crate) fn run(&self, cluster: &RealCluster, arguments: &Arguments, report: &mut Report) {
+    pub(crate) fn run(
+        &self,
+        cluster: &mut RealCluster,
+        arguments: &Arguments,
+        report: &mut Report,
+    ) {
         self.fill(cluster);
         let (zookeeper, broker) = (cluster.connect_string(), cluster.broker_list());
-        let buffer = limit::best_receive_buffer(&broker, self);
-        eprintln!(
-            "{}: the limit is fastest with SO_RCVBUF {buffer:?}",
-            self.name
-        );
+        let (usual, best) = limit::best_settings(&broker, self);
+        eprintln!("{}: the limit is fastest with {best:?}", self.name);
+        let pid = cluster.broker(0).process().id();
+        let broker_cpu = || cpu_seconds(pid).unwrap() / f64::from(self.messages);
         let mut add = |figure, goal, value| report.add(&self.name, figure, goal, value);
         let [with_one, with_two, cpu] = self.goals;
         for _ in 0..arguments.rounds {
@@ -93,12 +97,26 @@ impl Workload {
                 self,
                 &["num.consumer.fetchers=2"],
             );
-            let limit = limit::read(&broker, self, buffer);
+            let before = broker_cpu();
+            let limit = limit::read(&broker, self, best);
+            let cores = (broker_cpu() - before + limit.cpu) * limit.speed;
             let ours = readers::kzc(Path::new(KZC), &zookeeper, self, &[]);
+            let small = limit::read(&broker, self, usual);
             let mut add_speed = |figure, goal, speed| add(figure, goal, speed / limit.speed);
             add_speed("speed, ours / limit", AtLeast(with_one), ours.speed);
             add_speed("speed, two fetchers / limit", AtLeast(with_two), two.speed);
             add("CPU, ours / limit", AtMost(cpu), ours.cpu / limit.cpu);
+            add(
+                "speed, ours / loop with 1 MiB",
+                Any,
+                ours.speed / small.speed,
+            );
+            add(
+                "speed, two fetchers / loop with 1 MiB",
+                Any,
+                two.speed / small.speed,
+            );
+            add("busy cores, limit and broker", Any, cores);
             add("million messages/s, ours", Any, ours.speed / 1e6);
             add("MiB, ours", Any, ours.memory.unwrap() / MEBIBYTE);
             if let Some(other) = &arguments.kzc {
