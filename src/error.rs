@@ -18,6 +18,9 @@ pub(crate) use truncated::Truncated;
 pub(crate) const SAME_STRATEGY: &str =
     "all members of a group need the same partition.assignment.strategy";
 
+/// The cure for a topic that an ACL hides.
+pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
+
 const GRANT_GROUP: &str = "; grant READ on the group to the user of this client";
 
 /// The error of a lower layer. Its type is private.
@@ -233,6 +236,15 @@ pub enum Error {
         nearest: Option<String>,
     },
 
+    /// An ACL denies access to a topic. The brokers do not reveal whether it exists.
+    #[error("the brokers deny access to topic {topic}; {GRANT_TOPIC}{}", did_you_mean(nearest.as_deref()))]
+    TopicDenied {
+        /// The topic.
+        topic: String,
+        /// The most similar name of an accessible topic.
+        nearest: Option<String>,
+    },
+
     /// The group does not exist.
     #[error("group {group} does not exist{}", did_you_mean(nearest.as_deref()))]
     UnknownGroup {
@@ -374,6 +386,7 @@ impl Error {
             | Self::UnknownGroup { .. }
             | Self::GroupRunning { .. }
             | Self::UnknownTopic { .. }
+            | Self::TopicDenied { .. }
             | Self::Request { .. }
             | Self::UnsupportedVersion { .. } => false,
             Self::Partition { code, .. } | Self::Refused { code, .. } => code.is_retriable(),

@@ -63,6 +63,11 @@ impl Brokers {
         self.metadata.check_security(&self.stopper.signal())
     }
 
+    /// Replaces [`Error::UnknownTopic`] by [`Error::TopicDenied`] if an ACL hides the topic.
+    pub(super) fn or_denied(&self, error: Error) -> Error {
+        self.metadata.or_denied(error, &self.stopper.signal())
+    }
+
     /// Requests all topics, because a request by name can create one.
     pub(super) fn topology(&self) -> Result<Topology, Error> {
         let stop = self.stopper.signal();

@@ -167,7 +167,7 @@ impl GroupAdmin {
     ///
     /// # Errors
     ///
-    /// [`Error::UnknownTopic`], and [`Error::Metadata`] if no broker responds.
+    /// [`Error::UnknownTopic`], [`Error::TopicDenied`], and [`Error::Metadata`] if no broker responds.
     pub fn topics(
         &self,
         names: &[String],
@@ -175,7 +175,7 @@ impl GroupAdmin {
         let mut topology = self.brokers.topology()?;
         let existing = topology.topics();
         if let Some(name) = names.iter().find(|it| !existing.contains(it)) {
-            return Err(unknown_topic(name, &existing));
+            return Err(self.brokers.or_denied(unknown_topic(name, &existing)));
         }
         topology.logs.retain(|it, _| match names {
             [] => !INTERNAL_TOPICS.contains(&it.topic()),

@@ -76,7 +76,8 @@ impl GroupAdmin {
             return Err(invalid("a group without ZooKeeper has only one storage"));
         }
         let mut topology = self.brokers.topology()?;
-        let mut selected = select(topics, target, &topology)?;
+        let mut selected =
+            select(topics, target, &topology).map_err(|it| self.brokers.or_denied(it))?;
         let group = self.read_for_reset(group, &selected, target, &topology)?;
         if topics.is_empty() && !matches!(target, ResetTarget::Offsets(_)) {
             selected.extend(

@@ -63,7 +63,9 @@ impl ChosenPartitions {
         parts: &ConnectorParts,
         zk_events: Option<Receiver<ZkEvent>>,
     ) -> Result<MemberThreads, Error> {
-        self.check_existence(&*parts.session, &parts.closing.signal())?;
+        let stop = parts.closing.signal();
+        self.check_existence(&*parts.session, &stop)
+            .map_err(|error| parts.metadata.or_denied(error, &stop))?;
         let queues = StreamQueues::of_all_topics(self.streams, &parts.context.config);
         let delivery = parts.delivery(queues);
         let threads = delivery

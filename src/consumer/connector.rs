@@ -252,8 +252,9 @@ impl ConsumerConnector {
                 passing.topics().next().is_none().then_some(regex)
             }
         };
-        match unknown {
-            Some(topic) => Err(unknown_topic(topic, &existing)),
+        match unknown.map(|topic| unknown_topic(topic, &existing)) {
+            Some(error) if topic_count.regex().is_some() => Err(error),
+            Some(error) => Err(parts.metadata.or_denied(error, stop)),
             None => Ok(()),
         }
     }

@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
-use crate::error::{Truncated, did_you_mean};
+use crate::error::{GRANT_TOPIC, Truncated, did_you_mean};
 use crate::events::no_offset_text::NoOffsetText;
 
 macro_rules! events {
@@ -174,6 +174,17 @@ events! {
         /// The most similar name of a topic that exists.
         nearest: Option<String>,
     } = Warn, "waiting for topic {topic}, which does not exist or has no partitions{}", did_you_mean(nearest.as_deref());
+
+    /// An ACL denies the group's leader access to a subscribed topic.
+    ///
+    /// Once access is granted, the topic is consumed. The brokers do not reveal whether it exists.
+    TopicDenied {
+        /// Topic name.
+        topic: String,
+        /// The most similar name of an accessible topic.
+        nearest: Option<String>,
+    } = Warn, "waiting for topic {topic}, to which the brokers deny access; {GRANT_TOPIC}{}",
+        did_you_mean(nearest.as_deref());
 
     /// The content of a znode is unusable.
     ///

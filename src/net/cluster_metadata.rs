@@ -1,9 +1,9 @@
 //! Caches the metadata of the cluster and refreshes it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use std::{mem, slice};
 
 use crossbeam_channel::select;
 use parking_lot::Mutex;
@@ -291,6 +291,40 @@ impl ClusterMetadata {
         Ok(self
             .request(&names, true, &Canceller::observing(stop), stop)?
             .1)
+    }
+
+    /// Returns the `topics` that an ACL hides. Only a request by name reveals them.
+    pub(crate) fn denied(
+        &self,
+        topics: &[String],
+        stop: &StopSignal,
+    ) -> Result<Vec<String>, Error> {
+        // A broker before 0.11 would create a missing topic.
+        let is_deleting = self.directory.is_deleting(topics, stop)?;
+        let existing = self.directory.existing_topics(topics, stop)?;
+        if is_deleting || existing.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (_, response) = self.request(&existing, false, &Canceller::observing(stop), stop)?;
+        let denied = response
+            .topics
+            .into_iter()
+            .filter(|it| it.error == Some(ErrorCode::TopicAuthorizationFailed));
+        Ok(denied.map(|it| it.topic).collect())
+    }
+
+    /// Replaces [`Error::UnknownTopic`] by [`Error::TopicDenied`] if an ACL hides the topic.
+    pub(crate) fn or_denied(&self, error: Error, stop: &StopSignal) -> Error {
+        let is_denied = |topic: &String| {
+            self.denied(slice::from_ref(topic), stop)
+                .is_ok_and(|it| it.contains(topic))
+        };
+        match error {
+            Error::UnknownTopic { topic, nearest } if is_denied(&topic) => {
+                Error::TopicDenied { topic, nearest }
+            }
+            error => error,
+        }
     }
 
     fn fresh_view_of(&self, partitions: &[TopicPartition]) -> Option<Arc<ClusterView>> {

@@ -237,16 +237,23 @@ impl BrokerMember {
     fn report_problems(&mut self, assignment: &Assignment) {
         let exists = |topic: &str| !is_missing(&self.assigned, topic);
         let mut found = idle_threads(assignment, &self.id, &self.topic_count, exists);
-        let missing: Vec<&str> = self
+        let missing: Vec<String> = self
             .topic_count
             .topics()
             .filter(|topic| !exists(topic))
+            .map(str::to_owned)
             .collect();
         if !missing.is_empty() {
-            let existing = self.session.topics(&self.delivery.stop).unwrap_or_default();
-            found.extend(missing.into_iter().map(|topic| Event::NoPartitions {
-                topic: topic.to_owned(),
-                nearest: nearest_topic(topic, &existing),
+            let (session, stop) = (&self.session, &self.delivery.stop);
+            let existing = session.topics(stop).unwrap_or_default();
+            let denied = session.metadata.denied(&missing, stop).unwrap_or_default();
+            found.extend(missing.into_iter().map(|topic| {
+                let nearest = nearest_topic(&topic, &existing);
+                if denied.contains(&topic) {
+                    Event::TopicDenied { topic, nearest }
+                } else {
+                    Event::NoPartitions { topic, nearest }
+                }
             }));
         }
         if let (Some(regex), None) = (self.topic_count.regex(), self.subscribed.topics().next()) {

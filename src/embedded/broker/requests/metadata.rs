@@ -20,7 +20,12 @@ impl RequestHandler {
         context: &RequestContext<'_>,
     ) -> MetadataResponse {
         if let Some(code) = context.fault {
-            return refused(request, code);
+            let mut response = refused(request, code);
+            // An ACL hides only topics. Without brokers, the response would count as incomplete.
+            if code == ErrorCode::TopicAuthorizationFailed {
+                response.brokers = self.shared.read(ClusterState::registered);
+            }
+            return response;
         }
         let behaviour = self.behaviour();
         // Duplicate topics get one response.
