@@ -90,6 +90,13 @@ pub enum Error {
         source: io::Error,
     },
 
+    /// The first request failed at each of `bootstrap.servers`.
+    #[error("{}", Vec::from_iter(failures.iter().map(Error::chain)).join("; "))]
+    Bootstrap {
+        /// The last error of each server, in the configured order.
+        failures: Vec<Error>,
+    },
+
     /// The TLS handshake with a broker failed, or only one side uses TLS.
     #[error("no TLS connection to broker {address}: {reason}")]
     Tls {
@@ -391,6 +398,7 @@ impl Error {
             | Self::UnsupportedVersion { .. } => false,
             Self::Partition { code, .. } | Self::Refused { code, .. } => code.is_retriable(),
             Self::Coordinator { code, .. } => code.is_none_or(ErrorCode::is_retriable),
+            Self::Bootstrap { failures } => failures.iter().any(Self::is_retriable),
             Self::CommitFailed { failed, .. } => {
                 failed.iter().any(|(_, error)| error.is_retriable())
             }

@@ -97,7 +97,7 @@ impl ConsumerConnector {
     ///
     /// # Errors
     /// [`Error::MissingChroot`] if the chroot of `zookeeper.connect` does not exist, [`Error::ZooKeeper`] if no
-    /// server can be reached. [`Error::Broker`] if none of `bootstrap.servers` can be reached,
+    /// server can be reached. [`Error::Bootstrap`] if none of `bootstrap.servers` can be reached,
     /// [`Error::UnsupportedVersion`] if it is older than Kafka 2.4.
     pub fn connect(config: ConsumerConfig) -> Result<Self, Error> {
         let (sender, events) = event_channel();

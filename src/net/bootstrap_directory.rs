@@ -33,33 +33,28 @@ impl BootstrapDirectory {
     pub(crate) fn connect(config: &ConsumerConfig) -> Result<Self, Error> {
         let servers = config.bootstrap_addresses()?;
         let longest = config.socket_timeout();
+        let (mut failures, mut rejections) = (Vec::new(), Vec::new());
         // A silent server must not delay the request to the next one for long.
-        let attempts = [FIRST_TIMEOUT.min(longest), longest]
-            .into_iter()
-            .flat_map(|timeout| servers.iter().map(move |server| (server, timeout)));
-        let mut listed = Ok(Vec::new());
-        let mut rejecting = Vec::new();
-        for (server, timeout) in attempts {
-            // A second login with a wrong password could lock the account.
-            if rejecting.contains(&server) {
-                continue;
-            }
-            match request_brokers(server, timeout, config) {
-                Err(error) if error.is_rejection() => {
-                    rejecting.push(server);
-                    listed = Err(error);
+        for timeout in [FIRST_TIMEOUT.min(longest), longest] {
+            failures.clear();
+            for server in &servers {
+                // A second login with a wrong password could lock the account.
+                if rejections.iter().any(|(it, _)| *it == server) {
+                    continue;
                 }
-                // An unreachable server must not hide a rejection.
-                Err(error) if error.is_retriable() && !rejecting.is_empty() => {}
-                Err(error) if error.is_retriable() => listed = Err(error),
-                result => {
-                    listed = result;
-                    break;
+                match request_brokers(server, timeout, config) {
+                    Err(error) if error.is_rejection() => rejections.push((server, error)),
+                    Err(error) if error.is_retriable() => failures.push(error),
+                    listed => {
+                        let listed = Mutex::new(listed?);
+                        return Ok(Self { servers, listed });
+                    }
                 }
             }
         }
-        let listed = Mutex::new(listed?);
-        Ok(Self { servers, listed })
+        // An unreachable server must not hide a rejection.
+        let rejection = rejections.pop().map(|(_, error)| error);
+        Err(rejection.unwrap_or(Error::Bootstrap { failures }))
     }
 }
 

@@ -138,7 +138,11 @@ fn no_such(topic: &str) -> ExitError {
 }
 
 fn is_refused(error: &Error) -> bool {
-    matches!(error, Error::Broker { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
+    match error {
+        Error::Bootstrap { failures } => failures.last().is_some_and(is_refused),
+        Error::Broker { source, .. } => source.kind() == io::ErrorKind::ConnectionRefused,
+        _ => false,
+    }
 }
 
 impl Production<'_> {

@@ -67,20 +67,16 @@ impl Producer {
 
     /// Requests the leaders from one broker after the other, until one responds.
     ///
-    /// Returns the error code of the topic, if it has one. Fails with the error of the last broker.
+    /// Returns the error code of the topic, if it has one. Fails with the errors of all brokers.
     pub(crate) fn refresh(&mut self) -> Result<Option<ErrorCode>, Error> {
-        let mut last = Error::Metadata {
-            topics: vec![self.topic.clone()],
-            brokers: Vec::new(),
-            source: None,
-        };
+        let mut failures = Vec::new();
         for broker in self.brokers.clone() {
             match self.request_metadata(broker) {
                 Ok(response) => return Ok(self.update_leaders(response)),
-                Err(error) => last = error,
+                Err(error) => failures.push(error),
             }
         }
-        Err(last)
+        Err(Error::Bootstrap { failures })
     }
 
     /// Sends each set to its leader once, and returns the failures.

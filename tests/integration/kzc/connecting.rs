@@ -87,6 +87,20 @@ fn names_another_service_on_the_port() {
 }
 
 #[test]
+fn names_each_failed_bootstrap_server_once() {
+    let servers = [service(b""), service(b"")];
+    let list = servers.join(",");
+    for command in ["consume", "produce"] {
+        let words = [command, "--bootstrap-server", &list, "--topic", "orders"];
+        let (status, _, stderr) = kzc(&words, "");
+        assert_eq!(status, 1, "{stderr}");
+        for server in &servers {
+            assert_eq!(stderr.matches(server).count(), 1, "{stderr}");
+        }
+    }
+}
+
+#[test]
 fn unknown_broker_host_suggests_the_address_map() {
     let cluster = EmbeddedCluster::builder().advertised_host_name("kafka.invalid");
     let cluster = cluster.topic("orders", 1, 1).start().unwrap();
