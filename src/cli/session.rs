@@ -146,6 +146,7 @@ impl ConnectorRun<'_> {
         let events = self.connector.events();
         let mut uncommitted = None;
         let mut wait_report = WaitReport::new(self.settings);
+        let mut rebalance_report = RebalanceReport::default();
         loop {
             let closed = self.connector.state() == ConnectorState::ShutDown;
             match events.next_timeout(SLICE) {
@@ -164,6 +165,9 @@ impl ConnectorRun<'_> {
                 None => {}
             }
             wait_report.update(&self.connector, self.settings);
+            if self.settings.config.group_coordination() == GroupCoordination::Kafka {
+                rebalance_report.update(self.connector.state());
+            }
             if self.progress.is_shown() {
                 self.progress.set_left(self.unread());
             }
@@ -190,6 +194,32 @@ fn delete(settings: &Settings) {
     match GroupAdmin::connect(&settings.config).and_then(|admin| admin.delete(group, None)) {
         Ok(()) => log::info!("temporary group {group} deleted"),
         Err(error) => log::warn!("temporary group {group} stays: {}", error.chain()),
+    }
+}
+
+/// Duration of a slow rebalance. By default, a usual one takes up to 3 seconds.
+const SLOW_REBALANCE: Duration = Duration::from_secs(5);
+
+/// Reports each slow attempt to rebalance in a group that a broker coordinates.
+#[derive(Default)]
+struct RebalanceReport {
+    state: Option<ConnectorState>,
+    /// `None` outside a rebalance, and after its report.
+    due: Option<Instant>,
+}
+
+impl RebalanceReport {
+    fn update(&mut self, state: ConnectorState) {
+        if self.state.as_ref() != Some(&state) {
+            let is_rebalancing = matches!(state, ConnectorState::Rebalancing { .. });
+            self.due = is_rebalancing.then(|| Instant::now() + SLOW_REBALANCE);
+            self.state = Some(state);
+        } else if self.due.take_if(|due| *due <= Instant::now()).is_some() {
+            log::warn!(
+                "still rebalancing: the coordinator waits for all members to rejoin, \
+                 and for a crashed one until its session.timeout.ms has passed"
+            );
+        }
     }
 }
 

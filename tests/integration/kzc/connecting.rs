@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::thread;
 
-use kafka_zk_consumer::embedded::{EmbeddedCluster, EmbeddedZooKeeperOptions};
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKeeperOptions};
 use rustix::process::Signal;
 
 use super::kzc;
@@ -167,6 +167,25 @@ fn reports_members_that_get_in_the_way() {
         first.0.signal(Signal::STOP);
         join(&cluster, second).wait_for_error(reason);
     }
+}
+
+#[test]
+fn reports_the_wait_for_a_crashed_member() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster.topic("orders", 1, 1).start().unwrap();
+    cluster.produce("orders", 0, ["a"]).unwrap();
+    let words = format!(
+        "consume --bootstrap-server {} --topic orders --group g --from-beginning \
+         --property session.timeout.ms=120000",
+        cluster.address(0)
+    );
+    let mut words: Vec<&str> = words.split(' ').collect();
+    let mut crashed = Running::start(&words);
+    let mut lines = crashed.lines();
+    assert_eq!(lines.next().unwrap().unwrap(), "a");
+    crashed.signal(Signal::KILL);
+    words.push("--exit-at-end");
+    Running::start(&words).wait_for_error("crashed one until its session.timeout.ms");
 }
 
 /// The deletion of the temporary group waited for another connection.
