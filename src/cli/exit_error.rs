@@ -5,6 +5,8 @@ use std::process::ExitCode;
 
 use kafka_zk_consumer::StreamError;
 
+use crate::cli::run::printable;
+
 /// A failure that ends the tool. Its text is printed on standard error.
 #[derive(Debug)]
 pub(crate) enum ExitError {
@@ -28,10 +30,11 @@ impl ExitError {
         match error {
             InvalidArgument { .. } | InvalidConfig { .. } => Self::usage(error),
             UnknownGroup { .. } => Self::Runtime(format!(
-                "{error}\nKafkaConsumer groups are not in ZooKeeper: \
-                 `kzc groups list` shows them with --bootstrap-server, and others with --zookeeper"
+                "{}\nKafkaConsumer groups are not in ZooKeeper: \
+                 `kzc groups list` shows them with --bootstrap-server, and others with --zookeeper",
+                printable(&error.to_string())
             )),
-            _ => Self::Runtime(chain(error)),
+            _ => Self::Runtime(printable(&chain(error))),
         }
     }
 

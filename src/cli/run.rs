@@ -44,7 +44,29 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
 
 /// Prints a line on standard error. Unlike `eprintln`, it does not panic if that is closed.
 pub(crate) fn print_status(line: &str) {
-    let _ = suspend_bar(|| writeln!(io::stderr(), "{line}"));
+    let _ = suspend_bar(|| writeln!(io::stderr(), "{}", printable_lines(line)));
+}
+
+/// Encodes control characters as in a URL, so that names cannot control the terminal.
+pub(crate) fn printable(text: &str) -> String {
+    percent_encode(text, char::is_control)
+}
+
+/// Encodes the selected characters as in a URL.
+pub(crate) fn percent_encode(text: &str, is_selected: fn(char) -> bool) -> String {
+    let mut encoded = String::new();
+    for it in text.chars() {
+        if is_selected(it) {
+            encoded.extend(it.to_string().bytes().map(|byte| format!("%{byte:02X}")));
+        } else {
+            encoded.push(it);
+        }
+    }
+    encoded
+}
+
+fn printable_lines(text: &str) -> String {
+    percent_encode(text, |it| it.is_control() && it != '\n')
 }
 
 fn dispatch(command: &Command) -> Result<(), ExitError> {
@@ -107,7 +129,8 @@ fn start_log(arguments: &Arguments) {
                 Level::Warn => String::from("warning"),
                 level => level.as_str().to_lowercase(),
             };
-            writeln!(line, "{style}{level}{style:#}: {}", record.args())
+            let text = printable_lines(&record.args().to_string());
+            writeln!(line, "{style}{level}{style:#}: {text}")
         });
         // Dependencies log details at `info` that do not help the user.
         builder

@@ -225,6 +225,14 @@ fn odd_names_are_not_printed_as_other_groups() {
     );
     assert_eq!(kzc.groups("list --names"), "a%0Ab\na%20b\na_b\n");
     assert_eq!(kzc.reports("export-offsets", 1, "control characters"), "");
+    let plan = admin.plan_reset("the-readers\n", &[], &target, false);
+    admin.reset(&plan.unwrap()).unwrap();
+    kzc.reports(
+        "describe the-readers\x1b",
+        1,
+        "the-readers%1B does not exist; did you mean the-readers%0A?",
+    );
+    kzc.reports("delete a_b --topic \x1b[2J", 2, "%1B[2J");
 }
 
 fn brokers_with_orders() -> impl Coordinators {

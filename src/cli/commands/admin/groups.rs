@@ -14,7 +14,7 @@ use crate::cli::commands::admin::reset_offsets::reset_offsets;
 use crate::cli::commands::admin::table::{print_lines, print_table, word};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::run::print_status;
+use crate::cli::run::{print_status, printable};
 
 const LIST: &str = "group members partitions unowned lag last_commit";
 const DESCRIBE: &str =
@@ -58,7 +58,7 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
 
 pub(super) fn print_notes(group: &str, notes: &[String]) {
     for note in notes {
-        print_status(&format!("{group}: {note}").replace(char::is_control, "_"));
+        print_status(&printable(&format!("{group}: {note}")));
     }
 }
 
@@ -71,7 +71,7 @@ pub(super) fn print_changes(
 ) -> Result<(), ExitError> {
     if let Some(error) = rows.iter().find_map(|row| row.get("error")?.as_str()) {
         print_table(&format!("{columns} result"), rows, format)?;
-        return Err(ExitError::Runtime(error.to_owned()));
+        return Err(ExitError::Runtime(printable(error)));
     }
     print_table(columns, rows, format)?;
     if !execute {
@@ -180,7 +180,7 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
             );
             lines.push(line([
                 &word(&group.name),
-                name.topic(),
+                &word(name.topic()),
                 &number,
                 &offset,
                 &end,

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::cli::commands::admin::arguments::Format;
 use crate::cli::exit_error::ExitError;
+use crate::cli::run::percent_encode;
 
 /// Prints JSON objects, or a table of their `columns`.
 ///
@@ -64,15 +65,7 @@ pub(super) fn write(text: &str) -> Result<bool, ExitError> {
 ///
 /// With `_` instead, a script that deletes the listed groups could delete another group.
 pub(super) fn word(text: &str) -> String {
-    let mut word = String::new();
-    for it in text.chars() {
-        if it.is_whitespace() || it.is_control() {
-            word.extend(it.to_string().bytes().map(|byte| format!("%{byte:02X}")));
-        } else {
-            word.push(it);
-        }
-    }
-    word
+    percent_encode(text, |it| it.is_whitespace() || it.is_control())
 }
 
 /// Returns a text that is not empty and has no spaces, so that `awk` can split the line.
