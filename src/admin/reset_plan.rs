@@ -13,6 +13,9 @@ use crate::coordination::unknown_topic;
 use crate::error::Error;
 use crate::offsets::Offsets;
 
+const UNKNOWN_MEMBERS: &str = "members are unknown, because the group uses group.protocol=consumer; \
+                               the coordinator rejects the reset unless all have stopped";
+
 /// The new offsets of a reset. An offset outside the log moves to its nearer end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -40,7 +43,7 @@ pub struct ResetPlan {
     pub group: String,
     /// The change of each partition.
     pub changes: BTreeMap<TopicPartition, OffsetChange>,
-    /// One line for each offset that is moved, inexact or skipped.
+    /// One line for each offset that is moved, inexact or skipped, and for unknown members.
     pub notes: Vec<String>,
     writes_to_kafka: bool,
     is_forced: bool,
@@ -89,7 +92,7 @@ impl GroupAdmin {
         let mut plan = ResetPlan {
             group: group.name.clone(),
             changes: BTreeMap::new(),
-            notes: Vec::new(),
+            notes: Vec::from_iter(group.hides_members.then(|| UNKNOWN_MEMBERS.into())),
             // Members with dual commit would ignore a rewind in only one storage.
             writes_to_kafka: is_copy
                 || self.zookeeper.is_none()

@@ -1,7 +1,7 @@
 //! Describing, resetting and deleting groups.
 
-use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::{ConsumerConfig, Error, GroupAdmin, ResetTarget};
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode, GroupAdmin, ResetTarget};
 
 use crate::members::*;
 use crate::scenarios::operations;
@@ -235,8 +235,24 @@ fn odd_names_are_not_printed_as_other_groups() {
     kzc.reports("delete a_b --topic \x1b[2J", 2, "%1B[2J");
 }
 
-fn brokers_with_orders() -> impl Coordinators {
-    let cluster = BrokerVersion::V4_4.start(1);
-    cluster.create(TOPIC, 1);
+#[test]
+fn dry_run_reports_unknown_members() {
+    let cluster = brokers_with_orders();
+    let kzc = Operator::of_brokers(&cluster.servers());
+    kzc.import("g", "orders,0,0");
+    // The broker then describes a listed group as dead, as with KIP-848.
+    let fault = ResponseFault::Error(ErrorCode::GroupIdNotFound);
     cluster
+        .spoil_response(0, Api::DescribeGroups, fault)
+        .unwrap();
+    kzc.reports(
+        "reset-offsets g --all-topics --to-latest",
+        0,
+        "rejects the reset unless all have stopped",
+    );
+}
+
+fn brokers_with_orders() -> EmbeddedCluster {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    cluster.topic(TOPIC, 1, 1).start().unwrap()
 }
