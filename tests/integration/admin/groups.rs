@@ -252,6 +252,24 @@ fn dry_run_reports_unknown_members() {
     );
 }
 
+#[test]
+fn partly_failed_shift_prints_the_remaining_offsets() {
+    let cluster = brokers_with_orders();
+    cluster.produce(TOPIC, 0, ["a"; 9]).unwrap();
+    let kzc = Operator::of_brokers(&cluster.servers());
+    kzc.import("a b", "orders,0,4");
+    let fault = ResponseFault::Error(ErrorCode::GroupAuthorizationFailed);
+    cluster.spoil_response(0, Api::OffsetCommit, fault).unwrap();
+    let words = "groups reset-offsets a b --all-topics --shift-by 2 --execute";
+    let (_, stderr) = kzc.run(words, "", 1);
+    let cure = "a: to finish, reset this group with --from-file and these lines:\n";
+    let (_, rest) = stderr.split_once(cure).expect(&stderr);
+    let file = rest.strip_suffix("b: wrote orders/0\n").expect(&stderr);
+    assert_eq!(kzc.offsets("a b"), ["4", "6"]);
+    kzc.import("a", file);
+    assert_eq!(kzc.offsets("a b"), ["6", "6"]);
+}
+
 fn brokers_with_orders() -> EmbeddedCluster {
     let cluster = quick_cluster().version(BrokerVersion::V4_4);
     cluster.topic(TOPIC, 1, 1).start().unwrap()

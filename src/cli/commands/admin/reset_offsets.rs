@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::cli::commands::admin::arguments::ResetArguments;
 use crate::cli::commands::admin::groups::{print_changes, print_notes, result};
 use crate::cli::commands::admin::offsets_file::read_offsets;
+use crate::cli::commands::admin::table::word;
 use crate::cli::exit_error::ExitError;
 
 pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError> {
@@ -27,13 +28,14 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
     let plans = targets
         .iter()
         .map(|(group, target)| admin.plan_reset(group, &arguments.topic, target, arguments.force));
-    let mut rows = Vec::new();
+    let (mut rows, mut cure) = (Vec::new(), String::new());
     for plan in plans.collect::<Result<Vec<ResetPlan>, Error>>()? {
         print_notes(&plan.group, &plan.notes);
         let error = arguments
             .execute
             .then(|| admin.reset(&plan))
             .and_then(Result::err);
+        cure += &describe_writes(&plan, error.as_ref());
         for (name, change) in &plan.changes {
             let error = error.as_ref().and_then(|it| failure_of(name, it));
             rows.push(json!({
@@ -48,7 +50,36 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
         }
     }
     let columns = "group topic partition new_offset current_offset";
-    print_changes(columns, &rows, arguments.execute, arguments.format)
+    match print_changes(columns, &rows, arguments.execute, arguments.format) {
+        Err(error) if arguments.execute && arguments.shift_by.is_some() => {
+            Err(ExitError::Runtime(format!(
+                "{}\ndo not repeat --shift-by: even a failed write may have moved its offset{cure}",
+                error.text()
+            )))
+        }
+        result => result,
+    }
+}
+
+/// Lists the written partitions, and the others with absolute offsets, which are safe to repeat.
+fn describe_writes(plan: &ResetPlan, error: Option<&Error>) -> String {
+    let (mut written, mut left) = (Vec::new(), String::new());
+    for (name, change) in &plan.changes {
+        match error.and_then(|it| failure_of(name, it)) {
+            Some(_) => left += &format!("\n{},{},{}", name.topic(), name.partition(), change.new),
+            None => written.push(name.to_string()),
+        }
+    }
+    let (group, mut text) = (word(&plan.group), String::new());
+    if !written.is_empty() {
+        text += &format!("\n{group}: wrote {}", written.join(", "));
+    }
+    if !left.is_empty() {
+        text += &format!(
+            "\n{group}: to finish, reset this group with --from-file and these lines:{left}"
+        );
+    }
+    text
 }
 
 /// Returns the target of the flags. `None` only with `--from-file`.
