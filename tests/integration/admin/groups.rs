@@ -270,6 +270,14 @@ fn partly_failed_shift_prints_the_remaining_offsets() {
     assert_eq!(kzc.offsets("a b"), ["6", "6"]);
 }
 
+#[test]
+fn check_without_groups_waits_and_fails() {
+    let cluster = cluster_with_orders(1, 0);
+    let kzc = Operator::of(&cluster);
+    let (_, took) = timed(|| kzc.reports("check --wait 1", 3, "no group exists"));
+    assert!(took.as_secs() >= 1, "{took:?}");
+}
+
 fn brokers_with_orders() -> EmbeddedCluster {
     let cluster = quick_cluster().version(BrokerVersion::V4_4);
     cluster.topic(TOPIC, 1, 1).start().unwrap()

@@ -45,7 +45,8 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
             Err(error) if may_wait && error.is_retriable() => log::warn!("{}", error.chain()),
             groups => {
                 let groups: Vec<Checked> = groups?.into_iter().map(&mut sample).collect();
-                let has_failed = groups.iter().any(|it| problem(it, arguments).is_some());
+                let has_failed =
+                    groups.is_empty() || groups.iter().any(|it| problem(it, arguments).is_some());
                 let is_certain = groups
                     .iter()
                     .flat_map(|(_, rows)| rows)
@@ -75,6 +76,13 @@ fn problem((group, rows): &Checked, arguments: &CheckArguments) -> Option<String
 }
 
 fn report(groups: &[Checked], arguments: &CheckArguments) -> Result<(), ExitError> {
+    if groups.is_empty() {
+        return Err(ExitError::Unhealthy(
+            "no group exists; groups in ZooKeeper need --zookeeper with their chroot, \
+             and others --bootstrap-server"
+                .into(),
+        ));
+    }
     let (mut rows, mut problems) = (Vec::new(), Vec::new());
     for checked @ (group, partitions) in groups {
         print_notes(&group.name, &group.notes());
