@@ -1,5 +1,6 @@
 //! Builds, reads and damages message sets of format 0.
 
+mod fast_paths;
 mod later_formats;
 
 use bytes::Bytes;

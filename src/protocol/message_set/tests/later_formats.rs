@@ -103,7 +103,8 @@ fn codecs_of(format: MessageFormat) -> Vec<Option<Codec>> {
     codecs
 }
 
-const ALL: [MessageFormat; 3] = [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2];
+pub(super) const ALL: [MessageFormat; 3] =
+    [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2];
 
 fn each(mut check: impl FnMut(MessageFormat, Option<Codec>)) {
     for format in ALL {
@@ -114,7 +115,7 @@ fn each(mut check: impl FnMut(MessageFormat, Option<Codec>)) {
 }
 
 /// Corrects the checksum of a batch.
-fn with_batch_checksum(mut batch: Vec<u8>) -> MessageSet {
+pub(super) fn with_batch_checksum(mut batch: Vec<u8>) -> MessageSet {
     let checksum = crc32c::crc32c(&batch[21..]);
     batch[17..21].copy_from_slice(&checksum.to_be_bytes());
     MessageSet::from(batch)
