@@ -89,7 +89,7 @@ impl<'a> ResponseSink<'a> {
                     let high_watermark = requested.info.high_watermark();
                     self.no_messages(requested, high_watermark);
                 }
-                Some(Absence::Throttled) | None => requested.info.fetch_size().reset(),
+                Some(Absence::Throttled) | None => self.reset_size(&requested),
             }
         }
         let is_complete = has_response && !self.results.is_filled;
@@ -115,6 +115,17 @@ impl<'a> ResponseSink<'a> {
             let room = info.queue().max_bytes();
             info.fetch_size()
                 .adapt(self.context.config(), times, *pace, room);
+        }
+    }
+
+    /// Returns to the configured fetch size after a request without a result.
+    fn reset_size(&self, requested: &RequestedPartition) {
+        requested.info.fetch_size().reset();
+        let configured = self.context.config().fetch_message_max_bytes();
+        if requested.fetch_size > configured {
+            // Otherwise each retry would reserve room for a large set, which the partitions of other brokers need.
+            let bytes = usize::try_from(configured).unwrap_or(0);
+            requested.info.estimate().update(bytes);
         }
     }
 
@@ -258,6 +269,7 @@ impl<'a> ResponseSink<'a> {
     fn no_messages(&mut self, requested: RequestedPartition, high_watermark: Option<i64>) {
         if high_watermark.is_none_or(|end| end <= requested.offset) {
             requested.info.estimate().update(0);
+            requested.info.fetch_size().reset();
         }
         requested.info.set_high_watermark(high_watermark);
         self.results.empty.push(requested);

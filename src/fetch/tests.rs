@@ -39,6 +39,7 @@ mod lookups;
 mod reminders;
 mod sessions;
 mod silence;
+mod sizes;
 mod turns;
 
 pub(super) use harness::*;

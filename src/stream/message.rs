@@ -20,7 +20,8 @@ pub(crate) struct MessageBuffer {
 /// A message of a partition.
 ///
 /// Key and value are slices of the fetched message set, not copies. So a message keeps its whole set in memory, up to
-/// `fetch.message.max.bytes`, or the unpacked size of a compressed message. Copy the data that you keep for long.
+/// `fetch.message.max.bytes` (8 MiB if not set), or the unpacked size of a compressed message.
+/// Copy the data that you keep for long.
 #[derive(Clone)]
 pub struct Message {
     buffer: Arc<MessageBuffer>,

@@ -1,0 +1,142 @@
+//! Tests the size of fetches and their buffers, one request at a time.
+
+use super::*;
+use crate::fetch::PooledBuffer;
+use crate::fetch::fetch_plan::FetchPlan;
+use crate::fetch::requested_partitions::RequestedPartitions;
+use crate::net::{FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+
+const MIB: i32 = 1 << 20;
+const ROOM: usize = 64 << 20;
+const VALUE_SIZE: usize = 300_000;
+
+#[test]
+fn fetches_grow_during_a_backlog_and_shrink_after_it() {
+    for rest in [0, 1] {
+        let mut fetcher = ManualFetcher::new();
+        fetcher.grow();
+        fetcher.end_log_after(rest);
+        assert!(fetcher.fetch() > MIB);
+        assert_eq!(fetcher.fetch(), MIB, "after {rest} more messages");
+        assert_eq!(fetcher.next, fetcher.log_end.load(Ordering::SeqCst));
+    }
+}
+
+#[test]
+fn a_failed_fetch_shrinks_size_and_reservation() {
+    // Otherwise the retries at a silent broker would take the room of the other brokers' partitions.
+    let mut fetcher = ManualFetcher::new();
+    fetcher.grow();
+    fetcher.consumer.close();
+    assert!(fetcher.fetch() > MIB);
+    let retry = fetcher.plan();
+    let rest = ROOM - usize::try_from(MIB).unwrap();
+    assert!(fetcher.info.queue().reserve(rest, &bounded(1).0).is_ok());
+    drop(retry);
+    assert_eq!(fetcher.fetch(), MIB);
+}
+
+#[test]
+fn an_empty_response_frees_exactly_one_idle_buffer() {
+    // An empty set that took a buffer would free a second one.
+    let mut fetcher = ManualFetcher::new();
+    let pool = Arc::clone(&fetcher.context.pool);
+    drop([0; 3].map(|_| PooledBuffer::new(vec![1; 1000], &pool)));
+    fetcher.end_log_after(0);
+    fetcher.fetch();
+    assert_eq!([0; 3].map(|_| pool.take(1).len()), [1000, 1000, 0]);
+}
+
+/// Fetches one partition from a distant broker, without `fetch.message.max.bytes`.
+struct ManualFetcher {
+    context: FetchContext,
+    info: Arc<PartitionTopicInfo>,
+    consumer: SimpleConsumer,
+    /// The offset after the received messages.
+    next: i64,
+    log_end: Arc<AtomicI64>,
+    _broker: FakeBroker,
+}
+
+impl ManualFetcher {
+    fn new() -> Self {
+        let log_end = Arc::new(AtomicI64::new(i64::MAX));
+        let end = Arc::clone(&log_end);
+        let broker = FakeBrokerBuilder::default()
+            .respond(move |request: FetchRequest| respond(&request, end.load(Ordering::SeqCst)))
+            .start();
+        let (address, partition) = (broker.as_broker(0).address, TopicPartition::new(TOPIC, 0));
+        let options = SimpleConsumerOptions {
+            broker_version: ProtocolVersion::V0_8,
+            ..SimpleConsumerOptions::default()
+        };
+        Self {
+            context: FetchContext {
+                connector: Context::with(&[]).0,
+                pool: BufferPool::new(ROOM),
+                ..FetchHarness::start(&[], []).context.clone()
+            },
+            info: PartitionTopicInfo::new(partition, ChunkQueue::new(2, ROOM), Some(0)),
+            consumer: SimpleConsumer::new(address, options).unwrap(),
+            next: 0,
+            log_end,
+            _broker: broker,
+        }
+    }
+
+    fn end_log_after(&self, messages: i64) {
+        self.log_end.store(self.next + messages, Ordering::SeqCst);
+    }
+
+    /// Fetches until both the last and the next request are large. A loaded machine needs more attempts.
+    fn grow(&mut self) {
+        let deadline = Instant::now() + 6 * TIMEOUT;
+        while self.fetch() == MIB || self.info.fetch_size().bytes(MIB) == MIB {
+            assert!(Instant::now() < deadline, "the size does not grow");
+        }
+    }
+
+    fn plan(&self) -> FetchPlan {
+        let mut plan = FetchPlan::new(MIB, Duration::ZERO);
+        plan.add(&self.info, self.info.fetched().unwrap(), 0, &bounded(1).0);
+        plan
+    }
+
+    /// Sends one request and checks the received messages. Returns the requested size.
+    fn fetch(&mut self) -> i32 {
+        let (awaited, mut size) = (RequestedPartitions::default(), 0);
+        let pending = self.plan().into_request(self.context.config(), &awaited);
+        let outcome = pending.send(&self.context, |request, sink| {
+            size = request.partitions[0].max_bytes;
+            let mut session = FetchSession::new();
+            self.consumer.fetch_into(&mut session, request, sink)
+        });
+        let error = outcome.error;
+        assert!(matches!(error, None | Some(Error::Closed)), "{error:?}");
+        let taken = self.info.queue().take(Some(Instant::now()));
+        if let Taken::Entry(QueueEntry::Messages(chunk)) = taken {
+            for message in MessageSet::from(chunk.message_set.to_vec()).messages() {
+                assert_eq!(message.unwrap().offset, self.next);
+                self.next += 1;
+            }
+        }
+        size
+    }
+}
+
+/// Responds late, with a set that is cut at the requested size.
+fn respond(request: &FetchRequest, log_end: i64) -> FetchResponse {
+    std::thread::sleep(Duration::from_millis(50));
+    let requested = &request.partitions[0];
+    let size = usize::try_from(requested.max_bytes).unwrap();
+    let (mut set, value) = (MessageSetBuilder::new(), vec![7; VALUE_SIZE]);
+    for offset in (requested.fetch_offset..log_end).take(size.div_ceil(VALUE_SIZE)) {
+        set.message(offset, None, Some(&value)).unwrap();
+    }
+    let mut set = set.build().unwrap().as_bytes().to_vec();
+    set.truncate(size);
+    FetchResponse {
+        partitions: vec![response_to(requested, log_end, set.into())],
+        ..FetchResponse::default()
+    }
+}
