@@ -151,28 +151,21 @@ impl<'a> ResponseSink<'a> {
         header: PartitionHeader,
         message_set: ArrivingSet,
     ) {
-        let ArrivingSet {
-            mut bytes,
-            start,
-            arrival,
-        } = message_set;
+        let (mut bytes, start) = (message_set.bytes, message_set.start);
         let set = bytes.get(start..).unwrap_or_default();
         let high_watermark = header.high_watermark;
         let (readable, aborted) = self.apply_isolation(header);
         requested.info.ending().set_readable(readable);
         let bad_messages = requested.info.bad_messages();
-        let passed = bad_messages.pass_damage(requested.offset, requested.epoch, set, readable);
+        let offset = requested.offset;
+        let passed = bad_messages.pass_damage(offset, requested.epoch, set, readable);
         let Some((position, begin)) = passed else {
             self.results.is_filled = true;
             return;
         };
         let set = set.get(begin..).unwrap_or_default();
-        let expected = if begin > 0 {
-            position
-        } else {
-            requested.offset
-        };
-        let arrival = arrival.filter(|_| begin == 0);
+        let expected = if begin > 0 { position } else { offset };
+        let arrival = message_set.arrival.filter(|_| begin == 0);
         let arrival = arrival.unwrap_or_else(|| Arrival::new(expected, high_watermark, set.len()));
         let (outline, checked) = arrival.finish(set);
         requested.offset = position;
@@ -180,8 +173,8 @@ impl<'a> ResponseSink<'a> {
             self.results.is_filled = true;
             return requested.stop_at_damage(&[], reason);
         }
-        self.results.is_filled |= !set.is_empty();
         if !set.is_empty() {
+            self.results.is_filled = true;
             let bytes = set.len().saturating_add(checked.bytes());
             let bytes = bytes.saturating_add(aborted.bytes());
             requested.info.estimate().update(bytes);
