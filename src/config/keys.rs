@@ -74,12 +74,12 @@ keys! {
         /// Number of fetcher threads for each broker.
         num_consumer_fetchers("num.consumer.fetchers"): usize = "1", at_least(1);
 
-        /// Maximum bytes of each partition in a fetch response; if not set, grows up to 8 MiB during a backlog.
+        /// Maximum bytes of each partition in a response; the default grows during a backlog.
         ///
-        /// It grows only while the stream waits for a distant or slow broker.
+        /// Brokers before 0.10.1 cannot send larger messages. Later ones send one message of any size.
         ///
-        /// Brokers before 0.10.1 cannot send larger messages, so set it if messages can exceed 1 MiB.
-        /// Later ones send one message of any size.
+        /// If the key is not set, fetches grow while the stream waits for a distant or slow broker. They reach 8 MiB,
+        /// or an eighth of the stream's share of `queued.max.bytes`. The limit for one message does not grow.
         fetch_message_max_bytes("fetch.message.max.bytes"): i32 = "1048576", at_least(1);
 
         /// Maximum bytes of a whole fetch response, except for a single larger message.

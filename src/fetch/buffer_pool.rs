@@ -2,10 +2,14 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use crate::protocol::Checked;
+
+/// The time after which an idle buffer is freed.
+const LONGEST_IDLE: Duration = Duration::from_secs(1);
 
 /// Idle buffers for the next message sets.
 ///
@@ -19,7 +23,8 @@ pub(crate) struct BufferPool {
 
 #[derive(Debug, Default)]
 struct Idle {
-    buffers: Vec<Vec<u8>>,
+    /// With the time of their return.
+    buffers: Vec<(Vec<u8>, Instant)>,
     bytes: usize,
     /// Capacity of all existing [`PooledBuffer`]s.
     bytes_in_use: usize,
@@ -43,10 +48,10 @@ impl BufferPool {
             // the newest, which is most likely in the CPU cache.
             let buffers = idle.buffers.iter().enumerate().rev();
             let fitting = buffers
-                .filter(|(_, buffer)| buffer.capacity() >= size)
-                .min_by_key(|(_, buffer)| buffer.capacity());
+                .filter(|(_, (buffer, _))| buffer.capacity() >= size)
+                .min_by_key(|(_, (buffer, _))| buffer.capacity());
             fitting.map(|(index, _)| index).map(|index| {
-                let buffer = idle.buffers.swap_remove(index);
+                let (buffer, _) = idle.buffers.swap_remove(index);
                 idle.bytes = idle.bytes.saturating_sub(buffer.capacity());
                 buffer
             })
@@ -54,11 +59,11 @@ impl BufferPool {
         recycled.unwrap_or_else(|| Vec::with_capacity(size))
     }
 
-    /// Frees one idle buffer. Otherwise a consumer would keep the memory for its largest backlog forever.
-    pub(crate) fn shrink(&self) {
-        let mut idle = self.idle.lock();
-        if let Some(buffer) = idle.buffers.pop() {
-            idle.bytes -= buffer.capacity();
+    /// Frees the buffers that are no longer needed. Otherwise a consumer would keep the memory for a backlog forever.
+    pub(crate) fn shrink(&self, now: Instant) {
+        let Idle { buffers, bytes, .. } = &mut *self.idle.lock();
+        for (buffer, _) in buffers.extract_if(.., |(_, since)| now - *since > LONGEST_IDLE) {
+            *bytes -= buffer.capacity();
         }
     }
 
@@ -67,7 +72,7 @@ impl BufferPool {
         let mut idle = self.idle.lock();
         idle.bytes_in_use += buffer.capacity();
         while idle.bytes + idle.bytes_in_use > self.max_bytes
-            && let Some(surplus) = idle.buffers.pop()
+            && let Some((surplus, _)) = idle.buffers.pop()
         {
             idle.bytes -= surplus.capacity();
         }
@@ -79,7 +84,7 @@ impl BufferPool {
         let bytes = idle.bytes + buffer.capacity();
         if buffer.capacity() > 0 && bytes + idle.bytes_in_use <= self.max_bytes {
             idle.bytes = bytes;
-            idle.buffers.push(buffer);
+            idle.buffers.push((buffer, Instant::now()));
         }
     }
 }
@@ -166,6 +171,17 @@ mod tests {
         drop(PooledBuffer::new(pool.take(100), &pool));
         assert!(pool.take(101).capacity() >= 101);
         assert_eq!(pool.idle.lock().buffers.len(), 1);
+    }
+
+    #[test]
+    fn frees_only_buffers_that_stay_idle() {
+        let (pool, start) = (BufferPool::new(1000), Instant::now());
+        drop(PooledBuffer::new(pool.take(100), &pool));
+        pool.shrink(start + LONGEST_IDLE);
+        assert_eq!(pool.idle.lock().bytes, 100);
+        pool.shrink(Instant::now() + 2 * LONGEST_IDLE);
+        assert_eq!(pool.idle.lock().bytes, 0);
+        assert_eq!(pool.take(1).capacity(), 1);
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub(crate) struct FetchPlan {
     requested: Vec<RequestedPartition>,
     /// Number of partitions left out because others have the room.
     omitted: usize,
+    /// The room reserved for partitions whose fetch size has grown.
+    enlarged: usize,
     /// Partitions that first need an offset from `auto.offset.reset`, with their epoch.
     pub(crate) unresolved: Vec<(Arc<PartitionTopicInfo>, u64)>,
     /// Partitions whose new leader may have lost messages.
@@ -45,6 +47,7 @@ impl FetchPlan {
             max_wait,
             requested: Vec::new(),
             omitted: 0,
+            enlarged: 0,
             unresolved: Vec::new(),
             unverified: Vec::new(),
             ends_wanted: Vec::new(),
@@ -69,14 +72,28 @@ impl FetchPlan {
         let has_backlog = info.high_watermark().is_none_or(|end| end > offset);
         let partition = info.topic_partition();
         let queue = info.queue();
-        match queue.reserve_in_turn(partition, has_backlog, bytes, wake) {
-            Ok(charge) => self.requested.push(RequestedPartition {
-                info: Arc::clone(info),
-                offset,
-                epoch,
-                fetch_size,
-                charge,
-            }),
+        let enlarged = if fetch_size > self.fetch_size {
+            bytes
+        } else {
+            0
+        };
+        // If the broker falls silent, the partitions of other brokers still need room.
+        let reserved = if enlarged > 0 && self.enlarged >= queue.max_bytes() / 2 {
+            Err(Full::Reserved)
+        } else {
+            queue.reserve_in_turn(partition, has_backlog, bytes, wake)
+        };
+        match reserved {
+            Ok(charge) => {
+                self.enlarged += enlarged;
+                self.requested.push(RequestedPartition {
+                    info: Arc::clone(info),
+                    offset,
+                    epoch,
+                    fetch_size,
+                    charge,
+                });
+            }
             Err(Full::Since(since)) => self.max_wait = self.max_wait.min(since.elapsed()),
             Err(Full::Reserved) => {
                 self.omitted += 1;

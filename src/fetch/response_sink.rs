@@ -93,9 +93,6 @@ impl<'a> ResponseSink<'a> {
             }
         }
         let is_complete = has_response && !self.results.is_filled;
-        if is_complete {
-            self.context.pool.shrink();
-        }
         for requested in std::mem::take(&mut self.results.empty) {
             requested
                 .info
@@ -103,6 +100,7 @@ impl<'a> ResponseSink<'a> {
                 .record_empty(requested.offset, requested.epoch, is_complete);
         }
         self.adapt_fetch_sizes();
+        self.context.pool.shrink(Instant::now());
         self.results
     }
 
@@ -164,21 +162,18 @@ impl<'a> ResponseSink<'a> {
             return;
         };
         let set = set.get(begin..).unwrap_or_default();
-        let expected = if begin > 0 { position } else { offset };
-        let arrival = message_set.arrival.filter(|_| begin == 0);
-        let arrival = arrival.unwrap_or_else(|| Arrival::new(expected, high_watermark, set.len()));
+        let unchecked = || Arrival::new(offset, high_watermark, set.len());
+        let mut arrival = message_set.arrival.unwrap_or_else(unchecked);
+        if begin > 0 {
+            arrival.restart(position);
+        }
         let (outline, checked) = arrival.finish(set);
         requested.offset = position;
         if let Some(reason) = bad_messages.take_misplaced(position, set) {
             self.results.is_filled = true;
             return requested.stop_at_damage(&[], reason);
         }
-        if !set.is_empty() {
-            self.results.is_filled = true;
-            let bytes = set.len().saturating_add(checked.bytes());
-            let bytes = bytes.saturating_add(aborted.bytes());
-            requested.info.estimate().update(bytes);
-        }
+        self.record_memory(&requested, set, checked.bytes() + aborted.bytes());
         let Some(last) = outline.last_offset else {
             return self.no_valid_entry(requested, high_watermark, outline.end, set);
         };
@@ -204,6 +199,17 @@ impl<'a> ResponseSink<'a> {
             charge: requested.charge,
         };
         self.deliver(chunk, next);
+    }
+
+    /// Records the memory for `set`, which needs `more` bytes besides its own.
+    fn record_memory(&mut self, requested: &RequestedPartition, set: &[u8], more: usize) {
+        if !set.is_empty() {
+            self.results.is_filled = true;
+            requested
+                .info
+                .estimate()
+                .update(set.len().saturating_add(more));
+        }
     }
 
     /// Records a message set of `bytes`, on which the size of the partition's next fetch depends.
@@ -249,6 +255,7 @@ impl<'a> ResponseSink<'a> {
                     fetch_size: self.context.config().fetch_message_max_bytes(),
                     needed,
                 };
+                self.reset_size(&requested);
                 requested.stop(set, error);
             }
             SetEnd::TooShort { size, least, .. } => {
@@ -316,10 +323,16 @@ impl FetchSink for ResponseSink<'_> {
             return ArrivingSet::default();
         };
         let capacity = size.min(usize::try_from(fetch_size).unwrap_or(0));
+        let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
+        let configured = self.context.config().fetch_message_max_bytes();
+        if fetch_size > configured {
+            // Otherwise it would depend on timing whether a message is too large.
+            arrival.limit_entries(usize::try_from(configured).unwrap_or(0));
+        }
         ArrivingSet {
             bytes: self.context.pool.take(PADDING + capacity),
             start: PADDING,
-            arrival: Some(Arrival::new(offset, header.high_watermark, capacity)),
+            arrival: Some(arrival),
         }
     }
 

@@ -121,6 +121,11 @@ fn read_partition<R: Read>(
     let header = PartitionHeader::read("header", body)?;
     let size = body.length("message_set")?;
     let mut set = sink.buffer(topic, partition, &header, size);
+    if body.version >= FIRST_WITH_ONE_MESSAGE
+        && let Some(arrival) = &mut set.arrival
+    {
+        arrival.limit_entries(usize::MAX);
+    }
     let (start, bytes) = (set.start, &mut set.bytes);
     bytes.resize(bytes.len().max(start), 0);
     let mut read = 0;

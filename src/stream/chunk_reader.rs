@@ -89,11 +89,10 @@ impl Level {
         }
     }
 
-    /// Returns the position after a message. Messages with a shared offset are passed together, at the end of the
-    /// level.
+    /// The distance from a message to the position after it. Messages with a shared offset are passed together.
     #[inline]
-    fn position_after(&self, offset: i64) -> i64 {
-        offset.saturating_add(i64::from(self.shared_offset.is_none()))
+    fn step(&self) -> i64 {
+        i64::from(self.shared_offset.is_none())
     }
 }
 
@@ -172,7 +171,7 @@ impl ChunkReader {
                 epoch: self.epoch,
                 position: self.position,
                 end: self.end,
-                step: i64::from(level.shared_offset.is_none()),
+                step: level.step(),
                 count,
                 lent: &mut level.lent,
                 visit: &mut *visit,
@@ -243,7 +242,7 @@ impl ChunkReader {
             self.is_left = true;
             return (0, Some(Rest::Stopped));
         }
-        self.position = level.position_after(offset);
+        self.position = offset + level.step();
         (1, (visited == Visit::TakeAndStop).then_some(Rest::Stopped))
     }
 

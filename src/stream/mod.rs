@@ -9,7 +9,7 @@
 //!
 //! - `message_stream`: the blocking iterator
 //! - `chunk_reader`: reads the messages of one fetched message set
-//! - `lender`: its checks before each message
+//! - `lender`: checks the position and epoch before each message
 //! - `message`: a message, and the handle that acknowledges it
 //! - `batch_limits`: limits of a batch
 //! - `demand`: how much a call still takes, and how long it waits

@@ -4,7 +4,8 @@ use super::*;
 use crate::fetch::PooledBuffer;
 use crate::fetch::fetch_plan::FetchPlan;
 use crate::fetch::requested_partitions::RequestedPartitions;
-use crate::net::{FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use crate::protocol::{Reader, read_fetch_response};
 
 const MIB: i32 = 1 << 20;
 const ROOM: usize = 64 << 20;
@@ -37,14 +38,60 @@ fn a_failed_fetch_shrinks_size_and_reservation() {
 }
 
 #[test]
-fn an_empty_response_frees_exactly_one_idle_buffer() {
-    // An empty set that took a buffer would free a second one.
+fn large_fetches_leave_room_for_other_brokers() {
     let mut fetcher = ManualFetcher::new();
-    let pool = Arc::clone(&fetcher.context.pool);
-    drop([0; 3].map(|_| PooledBuffer::new(vec![1; 1000], &pool)));
-    fetcher.end_log_after(0);
-    fetcher.fetch();
-    assert_eq!([0; 3].map(|_| pool.take(1).len()), [1000, 1000, 0]);
+    fetcher.grow();
+    let (mut plan, wake) = (fetcher.plan(), bounded(1).0);
+    for _ in 0..64 {
+        plan.add(&fetcher.info, 0, 0, &wake);
+    }
+    assert!(fetcher.info.queue().reserve(ROOM / 4, &wake).is_ok());
+}
+
+#[test]
+fn a_large_fetch_does_not_change_the_largest_message() {
+    let mut set = MessageSetBuilder::new();
+    set.message(900_000, None, Some(&vec![7; 1 << 20])).unwrap();
+    let set = set.build().unwrap();
+    for (version, is_delivered) in [(2, false), (3, true)] {
+        let mut fetcher = ManualFetcher::new();
+        fetcher.grow();
+        let awaited = RequestedPartitions::default();
+        let pending = fetcher
+            .plan()
+            .into_request(fetcher.context.config(), &awaited);
+        pending.send(&fetcher.context, |_, sink| {
+            // Throttle time, one topic, one partition without an error, its high watermark and its set.
+            let mut body = b"\0\0\0\0\0\0\0\x01\0\x06orders\0\0\0\x01\0\0\0\0\0\0".to_vec();
+            body.extend(i64::MAX.to_be_bytes());
+            body.extend(u32::try_from(set.as_bytes().len()).unwrap().to_be_bytes());
+            body.extend_from_slice(set.as_bytes());
+            read_fetch_response(version, ROOM, &mut Reader::new(&body), sink).unwrap();
+            Ok(Absence::Failed)
+        });
+        match fetcher.info.queue().take(Some(Instant::now())) {
+            Taken::Entry(QueueEntry::Messages(_)) if is_delivered => {}
+            Taken::Entry(QueueEntry::Halt(halt)) if !is_delivered => {
+                assert!(matches!(*halt.error, StreamError::TooLarge { .. }));
+            }
+            _ => panic!("wrong entry in version {version}"),
+        }
+    }
+}
+
+#[test]
+fn an_empty_set_takes_no_buffer_from_the_pool() {
+    let fetcher = ManualFetcher::new();
+    drop(PooledBuffer::new(vec![1; 1000], &fetcher.context.pool));
+    let awaited = RequestedPartitions::default();
+    let pending = fetcher
+        .plan()
+        .into_request(fetcher.context.config(), &awaited);
+    pending.send(&fetcher.context, |_, sink| {
+        let buffers = [0, 1].map(|size| sink.buffer(TOPIC, 0, &PartitionHeader::default(), size));
+        assert_eq!(buffers.map(|it| it.bytes.len()), [0, 1000]);
+        Ok(Absence::Unchanged)
+    });
 }
 
 /// Fetches one partition from a distant broker, without `fetch.message.max.bytes`.

@@ -18,6 +18,8 @@ use crate::protocol::message_set::record_batch::BatchHeader;
 pub(crate) struct Arrival {
     /// The expected size of the set.
     size: usize,
+    /// The size above which an entry counts as cut.
+    largest_entry: usize,
     /// The end of the entries that were checked.
     position: usize,
     /// The offset after them.
@@ -35,6 +37,7 @@ impl Arrival {
     pub(crate) fn new(offset: i64, high_watermark: Option<i64>, size: usize) -> Self {
         Self {
             size,
+            largest_entry: usize::MAX,
             position: 0,
             next: offset,
             log_end: high_watermark.unwrap_or(i64::MAX),
@@ -42,6 +45,19 @@ impl Arrival {
             before_damaged: None,
             checked: Checked::default(),
         }
+    }
+
+    /// Ends the set before the first entry of more than `bytes`, as a fetch of that size does before Kafka 0.10.1.
+    pub(crate) fn limit_entries(&mut self, bytes: usize) {
+        self.largest_entry = bytes;
+    }
+
+    /// Starts the checks again, for the part of the set from `offset` on.
+    pub(crate) fn restart(&mut self, offset: i64) {
+        *self = Self {
+            largest_entry: self.largest_entry,
+            ..Self::new(offset, Some(self.log_end), self.size)
+        };
     }
 
     /// Checks the new complete entries of `set`, which has grown since the last call.
@@ -56,6 +72,9 @@ impl Arrival {
             }
         }
         for entry in OuterEntries::at(set, self.position) {
+            if entry.size() > self.largest_entry {
+                return;
+            }
             let last = entry.last_offset();
             let is_later = last >= self.next && (self.last.is_none() || entry.offset >= self.next);
             if !is_later || !entry.is_in_log(self.next, self.log_end) || last == i64::MAX {
@@ -69,11 +88,12 @@ impl Arrival {
         }
     }
 
-    /// Checks and marks uncompressed messages of format `MAGIC`, up to the first other or doubtful entry.
+    /// Checks and marks uncompressed messages of format `FORMAT`, up to the first other or doubtful entry.
     #[inline(never)]
-    fn mark<const MAGIC: u8>(&mut self, set: &[u8]) {
+    fn mark<const FORMAT: u8>(&mut self, set: &[u8]) {
         while let Some((message, end)) =
-            raw_message::uncompressed::<MAGIC>(set, self.position, false)
+            raw_message::uncompressed::<FORMAT>(set, self.position, false)
+            && end - self.position <= self.largest_entry
             && (message.offset == self.next || (self.next..self.log_end).contains(&message.offset))
             && let Some(next) = message.offset.checked_add(1)
             && self.checked.mark(&message, end, self.size).is_some()

@@ -61,7 +61,7 @@ impl Checked {
 
     /// Passes the marked messages from number `read` on to `visitor`. They start at `position`. Both move past them.
     #[inline(always)]
-    pub(super) fn visit<const MAGIC: u8, V: Visitor>(
+    pub(super) fn visit<const FORMAT: u8, V: Visitor>(
         &self,
         set: &[u8],
         read: &mut usize,
@@ -74,7 +74,7 @@ impl Checked {
         while flow.is_continue()
             && let Some(mark) = unread.next()
         {
-            flow = visitor.visit(mark.message::<MAGIC>(set, start, first_offset));
+            flow = visitor.visit(mark.message::<FORMAT>(set, start, first_offset));
             start = mark.end as usize;
         }
         *read = self.marks.len() - unread.len();
@@ -130,9 +130,9 @@ impl Checked {
 impl Mark {
     /// Returns the message, whose entry starts at position `start` of `set`.
     #[inline(always)]
-    fn message<const MAGIC: u8>(&self, set: &[u8], start: usize, first_offset: i64) -> RawMessage {
+    fn message<const FORMAT: u8>(&self, set: &[u8], start: usize, first_offset: i64) -> RawMessage {
         let header = start + FRAMING;
-        let key_start = header + header_size(MAGIC) + size_of::<i32>();
+        let key_start = header + header_size(FORMAT) + size_of::<i32>();
         RawMessage {
             offset: first_offset.wrapping_add(i64::from(self.offset)),
             key: Span::new(key_start..self.key_end as usize),
@@ -140,7 +140,7 @@ impl Mark {
                 start: self.value_start,
                 end: self.end,
             },
-            timestamp: match MAGIC {
+            timestamp: match FORMAT {
                 0 => None,
                 _ => set
                     .get(header..)

@@ -96,11 +96,11 @@ pub(super) fn v1(
     entry(offset, codec, key, value, timestamp, content)
 }
 
-/// Reads the entry at `position` if it is an intact, uncompressed message of format `MAGIC`.
+/// Reads the entry at `position` if it is an intact, uncompressed message of format `FORMAT`.
 ///
 /// Also returns the end of the entry, where its value must end. Checks the checksum unless `is_verified`.
 #[inline(always)]
-pub(super) fn uncompressed<const MAGIC: u8>(
+pub(super) fn uncompressed<const FORMAT: u8>(
     set: &[u8],
     position: usize,
     is_verified: bool,
@@ -109,14 +109,14 @@ pub(super) fn uncompressed<const MAGIC: u8>(
     let message = rest.get(..usize::try_from(size).ok()?)?;
     // The shortest message of format 0 is as long as the header of format 1.
     let header @ &[_, _, _, _, magic, attributes, ..] = message.first_chunk::<V1_HEADER>()?;
-    if magic != MAGIC || attributes & Codec::MASK != 0 {
+    if magic != FORMAT || attributes & Codec::MASK != 0 {
         return None;
     }
     if !is_verified {
         check(message).ok()?;
     }
     let end = position + FRAMING + message.len();
-    let (key, fields) = field("key", message.get(header_size(MAGIC)..)?, end).ok()?;
+    let (key, fields) = field("key", message.get(header_size(FORMAT)..)?, end).ok()?;
     let (value, []) = field("value", fields, end).ok()? else {
         return None;
     };
@@ -124,7 +124,7 @@ pub(super) fn uncompressed<const MAGIC: u8>(
         offset,
         key,
         value,
-        timestamp: timestamp(header).filter(|_| MAGIC > 0),
+        timestamp: timestamp(header).filter(|_| FORMAT > 0),
         headers: Span::default(),
     };
     Some((message, end))

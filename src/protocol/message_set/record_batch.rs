@@ -192,7 +192,7 @@ impl RecordBatch {
 
     #[inline(always)]
     fn timestamp(&self, delta: i64) -> Option<Timestamp> {
-        let create_time = || Timestamp::create_time(self.base_timestamp.wrapping_add(delta));
+        let create_time = || Timestamp::create_time(self.base_timestamp.saturating_add(delta));
         self.log_append_time.or_else(create_time)
     }
 
