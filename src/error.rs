@@ -90,8 +90,8 @@ pub enum Error {
         source: io::Error,
     },
 
-    /// The first request failed at each of `bootstrap.servers`.
-    #[error("{}", Vec::from_iter(failures.iter().map(Error::chain)).join("; "))]
+    /// A request for metadata failed at every known broker.
+    #[error("no usable broker: {}", Vec::from_iter(failures.iter().map(Error::chain)).join("; "))]
     Bootstrap {
         /// The last error of each server, in the configured order.
         failures: Vec<Error>,

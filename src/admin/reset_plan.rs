@@ -65,8 +65,8 @@ impl GroupAdmin {
     ///
     /// # Errors
     ///
-    /// [`Error::GroupRunning`], [`Error::UnknownGroup`], [`Error::UnknownTopic`], [`Error::NoLeader`], and
-    /// [`Error::InvalidArgument`] if a partition does not exist or has no offset to start from.
+    /// [`Error::GroupRunning`], [`Error::UnknownGroup`], [`Error::UnknownTopic`], [`Error::TopicDenied`],
+    /// [`Error::NoLeader`], and [`Error::InvalidArgument`] if a partition does not exist or has no offset to start from.
     pub fn plan_reset(
         &self,
         group: &str,

@@ -197,10 +197,10 @@ fn delete(settings: &Settings) {
     }
 }
 
-/// Duration of a slow rebalance. By default, a usual one takes up to 3 seconds.
+/// Duration of a slow rebalance. By default, a usual one takes about 3 seconds.
 const SLOW_REBALANCE: Duration = Duration::from_secs(5);
 
-/// Reports each slow attempt to rebalance in a group that a broker coordinates.
+/// Reports a slow rebalance in a group that a broker coordinates.
 #[derive(Default)]
 struct RebalanceReport {
     state: Option<ConnectorState>,
@@ -211,12 +211,18 @@ struct RebalanceReport {
 impl RebalanceReport {
     fn update(&mut self, state: ConnectorState) {
         if self.state.as_ref() != Some(&state) {
-            let is_rebalancing = matches!(state, ConnectorState::Rebalancing { .. });
+            let is_rebalancing = matches!(
+                state,
+                ConnectorState::Rebalancing {
+                    failed_attempts: 0,
+                    ..
+                }
+            );
             self.due = is_rebalancing.then(|| Instant::now() + SLOW_REBALANCE);
             self.state = Some(state);
         } else if self.due.take_if(|due| *due <= Instant::now()).is_some() {
             log::warn!(
-                "still rebalancing: the coordinator waits for all members to rejoin, \
+                "still rebalancing: the coordinator may be waiting for all members to rejoin, \
                  and for a crashed one until its session.timeout.ms has passed"
             );
         }

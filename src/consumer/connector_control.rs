@@ -50,6 +50,7 @@ impl ConsumerConnector {
     /// # Errors
     /// [`Error::MessageStreamsExist`] at the second call. [`Error::InvalidArgument`] without partitions or streams, and
     /// for a partition that does not exist or is named twice. [`Error::UnknownTopic`] if a topic does not exist.
+    /// [`Error::TopicDenied`] if a broker denies access to one.
     /// [`Error::ZooKeeper`] if the topics or offsets cannot be read. The call may be repeated after an error.
     pub fn create_message_streams_for(
         &self,

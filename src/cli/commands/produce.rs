@@ -139,7 +139,9 @@ fn no_such(topic: &str) -> ExitError {
 
 fn is_refused(error: &Error) -> bool {
     match error {
-        Error::Bootstrap { failures } => failures.last().is_some_and(is_refused),
+        Error::Bootstrap { failures } => {
+            failures.iter().any(is_refused) && failures.iter().all(Error::is_retriable)
+        }
         Error::Broker { source, .. } => source.kind() == io::ErrorKind::ConnectionRefused,
         _ => false,
     }
