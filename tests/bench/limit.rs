@@ -34,9 +34,13 @@ pub(crate) struct Settings {
 /// Returns the fastest settings with the default fetch size, and the fastest with any.
 pub(crate) fn best_settings(address: &str, workload: &Workload) -> (Settings, Settings) {
     let fastest = |candidates: [Settings; 3]| {
-        let runs = candidates.repeat(3).into_iter();
-        let speeds = runs.map(|settings| (settings, read(address, workload, settings).speed));
-        speeds.max_by(|a, b| a.1.total_cmp(&b.1)).unwrap().0
+        let rounds = [(); 3].map(|()| candidates.map(|it| read(address, workload, it).speed));
+        let median = |index: usize| {
+            let mut speeds = rounds.map(|round| round[index] as u64);
+            speeds.sort_unstable();
+            speeds[1]
+        };
+        candidates[(0..3).max_by_key(|index| median(*index)).unwrap()]
     };
     let usual = fastest(
         [None, Some(512 << 10), Some(2 << 20)].map(|receive_buffer| Settings {

@@ -132,7 +132,14 @@ impl Workload {
                 let kcat = readers::kcat(&broker, self, &version).speed;
                 let original = readers::original(&zookeeper, self);
                 add("speed, kcat / limit", Any, kcat / limit.speed);
-                add("speed, original / limit", Any, original.speed / limit.speed);
+                // A slow limit would make all other ratios look good.
+                let is_small = self.value_size == 100 && self.codec.is_none();
+                let goal = if is_small { AtMost(0.294) } else { Any };
+                add(
+                    "speed, original / limit",
+                    goal,
+                    original.speed / limit.speed,
+                );
                 add("CPU, ours / original", Any, ours.cpu / original.cpu);
                 add("MiB, original", Any, original.memory.unwrap() / MEBIBYTE);
             }
