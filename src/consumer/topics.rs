@@ -36,6 +36,12 @@ impl From<&str> for Topics {
     }
 }
 
+impl From<&String> for Topics {
+    fn from(name: &String) -> Self {
+        Self::named([name])
+    }
+}
+
 impl From<String> for Topics {
     fn from(name: String) -> Self {
         Self::named([name])
