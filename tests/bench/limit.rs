@@ -308,13 +308,15 @@ fn field<'a>(length: i64, bytes: &mut &'a [u8]) -> &'a [u8] {
 
 #[inline]
 fn varint(bytes: &mut &[u8]) -> i64 {
-    let (mut bits, mut shift) = (0, 0);
-    loop {
-        let byte = bytes.get_u8();
-        bits |= i64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return (bits >> 1) ^ -(bits & 1);
+    let bits;
+    (bits, *bytes) = match *bytes {
+        [only @ ..0x80, rest @ ..] => (i64::from(*only), rest),
+        [low, high @ ..0x80, rest @ ..] => (i64::from(low & 0x7f) | i64::from(*high) << 7, rest),
+        [low, middle, high @ ..0x80, rest @ ..] => {
+            let low = i64::from(low & 0x7f) | i64::from(middle & 0x7f) << 7;
+            (low | i64::from(*high) << 14, rest)
         }
-        shift += 7;
-    }
+        _ => panic!("no workload has a number of more than three bytes"),
+    };
+    (bits >> 1) ^ -(bits & 1)
 }
