@@ -19,7 +19,7 @@ use crate::cli::start_position::{OffsetArgument, time};
 #[derive(Debug, Parser)]
 #[command(name = "kzc", version, arg_required_else_help = true, after_help = BEGIN, after_long_help = format!("{BEGIN}{EXIT_STATUS}"))]
 pub(crate) struct Arguments {
-    /// Log more, or with -vv every request
+    /// Log more, or with -vv also connections and retries
     #[arg(short, long, global = true, display_order = LAST, action = ArgAction::Count)]
     pub(crate) verbose: u8,
 
@@ -153,8 +153,8 @@ pub(crate) struct CommonArguments {
 
     /// Group to join; by default a temporary one
     ///
-    /// The next run of the group continues after the last message of this one. Without this option and without
-    /// group.id the run makes up a group, and deletes it from ZooKeeper at the end.
+    /// The group continues after the last message of kzc consume; kzc perf commits nothing. Without this option and
+    /// without group.id the run makes up a group, and deletes it from ZooKeeper at the end.
     #[arg(long)]
     pub(crate) group: Option<String>,
 
@@ -274,13 +274,14 @@ pub(crate) struct PerfArguments {
 
     /// End after N messages, over all streams
     ///
-    /// By default the run ends after consumer.timeout.ms without a message, which is 1000 here unless configured.
+    /// By default the run ends with the topic, or after consumer.timeout.ms (here 1000) without a message.
     #[arg(long, value_name = "N")]
     pub(crate) messages: Option<u64>,
 
     /// Bytes to request of each partition at once
     ///
-    /// This is also the largest message. Sets fetch.message.max.bytes, whose default of 1 MiB grows during a backlog.
+    /// Sets fetch.message.max.bytes, whose default of 1 MiB grows during a backlog. Brokers before 0.10.1 cannot send
+    /// a larger message.
     #[arg(long, value_name = "BYTES")]
     pub(crate) fetch_size: Option<i32>,
 

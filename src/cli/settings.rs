@@ -78,6 +78,10 @@ impl Settings {
         if let Some(bytes) = arguments.fetch_size {
             builder = builder.fetch_message_max_bytes(bytes);
         }
+        if !is_temporary {
+            // With an application's property file, a commit would make the application skip the measured messages.
+            builder = builder.auto_commit_enable(false);
+        }
         // With --from-latest, the run measures messages that are written during it.
         builder = builder.stop_at_end(!arguments.from_latest);
         Self::build(builder, is_temporary)

@@ -30,6 +30,7 @@ struct Measurement<'a> {
     counters: OnceLock<PerfCounters>,
     idle: IdleTimeout,
     limit: u64,
+    stops_at_end: bool,
     /// Time between two rows of a stream. `None` prints only a summary.
     interval: Option<Duration>,
     on_bad_message: OnBadMessage,
@@ -53,6 +54,7 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
         counters: OnceLock::new(),
         idle: IdleTimeout::new(settings.config.consumer_timeout()),
         limit: arguments.messages.unwrap_or(u64::MAX),
+        stops_at_end: !arguments.from_latest,
         interval: arguments
             .show_detailed_stats
             .then_some(arguments.reporting_interval),
@@ -101,7 +103,7 @@ impl Measurement<'_> {
                 ..BatchLimits::default()
             };
             match stream.visit_batch(limits, |message| counts.count(message)) {
-                Ok(Some(0)) if self.idle.has_expired() => self.ending.end(),
+                Ok(Some(0)) if self.idle.has_expired() => self.time_out(),
                 Ok(Some(_)) => {}
                 Ok(None) => break,
                 Err(error) => self.report(&error),
@@ -110,6 +112,15 @@ impl Measurement<'_> {
         if self.interval.is_some() {
             self.print_row(&mut counts);
         }
+    }
+
+    fn time_out(&self) {
+        if self.stops_at_end && !self.ending.is_due() {
+            log::warn!(
+                "timed out before the end of the topic; to wait longer, raise consumer.timeout.ms"
+            );
+        }
+        self.ending.end();
     }
 
     fn counters(&self) -> &PerfCounters {

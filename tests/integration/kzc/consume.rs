@@ -388,3 +388,23 @@ fn perf_reads_all_or_the_requested_messages() {
     let groups = cluster.shell().children("/consumers");
     assert_eq!(groups.unwrap(), [""; 0]);
 }
+
+#[test]
+fn perf_does_not_move_the_offsets_of_a_group() {
+    let cluster = cluster(1);
+    fill(&cluster, 0, "l", 10);
+    let more =
+        "--json --group g --property consumer.timeout.ms=60000 --property auto.commit.enable=true";
+    let (_, stdout, stderr) = run(&cluster, "perf", &Vec::from_iter(more.split(' ')));
+    assert!(stdout.contains("\"messages\":10,"), "{stdout} {stderr}");
+    assert_eq!(stored_offset(&cluster.shell(), "g", "orders", 0), None);
+}
+
+#[test]
+fn perf_warns_of_a_timeout_before_the_end() {
+    let cluster = cluster(1);
+    fill(&cluster, 0, "l", 10);
+    let more = "--property fetch.min.bytes=5000000 --property fetch.wait.max.ms=25000";
+    let (_, _, stderr) = run(&cluster, "perf", &Vec::from_iter(more.split(' ')));
+    assert!(stderr.contains("raise consumer.timeout.ms"), "{stderr}");
+}
