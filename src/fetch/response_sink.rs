@@ -201,7 +201,7 @@ impl<'a> ResponseSink<'a> {
         self.deliver(chunk, next);
     }
 
-    /// Records the memory for `set`, which needs `more` bytes besides its own.
+    /// Records the memory for `set`, plus `more` bytes for its marks and transactions.
     fn record_memory(&mut self, requested: &RequestedPartition, set: &[u8], more: usize) {
         if !set.is_empty() {
             self.results.is_filled = true;

@@ -148,7 +148,7 @@ impl EntryCursor {
 
     /// Passes the next intact, uncompressed messages to `visitor`. Leaves other entries to [`next`](Self::next).
     ///
-    /// Faster than `next`, because each format has a loop of its own, whose state stays in registers.
+    /// Faster than `next`, because each format has a separate loop, whose state stays in registers.
     #[inline(always)]
     pub(crate) fn visit<V: Visitor>(
         &mut self,
