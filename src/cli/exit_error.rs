@@ -34,7 +34,7 @@ impl ExitError {
                  `kzc groups list` shows them with --bootstrap-server, and others with --zookeeper",
                 printable(&error.to_string())
             )),
-            _ => Self::Runtime(printable(&chain(error))),
+            _ => Self::Runtime(printable(&error.chain())),
         }
     }
 

@@ -47,6 +47,7 @@ pub(crate) struct ArrivingSet {
     pub(crate) arrival: Option<Arrival>,
 }
 
+#[cfg(test)]
 impl From<Vec<u8>> for ArrivingSet {
     fn from(bytes: Vec<u8>) -> Self {
         Self {

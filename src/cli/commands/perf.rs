@@ -54,7 +54,7 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
         counters: OnceLock::new(),
         idle: IdleTimeout::new(settings.config.consumer_timeout()),
         limit: arguments.messages.unwrap_or(u64::MAX),
-        stops_at_end: !arguments.from_latest,
+        stops_at_end: settings.config.stop_at_end(),
         interval: arguments
             .show_detailed_stats
             .then_some(arguments.reporting_interval),

@@ -28,6 +28,7 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
     let plans = targets
         .iter()
         .map(|(group, target)| admin.plan_reset(group, &arguments.topic, target, arguments.force));
+    let is_shift = arguments.execute && arguments.shift_by.is_some();
     let (mut rows, mut cure) = (Vec::new(), String::new());
     for plan in plans.collect::<Result<Vec<ResetPlan>, Error>>()? {
         print_notes(&plan.group, &plan.notes);
@@ -35,7 +36,9 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
             .execute
             .then(|| admin.reset(&plan))
             .and_then(Result::err);
-        cure += &describe_writes(&plan, error.as_ref());
+        if is_shift {
+            cure += &describe_writes(&plan, error.as_ref());
+        }
         for (name, change) in &plan.changes {
             let error = error.as_ref().and_then(|it| failure_of(name, it));
             rows.push(json!({
@@ -51,12 +54,10 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
     }
     let columns = "group topic partition new_offset current_offset";
     match print_changes(columns, &rows, arguments.execute, arguments.format) {
-        Err(error) if arguments.execute && arguments.shift_by.is_some() => {
-            Err(ExitError::Runtime(format!(
-                "{}\ndo not repeat --shift-by: even a failed write may have moved its offset{cure}",
-                error.text()
-            )))
-        }
+        Err(error) if is_shift => Err(ExitError::Runtime(format!(
+            "{}\ndo not repeat --shift-by: even a failed write may have moved its offset{cure}",
+            error.text()
+        ))),
         result => result,
     }
 }
