@@ -274,7 +274,7 @@ pub(crate) struct PerfArguments {
 
     /// End after N messages, over all streams
     ///
-    /// By default the run ends with the topic, or after consumer.timeout.ms (here 1000) without a message.
+    /// By default the run stops at the end of the topic, or after consumer.timeout.ms (here 1000) without a message.
     #[arg(long, value_name = "N")]
     pub(crate) messages: Option<u64>,
 

@@ -21,8 +21,8 @@ use crate::protocol::{
 
 /// Unused bytes before each message set.
 ///
-/// Large allocations begin 16 bytes after a page, and a log at a page. Some AMD processors copy several times slower
-/// between addresses that are so close within their pages.
+/// Some AMD processors copy slowly if source and target have nearly the same position within their memory pages.
+/// Without padding, that happens at the start of a log, because large allocations begin 16 bytes into a page.
 const PADDING: usize = 64;
 
 /// The result of a response, for the fetcher.

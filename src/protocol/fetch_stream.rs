@@ -122,6 +122,7 @@ fn read_partition<R: Read>(
     let header = PartitionHeader::read("header", body)?;
     let size = body.length("message_set")?;
     let mut set = sink.buffer(topic, partition, &header, size);
+    // These brokers send a message of any size, so the sink must not report one as too large.
     if body.version >= FIRST_WITH_ONE_MESSAGE
         && let Some(arrival) = &mut set.arrival
     {

@@ -38,7 +38,7 @@ pub(super) enum Stop {
 }
 
 impl<V: FnMut(&mut Message, RawMessage) -> Visit> Lender<'_, V> {
-    /// Lends the messages at `cursor`. Continues with the first other entry, or `None` at the end of `set`.
+    /// Lends the messages at `cursor`. `Continue` contains the next wrapper or error, or `None` at the end of `set`.
     #[inline(always)]
     pub(super) fn read(
         &mut self,

@@ -59,7 +59,7 @@ impl Checked {
         self.marks.len()
     }
 
-    /// Passes the marked messages from number `read` on to `visitor`. They start at `position`. Both move past them.
+    /// Passes the unread marked messages to `visitor`. Advances the count `read` and the `position` in `set`.
     #[inline(always)]
     pub(super) fn visit<const FORMAT: u8, V: Visitor>(
         &self,
@@ -90,7 +90,7 @@ impl Checked {
         }
     }
 
-    /// Marks the verified message after the marked ones, which ends at `end`. `None` if it cannot have a mark.
+    /// Marks the next message, which is verified and ends at `end`. `None` if it cannot have a mark.
     ///
     /// The set will have about `set_size` bytes.
     #[inline(always)]

@@ -97,6 +97,7 @@ impl MessageStream {
         }
         let mut lend = move |lent: &mut Message, raw: RawMessage| {
             lent.move_to(raw);
+            // Most batches have no byte limit, and computing each size would slow them down.
             if bytes < usize::MAX {
                 bytes = bytes.saturating_sub(lent.size());
             }
