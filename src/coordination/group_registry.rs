@@ -12,7 +12,7 @@ use crate::coordination::redo::redo;
 use crate::coordination::topic_count::TopicCount;
 use crate::error::Error;
 use crate::thread::StopSignal;
-use crate::zk::{CreateMode, CreateOutcome, ZkClient, ZkError, Znode};
+use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
 
 pub(crate) use offsets::{OwnedOffset, SeenNode};
 pub(crate) use ownership::Claim;
@@ -252,7 +252,7 @@ impl GroupRegistry {
         for nodes in tree.rchunks(batch.max(1)) {
             // Each transaction deletes this node first, so it fails if a member has joined.
             self.zk
-                .create_with_parents(guard, &[], CreateMode::Persistent)?;
+                .create_with_parents(guard, &[], NodeLifetime::Persistent)?;
             let nodes = std::iter::once(guard).chain(nodes.iter().rev().map(String::as_str));
             self.zk
                 .delete_together(nodes.map(str::to_owned).collect())?;
@@ -261,7 +261,7 @@ impl GroupRegistry {
     }
 
     fn try_register(&self, path: &str, registration: &[u8]) -> Result<Registration, Error> {
-        let mode = CreateMode::Ephemeral;
+        let mode = NodeLifetime::Ephemeral;
         if self.zk.create_with_parents(path, registration, mode)? == CreateOutcome::Created {
             return Ok(Registration::Registered);
         }
@@ -286,7 +286,7 @@ impl GroupRegistry {
     }
 
     /// Creates nodes in one round trip, or in three if parents are missing.
-    fn create_all(&self, nodes: &[(String, Vec<u8>)], mode: CreateMode) -> Vec<Created> {
+    fn create_all(&self, nodes: &[(String, Vec<u8>)], mode: NodeLifetime) -> Vec<Created> {
         let mut outcomes = self.zk.create_all(nodes, mode);
         redo(nodes, &mut outcomes, lacks_parent, |orphans| {
             let parents: Vec<(String, Vec<u8>)> =
@@ -294,7 +294,7 @@ impl GroupRegistry {
                     .into_iter()
                     .map(|path| (path, Vec::new()))
                     .collect();
-            self.zk.create_all(&parents, CreateMode::Persistent);
+            self.zk.create_all(&parents, NodeLifetime::Persistent);
             self.zk.create_all(orphans, mode)
         });
         // One by one, to find out why a parent is still missing.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::log::partition_log::PartitionLog;
+use crate::embedded::broker::log::replica_log::ReplicaLog;
 use crate::embedded::broker_version::BrokerVersion;
 
 /// All brokers and partitions of a cluster, in order.
@@ -68,10 +68,10 @@ impl ClusterDescription {
                 leader: partition.leader,
                 replicas: partition.replicas.clone(),
                 isr: partition.isr.clone(),
-                log_start: log.map_or(0, PartitionLog::log_start),
+                log_start: log.map_or(0, ReplicaLog::log_start),
                 high_watermark: partition.high_watermark,
-                log_end: log.map_or(0, PartitionLog::log_end),
-                bytes: log.map_or(0, PartitionLog::size),
+                log_end: log.map_or(0, ReplicaLog::log_end),
+                bytes: log.map_or(0, ReplicaLog::size),
             }
         });
         Self {

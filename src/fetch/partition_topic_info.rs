@@ -28,7 +28,7 @@ use crate::fetch::partition_topic_info::acks::{Acks, Unacknowledged};
 use crate::fetch::partition_topic_info::bad_messages::{BadMessages, KnownDamage};
 use crate::fetch::partition_topic_info::commits::{CommitHistory, Commits};
 use crate::fetch::partition_topic_info::consumed_marks::ConsumedMarks;
-use crate::fetch::partition_topic_info::ending::Ending;
+use crate::fetch::partition_topic_info::ending::EndTracker;
 use crate::fetch::partition_topic_info::fetch_size::FetchSize;
 use crate::fetch::partition_topic_info::leaders::{LeaderHistory, Leaders};
 use crate::fetch::partition_topic_info::size_estimate::SizeEstimate;
@@ -57,7 +57,7 @@ const REVOKED: u8 = 4;
 ///
 /// A rebalance revokes this object and creates another one for the next generation.
 ///
-/// [`Acks`], [`BadMessages`], [`Commits`], [`Ending`] and [`Leaders`] borrow it for one task each. They share its lock,
+/// [`Acks`], [`BadMessages`], [`Commits`], [`EndTracker`] and [`Leaders`] borrow it for one task each. They share its lock,
 /// because a seek must change all their state at once.
 #[derive(Debug)]
 pub(crate) struct PartitionTopicInfo {
@@ -170,8 +170,8 @@ impl PartitionTopicInfo {
         Commits { info: self }
     }
 
-    pub(crate) fn ending(self: &Arc<Self>) -> Ending<'_> {
-        Ending { info: self }
+    pub(crate) fn ending(self: &Arc<Self>) -> EndTracker<'_> {
+        EndTracker { info: self }
     }
 
     pub(crate) fn leaders(&self) -> Leaders<'_> {

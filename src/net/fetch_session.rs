@@ -26,7 +26,7 @@ pub(crate) struct FetchSession {
     /// The session id and epoch of the next request.
     next: FetchMetadata,
     /// The partitions that the broker has in the session.
-    sent: HashMap<TopicPartition, Sent>,
+    sent: HashMap<TopicPartition, SentPartition>,
     /// The last incremental request, kept for its memory.
     request: FetchRequest,
     /// Counts the requests, to find partitions that are no longer wanted.
@@ -37,7 +37,7 @@ pub(crate) struct FetchSession {
 }
 
 #[derive(Debug)]
-struct Sent {
+struct SentPartition {
     partition: FetchPartition,
     /// The last round that wanted the partition.
     round: u64,
@@ -161,7 +161,7 @@ pub(super) fn ends_session(code: ErrorCode) -> bool {
 
 /// Records a wanted partition. Returns whether it is new or has changed.
 fn update(
-    sent: &mut HashMap<TopicPartition, Sent>,
+    sent: &mut HashMap<TopicPartition, SentPartition>,
     partition: &FetchPartition,
     round: u64,
 ) -> bool {
@@ -177,7 +177,7 @@ fn update(
         }
         Entry::Vacant(entry) => {
             let partition = partition.clone();
-            entry.insert(Sent { partition, round });
+            entry.insert(SentPartition { partition, round });
             true
         }
     }

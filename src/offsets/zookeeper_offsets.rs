@@ -255,7 +255,7 @@ mod tests {
     use crate::support::ZooKeeperShell;
     use crate::test_zookeeper::{ServerKind, TestZooKeeper};
     use crate::thread::Stopper;
-    use crate::zk::{CreateMode, ZkClient, ZkConfig};
+    use crate::zk::{NodeLifetime, ZkClient, ZkConfig};
 
     use super::*;
 
@@ -282,7 +282,7 @@ mod tests {
             })
             .unwrap();
             let owner = "/consumers/g/owners/orders/0";
-            zk.create_with_parents(owner, b"g_m-0", CreateMode::Ephemeral)
+            zk.create_with_parents(owner, b"g_m-0", NodeLifetime::Ephemeral)
                 .unwrap();
             let (context, events) = Context::with(&[]);
             let group = GroupRegistry::new(Arc::clone(&zk), "g");

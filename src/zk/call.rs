@@ -10,7 +10,7 @@ use crate::zk::access::denied;
 use crate::zk::error::ZkError;
 use crate::zk::link::Link;
 use crate::zk::request::{Attempt, AttemptError, READ, ZkRequest};
-use crate::zk::session::{Caller, Stop, ZkSession};
+use crate::zk::session::{AbortReason, Caller, ZkSession};
 
 /// Sends requests, each with its path, in a pipeline. Returns the results in the same order.
 ///
@@ -37,7 +37,7 @@ pub(super) fn call_all<R: ZkRequest>(
     };
     let stop = loop {
         if todo.is_empty() {
-            break Stop::Deadline;
+            break AbortReason::Deadline;
         }
         let link = match session.link(failed, fence, deadline, caller) {
             Ok(link) => link,
@@ -51,9 +51,9 @@ pub(super) fn call_all<R: ZkRequest>(
         let cancelled = session.cancel_signal();
         let waited = select! {
             recv(done) -> _ => Ok(()),
-            recv(cancelled.receiver()) -> _ => Err(Stop::Cancelled),
-            recv(caller.stop.receiver()) -> _ => Err(Stop::Cancelled),
-            recv(crossbeam_channel::at(deadline)) -> _ => Err(Stop::Deadline),
+            recv(cancelled.receiver()) -> _ => Err(AbortReason::Cancelled),
+            recv(caller.stop.receiver()) -> _ => Err(AbortReason::Cancelled),
+            recv(crossbeam_channel::at(deadline)) -> _ => Err(AbortReason::Deadline),
         };
         for (index, response) in mem::take(&mut *responses.lock()) {
             if let Some(result) = results.get_mut(index) {
@@ -74,13 +74,13 @@ pub(super) fn call_all<R: ZkRequest>(
         .collect()
 }
 
-fn stop_error(path: &str, stop: Stop, uncertain: bool) -> ZkError {
+fn stop_error(path: &str, stop: AbortReason, uncertain: bool) -> ZkError {
     let path = String::from(path);
     match stop {
-        Stop::Cancelled => ZkError::Cancelled,
-        Stop::Expired => ZkError::SessionExpired,
-        Stop::Deadline if uncertain => ZkError::ConnectionLost { path },
-        Stop::Deadline => ZkError::Timeout { path },
+        AbortReason::Cancelled => ZkError::Cancelled,
+        AbortReason::Expired => ZkError::SessionExpired,
+        AbortReason::Deadline if uncertain => ZkError::ConnectionLost { path },
+        AbortReason::Deadline => ZkError::Timeout { path },
     }
 }
 
@@ -141,19 +141,19 @@ mod tests {
     #[test]
     fn a_repeated_write_fails_with_an_unknown_outcome() {
         assert!(matches!(
-            stop_error("/a", Stop::Deadline, true),
+            stop_error("/a", AbortReason::Deadline, true),
             ZkError::ConnectionLost { path } if path == "/a"
         ));
         assert!(matches!(
-            stop_error("/a", Stop::Deadline, false),
+            stop_error("/a", AbortReason::Deadline, false),
             ZkError::Timeout { path } if path == "/a"
         ));
         assert!(matches!(
-            stop_error("/a", Stop::Cancelled, true),
+            stop_error("/a", AbortReason::Cancelled, true),
             ZkError::Cancelled
         ));
         assert!(matches!(
-            stop_error("/a", Stop::Expired, true),
+            stop_error("/a", AbortReason::Expired, true),
             ZkError::SessionExpired
         ));
     }

@@ -65,7 +65,7 @@ pub(crate) struct Znode {
 
 /// How long a node lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CreateMode {
+pub(crate) enum NodeLifetime {
     Persistent,
     /// Deleted when the session ends.
     Ephemeral,
@@ -203,7 +203,7 @@ impl ZkClient {
         &self,
         path: &str,
         data: &[u8],
-        mode: CreateMode,
+        mode: NodeLifetime,
     ) -> Result<CreateOutcome, ZkError> {
         let data = data.into();
         self.call(path, Create { data, mode })
@@ -216,7 +216,7 @@ impl ZkClient {
         &self,
         path: &str,
         data: &[u8],
-        mode: CreateMode,
+        mode: NodeLifetime,
     ) -> Result<CreateOutcome, ZkError> {
         for _ in 0..PARENT_ATTEMPTS {
             match self.create(path, data, mode) {
@@ -227,7 +227,7 @@ impl ZkClient {
             match path.rsplit_once('/') {
                 None | Some(("", _)) => break,
                 Some((parent, _)) => {
-                    self.create_with_parents(parent, &[], CreateMode::Persistent)?;
+                    self.create_with_parents(parent, &[], NodeLifetime::Persistent)?;
                 }
             }
         }
@@ -293,7 +293,7 @@ impl ZkClient {
     pub(crate) fn create_all(
         &self,
         nodes: &[(String, Vec<u8>)],
-        mode: CreateMode,
+        mode: NodeLifetime,
     ) -> Vec<Result<CreateOutcome, ZkError>> {
         let nodes = nodes.iter().cloned();
         self.call_all(nodes.map(|(path, data)| (path, Create { data, mode })))

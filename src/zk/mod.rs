@@ -45,7 +45,7 @@ mod supervisor;
 mod watch_request;
 mod watches;
 
-pub(crate) use client::{CreateMode, CreateOutcome, ZkClient, ZkConfig, Znode};
+pub(crate) use client::{CreateOutcome, NodeLifetime, ZkClient, ZkConfig, Znode};
 pub(crate) use error::ZkError;
 pub(crate) use event::{SessionEvent, ZkEvent};
 

@@ -2,7 +2,7 @@ use std::pin::Pin;
 
 use zookeeper_client::{Acls, Error, MultiWriteError, Stat};
 
-use crate::zk::client::{CreateMode, CreateOutcome, Znode};
+use crate::zk::client::{CreateOutcome, NodeLifetime, Znode};
 use crate::zk::error::ZkError;
 use crate::zk::link::Link;
 
@@ -130,7 +130,7 @@ pub(super) fn sorted(mut names: Vec<String>) -> Vec<String> {
 
 pub(super) struct Create {
     pub(super) data: Vec<u8>,
-    pub(super) mode: CreateMode,
+    pub(super) mode: NodeLifetime,
 }
 
 impl ZkRequest for Create {
@@ -140,8 +140,8 @@ impl ZkRequest for Create {
     fn send<'a>(&'a self, path: &'a str, attempt: Attempt<'a>) -> Sent<'a, Self::Response> {
         let client = &attempt.link.client;
         let mode = match self.mode {
-            CreateMode::Persistent => zookeeper_client::CreateMode::Persistent,
-            CreateMode::Ephemeral => zookeeper_client::CreateMode::Ephemeral,
+            NodeLifetime::Persistent => zookeeper_client::CreateMode::Persistent,
+            NodeLifetime::Ephemeral => zookeeper_client::CreateMode::Ephemeral,
         };
         let acl = attempt.link.access.acl(path);
         let sent = client.create(path, &self.data, &mode.with_acls(Acls::new(&acl)));
@@ -151,7 +151,7 @@ impl ZkRequest for Create {
                 Err(Error::NodeExists) => {}
                 Err(error) => return Err(AttemptError::new(path, error)),
             }
-            if !attempt.uncertain || self.mode == CreateMode::Persistent {
+            if !attempt.uncertain || self.mode == NodeLifetime::Persistent {
                 return Ok(CreateOutcome::Exists);
             }
             // The earlier attempt may have created it.

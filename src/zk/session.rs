@@ -71,7 +71,7 @@ const CALLER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a call ended without a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stop {
+pub(super) enum AbortReason {
     Deadline,
     Cancelled,
     /// The session of the call has expired.
@@ -147,15 +147,15 @@ impl ZkSession {
         session: Option<i64>,
         deadline: Instant,
         caller: &Caller,
-    ) -> Result<Arc<Link>, Stop> {
+    ) -> Result<Arc<Link>, AbortReason> {
         let reuse_at = deadline.min(Instant::now() + SAME_LINK_AFTER);
         let mut state = self.state.lock();
         loop {
             if state.cancelled || caller.stop.is_stopped() {
-                return Err(Stop::Cancelled);
+                return Err(AbortReason::Cancelled);
             }
             if session.is_some() && session != state.session {
-                return Err(Stop::Expired);
+                return Err(AbortReason::Expired);
             }
             let now = Instant::now();
             let mut until = deadline;
@@ -167,7 +167,7 @@ impl ZkSession {
             }
             let lease_ends = state.lease_ends();
             if now >= deadline || (caller.within_lease && now >= lease_ends) {
-                return Err(Stop::Deadline);
+                return Err(AbortReason::Deadline);
             }
             if caller.within_lease {
                 until = until.min(lease_ends);

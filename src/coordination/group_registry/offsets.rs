@@ -7,7 +7,7 @@ use crate::coordination::group_registry::GroupRegistry;
 use crate::coordination::redo::{redo, reread};
 use crate::coordination::topic_registry::TopicRegistry;
 use crate::error::Error;
-use crate::zk::{CreateMode, CreateOutcome, ZkError, Znode};
+use crate::zk::{CreateOutcome, NodeLifetime, ZkError, Znode};
 
 /// The next offset to consume, or `None` if nothing is stored. The error describes an invalid value.
 pub(crate) type StoredOffset = Result<Option<i64>, String>;
@@ -93,7 +93,7 @@ impl GroupRegistry {
             .collect();
         let mut stored = self.overwrite(&nodes);
         redo(&nodes, &mut stored, is_missing, |new| {
-            let created = self.create_all(new, CreateMode::Persistent).into_iter();
+            let created = self.create_all(new, NodeLifetime::Persistent).into_iter();
             created.map(first_version).collect()
         });
         // Another client has created the node in between.
@@ -212,7 +212,7 @@ impl GroupRegistry {
             }
         }
         let mut set = self.zk.set_all(&sets).into_iter();
-        let created = self.create_all(&creates, CreateMode::Persistent);
+        let created = self.create_all(&creates, NodeLifetime::Persistent);
         let mut created = created.into_iter().map(first_version);
         let results = nodes.iter().map(|node| {
             let result = match node.over {

@@ -7,7 +7,7 @@ use crate::coordination::consumer_id::ConsumerThreadId;
 use crate::coordination::group_registry::GroupRegistry;
 use crate::coordination::redo::{redo, replace};
 use crate::error::Error;
-use crate::zk::{CreateMode, CreateOutcome, ZkError, Znode};
+use crate::zk::{CreateOutcome, NodeLifetime, ZkError, Znode};
 
 /// Attempts to claim a partition whose owner node disappears in between.
 const VANISHED_LIMIT: usize = 3;
@@ -137,7 +137,7 @@ impl GroupRegistry {
 
     fn try_claim(&self, nodes: &[(String, Vec<u8>)]) -> Vec<ClaimState> {
         let mut states: Vec<ClaimState> = self
-            .create_all(nodes, CreateMode::Ephemeral)
+            .create_all(nodes, NodeLifetime::Ephemeral)
             .into_iter()
             .map(|outcome| match outcome {
                 Ok(CreateOutcome::Created) => ClaimState::Settled(Claim::Created),

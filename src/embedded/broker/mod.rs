@@ -7,7 +7,7 @@
 //!            RequestHandler <-------------------------+
 //!                  |  produce, fetch, metadata, ...
 //!                  v
-//!            SharedState: brokers, topics, Partition ---> PartitionLog of each replica
+//!            SharedState: brokers, topics, Partition ---> ReplicaLog of each replica
 //!                  ^
 //!                  |  elections, topics, sessions of killed brokers
 //!            Controller ---> ZooKeeper

@@ -72,11 +72,11 @@ impl Fetching {
 }
 
 /// Decides whether a partition was read to its end.
-pub(crate) struct Ending<'a> {
+pub(crate) struct EndTracker<'a> {
     pub(super) info: &'a Arc<PartitionTopicInfo>,
 }
 
-impl Ending<'_> {
+impl EndTracker<'_> {
     /// Returns the end, before which messages are delivered. `i64::MAX` without `stop.at.end`.
     pub(crate) fn limit(&self) -> i64 {
         self.info.fetching.lock().limit()

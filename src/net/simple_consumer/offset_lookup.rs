@@ -29,7 +29,7 @@ const VERSION_OF_FILES: i16 = 0;
 const ANY_VERSION: RangeInclusive<i16> = ListOffsetsRequest::VERSIONS;
 
 /// Offsets by partition.
-type Offsets = BTreeMap<TopicPartition, i64>;
+type OffsetMap = BTreeMap<TopicPartition, i64>;
 
 /// A time for each partition.
 type Times = Vec<(TopicPartition, OffsetTime)>;
@@ -99,8 +99,8 @@ impl ClusterMetadata {
         times: &BTreeMap<TopicPartition, OffsetTime>,
         options: &SimpleConsumerOptions,
         stop: &StopSignal,
-    ) -> Result<Offsets, Error> {
-        let mut found = Offsets::new();
+    ) -> Result<OffsetMap, Error> {
+        let mut found = OffsetMap::new();
         let mut outcome = Ok(());
         for _ in 0..ROUNDS {
             let missing = times.iter().filter(|(of, _)| !found.contains_key(*of));
@@ -129,7 +129,7 @@ impl ClusterMetadata {
         times: Times,
         options: &SimpleConsumerOptions,
         stop: &StopSignal,
-        found: &mut Offsets,
+        found: &mut OffsetMap,
     ) -> Result<(), Error> {
         let partitions: Vec<TopicPartition> = times.iter().map(|(of, _)| of.clone()).collect();
         let view = self.view_of(&partitions, stop)?;
@@ -190,7 +190,7 @@ impl<'a> OffsetLookup<'a> {
     }
 
     /// Adds the offset of each partition to `found`.
-    fn find(&self, wanted: Times, found: &mut Offsets) -> Result<(), Error> {
+    fn find(&self, wanted: Times, found: &mut OffsetMap) -> Result<(), Error> {
         let (mut starts, mut after_all, mut by_files) = (Vec::new(), Vec::new(), Vec::new());
         for (of, time, position) in self.request(wanted, ANY_VERSION)? {
             match position? {
@@ -222,7 +222,7 @@ impl<'a> OffsetLookup<'a> {
         &self,
         partitions: &[TopicPartition],
         time: OffsetTime,
-        found: &mut Offsets,
+        found: &mut OffsetMap,
     ) -> Result<(), Error> {
         for (of, offset) in partitions.iter().zip(self.ends(partitions.iter(), time)?) {
             found.insert(of.clone(), offset?);

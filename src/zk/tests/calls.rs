@@ -8,7 +8,7 @@ use socket2::{Domain, Socket, Type};
 use crate::error::Error;
 use crate::support::ZooKeeperShell;
 use crate::test_zookeeper::{TestZooKeeper, scenarios};
-use crate::zk::CreateMode::{Ephemeral, Persistent};
+use crate::zk::NodeLifetime::{Ephemeral, Persistent};
 use crate::zk::tests::{LIMIT, SOON, await_session, connect, connect_to};
 use crate::zk::{CreateOutcome, SessionEvent, ZkClient, ZkConfig, ZkError};
 

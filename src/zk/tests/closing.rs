@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::{Relay, ZooKeeperShell, wait_until};
 use crate::test_zookeeper::{TestZooKeeper, scenarios};
-use crate::zk::CreateMode::Ephemeral;
+use crate::zk::NodeLifetime::Ephemeral;
 use crate::zk::tests::{LIMIT, SOON, await_session, connect, connect_to};
 use crate::zk::{SessionEvent, ZkClient, ZkConfig, ZkError};
 

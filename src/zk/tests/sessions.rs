@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::{Relay, ZooKeeperShell, wait_until};
 use crate::test_zookeeper::{TestZooKeeper, scenarios};
-use crate::zk::CreateMode::{Ephemeral, Persistent};
+use crate::zk::NodeLifetime::{Ephemeral, Persistent};
 use crate::zk::tests::{
     LIMIT, SOON, await_event, await_new_session, await_session, changed, connect, connect_to,
 };

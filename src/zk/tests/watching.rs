@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::support::{Relay, ZooKeeperShell, wait_until};
 use crate::test_zookeeper::{TestZooKeeper, scenarios};
-use crate::zk::CreateMode::{Ephemeral, Persistent};
+use crate::zk::NodeLifetime::{Ephemeral, Persistent};
 use crate::zk::tests::{
     LIMIT, await_event, await_session, changed, children_changed, connect, connect_to, created,
     deleted, settle,

@@ -18,7 +18,7 @@ use crate::cli::run::print_status;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// A group with the partitions that are not known to pass.
-type Checked = (GroupDescription, Vec<PartitionHealth>);
+type CheckedGroup = (GroupDescription, Vec<PartitionHealth>);
 
 pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), ExitError> {
     let (config, names) = arguments.groups.resolve()?;
@@ -44,7 +44,7 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
             Err(Error::UnknownGroup { .. }) if may_wait => {}
             Err(error) if may_wait && error.is_retriable() => log::warn!("{}", error.chain()),
             groups => {
-                let groups: Vec<Checked> = groups?.into_iter().map(&mut sample).collect();
+                let groups: Vec<CheckedGroup> = groups?.into_iter().map(&mut sample).collect();
                 let has_failed =
                     groups.is_empty() || groups.iter().any(|it| problem(it, arguments).is_some());
                 let is_certain = groups
@@ -60,7 +60,7 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
     }
 }
 
-fn problem((group, rows): &Checked, arguments: &CheckArguments) -> Option<String> {
+fn problem((group, rows): &CheckedGroup, arguments: &CheckArguments) -> Option<String> {
     let bad = rows
         .iter()
         .filter(|it| it.status <= PartitionStatus::Stall)
@@ -75,7 +75,7 @@ fn problem((group, rows): &Checked, arguments: &CheckArguments) -> Option<String
     }
 }
 
-fn report(groups: &[Checked], arguments: &CheckArguments) -> Result<(), ExitError> {
+fn report(groups: &[CheckedGroup], arguments: &CheckArguments) -> Result<(), ExitError> {
     if groups.is_empty() {
         return Err(ExitError::Unhealthy(
             "no group exists; groups in ZooKeeper need --zookeeper with their chroot, \

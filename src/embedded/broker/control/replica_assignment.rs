@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::broker::log::partition_log::PartitionLog;
 use crate::embedded::broker::log::partition_store::PartitionStore;
+use crate::embedded::broker::log::replica_log::ReplicaLog;
 use crate::error::Error;
 
 /// Assigns the replicas of the partitions from `first` up to `partitions` to the registered brokers in turn.
@@ -64,7 +64,7 @@ pub(crate) fn new_partitions(
     let settings = &state.settings;
     let numbered = (first..).zip(assignment);
     let partitions = numbered.map(|(number, replicas)| {
-        let log = PartitionLog::starting_at(0, state.segment_bytes(topic));
+        let log = ReplicaLog::starting_at(0, state.segment_bytes(topic));
         let mut partition = Partition::with_log(replicas, log, |id| state.is_running(id));
         if let Some(folder) = &settings.log_dir {
             let folder = folder.join(topic).join(number.to_string());

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::log::partition_log::StoredEntry;
+use crate::embedded::broker::log::replica_log::StoredEntry;
 use crate::error::ErrorCode;
 use crate::protocol::{
     Codec, ConversionError, Entry, EntryCursor, MessageFormat, MessageSet, OuterEntries, SetEnd,

@@ -4,11 +4,11 @@
 //! So the death of a leader loses no acknowledged message.
 //!
 //! - `partition`: the leader of a partition, its replicas and their logs
-//! - `partition_log`: the log of one replica, in memory
+//! - `replica_log`: the log of one replica, in memory
 //! - `partition_store`: the files of a log
 //! - `append_rules`: converts a produced set to its stored form
 
 pub(crate) mod append_rules;
 pub(crate) mod partition;
-pub(crate) mod partition_log;
 pub(crate) mod partition_store;
+pub(crate) mod replica_log;

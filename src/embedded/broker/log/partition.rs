@@ -5,8 +5,8 @@ use std::io;
 use std::time::{Instant, SystemTime};
 
 use crate::embedded::broker::log::append_rules::AppendRules;
-use crate::embedded::broker::log::partition_log::PartitionLog;
 use crate::embedded::broker::log::partition_store::PartitionStore;
+use crate::embedded::broker::log::replica_log::ReplicaLog;
 use crate::error::ErrorCode;
 use crate::protocol::MessageSet;
 
@@ -24,7 +24,7 @@ pub(crate) struct Partition {
     led_since: Instant,
     pub(crate) isr: Vec<i32>,
     /// The log of each replica, by broker id.
-    logs: BTreeMap<i32, PartitionLog>,
+    logs: BTreeMap<i32, ReplicaLog>,
     /// The offset after the last message that all replicas in sync have.
     pub(crate) high_watermark: i64,
     pub(crate) store: Option<PartitionStore>,
@@ -44,7 +44,7 @@ impl Partition {
     /// Creates a partition in which every replica has a copy of `log`.
     pub(crate) fn with_log(
         replicas: Vec<i32>,
-        log: PartitionLog,
+        log: ReplicaLog,
         is_up: impl Fn(i32) -> bool,
     ) -> Self {
         let isr: Vec<i32> = replicas.iter().copied().filter(|id| is_up(*id)).collect();
@@ -75,12 +75,12 @@ impl Partition {
         (self.term, self.led_since)
     }
 
-    pub(crate) fn log(&self, broker: i32) -> Option<&PartitionLog> {
+    pub(crate) fn log(&self, broker: i32) -> Option<&ReplicaLog> {
         self.logs.get(&broker)
     }
 
     /// Returns the log of the leader, or of a replica in sync if there is no leader.
-    pub(crate) fn leading_log(&self) -> Option<&PartitionLog> {
+    pub(crate) fn leading_log(&self) -> Option<&ReplicaLog> {
         let broker = self.leader.or_else(|| self.isr.first().copied());
         broker.and_then(|broker| self.logs.get(&broker))
     }
@@ -92,7 +92,7 @@ impl Partition {
     }
 
     /// Returns the log of `broker`, or an error code if it is not the leader.
-    pub(crate) fn led_by(&self, broker: i32) -> Result<&PartitionLog, ErrorCode> {
+    pub(crate) fn led_by(&self, broker: i32) -> Result<&ReplicaLog, ErrorCode> {
         let log = self.logs.get(&broker);
         let log = log.ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if self.leader == Some(broker) {
@@ -241,11 +241,11 @@ impl Partition {
         self.high_watermark = self.high_watermark.max(offset);
     }
 
-    /// Deletes old segments of all replicas. See [`PartitionLog::retain`].
+    /// Deletes old segments of all replicas. See [`ReplicaLog::retain`].
     pub(crate) fn retain(&mut self, min_bytes: Option<usize>, oldest: Option<SystemTime>) {
         let logs = self.logs.values_mut();
         logs.for_each(|log| log.retain(min_bytes, oldest));
-        let log_start = self.leading_log().map_or(0, PartitionLog::log_start);
+        let log_start = self.leading_log().map_or(0, ReplicaLog::log_start);
         self.high_watermark = self.high_watermark.max(log_start);
     }
 
@@ -281,14 +281,14 @@ impl Partition {
             return;
         }
         let in_sync = self.isr.iter().filter_map(|id| self.logs.get(id));
-        if let Some(end) = in_sync.map(PartitionLog::log_end).min() {
+        if let Some(end) = in_sync.map(ReplicaLog::log_end).min() {
             self.high_watermark = self.high_watermark.max(end);
         }
     }
 }
 
 /// Copies missing messages from the log of the leader, and truncates `log` to its end.
-fn follow(log: &mut PartitionLog, leader: &PartitionLog) {
+fn follow(log: &mut ReplicaLog, leader: &ReplicaLog) {
     log.truncate(leader.log_end());
     if log.log_end() < leader.log_start() {
         log.set_log_start(leader.log_start());
@@ -302,7 +302,7 @@ fn follow(log: &mut PartitionLog, leader: &PartitionLog) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::embedded::broker::log::partition_log::Oversize;
+    use crate::embedded::broker::log::replica_log::Oversize;
     use crate::protocol::{MessageFormat, MessageSetBuilder};
 
     const RULES: AppendRules = AppendRules {
@@ -320,7 +320,7 @@ mod tests {
     }
 
     fn partition() -> Partition {
-        Partition::with_log(vec![1, 2, 3], PartitionLog::starting_at(0, 1000), |_| true)
+        Partition::with_log(vec![1, 2, 3], ReplicaLog::starting_at(0, 1000), |_| true)
     }
 
     fn append(partition: &mut Partition, broker: i32, keeping_up: &[i32]) -> Appended {

@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use bytes::Bytes;
 
-use crate::embedded::broker::log::partition_log::{PartitionLog, StoredEntry};
+use crate::embedded::broker::log::replica_log::{ReplicaLog, StoredEntry};
 use crate::protocol::{EntryCursor, OuterEntries};
 
 /// The folder of one log. Each segment is a file, named by its base offset, that contains a message set.
@@ -42,7 +42,7 @@ impl PartitionStore {
     }
 
     /// Reads the log in a folder, and removes an incomplete entry at its end.
-    pub(crate) fn open(folder: &Path, segment_bytes: usize) -> io::Result<(Self, PartitionLog)> {
+    pub(crate) fn open(folder: &Path, segment_bytes: usize) -> io::Result<(Self, ReplicaLog)> {
         fs::create_dir_all(folder)?;
         let mut bases = BTreeSet::new();
         for file in fs::read_dir(folder)? {
@@ -61,12 +61,12 @@ impl PartitionStore {
             let following = bases.range(base.saturating_add(1)..).next().copied();
             segments.push(store.read(*base, following)?);
         }
-        let log = PartitionLog::restored(segments, segment_bytes);
+        let log = ReplicaLog::restored(segments, segment_bytes);
         store.save(&log)?;
         Ok((store, log))
     }
 
-    pub(crate) fn save(&mut self, log: &PartitionLog) -> io::Result<()> {
+    pub(crate) fn save(&mut self, log: &ReplicaLog) -> io::Result<()> {
         let mut deleted: BTreeSet<i64> = self.files.keys().copied().collect();
         for (base, entries) in log.segments() {
             deleted.remove(&base);
@@ -234,8 +234,8 @@ mod tests {
     }
 
     /// Saves a log after each append, with two entries per segment.
-    fn filled(store: &mut PartitionStore, offsets: std::ops::Range<i64>) -> PartitionLog {
-        let mut log = PartitionLog::starting_at(offsets.start, SEGMENT);
+    fn filled(store: &mut PartitionStore, offsets: std::ops::Range<i64>) -> ReplicaLog {
+        let mut log = ReplicaLog::starting_at(offsets.start, SEGMENT);
         for offset in offsets {
             log.append(&[entry(offset)], offset + 1);
             store.save(&log).unwrap();
@@ -243,7 +243,7 @@ mod tests {
         log
     }
 
-    fn content(log: &PartitionLog) -> (i64, i64, Vec<u8>) {
+    fn content(log: &ReplicaLog) -> (i64, i64, Vec<u8>) {
         let entries = log.entries_from(log.log_start());
         (log.log_start(), log.log_end(), joined(&entries))
     }
@@ -262,7 +262,7 @@ mod tests {
         let folder = folder.path().join("orders/0");
         let mut store = PartitionStore::create(&folder).unwrap();
         let mut log = filled(&mut store, 0..7);
-        let mut check = |log: &PartitionLog| {
+        let mut check = |log: &ReplicaLog| {
             store.save(log).unwrap();
             let (_, read) = PartitionStore::open(&folder, SEGMENT).unwrap();
             assert_eq!(content(&read), content(log));

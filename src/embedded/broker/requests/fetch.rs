@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::broker::log::partition_log::{Oversize, PartitionLog, ReadError};
+use crate::embedded::broker::log::replica_log::{Oversize, ReadError, ReplicaLog};
 use crate::embedded::broker::requests::fetch_sessions::SessionFetch;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
@@ -13,7 +13,7 @@ use crate::protocol::{
     MessageFormat, MessageSet, OuterEntries, PartitionHeader, Replica, down_convert,
 };
 
-struct Found {
+struct LogRead {
     high_watermark: i64,
     log_start: i64,
     /// One piece per entry.
@@ -70,7 +70,7 @@ impl RequestHandler {
         request: &FetchRequest,
         fetch: &SessionFetch,
         context: &RequestContext<'_>,
-    ) -> Vec<Result<Found, ErrorCode>> {
+    ) -> Vec<Result<LogRead, ErrorCode>> {
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let mut first: Option<Vec<i64>> = None;
         self.shared
@@ -84,7 +84,7 @@ impl RequestHandler {
                         found.high_watermark = found.high_watermark.min(*first);
                     }
                 }
-                let sizes = parts.iter().flatten().map(Found::size);
+                let sizes = parts.iter().flatten().map(LogRead::size);
                 let is_enough = sizes.sum::<usize>() >= min_bytes
                     || fetch.wanted.is_empty()
                     || parts.iter().any(Result::is_err);
@@ -102,7 +102,7 @@ impl RequestHandler {
         request: &FetchRequest,
         version: i16,
         wanted: &[FetchPartition],
-    ) -> Vec<Result<Found, ErrorCode>> {
+    ) -> Vec<Result<LogRead, ErrorCode>> {
         let is_bounded = version >= 3;
         let (mut left, mut oversize) = if is_bounded {
             (request.max_bytes, Oversize::Whole)
@@ -129,7 +129,7 @@ impl RequestHandler {
         wanted: &FetchPartition,
         max_bytes: i32,
         oversize: Oversize,
-    ) -> Result<Found, ErrorCode> {
+    ) -> Result<LogRead, ErrorCode> {
         let partition = state.known(&wanted.topic_partition)?;
         let high_watermark = partition.high_watermark;
         let log = readable(partition, self.id, replica)?;
@@ -148,7 +148,7 @@ impl RequestHandler {
                 return Err(ErrorCode::UnknownServerError);
             }
         };
-        Ok(Found {
+        Ok(LogRead {
             high_watermark,
             log_start: log.log_start(),
             set,
@@ -156,7 +156,7 @@ impl RequestHandler {
     }
 }
 
-impl Found {
+impl LogRead {
     fn size(&self) -> usize {
         self.set.iter().map(Bytes::len).sum()
     }
@@ -196,7 +196,7 @@ impl Found {
 }
 
 /// Returns the high watermark of a partition, or the highest offset after an error.
-fn high_watermark(part: &Result<Found, ErrorCode>) -> i64 {
+fn high_watermark(part: &Result<LogRead, ErrorCode>) -> i64 {
     part.as_ref().map_or(i64::MAX, |found| found.high_watermark)
 }
 
@@ -205,7 +205,7 @@ pub(crate) fn readable(
     partition: &Partition,
     broker: i32,
     replica: Replica,
-) -> Result<&PartitionLog, ErrorCode> {
+) -> Result<&ReplicaLog, ErrorCode> {
     match replica {
         Replica::Debugging => partition.log(broker).ok_or(ErrorCode::ReplicaNotAvailable),
         Replica::Consumer | Replica::Broker(_) => partition.led_by(broker),
@@ -215,7 +215,7 @@ pub(crate) fn readable(
 /// Builds the response for one partition. There are no transactions, so none is open or aborted.
 fn fetched(
     wanted: &FetchPartition,
-    found: Result<Found, ErrorCode>,
+    found: Result<LogRead, ErrorCode>,
     isolation: IsolationLevel,
 ) -> FetchedPartition {
     let header = match &found {

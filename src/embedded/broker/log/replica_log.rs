@@ -11,7 +11,7 @@ use crate::protocol::{MessageFormat, OffsetTime, OuterEntries};
 ///
 /// The replicas of a partition share the bytes of their entries.
 #[derive(Clone, Debug)]
-pub(crate) struct PartitionLog {
+pub(crate) struct ReplicaLog {
     /// Oldest first, never empty. The last one is active.
     segments: VecDeque<Segment>,
     log_start: i64,
@@ -71,7 +71,7 @@ struct Segment {
     modified: SystemTime,
 }
 
-impl PartitionLog {
+impl ReplicaLog {
     /// Creates an empty log, whose first message gets `offset`.
     pub(crate) fn starting_at(offset: i64, segment_bytes: usize) -> Self {
         Self {
@@ -342,8 +342,8 @@ mod tests {
     use super::*;
 
     /// A log of ten-byte entries with the given offsets, three per segment.
-    fn log(offsets: &[i64]) -> PartitionLog {
-        let mut log = PartitionLog::starting_at(0, 30);
+    fn log(offsets: &[i64]) -> ReplicaLog {
+        let mut log = ReplicaLog::starting_at(0, 30);
         for offset in offsets {
             let bytes = Bytes::from(vec![u8::try_from(*offset).unwrap(); 10]);
             let entry = StoredEntry {
@@ -355,7 +355,7 @@ mod tests {
         log
     }
 
-    fn read(log: &PartitionLog, offset: i64, max_bytes: i32) -> Vec<u8> {
+    fn read(log: &ReplicaLog, offset: i64, max_bytes: i32) -> Vec<u8> {
         log.read(offset, max_bytes, None, Oversize::Cut)
             .unwrap()
             .concat()
@@ -412,7 +412,7 @@ mod tests {
         assert_eq!(log.offsets_before(OffsetTime::Earliest, 10), [0]);
         let long_ago = OffsetTime::Timestamp(1000);
         assert!(log.offsets_before(long_ago, 10).is_empty());
-        let empty = PartitionLog::starting_at(7, 30);
+        let empty = ReplicaLog::starting_at(7, 30);
         assert_eq!(empty.offsets_before(OffsetTime::Latest, 10), [7]);
         let now = OffsetTime::Timestamp(i64::MAX);
         assert_eq!(log.offsets_before(now, 2), [5, 3]);
