@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
@@ -9,6 +10,7 @@ use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::{FetcherManager, PartitionTopicInfo};
+use crate::group::connector_state::ConnectorState;
 use crate::group::listener_calls::ListenerCalls;
 use crate::offsets::{Committer, GroupSession, OwnedPartitions, StartingPositions};
 use crate::stream::{Drain, StreamQueues};
@@ -33,6 +35,27 @@ pub(crate) struct Delivery {
 impl Delivery {
     pub(crate) fn owned(&self) -> Arc<OwnedPartitions> {
         self.committer.owned()
+    }
+
+    /// Returns the state of a connector that consumes the owned partitions.
+    pub(crate) fn consuming_state(&self) -> ConnectorState {
+        let owned = self.owned();
+        ConnectorState::Consuming {
+            generation: owned.generation,
+            partitions: owned.partitions.len(),
+        }
+    }
+
+    /// Counts and reports a successful rebalance.
+    pub(super) fn report_rebalance(&self, took: Duration) {
+        let owned = self.owned();
+        self.context.stats.rebalance_micros.add_micros(took);
+        self.context.stats.rebalances.increment();
+        self.context.events.send(Event::RebalanceFinished {
+            generation: owned.generation,
+            owned: owned.partitions.keys().cloned().collect(),
+            took,
+        });
     }
 
     /// Starts to fetch partitions at their stored offsets, as a new generation.

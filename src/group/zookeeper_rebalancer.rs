@@ -335,26 +335,16 @@ impl ZooKeeperRebalancer {
 
     fn succeeded(&mut self, outcome: Rebalanced) {
         let since = self.pending.take().map(|pending| pending.since);
-        let owned = self.delivery.owned();
         self.schedule_check();
-        self.state.set(match outcome {
-            Rebalanced::NoBrokers => ConnectorState::WaitingForBrokers,
-            Rebalanced::Changed | Rebalanced::Unchanged => ConnectorState::Consuming {
-                generation: owned.generation,
-                partitions: owned.partitions.len(),
-            },
-        });
         match outcome {
-            Rebalanced::NoBrokers => self.member.report(vec![Event::NoBrokers]),
+            Rebalanced::NoBrokers => {
+                self.state.set(ConnectorState::WaitingForBrokers);
+                self.member.report(vec![Event::NoBrokers]);
+            }
             Rebalanced::Changed | Rebalanced::Unchanged => {
+                self.state.set(self.delivery.consuming_state());
                 let took = since.map(|since| since.elapsed()).unwrap_or_default();
-                self.context.stats.rebalance_micros.add_micros(took);
-                self.context.stats.rebalances.increment();
-                self.context.events.send(Event::RebalanceFinished {
-                    generation: owned.generation,
-                    owned: owned.partitions.keys().cloned().collect(),
-                    took,
-                });
+                self.delivery.report_rebalance(took);
             }
         }
     }

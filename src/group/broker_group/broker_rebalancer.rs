@@ -153,7 +153,8 @@ impl BrokerRebalancer {
         while self.delivery.stop.pause_until(pending.next_attempt) {
             match self.member.rebalance() {
                 Ok(()) => {
-                    self.succeeded(pending);
+                    self.show_consuming();
+                    self.delivery.report_rebalance(pending.since.elapsed());
                     return Ok(());
                 }
                 Err(_) if self.delivery.stop.is_stopped() => break,
@@ -182,19 +183,6 @@ impl BrokerRebalancer {
         pending.failed_attempts >= retries && pending.since.elapsed() >= limit
     }
 
-    fn succeeded(&self, pending: &PendingRebalance) {
-        let owned = self.delivery.owned();
-        self.show_consuming();
-        let took = pending.since.elapsed();
-        self.context.stats.rebalance_micros.add_micros(took);
-        self.context.stats.rebalances.increment();
-        self.context.events.send(Event::RebalanceFinished {
-            generation: owned.generation,
-            owned: owned.partitions.keys().cloned().collect(),
-            took,
-        });
-    }
-
     fn failed(&self, pending: &mut PendingRebalance, error: &Error) {
         self.context.stats.rebalance_failures.increment();
         let backoff = self.context.config.rebalance_backoff();
@@ -216,12 +204,8 @@ impl BrokerRebalancer {
     }
 
     fn show_consuming(&self) {
-        let owned = self.delivery.owned();
         self.state.set(if self.membership.is_connected() {
-            ConnectorState::Consuming {
-                generation: owned.generation,
-                partitions: owned.partitions.len(),
-            }
+            self.delivery.consuming_state()
         } else {
             ConnectorState::Disconnected
         });
