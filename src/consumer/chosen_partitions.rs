@@ -3,19 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, select};
-
 use crate::cluster::TopicPartition;
-use crate::consumer::connector::MemberThreads;
 use crate::consumer::connector_parts::ConnectorParts;
-use crate::context::Context;
+use crate::consumer::group_backend::GroupBackend;
 use crate::coordination::{ConsumerThreadId, check_topic, unknown_topic};
 use crate::error::Error;
-use crate::group::{ConnectorState, StateCell, ThreadPartition};
+use crate::group::{Delivery, FixedAssignment, Rebalancer, ThreadPartition};
 use crate::offsets::GroupSession;
-use crate::stream::StreamQueues;
-use crate::thread::{ShutdownableThread, StopSignal};
-use crate::zk::{SessionEvent, ZkEvent};
+use crate::thread::StopSignal;
 
 /// A valid choice of partitions.
 pub(crate) struct ChosenPartitions {
@@ -57,32 +52,22 @@ impl ChosenPartitions {
         })
     }
 
-    /// Reads the stored offsets, and starts to fetch.
-    pub(crate) fn start(
+    /// Checks that the partitions exist, and returns their fixed assignment.
+    pub(crate) fn rebalancer(
         &self,
         parts: &ConnectorParts,
-        zk_events: Option<Receiver<ZkEvent>>,
-    ) -> Result<MemberThreads, Error> {
+        backend: &GroupBackend,
+        delivery: Arc<Delivery>,
+    ) -> Result<Box<dyn Rebalancer>, Error> {
         let stop = parts.closing.signal();
         self.check_existence(&*parts.session, &stop)
             .map_err(|error| parts.metadata.or_denied(error, &stop))?;
-        let queues = StreamQueues::of_all_topics(self.streams, &parts.context.config);
-        let delivery = parts.delivery(queues);
-        let threads = delivery
-            .start(&self.threads(&parts.member_id), None, &BTreeSet::new())
-            .and_then(|()| start_threads(parts, zk_events));
-        match threads {
-            Ok((session_events, auto_commit)) => Ok(MemberThreads {
-                delivery,
-                session_events,
-                auto_commit,
-            }),
-            Err(error) => {
-                delivery.lose();
-                parts.state.set(ConnectorState::Created);
-                Err(error)
-            }
-        }
+        Ok(Box::new(FixedAssignment {
+            partitions: self.threads(&parts.member_id),
+            delivery,
+            state: Arc::clone(&parts.state),
+            zk_events: backend.zk_events(),
+        }))
     }
 
     /// Fails if a partition does not exist, because that is usually a typing error.
@@ -123,71 +108,6 @@ impl ChosenPartitions {
         partitions
             .map(|(partition, number)| (partition, ConsumerThreadId::new(member, number)))
             .collect()
-    }
-}
-
-fn start_threads(
-    parts: &ConnectorParts,
-    zk_events: Option<Receiver<ZkEvent>>,
-) -> Result<(Option<ShutdownableThread>, Option<ShutdownableThread>), Error> {
-    let auto_commit = parts.start_auto_commit()?;
-    let owned = parts.committer.owned();
-    let consuming = ConnectorState::Consuming {
-        generation: owned.generation,
-        partitions: owned.partitions.len(),
-    };
-    // Set this before `session-events` starts, which may set a newer state.
-    parts.state.set(consuming.clone());
-    let Some(zk_events) = zk_events else {
-        return Ok((None, auto_commit));
-    };
-    let session = SessionEvents {
-        context: parts.context.clone(),
-        zk_events,
-        consuming,
-        state: Arc::clone(&parts.state),
-    };
-    let session_events =
-        ShutdownableThread::start("session-events", move |stop| session.run(&stop))?;
-    Ok((Some(session_events), auto_commit))
-}
-
-/// Reports changes of the ZooKeeper session. The partitions do not depend on it, because they have no owner nodes.
-struct SessionEvents {
-    context: Context,
-    zk_events: Receiver<ZkEvent>,
-    consuming: ConnectorState,
-    state: Arc<StateCell>,
-}
-
-impl SessionEvents {
-    /// The body of the thread `session-events`.
-    fn run(&self, stop: &StopSignal) {
-        loop {
-            let event = select! {
-                recv(self.zk_events) -> event => event.ok(),
-                recv(stop.receiver()) -> _ => None,
-            };
-            match event {
-                Some(ZkEvent::Session(event)) => self.note(&event),
-                Some(_) => {}
-                None => return,
-            }
-        }
-    }
-
-    fn note(&self, event: &SessionEvent) {
-        match event {
-            SessionEvent::Disconnected => {
-                self.context.stats.zookeeper_disconnects.increment();
-                self.state.set(ConnectorState::Disconnected);
-            }
-            SessionEvent::Reconnected | SessionEvent::Established { .. } => {
-                self.state.set(self.consuming.clone());
-            }
-            SessionEvent::Expired | SessionEvent::LoginFailed { .. } => {}
-        }
-        self.context.events.send(event.into());
     }
 }
 

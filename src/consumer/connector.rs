@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::coordination::{TopicCount, check_topic, invalid_filter, unknown_topic};
 use crate::error::Error;
 use crate::events::{Events, event_channel};
-use crate::group::{ConnectorState, Delivery};
+use crate::group::{ConnectorState, Delivery, Rebalancer};
 use crate::offsets::Offsets;
 use crate::stats::StatsSnapshot;
 use crate::stream::StreamQueues;
@@ -75,16 +75,15 @@ pub(super) struct GroupMembership {
 
 /// The threads of a member that has streams.
 pub(crate) struct MemberThreads {
-    pub(crate) delivery: Arc<Delivery>,
-    /// The thread `rebalance`, or `session-events` if the member has not joined the group.
-    pub(crate) session_events: Option<ShutdownableThread>,
-    pub(crate) auto_commit: Option<ShutdownableThread>,
+    delivery: Arc<Delivery>,
+    rebalance: ShutdownableThread,
+    auto_commit: Option<ShutdownableThread>,
 }
 
 impl MemberThreads {
     /// Stops the threads. Returns what is left to stop.
     pub(super) fn join(self) -> Arc<Delivery> {
-        drop(self.session_events);
+        drop(self.rebalance);
         drop(self.auto_commit);
         self.delivery
     }
@@ -209,16 +208,28 @@ impl ConsumerConnector {
 
     /// Registers the member, runs the first rebalance, and starts the background threads.
     pub(super) fn join(&self, topic_count: TopicCount, queues: &StreamQueues) -> Result<(), Error> {
+        let parts = &self.core.parts;
+        self.start(queues, |backend, delivery| {
+            if parts.context.config.stop_at_end() {
+                self.check_topics(&topic_count, &parts.closed.signal())?;
+            }
+            Ok(backend.rebalancer(parts, topic_count, delivery))
+        })
+    }
+
+    /// Starts to fetch the partitions of a rebalancer into `queues`. Succeeds only once.
+    pub(super) fn start(
+        &self,
+        queues: &StreamQueues,
+        rebalancer: impl FnOnce(&GroupBackend, Arc<Delivery>) -> Result<Box<dyn Rebalancer>, Error>,
+    ) -> Result<(), Error> {
         self.check_caller()?;
         let mut group = self.core.group.lock();
-        let stop = self.open()?;
-        if self.core.parts.context.config.stop_at_end() {
-            self.check_topics(&topic_count, &stop)?;
-        }
+        self.open()?;
         let parts = &self.core.parts;
         let backend = group.backend.as_ref().ok_or(Error::MessageStreamsExist)?;
         let delivery = parts.delivery(queues.clone());
-        let mut rebalancer = backend.rebalancer(parts, topic_count, Arc::clone(&delivery));
+        let mut rebalancer = rebalancer(backend, Arc::clone(&delivery))?;
         // Start the threads first, because nothing may fail after the member has joined.
         let (hand_over, handed_over) = bounded(1);
         let (rebalance, auto_commit) = parts.start_threads(handed_over)?;
@@ -228,7 +239,7 @@ impl ConsumerConnector {
         group.backend = None;
         group.threads = Some(MemberThreads {
             delivery,
-            session_events: Some(rebalance),
+            rebalance,
             auto_commit,
         });
         Ok(())

@@ -13,7 +13,7 @@ use crate::fetch::PartitionTopicInfo;
 use crate::net::SimpleConsumerOptions;
 use crate::offsets::Offsets;
 use crate::protocol::OffsetTime;
-use crate::stream::MessageStream;
+use crate::stream::{MessageStream, StreamQueues};
 
 impl ConsumerConnector {
     /// Sets the listener for rebalances. Replaces an earlier one.
@@ -58,14 +58,12 @@ impl ConsumerConnector {
         streams: usize,
     ) -> Result<Vec<MessageStream>, Error> {
         let chosen = ChosenPartitions::new(partitions, streams)?;
-        self.check_caller()?;
-        let mut group = self.core.group.lock();
-        self.open()?;
-        let backend = group.backend.as_ref().ok_or(Error::MessageStreamsExist)?;
-        let started = chosen.start(&self.core.parts, backend.zk_events())?;
-        let streams = started.delivery.queues.streams(&self.stream_parts());
-        group.backend = None;
-        group.threads = Some(started);
+        let parts = &self.core.parts;
+        let queues = StreamQueues::of_all_topics(streams, &parts.context.config);
+        self.start(&queues, |backend, delivery| {
+            chosen.rebalancer(parts, backend, delivery)
+        })?;
+        let streams = queues.streams(&self.stream_parts());
         Ok(streams.into_values().flatten().collect())
     }
 

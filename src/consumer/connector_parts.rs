@@ -101,7 +101,7 @@ impl ConnectorParts {
     }
 
     /// Starts the thread `auto-commit`, if `auto.commit.enable`.
-    pub(crate) fn start_auto_commit(&self) -> Result<Option<ShutdownableThread>, Error> {
+    fn start_auto_commit(&self) -> Result<Option<ShutdownableThread>, Error> {
         if !self.context.config.auto_commit_enable() {
             return Ok(None);
         }

@@ -3,7 +3,7 @@
 //! ```text
 //!  application ---> ConsumerConnector ---> ConnectorParts: everything that the member's threads share
 //!                        |
-//!                        +--> create streams: Rebalancer, or ChosenPartitions without a group
+//!                        +--> create streams: a Rebalancer, for the group or for ChosenPartitions
 //!                        +--> commit, seek, pause
 //!                        +--> shut down
 //! ```

@@ -19,11 +19,13 @@
 //! - `connector_state`: the state that the application sees
 //! - `idle_threads`: finds streams without partitions
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
+//! - `fixed_assignment`: replaces them for partitions that the application chooses
 
 mod application_code;
 mod broker_group;
 mod connector_state;
 mod delivery;
+mod fixed_assignment;
 mod idle_threads;
 mod listener_calls;
 mod member;
@@ -35,6 +37,7 @@ pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
 pub use connector_state::ConnectorState;
 pub(crate) use connector_state::StateCell;
 pub(crate) use delivery::{Delivery, ThreadPartition};
+pub(crate) use fixed_assignment::FixedAssignment;
 pub use listener_calls::ListenerResult;
 pub(crate) use listener_calls::{Listener, ListenerCalls, ListenerMethod};
 pub(crate) use member::Member;
