@@ -72,7 +72,7 @@ impl LeaderFinder {
     /// Reports partitions that wait for the application, each once a minute.
     fn repeat_reports(&self) {
         let now = Instant::now();
-        let reports = self.infos.iter().flat_map(|info| info.due_reports(now));
+        let reports = self.infos.iter().flat_map(|info| info.reports().due(now));
         reports.for_each(|event| self.context.report(event));
         let is_due = |sent| now.saturating_duration_since(sent) >= REPORT_INTERVAL;
         let is_unread =

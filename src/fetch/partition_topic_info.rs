@@ -7,10 +7,11 @@ mod consumed_marks;
 mod ending;
 pub(super) mod fetch_size;
 mod leaders;
+mod reports;
+mod resets;
 mod size_estimate;
 mod skipped_entry;
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -20,7 +21,6 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::TopicPartition;
 use crate::config::AutoOffsetReset;
-use crate::error::StreamError;
 use crate::events::Event;
 use crate::fetch::chunk_queue::ChunkQueue;
 use crate::fetch::fetch_position::{FetchPosition, StopReason};
@@ -31,8 +31,10 @@ use crate::fetch::partition_topic_info::consumed_marks::ConsumedMarks;
 use crate::fetch::partition_topic_info::ending::EndTracker;
 use crate::fetch::partition_topic_info::fetch_size::FetchSize;
 use crate::fetch::partition_topic_info::leaders::{LeaderHistory, Leaders};
+use crate::fetch::partition_topic_info::reports::Reports;
+use crate::fetch::partition_topic_info::resets::Resets;
 use crate::fetch::partition_topic_info::size_estimate::SizeEstimate;
-use crate::fetch::queue_entry::{Chunk, Halt, QueueEntry};
+use crate::fetch::queue_entry::{Chunk, QueueEntry};
 use crate::stats::PartitionStats;
 
 pub(crate) use acks::MessageId;
@@ -57,8 +59,8 @@ const REVOKED: u8 = 4;
 ///
 /// A rebalance revokes this object and creates another one for the next generation.
 ///
-/// [`Acks`], [`BadMessages`], [`Commits`], [`EndTracker`] and [`Leaders`] borrow it for one task each. They share its lock,
-/// because a seek must change all their state at once.
+/// [`Acks`], [`BadMessages`], [`Commits`], [`EndTracker`], [`Leaders`], [`Reports`] and [`Resets`] borrow it for one
+/// task each. They share its lock, because a seek must change all their state at once.
 #[derive(Debug)]
 pub(crate) struct PartitionTopicInfo {
     topic_partition: TopicPartition,
@@ -178,6 +180,14 @@ impl PartitionTopicInfo {
         Leaders { info: self }
     }
 
+    pub(crate) fn reports(&self) -> Reports<'_> {
+        Reports { info: self }
+    }
+
+    pub(crate) fn resets(self: &Arc<Self>) -> Resets<'_> {
+        Resets { info: self }
+    }
+
     /// The next offset to commit. `None` while it is not known.
     pub(crate) fn consumed(&self) -> Option<i64> {
         self.consumed_of(&self.fetching.lock())
@@ -195,12 +205,6 @@ impl PartitionTopicInfo {
 
     pub(crate) fn fetched(&self) -> Option<i64> {
         self.fetching.lock().fetched
-    }
-
-    /// Returns the rule that finds a position: `configured`, unless the stored offset requires another one.
-    pub(crate) fn reset_rule(&self, configured: AutoOffsetReset) -> AutoOffsetReset {
-        let rule = self.rule.filter(|_| self.fetched().is_none());
-        rule.unwrap_or(configured)
     }
 
     /// Stops delivery and fetching for good. The application may still commit, seek and pause.
@@ -330,49 +334,12 @@ impl PartitionTopicInfo {
         }
     }
 
-    /// Continues fetching at `offset`, which `auto.offset.reset` chose. Returns `false` when outdated.
-    ///
-    /// Queued chunks stay valid. The consumed position follows once the stream has processed them.
-    pub(crate) fn reset(self: &Arc<Self>, offset: i64, epoch: u64) -> bool {
-        let mut fetching = self.fetching.lock();
-        if !self.is_current(epoch) {
-            return false;
-        }
-        self.reposition(&mut fetching, offset, epoch);
-        true
-    }
-
-    fn reposition(self: &Arc<Self>, fetching: &mut Fetching, offset: i64, epoch: u64) {
-        let nothing_queued = self.marked(fetching) == fetching.fetched;
-        fetching.fetched = Some(offset);
-        fetching.reset_to = Some(offset);
-        fetching.leaders.forget_batch();
-        fetching.damage.suspect = None;
-        fetching.damage.skipped = None;
-        if let Some(end) = &mut fetching.end {
-            end.reopen();
-        }
-        fetching.commits.follow(offset);
-        if nothing_queued {
-            fetching.base = Some(offset);
-            self.consumed.correct(offset, epoch);
-            self.returned.correct(offset, epoch);
-        } else {
-            self.push_reposition(offset, epoch);
-        }
-    }
-
     fn push_reposition(self: &Arc<Self>, offset: i64, epoch: u64) {
         self.queue.push(QueueEntry::Reposition {
             info: Arc::clone(self),
             epoch,
             offset,
         });
-    }
-
-    /// Whether `offset` is the last one that `auto.offset.reset` chose.
-    pub(crate) fn was_reset_to(&self, offset: i64) -> bool {
-        self.fetching.lock().reset_to == Some(offset)
     }
 
     /// Moves both positions to `offset`, and invalidates the queued messages. Can be called from any thread.
@@ -430,55 +397,6 @@ impl PartitionTopicInfo {
             skipped.restart();
         }
         self.epoch.fetch_add(1, Ordering::AcqRel);
-    }
-
-    /// Stops fetching, because no offset is usable and `auto.offset.reset` is `none`. Returns `false` when outdated.
-    ///
-    /// The stream reports this after the queued messages. `log` is the offset range of the log, if known.
-    pub(crate) fn enqueue_no_offset(self: &Arc<Self>, epoch: u64, log: Option<Range<i64>>) -> bool {
-        let mut fetching = self.fetching.lock();
-        if !self.is_current(epoch) {
-            return false;
-        }
-        fetching.stopped = Some(StopReason::NoOffset);
-        self.queue.push(QueueEntry::Halt(Halt {
-            info: Arc::clone(self),
-            epoch,
-            offset: fetching.fetched,
-            error: Box::new(StreamError::NoOffset {
-                topic_partition: self.topic_partition.clone(),
-                offset: fetching.fetched,
-                log,
-            }),
-        }));
-        true
-    }
-
-    /// Records that `event` was sent `at` this time because the partition has stopped.
-    pub(crate) fn set_reported(&self, event: &Event, at: Instant) {
-        let mut fetching = self.fetching.lock();
-        // The application may have continued since.
-        let is_stopped = fetching.stopped.is_some();
-        fetching.report = is_stopped.then(|| (event.clone(), at));
-    }
-
-    /// Returns the events to send at `now`, each once a minute.
-    pub(crate) fn due_reports(&self, now: Instant) -> impl Iterator<Item = Event> + use<> {
-        let mut fetching = self.fetching.lock();
-        let report = fetching.report.as_mut();
-        let report =
-            report.filter(|(_, sent)| now.saturating_duration_since(*sent) >= REPORT_INTERVAL);
-        let stopped = report.map(|(event, sent)| {
-            *sent = now;
-            event.clone()
-        });
-        let overdue = fetching.unacknowledged.overdue(now);
-        let overdue = overdue.map(|(offset, age)| Event::AckOverdue {
-            topic_partition: self.topic_partition.clone(),
-            offset,
-            age,
-        });
-        stopped.into_iter().chain(overdue)
     }
 
     pub(crate) fn stats(&self) -> PartitionStats {

@@ -42,13 +42,13 @@ pub(super) fn report(
             failed.push((Arc::clone(info), "out of range within the log".into()));
             continue;
         }
-        if info.enqueue_no_offset(*epoch, log.clone()) {
+        if info.resets().enqueue_no_offset(*epoch, log.clone()) {
             let event = Event::NoOffset {
                 topic_partition: topic_partition.clone(),
                 offset,
                 log,
             };
-            info.set_reported(&event, Instant::now());
+            info.reports().set_sent(&event, Instant::now());
             context.report(event);
         }
     }

@@ -19,7 +19,7 @@ impl Fetcher {
         let configured = self.context.config().auto_offset_reset();
         let mut by_rule: BTreeMap<AutoOffsetReset, Vec<_>> = BTreeMap::new();
         for (info, epoch) in partitions {
-            let of_rule = by_rule.entry(info.reset_rule(configured)).or_default();
+            let of_rule = by_rule.entry(info.resets().rule(configured)).or_default();
             of_rule.push((Arc::clone(info), *epoch));
         }
         for (rule, partitions) in by_rule {
@@ -125,7 +125,7 @@ impl Fetcher {
         let offset = offset?;
         let from = info.fetched();
         // A reset chose this offset before, or chooses it again, and it is out of range. A pause avoids a busy loop.
-        let is_futile = |from: &i64| *from == offset || info.was_reset_to(*from);
+        let is_futile = |from: &i64| *from == offset || info.resets().is_last(*from);
         let futile = from.filter(is_futile);
         if from != Some(offset) {
             self.reset(info, offset, epoch);
@@ -150,7 +150,7 @@ impl Fetcher {
 
     fn reset(&self, info: &Arc<PartitionTopicInfo>, offset: i64, epoch: u64) {
         let from = info.fetched();
-        if !info.reset(offset, epoch) {
+        if !info.resets().apply(offset, epoch) {
             return;
         }
         self.context.stats().offset_resets.increment();

@@ -117,7 +117,7 @@ impl EndTracker<'_> {
         } else if is_complete && end.empty_at.replace(offset) == Some(offset) {
             match end.readable {
                 Some(readable) if readable >= limit => {
-                    self.info.reposition(&mut fetching, limit, epoch)
+                    self.info.resets().reposition(&mut fetching, limit, epoch)
                 }
                 _ => end.is_final = true,
             }

@@ -75,7 +75,7 @@ fn a_reset_after_queued_chunks_keeps_the_consumed_offset() {
     // Kafka 0.8.2.2: the consumed offset moved at once, so queued messages were lost or repeated.
     let info = info(Some(5));
     assert!(info.enqueue(chunk(&info, 5, 0), 9));
-    assert!(info.reset(0, 0));
+    assert!(info.resets().apply(0, 0));
     assert_eq!((info.fetched(), info.consumed()), (Some(0), Some(5)));
     assert!(matches!(
         info.queue.take(None),
@@ -149,7 +149,7 @@ fn a_first_position_counts_as_consumed() {
         info.fetch_position(),
         FetchPosition::Unresolved { epoch: 0 }
     );
-    assert!(info.reset(42, 0));
+    assert!(info.resets().apply(42, 0));
     assert_eq!(info.consumed(), Some(42));
     assert_eq!(
         info.fetch_position(),
@@ -218,7 +218,7 @@ fn a_bad_message_stops_fetching_until_it_is_skipped() {
         None,
         "messages before it may be queued"
     );
-    info.set_reported(&Event::NoBrokers, Instant::now());
+    info.reports().set_sent(&Event::NoBrokers, Instant::now());
     assert_eq!(info.stats().stopped_at, Some(5));
     assert_eq!(
         info.consumed(),
@@ -243,7 +243,7 @@ fn nothing_of_a_revoked_partition_is_taken_or_delivered() {
     info.revoke();
     assert!(!info.enqueue(chunk(&info, 5, 0), 9));
     assert!(!info.is_current(0));
-    assert!(!info.reset(1, 0));
+    assert!(!info.resets().apply(1, 0));
     assert_eq!(info.fetch_position(), FetchPosition::Revoked);
 }
 
@@ -298,7 +298,7 @@ fn a_paused_partition_is_neither_fetched_nor_delivered() {
 fn without_an_offset_a_partition_waits_for_a_seek() {
     for (start, expected) in [(None, None), (Some(5), Some(5))] {
         let info = info(start);
-        assert!(info.enqueue_no_offset(0, Some(10..20)));
+        assert!(info.resets().enqueue_no_offset(0, Some(10..20)));
         assert_eq!(info.fetch_position(), FetchPosition::Waiting);
         assert_eq!(info.stats().stopped_at, expected);
         assert_eq!(
@@ -331,7 +331,7 @@ fn a_skipped_message_does_not_take_back_a_commit() {
     info.mark_consumed(6, 0);
     info.commits().allow(9).unwrap();
     assert!(info.bad_messages().stop_at(StoppedAt::before(10), 10, 0));
-    info.set_reported(&Event::NoBrokers, Instant::now());
+    info.reports().set_sent(&Event::NoBrokers, Instant::now());
     assert!(info.bad_messages().skip().is_some());
     assert_eq!(info.commits().next_offset(), Some(9));
 }
@@ -343,7 +343,7 @@ fn a_seek_is_not_undone_by_a_skip_at_the_same_time() {
         let info = info(Some(5));
         let at = StoppedAt::before(5);
         assert!(info.bad_messages().stop_at(at, 5, 0));
-        info.set_reported(&Event::NoBrokers, Instant::now());
+        info.reports().set_sent(&Event::NoBrokers, Instant::now());
         let together = Barrier::new(2);
         thread::scope(|scope| {
             scope.spawn(|| {

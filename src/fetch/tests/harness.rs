@@ -170,7 +170,7 @@ impl FetchHarness {
     /// Skips a bad message like a stream with `on.bad.message=skip`.
     pub(super) fn skip(&self, partition: usize) {
         let info = &self.infos[partition];
-        info.set_reported(&Event::NoBrokers, Instant::now());
+        info.reports().set_sent(&Event::NoBrokers, Instant::now());
         assert!(info.bad_messages().skip().is_some());
     }
 

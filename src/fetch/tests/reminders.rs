@@ -18,7 +18,7 @@ fn reports_are_repeated_after_a_minute() {
     };
     let a_minute_ago = Instant::now() - REPORT_INTERVAL;
     assert!(stopped.bad_messages().stop_at(StoppedAt::before(7), 7, 0));
-    stopped.set_reported(&bad, a_minute_ago);
+    stopped.reports().set_sent(&bad, a_minute_ago);
     unacknowledged.acks().add((5, 0), 0, a_minute_ago);
     unread.queue().set_dropped(a_minute_ago);
     let mut reports = Vec::new();
@@ -50,11 +50,12 @@ fn reports_end_when_the_application_continues() {
     };
     let sent = Instant::now();
     let reports = |seconds| {
-        info.due_reports(sent + Duration::from_secs(seconds))
+        info.reports()
+            .due(sent + Duration::from_secs(seconds))
             .count()
     };
     assert!(info.bad_messages().stop_at(StoppedAt::before(7), 7, 0));
-    info.set_reported(&event, sent);
+    info.reports().set_sent(&event, sent);
     assert_eq!([59, 60, 61, 120].map(reports), [0, 1, 0, 1]);
     assert!(info.bad_messages().skip().is_some());
     assert_eq!(reports(1000), 0);

@@ -92,7 +92,7 @@ impl MessageStream {
             offset,
             reason: error.to_string(),
         };
-        info.set_reported(&event, Instant::now());
+        info.reports().set_sent(&event, Instant::now());
         self.context.events.send(event);
         if self.context.config.on_bad_message() == OnBadMessage::Skip {
             info.bad_messages().skip();

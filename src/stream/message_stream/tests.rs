@@ -236,7 +236,7 @@ fn a_reset_moves_the_consumed_offset_when_the_stream_reaches_it() {
         let mut harness = StreamHarness::new(10);
         harness.fetch(plain(10..12), 12);
         harness.fetch(plain(12..14), 14);
-        assert!(harness.info.reset(reset, 0));
+        assert!(harness.info.resets().apply(reset, 0));
         harness.fetch(plain(rest.clone()), rest[1] + 1);
         assert_eq!(harness.next(), Some(Ok(10)));
         assert_eq!(harness.info.consumed(), Some(10));
@@ -249,7 +249,7 @@ fn a_reset_moves_the_consumed_offset_when_the_stream_reaches_it() {
 fn a_reset_within_a_batch_does_not_count_before_the_batch_does() {
     let mut harness = StreamHarness::new(10);
     harness.fetch(plain(10..12), 12);
-    assert!(harness.info.reset(100, 0));
+    assert!(harness.info.resets().apply(100, 0));
     let batch = harness.stream.next_batch(up_to(10)).unwrap().unwrap();
     assert_eq!(batch.len(), 2);
     assert_eq!(harness.info.consumed(), Some(10));
@@ -262,7 +262,7 @@ fn a_batch_continues_after_a_reset_backwards() {
     // The messages after the reset are before the consumed offset, but must be delivered.
     let mut harness = StreamHarness::new(10);
     harness.fetch(plain(10..12), 12);
-    assert!(harness.info.reset(0, 0));
+    assert!(harness.info.resets().apply(0, 0));
     harness.fetch(plain(0..3), 3);
     let batch = harness.stream.next_batch(up_to(10));
     let batch = batch.unwrap().unwrap();
@@ -295,7 +295,7 @@ fn a_marker_does_not_consume_dropped_messages() {
     bounded.fetch(plain(0..4), 4);
     let reset = StreamHarness::new(0);
     reset.fetch(plain(0..4), 4);
-    assert!(reset.info.reset(100, 0));
+    assert!(reset.info.resets().apply(100, 0));
     for mut harness in [bounded, reset] {
         assert_eq!(harness.next(), Some(Ok(0)));
         harness.info.revoke();
@@ -446,7 +446,7 @@ fn a_bad_message_cannot_be_skipped_before_the_stream_reports_it() {
 fn the_position_follows_a_reset() {
     let mut harness = StreamHarness::new(10);
     harness.fetch(plain(10..12), 12);
-    assert!(harness.info.reset(100, 0));
+    assert!(harness.info.resets().apply(100, 0));
     assert_eq!(harness.drain(), [10, 11]);
     let stats = harness.info.stats();
     assert_eq!((stats.position, stats.consumed), (Some(100), Some(100)));
@@ -665,7 +665,7 @@ fn reports_a_missing_offset_once_unless_sought_before() {
     let mut harness = StreamHarness::new(0);
     harness.fetch(plain(0..2), 2);
     let epoch = harness.position().epoch;
-    assert!(harness.info.enqueue_no_offset(epoch, Some(5..9)));
+    assert!(harness.info.resets().enqueue_no_offset(epoch, Some(5..9)));
     assert_eq!(harness.next(), Some(Ok(0)));
     assert_eq!(harness.next(), Some(Ok(1)));
     let error = StreamError::NoOffset {
@@ -680,7 +680,7 @@ fn reports_a_missing_offset_once_unless_sought_before() {
     assert_eq!(harness.drain(), [5]);
 
     let epoch = harness.position().epoch;
-    assert!(harness.info.enqueue_no_offset(epoch, None));
+    assert!(harness.info.resets().enqueue_no_offset(epoch, None));
     assert!(harness.info.seek(7));
     assert_eq!(
         harness.next(),
@@ -974,7 +974,7 @@ fn limits_of_a_batch_do_not_count_earlier_messages() {
     // A reset within a batch moves the position only when the batch counts as consumed.
     let mut harness = StreamHarness::with(0, &[("consumer.timeout.ms", "1")]);
     harness.fetch(plain(0..3), 3);
-    assert!(harness.info.reset(20, 0));
+    assert!(harness.info.resets().apply(20, 0));
     harness.fetch(plain(20..22), 22);
     let batch = harness.stream.next_batch(up_to(4)).unwrap().unwrap();
     let offsets: Vec<i64> = batch.iter().map(Message::offset).collect();

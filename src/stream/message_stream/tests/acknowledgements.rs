@@ -159,7 +159,7 @@ fn an_overdue_message_is_reported_every_minute() {
     let messages = messages(&mut harness, 2);
     let begin = Instant::now();
     let after = |seconds| begin + Duration::from_secs(seconds);
-    let reported = |seconds| match harness.info.due_reports(after(seconds)).next() {
+    let reported = |seconds| match harness.info.reports().due(after(seconds)).next() {
         Some(Event::AckOverdue { offset, .. }) => Some(offset),
         _ => None,
     };
