@@ -1,6 +1,7 @@
 //! Builds, reads and damages message sets of format 0.
 
 mod fast_paths;
+mod harness;
 mod later_formats;
 
 use bytes::Bytes;
@@ -13,85 +14,7 @@ use crate::protocol::message_set::{
     MessageFormat, MessageSet, MessageSetBuilder, Outline, SetEnd,
 };
 
-const CODECS: [Codec; 3] = [Codec::Gzip, Codec::Snappy, Codec::Lz4];
-
-/// Uncompressed messages `0`, `1`, ... at the given offsets.
-fn plain(offsets: std::ops::Range<i64>) -> MessageSet {
-    let mut builder = MessageSetBuilder::new();
-    for offset in offsets {
-        let value = offset.to_string();
-        builder
-            .message(offset, None, Some(value.as_bytes()))
-            .unwrap();
-    }
-    builder.build().unwrap()
-}
-
-/// The entries of `set` in a wrapper.
-fn wrapped(codec: Codec, set: &MessageSet) -> MessageSet {
-    let mut builder = MessageSetBuilder::compressed(codec);
-    builder.entries(set);
-    builder.build().unwrap()
-}
-
-/// Concatenates sets.
-fn joined(sets: &[&MessageSet]) -> MessageSet {
-    let bytes: Vec<&[u8]> = sets.iter().map(|set| set.as_bytes()).collect();
-    MessageSet::from(bytes.concat())
-}
-
-/// Flips a bit of the byte at `position`.
-fn damaged(set: &MessageSet, position: usize) -> MessageSet {
-    let mut bytes = set.as_bytes().to_vec();
-    bytes[position] ^= 1;
-    MessageSet::from(bytes)
-}
-
-/// A wrapper with any content.
-fn wrapper_of(codec: Codec, offset: i64, inner: &[u8]) -> MessageSet {
-    let payload = codec.compress(MessageFormat::V0, inner).unwrap();
-    let mut builder = MessageSetBuilder::new();
-    builder.message(offset, None, Some(&payload)).unwrap();
-    let mut bytes = builder.build().unwrap().as_bytes().to_vec();
-    bytes[17] = codec.attributes();
-    with_checksum(bytes)
-}
-
-/// Corrects the checksum of a single entry.
-fn with_checksum(mut entry: Vec<u8>) -> MessageSet {
-    let checksum = crc32fast::hash(&entry[16..]);
-    entry[12..16].copy_from_slice(&checksum.to_be_bytes());
-    MessageSet::from(entry)
-}
-
-fn offsets(set: &MessageSet) -> Vec<i64> {
-    set.messages()
-        .map(|message| message.unwrap().offset)
-        .collect()
-}
-
-fn outcomes(set: &MessageSet) -> Vec<Result<i64, (i64, Option<i64>)>> {
-    let outcome = |message: Result<MessageAndOffset, CorruptMessage>| match message {
-        Ok(message) => Ok(message.offset),
-        Err(corrupt) => Err((corrupt.offset(), corrupt.resume_at())),
-    };
-    set.messages().map(outcome).collect()
-}
-
-fn first_error(set: &MessageSet) -> CorruptMessage {
-    set.messages().find_map(Result::err).unwrap()
-}
-
-/// The last offset and the error of a set fetched at offset 3 with high watermark 5.
-fn fetched_at_3(set: &[u8]) -> (Option<i64>, Option<CorruptReason>) {
-    let outline = Arrival::new(3, Some(5), set.len()).finish(set).0;
-    let reason = match outline.end {
-        SetEnd::Corrupt(reason) => Some(reason),
-        SetEnd::Whole => None,
-        other => panic!("{other:?}"),
-    };
-    (outline.last_offset, reason)
-}
+use harness::*;
 
 #[test]
 fn outline_ends_before_entry_with_damaged_offset() {

@@ -13,47 +13,6 @@ use kafka_zk_consumer::{
 use crate::members::*;
 use crate::support::*;
 
-fn round_robin(
-    cluster: &EmbeddedCluster,
-    group: &str,
-    member: &str,
-    version: RoundRobinVersion,
-) -> ConsumerConfigBuilder {
-    quick_config(cluster, group)
-        .consumer_id(member)
-        .partition_assignment_strategy(PartitionAssignmentStrategy::RoundRobin)
-        .round_robin_version(version)
-}
-
-/// Owning thread by `<topic>/<partition>`.
-fn all_owners(cluster: &EmbeddedCluster, group: &str) -> BTreeMap<String, String> {
-    let shell = cluster.shell();
-    let topics = shell.children(&format!("/consumers/{group}/owners"));
-    let topics = topics.unwrap_or_default().into_iter();
-    let nodes = topics.flat_map(|topic| {
-        let owners = owners(&shell, group, &topic).into_iter();
-        owners.map(move |(partition, thread)| (format!("{topic}/{partition}"), thread))
-    });
-    nodes.collect()
-}
-
-#[track_caller]
-fn wait_for_assignment(cluster: &EmbeddedCluster, group: &str, expected: &[(&str, &str)]) {
-    let expected: BTreeMap<String, String> = expected
-        .iter()
-        .map(|(partition, thread)| ((*partition).to_owned(), format!("{group}_{thread}")))
-        .collect();
-    let begun = Instant::now();
-    while all_owners(cluster, group) != expected {
-        let now = all_owners(cluster, group);
-        assert!(
-            begun.elapsed() < Duration::from_secs(60),
-            "{now:?}, expected {expected:?}"
-        );
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 #[test]
 fn round_robin_uses_the_order_of_the_configured_version() {
     // Kafka 1.0 changed the order of round robin.
@@ -170,4 +129,45 @@ fn different_subscriptions_fail_only_the_new_member() {
     produce_numbers(&cluster, "orders", 2, 20..30);
     reading.until_numbers(2, 30);
     reading.assert_once_in_order(2, 30);
+}
+
+fn round_robin(
+    cluster: &EmbeddedCluster,
+    group: &str,
+    member: &str,
+    version: RoundRobinVersion,
+) -> ConsumerConfigBuilder {
+    quick_config(cluster, group)
+        .consumer_id(member)
+        .partition_assignment_strategy(PartitionAssignmentStrategy::RoundRobin)
+        .round_robin_version(version)
+}
+
+/// Owning thread by `<topic>/<partition>`.
+fn all_owners(cluster: &EmbeddedCluster, group: &str) -> BTreeMap<String, String> {
+    let shell = cluster.shell();
+    let topics = shell.children(&format!("/consumers/{group}/owners"));
+    let topics = topics.unwrap_or_default().into_iter();
+    let nodes = topics.flat_map(|topic| {
+        let owners = owners(&shell, group, &topic).into_iter();
+        owners.map(move |(partition, thread)| (format!("{topic}/{partition}"), thread))
+    });
+    nodes.collect()
+}
+
+#[track_caller]
+fn wait_for_assignment(cluster: &EmbeddedCluster, group: &str, expected: &[(&str, &str)]) {
+    let expected: BTreeMap<String, String> = expected
+        .iter()
+        .map(|(partition, thread)| ((*partition).to_owned(), format!("{group}_{thread}")))
+        .collect();
+    let begun = Instant::now();
+    while all_owners(cluster, group) != expected {
+        let now = all_owners(cluster, group);
+        assert!(
+            begun.elapsed() < Duration::from_secs(60),
+            "{now:?}, expected {expected:?}"
+        );
+        std::thread::sleep(Duration::from_millis(5));
+    }
 }

@@ -15,40 +15,6 @@ use crate::support::*;
 /// Long enough to notice an unwanted rebalance.
 const QUIET: Duration = Duration::from_millis(700);
 
-fn by_whitelist(connector: &ConsumerConnector, regex: &str, streams: usize) -> Vec<MessageStream> {
-    let filter = TopicFilter::whitelist(regex).unwrap();
-    connector
-        .create_message_streams_by_filter(&filter, streams)
-        .unwrap()
-}
-
-/// Topics with partitions owned by this member.
-fn owned_topics(connector: &ConsumerConnector) -> Vec<String> {
-    let owned = connector.owned_partitions();
-    let topics: BTreeSet<&str> = owned.iter().map(|partition| partition.topic()).collect();
-    topics.into_iter().map(str::to_owned).collect()
-}
-
-/// `<partition> <thread>` for each owner node of a topic.
-fn owner_lines(cluster: &EmbeddedCluster, topic: &str) -> Vec<String> {
-    let owners = owners(&cluster.shell(), "g", topic).into_iter();
-    owners
-        .map(|(of, thread)| format!("{of} {thread}"))
-        .collect()
-}
-
-fn is_start(event: &Event) -> bool {
-    matches!(event, Event::RebalanceStarted { .. })
-}
-
-/// Checks that no rebalance starts.
-#[track_caller]
-fn assert_quiet(events: &Events) {
-    while let Some(event) = events.next_timeout(QUIET) {
-        assert!(!is_start(&event), "{event}");
-    }
-}
-
 #[test]
 fn streams_of_a_filter_get_partitions_by_thread_number() {
     // KAFKA-550: the streams of a filter were linked to the wrong topics.
@@ -348,5 +314,39 @@ fn consumes_and_releases_a_thousand_topics() {
         if matches!(event, Event::RebalanceFinished { .. }) {
             println!("{event}");
         }
+    }
+}
+
+fn by_whitelist(connector: &ConsumerConnector, regex: &str, streams: usize) -> Vec<MessageStream> {
+    let filter = TopicFilter::whitelist(regex).unwrap();
+    connector
+        .create_message_streams_by_filter(&filter, streams)
+        .unwrap()
+}
+
+/// Topics with partitions owned by this member.
+fn owned_topics(connector: &ConsumerConnector) -> Vec<String> {
+    let owned = connector.owned_partitions();
+    let topics: BTreeSet<&str> = owned.iter().map(|partition| partition.topic()).collect();
+    topics.into_iter().map(str::to_owned).collect()
+}
+
+/// `<partition> <thread>` for each owner node of a topic.
+fn owner_lines(cluster: &EmbeddedCluster, topic: &str) -> Vec<String> {
+    let owners = owners(&cluster.shell(), "g", topic).into_iter();
+    owners
+        .map(|(of, thread)| format!("{of} {thread}"))
+        .collect()
+}
+
+fn is_start(event: &Event) -> bool {
+    matches!(event, Event::RebalanceStarted { .. })
+}
+
+/// Checks that no rebalance starts.
+#[track_caller]
+fn assert_quiet(events: &Events) {
+    while let Some(event) = events.next_timeout(QUIET) {
+        assert!(!is_start(&event), "{event}");
     }
 }

@@ -28,34 +28,6 @@ rmr /a/n-0000000000
 quit
 ";
 
-/// Runs the script in `zkCli.sh`. Returns the printed results and errors.
-fn play(connect_string: &str) -> (Vec<String>, Vec<String>) {
-    let folder = tempfile::tempdir().unwrap();
-    let input = folder.path().join("input");
-    fs::write(&input, SCRIPT).unwrap();
-    let main_class = "org.apache.zookeeper.ZooKeeperMain";
-    let printed = JavaCommand::new("zkCli", &KafkaVersion::V0_8_2_2.class_path(), main_class)
-        .arguments(["-server", connect_string])
-        .input(&input)
-        .run(folder.path(), LIMIT);
-    let complained = fs::read_to_string(folder.path().join("zkCli.log")).unwrap();
-    (comparable(&printed), comparable(&complained))
-}
-
-fn comparable(text: &str) -> Vec<String> {
-    // Drop times, sessions and ports, which vary.
-    let varies = |line: &&str| {
-        ["ctime", "mtime", "ephemeralOwner", "Connecting to", "20"]
-            .iter()
-            .any(|start| line.starts_with(start))
-    };
-    let lines = text.lines().filter(|line| !varies(line));
-    let mut lines: Vec<String> = lines.map(str::to_owned).collect();
-    // Another thread prints the events, each line after an empty one.
-    lines.sort_by_key(|line| (line.is_empty(), line.to_lowercase().starts_with("watche")));
-    lines
-}
-
 #[test]
 fn zookeeper_client_gets_the_same_responses() {
     let embedded = EmbeddedZooKeeper::start(EmbeddedZooKeeperOptions::default()).unwrap();
@@ -133,4 +105,32 @@ fn real_brokers_and_consumer_work_after_session_expiry() {
     });
     consumer.stop();
     assert_eq!(owner(), None);
+}
+
+/// Runs the script in `zkCli.sh`. Returns the printed results and errors.
+fn play(connect_string: &str) -> (Vec<String>, Vec<String>) {
+    let folder = tempfile::tempdir().unwrap();
+    let input = folder.path().join("input");
+    fs::write(&input, SCRIPT).unwrap();
+    let main_class = "org.apache.zookeeper.ZooKeeperMain";
+    let printed = JavaCommand::new("zkCli", &KafkaVersion::V0_8_2_2.class_path(), main_class)
+        .arguments(["-server", connect_string])
+        .input(&input)
+        .run(folder.path(), LIMIT);
+    let complained = fs::read_to_string(folder.path().join("zkCli.log")).unwrap();
+    (comparable(&printed), comparable(&complained))
+}
+
+fn comparable(text: &str) -> Vec<String> {
+    // Drop times, sessions and ports, which vary.
+    let varies = |line: &&str| {
+        ["ctime", "mtime", "ephemeralOwner", "Connecting to", "20"]
+            .iter()
+            .any(|start| line.starts_with(start))
+    };
+    let lines = text.lines().filter(|line| !varies(line));
+    let mut lines: Vec<String> = lines.map(str::to_owned).collect();
+    // Another thread prints the events, each line after an empty one.
+    lines.sort_by_key(|line| (line.is_empty(), line.to_lowercase().starts_with("watche")));
+    lines
 }

@@ -10,107 +10,6 @@ use crate::protocol::{
     TimestampType, request_frame,
 };
 
-const HEADER: (&str, Option<&[u8]>) = ("trace", Some(b"7"));
-
-fn start(version: BrokerVersion) -> EmbeddedCluster {
-    let builder = EmbeddedCluster::builder().version(version);
-    builder.topic("orders", 3, 1).start().unwrap()
-}
-
-fn orders(partition: i32) -> TopicPartition {
-    TopicPartition::new("orders", partition)
-}
-
-impl Client {
-    fn send_request<Q: Request>(&mut self, request: &Q, version: i16) {
-        let frame = request_frame(request, version, 7, Some("test"), Vec::new()).unwrap();
-        self.send_bytes(&frame);
-    }
-
-    /// Returns the next response, or `None` if the broker closes the connection.
-    fn receive_response<Q: Request>(&mut self, version: i16) -> Option<Q::Response> {
-        let response = self.receive()?;
-        Some(Q::Response::decode(version, &mut Reader::new(&response[4..])).unwrap())
-    }
-
-    fn call<Q: Request>(&mut self, request: &Q, version: i16) -> Q::Response {
-        self.send_request(request, version);
-        self.receive_response::<Q>(version).expect("a response")
-    }
-
-    fn produce(&mut self, partition: i32, set: &MessageSet, version: i16) -> ProducedPartition {
-        self.produce_with(RequiredAcks::All, partition, set, version)
-    }
-
-    fn produce_with(
-        &mut self,
-        acks: RequiredAcks,
-        partition: i32,
-        set: &MessageSet,
-        version: i16,
-    ) -> ProducedPartition {
-        let request = ProduceRequest {
-            acks,
-            timeout: Duration::from_millis(if acks == RequiredAcks::All { 5_000 } else { 1 }),
-            partitions: vec![ProducePartition {
-                topic_partition: orders(partition),
-                message_set: set.clone(),
-            }],
-            ..ProduceRequest::default()
-        };
-        self.call(&request, version).partitions.remove(0)
-    }
-
-    /// Fetches messages of partition 0 from `offset` on.
-    fn fetch(&mut self, offset: i64, version: i16) -> MessageSet {
-        let request = FetchRequest::default().fetch(orders(0), offset, 1 << 20);
-        let fetched = self.call(&request, version).partitions.remove(0);
-        assert_eq!(fetched.header.error, None);
-        fetched.message_set
-    }
-
-    fn offset_at(&mut self, time: OffsetTime) -> PartitionOffsets {
-        let request = ListOffsetsRequest::default().list(orders(0), time);
-        self.call(&request, 1).partitions.remove(0)
-    }
-}
-
-/// Returns a set as producers send it, with timestamps of 1 s, 2 s and so on.
-fn new_set(format: MessageFormat, codec: Option<Codec>, values: &[&str]) -> MessageSet {
-    let builder = match codec {
-        Some(codec) => MessageSetBuilder::compressed(codec),
-        None => MessageSetBuilder::new(),
-    };
-    let mut builder = builder.in_format(format);
-    for (offset, value) in (0..).zip(values) {
-        let message = NewMessage {
-            value: Some(value.as_bytes()),
-            timestamp: Some(1_000 * (offset + 1)),
-            headers: &[HEADER],
-            ..NewMessage::default()
-        };
-        builder.add(offset, &message).unwrap();
-    }
-    builder.build().unwrap()
-}
-
-/// Returns offset, value, timestamp and number of headers of each message.
-fn decoded(set: &MessageSet) -> Vec<(i64, String, Option<i64>, usize)> {
-    let messages = set.messages().map(|message| message.unwrap());
-    messages
-        .map(|message| {
-            let value = String::from_utf8(message.value.clone().unwrap().to_vec()).unwrap();
-            let time = message.timestamp.map(|timestamp| timestamp.millis);
-            (message.offset, value, time, message.headers().count())
-        })
-        .collect()
-}
-
-fn magics(set: &MessageSet) -> Vec<u8> {
-    let entries = OuterEntries::new(set.as_bytes());
-    entries.map(|entry| entry.magic()).collect()
-}
-
 /// The response to an unsupported version is an error in version 0.
 #[test]
 fn api_versions_responses_list_the_supported_requests() {
@@ -697,4 +596,105 @@ fn only_0_8_2_accepts_any_number_of_acks() {
         let log_end = partition(&cluster, "orders", 0).log_end;
         assert_eq!(log_end > 0, version == BrokerVersion::V0_8_2, "{version}");
     }
+}
+
+const HEADER: (&str, Option<&[u8]>) = ("trace", Some(b"7"));
+
+fn start(version: BrokerVersion) -> EmbeddedCluster {
+    let builder = EmbeddedCluster::builder().version(version);
+    builder.topic("orders", 3, 1).start().unwrap()
+}
+
+fn orders(partition: i32) -> TopicPartition {
+    TopicPartition::new("orders", partition)
+}
+
+impl Client {
+    fn send_request<Q: Request>(&mut self, request: &Q, version: i16) {
+        let frame = request_frame(request, version, 7, Some("test"), Vec::new()).unwrap();
+        self.send_bytes(&frame);
+    }
+
+    /// Returns the next response, or `None` if the broker closes the connection.
+    fn receive_response<Q: Request>(&mut self, version: i16) -> Option<Q::Response> {
+        let response = self.receive()?;
+        Some(Q::Response::decode(version, &mut Reader::new(&response[4..])).unwrap())
+    }
+
+    fn call<Q: Request>(&mut self, request: &Q, version: i16) -> Q::Response {
+        self.send_request(request, version);
+        self.receive_response::<Q>(version).expect("a response")
+    }
+
+    fn produce(&mut self, partition: i32, set: &MessageSet, version: i16) -> ProducedPartition {
+        self.produce_with(RequiredAcks::All, partition, set, version)
+    }
+
+    fn produce_with(
+        &mut self,
+        acks: RequiredAcks,
+        partition: i32,
+        set: &MessageSet,
+        version: i16,
+    ) -> ProducedPartition {
+        let request = ProduceRequest {
+            acks,
+            timeout: Duration::from_millis(if acks == RequiredAcks::All { 5_000 } else { 1 }),
+            partitions: vec![ProducePartition {
+                topic_partition: orders(partition),
+                message_set: set.clone(),
+            }],
+            ..ProduceRequest::default()
+        };
+        self.call(&request, version).partitions.remove(0)
+    }
+
+    /// Fetches messages of partition 0 from `offset` on.
+    fn fetch(&mut self, offset: i64, version: i16) -> MessageSet {
+        let request = FetchRequest::default().fetch(orders(0), offset, 1 << 20);
+        let fetched = self.call(&request, version).partitions.remove(0);
+        assert_eq!(fetched.header.error, None);
+        fetched.message_set
+    }
+
+    fn offset_at(&mut self, time: OffsetTime) -> PartitionOffsets {
+        let request = ListOffsetsRequest::default().list(orders(0), time);
+        self.call(&request, 1).partitions.remove(0)
+    }
+}
+
+/// Returns a set as producers send it, with timestamps of 1 s, 2 s and so on.
+fn new_set(format: MessageFormat, codec: Option<Codec>, values: &[&str]) -> MessageSet {
+    let builder = match codec {
+        Some(codec) => MessageSetBuilder::compressed(codec),
+        None => MessageSetBuilder::new(),
+    };
+    let mut builder = builder.in_format(format);
+    for (offset, value) in (0..).zip(values) {
+        let message = NewMessage {
+            value: Some(value.as_bytes()),
+            timestamp: Some(1_000 * (offset + 1)),
+            headers: &[HEADER],
+            ..NewMessage::default()
+        };
+        builder.add(offset, &message).unwrap();
+    }
+    builder.build().unwrap()
+}
+
+/// Returns offset, value, timestamp and number of headers of each message.
+fn decoded(set: &MessageSet) -> Vec<(i64, String, Option<i64>, usize)> {
+    let messages = set.messages().map(|message| message.unwrap());
+    messages
+        .map(|message| {
+            let value = String::from_utf8(message.value.clone().unwrap().to_vec()).unwrap();
+            let time = message.timestamp.map(|timestamp| timestamp.millis);
+            (message.offset, value, time, message.headers().count())
+        })
+        .collect()
+}
+
+fn magics(set: &MessageSet) -> Vec<u8> {
+    let entries = OuterEntries::new(set.as_bytes());
+    entries.map(|entry| entry.magic()).collect()
 }

@@ -8,153 +8,6 @@ use super::*;
 use crate::protocol::AbortedTransaction;
 use crate::protocol::message_set::{NewMessage, Timestamp, TimestampType, varint};
 
-type Fields = Vec<(String, Option<Vec<u8>>)>;
-
-/// A message with all fields of all formats.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Full {
-    offset: i64,
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
-    timestamp: Option<i64>,
-    headers: Fields,
-}
-
-impl Full {
-    fn numbered(offset: i64) -> Self {
-        Self {
-            offset,
-            key: (offset % 3 > 0).then(|| vec![b'k'; 3]),
-            value: Some(offset.to_string().into_bytes()),
-            timestamp: Some(1_500_000_000_000 - offset * 3),
-            headers: (0..offset % 3)
-                .map(|n| (format!("h{n}"), (n > 0).then(|| vec![7; 5])))
-                .collect(),
-        }
-    }
-
-    /// Removes the fields that `format` lacks.
-    fn within(mut self, format: MessageFormat) -> Self {
-        if format < MessageFormat::V2 {
-            self.headers.clear();
-        }
-        self.timestamp = self.timestamp.filter(|_| format > MessageFormat::V0);
-        self
-    }
-}
-
-impl From<MessageAndOffset> for Full {
-    fn from(message: MessageAndOffset) -> Self {
-        Self {
-            offset: message.offset,
-            key: message.key.as_ref().map(|bytes| bytes.to_vec()),
-            value: message.value.as_ref().map(|bytes| bytes.to_vec()),
-            timestamp: message.timestamp.map(|timestamp| timestamp.millis),
-            headers: message
-                .headers()
-                .map(|header| (header.name.into_owned(), header.value.map(<[u8]>::to_vec)))
-                .collect(),
-        }
-    }
-}
-
-fn builder(format: MessageFormat, codec: Option<Codec>) -> MessageSetBuilder {
-    let builder = codec.map_or_else(MessageSetBuilder::new, MessageSetBuilder::compressed);
-    builder.in_format(format)
-}
-
-fn built(mut builder: MessageSetBuilder, messages: &[Full]) -> MessageSet {
-    for message in messages {
-        let headers: Vec<(&str, Option<&[u8]>)> = message
-            .headers
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_deref()))
-            .collect();
-        let new = NewMessage {
-            key: message.key.as_deref(),
-            value: message.value.as_deref(),
-            timestamp: message.timestamp,
-            headers: &headers,
-        };
-        builder.add(message.offset, &new).unwrap();
-    }
-    builder.build().unwrap()
-}
-
-/// Messages in a format, optionally compressed.
-fn set(format: MessageFormat, codec: Option<Codec>, offsets: std::ops::Range<i64>) -> MessageSet {
-    let messages: Vec<Full> = offsets.map(Full::numbered).collect();
-    built(builder(format, codec), &messages)
-}
-
-fn read(set: &MessageSet) -> Vec<Full> {
-    set.messages()
-        .map(|message| message.unwrap().into())
-        .collect()
-}
-
-/// The codecs of a format in this build, and `None`.
-fn codecs_of(format: MessageFormat) -> Vec<Option<Codec>> {
-    let mut codecs = vec![None];
-    codecs.extend(CODECS.map(Some));
-    if format == MessageFormat::V2 && cfg!(feature = "zstd") {
-        codecs.push(Some(Codec::Zstd));
-    }
-    codecs
-}
-
-pub(super) const ALL: [MessageFormat; 3] =
-    [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2];
-
-fn each(mut check: impl FnMut(MessageFormat, Option<Codec>)) {
-    for format in ALL {
-        for codec in codecs_of(format) {
-            check(format, codec);
-        }
-    }
-}
-
-/// Corrects the checksum of a batch.
-pub(super) fn with_batch_checksum(mut batch: Vec<u8>) -> MessageSet {
-    let checksum = crc32c::crc32c(&batch[21..]);
-    batch[17..21].copy_from_slice(&checksum.to_be_bytes());
-    MessageSet::from(batch)
-}
-
-/// An uncompressed batch from offset 10 to 19 that claims `count` records.
-fn batch_of(count: i32, records: &[u8]) -> MessageSet {
-    let mut batch = set(MessageFormat::V2, None, 10..20).as_bytes()[..61].to_vec();
-    batch[57..61].copy_from_slice(&count.to_be_bytes());
-    batch.extend_from_slice(records);
-    let size = i32::try_from(batch.len() - 12).unwrap();
-    batch[8..12].copy_from_slice(&size.to_be_bytes());
-    with_batch_checksum(batch)
-}
-
-/// Encodes a record from its parts after the length.
-fn record(parts: &[&[u8]]) -> Vec<u8> {
-    let content = parts.concat();
-    let mut record = Vec::new();
-    varint::write(i64::try_from(content.len()).unwrap(), &mut record);
-    record.extend(content);
-    record
-}
-
-/// The marker at the end of a transaction.
-fn marker(offset: i64, producer_id: i64, kind: u8) -> MessageSet {
-    let mut builder = builder(MessageFormat::V2, None).transaction_of(producer_id);
-    let key = [0, 0, 0, kind];
-    builder.message(offset, Some(&key), Some(&[0; 6])).unwrap();
-    let mut batch = builder.build().unwrap().as_bytes().to_vec();
-    batch[22] |= 0x20;
-    with_batch_checksum(batch)
-}
-
-fn of_transaction(producer_id: i64, offset: i64) -> MessageSet {
-    let builder = builder(MessageFormat::V2, None).transaction_of(producer_id);
-    built(builder, &[Full::numbered(offset)])
-}
-
 #[test]
 fn formats_and_codecs_round_trip() {
     each(|format, codec| {
@@ -660,4 +513,151 @@ proptest! {
             prop_assert!(message.headers().count() < 400);
         }
     }
+}
+
+type Fields = Vec<(String, Option<Vec<u8>>)>;
+
+/// A message with all fields of all formats.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Full {
+    offset: i64,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    timestamp: Option<i64>,
+    headers: Fields,
+}
+
+impl Full {
+    fn numbered(offset: i64) -> Self {
+        Self {
+            offset,
+            key: (offset % 3 > 0).then(|| vec![b'k'; 3]),
+            value: Some(offset.to_string().into_bytes()),
+            timestamp: Some(1_500_000_000_000 - offset * 3),
+            headers: (0..offset % 3)
+                .map(|n| (format!("h{n}"), (n > 0).then(|| vec![7; 5])))
+                .collect(),
+        }
+    }
+
+    /// Removes the fields that `format` lacks.
+    fn within(mut self, format: MessageFormat) -> Self {
+        if format < MessageFormat::V2 {
+            self.headers.clear();
+        }
+        self.timestamp = self.timestamp.filter(|_| format > MessageFormat::V0);
+        self
+    }
+}
+
+impl From<MessageAndOffset> for Full {
+    fn from(message: MessageAndOffset) -> Self {
+        Self {
+            offset: message.offset,
+            key: message.key.as_ref().map(|bytes| bytes.to_vec()),
+            value: message.value.as_ref().map(|bytes| bytes.to_vec()),
+            timestamp: message.timestamp.map(|timestamp| timestamp.millis),
+            headers: message
+                .headers()
+                .map(|header| (header.name.into_owned(), header.value.map(<[u8]>::to_vec)))
+                .collect(),
+        }
+    }
+}
+
+fn builder(format: MessageFormat, codec: Option<Codec>) -> MessageSetBuilder {
+    let builder = codec.map_or_else(MessageSetBuilder::new, MessageSetBuilder::compressed);
+    builder.in_format(format)
+}
+
+fn built(mut builder: MessageSetBuilder, messages: &[Full]) -> MessageSet {
+    for message in messages {
+        let headers: Vec<(&str, Option<&[u8]>)> = message
+            .headers
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_deref()))
+            .collect();
+        let new = NewMessage {
+            key: message.key.as_deref(),
+            value: message.value.as_deref(),
+            timestamp: message.timestamp,
+            headers: &headers,
+        };
+        builder.add(message.offset, &new).unwrap();
+    }
+    builder.build().unwrap()
+}
+
+/// Messages in a format, optionally compressed.
+fn set(format: MessageFormat, codec: Option<Codec>, offsets: std::ops::Range<i64>) -> MessageSet {
+    let messages: Vec<Full> = offsets.map(Full::numbered).collect();
+    built(builder(format, codec), &messages)
+}
+
+fn read(set: &MessageSet) -> Vec<Full> {
+    set.messages()
+        .map(|message| message.unwrap().into())
+        .collect()
+}
+
+/// The codecs of a format in this build, and `None`.
+fn codecs_of(format: MessageFormat) -> Vec<Option<Codec>> {
+    let mut codecs = vec![None];
+    codecs.extend(CODECS.map(Some));
+    if format == MessageFormat::V2 && cfg!(feature = "zstd") {
+        codecs.push(Some(Codec::Zstd));
+    }
+    codecs
+}
+
+pub(super) const ALL: [MessageFormat; 3] =
+    [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2];
+
+fn each(mut check: impl FnMut(MessageFormat, Option<Codec>)) {
+    for format in ALL {
+        for codec in codecs_of(format) {
+            check(format, codec);
+        }
+    }
+}
+
+/// Corrects the checksum of a batch.
+pub(super) fn with_batch_checksum(mut batch: Vec<u8>) -> MessageSet {
+    let checksum = crc32c::crc32c(&batch[21..]);
+    batch[17..21].copy_from_slice(&checksum.to_be_bytes());
+    MessageSet::from(batch)
+}
+
+/// An uncompressed batch from offset 10 to 19 that claims `count` records.
+fn batch_of(count: i32, records: &[u8]) -> MessageSet {
+    let mut batch = set(MessageFormat::V2, None, 10..20).as_bytes()[..61].to_vec();
+    batch[57..61].copy_from_slice(&count.to_be_bytes());
+    batch.extend_from_slice(records);
+    let size = i32::try_from(batch.len() - 12).unwrap();
+    batch[8..12].copy_from_slice(&size.to_be_bytes());
+    with_batch_checksum(batch)
+}
+
+/// Encodes a record from its parts after the length.
+fn record(parts: &[&[u8]]) -> Vec<u8> {
+    let content = parts.concat();
+    let mut record = Vec::new();
+    varint::write(i64::try_from(content.len()).unwrap(), &mut record);
+    record.extend(content);
+    record
+}
+
+/// The marker at the end of a transaction.
+fn marker(offset: i64, producer_id: i64, kind: u8) -> MessageSet {
+    let mut builder = builder(MessageFormat::V2, None).transaction_of(producer_id);
+    let key = [0, 0, 0, kind];
+    builder.message(offset, Some(&key), Some(&[0; 6])).unwrap();
+    let mut batch = builder.build().unwrap().as_bytes().to_vec();
+    batch[22] |= 0x20;
+    with_batch_checksum(batch)
+}
+
+fn of_transaction(producer_id: i64, offset: i64) -> MessageSet {
+    let builder = builder(MessageFormat::V2, None).transaction_of(producer_id);
+    built(builder, &[Full::numbered(offset)])
 }
