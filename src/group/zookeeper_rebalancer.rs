@@ -158,7 +158,7 @@ impl ZooKeeperRebalancer {
             return Ok(());
         }
         if std::mem::take(&mut self.topics_changed) {
-            self.look_at_topics();
+            self.check_topics();
         }
         if self
             .pending
@@ -191,9 +191,9 @@ impl ZooKeeperRebalancer {
             recv(self.stop.receiver()) -> _ => None,
             recv(timer) -> _ => None,
         };
-        event.into_iter().for_each(|event| self.note(event));
+        event.into_iter().for_each(|event| self.handle(event));
         while let Ok(event) = self.zk_events.try_recv() {
-            self.note(event);
+            self.handle(event);
         }
     }
 
@@ -205,17 +205,17 @@ impl ZooKeeperRebalancer {
         self.zk.lease_ends()
     }
 
-    fn note(&mut self, event: ZkEvent) {
+    fn handle(&mut self, event: ZkEvent) {
         match event {
-            ZkEvent::Session(event) => self.note_session(&event),
+            ZkEvent::Session(event) => self.handle_session(&event),
             ZkEvent::NodeCreated(path)
             | ZkEvent::NodeDeleted(path)
             | ZkEvent::DataChanged(path)
-            | ZkEvent::ChildrenChanged(path) => self.note_node(&path),
+            | ZkEvent::ChildrenChanged(path) => self.handle_node(&path),
         }
     }
 
-    fn note_node(&mut self, path: &str) {
+    fn handle_node(&mut self, path: &str) {
         let is_obstacle = |pending: &PendingRebalance| pending.is_blocked_by(path);
         if path == self.member.group.members_path() {
             self.trigger("members changed");
@@ -238,7 +238,7 @@ impl ZooKeeperRebalancer {
     }
 
     /// Changes the state before it sends the event, because the application may read the state next.
-    fn note_session(&mut self, event: &SessionEvent) {
+    fn handle_session(&mut self, event: &SessionEvent) {
         match event {
             SessionEvent::Disconnected => {
                 if !self.delivery.owned().partitions.is_empty() {
@@ -276,7 +276,7 @@ impl ZooKeeperRebalancer {
     }
 
     /// Triggers a rebalance if the topics of this member may have changed. A pending one reads them anyway.
-    fn look_at_topics(&mut self) {
+    fn check_topics(&mut self) {
         if self.pending.is_none() && !matches!(self.member.is_concerned_by_topics(), Ok(false)) {
             self.trigger_after("topics came or went", self.topics_pause());
         }

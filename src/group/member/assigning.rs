@@ -117,18 +117,17 @@ impl Member {
         members: &[RegisteredMember],
         found: &mut Vec<Event>,
     ) -> Result<Assignment, Error> {
-        let topics = match self.assignor.is_by_topic() {
-            true => self.passing.clone(),
-            false => {
-                let topics = members
-                    .iter()
-                    .flat_map(|member| member.topic_count.topics());
-                let topics: BTreeSet<&str> = topics.collect();
-                topics.into_iter().map(str::to_owned).collect()
-            }
+        let topics = if self.assignor.is_by_topic() {
+            self.passing.clone()
+        } else {
+            let topics = members
+                .iter()
+                .flat_map(|member| member.topic_count.topics());
+            let topics: BTreeSet<&str> = topics.collect();
+            topics.into_iter().map(str::to_owned).collect()
         };
         let read = self.topics.watch_partitions(&topics)?;
-        self.note_created(read.created);
+        self.record_created(read.created);
         match self.topic_count.regex() {
             // With a filter, a missing topic was deleted just after the list was read.
             Some(regex) if self.passing.is_empty() => {
@@ -160,7 +159,7 @@ impl Member {
     }
 
     /// Finds topics that were deleted or created again since the last assignment.
-    fn note_created(&mut self, created: BTreeMap<String, i64>) {
+    fn record_created(&mut self, created: BTreeMap<String, i64>) {
         let before = std::mem::replace(&mut self.created, created);
         let is_renewed = |(topic, id): &(String, i64)| self.created.get(topic) != Some(id);
         let renewed = before.into_iter().filter(is_renewed);

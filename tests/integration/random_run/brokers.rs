@@ -37,17 +37,19 @@ impl Brokers {
         let is_one_in_two = self.random.is_one_in(2);
         if self.dead.remove(&broker) {
             self.world.note(format!("broker {broker} starts"));
-            match is_one_in_two || !self.world.has_zookeeper {
-                true => cluster.restart(broker).unwrap(),
-                false => cluster.restart_on_new_port(broker).unwrap(),
+            if is_one_in_two || !self.world.has_zookeeper {
+                cluster.restart(broker).unwrap();
+            } else {
+                cluster.restart_on_new_port(broker).unwrap();
             }
         } else if self.dead.len() < 2 || self.random.is_one_in(3) {
             self.dead.insert(broker);
             let how = if is_one_in_two { "is killed" } else { "stops" };
             self.world.note(format!("broker {broker} {how}"));
-            match is_one_in_two {
-                true => cluster.kill(broker).unwrap(),
-                false => cluster.stop(broker).unwrap(),
+            if is_one_in_two {
+                cluster.kill(broker).unwrap();
+            } else {
+                cluster.stop(broker).unwrap();
             }
         }
     }

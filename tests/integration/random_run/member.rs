@@ -72,7 +72,7 @@ impl RandomMember {
             is_stalled: (0..streams).map(|_| AtomicBool::new(false)).collect(),
             ..Orders::default()
         });
-        let mut readers = vec![note_events(&connector, &id, record)];
+        let mut readers = vec![record_events(&connector, &id, record)];
         let outcome = connector.create_message_streams([(TOPIC, streams)]);
         let mut streams = match outcome {
             Ok(streams) => streams,
@@ -140,7 +140,7 @@ impl RandomMember {
     }
 }
 
-fn note_events(connector: &ConsumerConnector, id: &str, record: &Arc<Record>) -> JoinHandle<()> {
+fn record_events(connector: &ConsumerConnector, id: &str, record: &Arc<Record>) -> JoinHandle<()> {
     let (events, id, record) = (connector.events(), id.to_owned(), Arc::clone(record));
     std::thread::spawn(move || events.for_each(|event| record.note(format!("{id}: {event}"))))
 }
