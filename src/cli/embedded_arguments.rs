@@ -142,7 +142,10 @@ fn kafka_version(text: &str) -> Result<BrokerVersion, String> {
     });
     found.copied().ok_or_else(|| {
         let names: Vec<String> = known.iter().map(ToString::to_string).collect();
-        format!("not one of {}, nor a release of one", names.join(", "))
+        format!(
+            "the brokers do not emulate it; choose one of {}",
+            names.join(", ")
+        )
     })
 }
 
@@ -217,7 +220,7 @@ mod tests {
         ] {
             let error = kafka_version(text).unwrap_err();
             assert!(
-                error.contains("0.8.2, 0.9.0, 0.10.2, 2.3, 4.4, nor"),
+                error.ends_with("choose one of 0.8.2, 0.9.0, 0.10.2, 2.3, 4.4"),
                 "{text}: {error}"
             );
         }
