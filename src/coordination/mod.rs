@@ -19,6 +19,7 @@
 //! - `assignment`, `range_assignor`, `round_robin_assignor`: which thread gets which partition
 //! - `consumer_id`: ids of members and their threads, and their order
 //! - `redo`: second attempts for some of many nodes
+//! - `znode_samples`: valid nodes for tests
 //!
 //! An operation takes a few round trips for any number of nodes.
 //! An unusable node of another member or a broker is reported and ignored, so it stops no other member.

@@ -75,7 +75,8 @@ fn layers_use_only_layers_below_them() {
         let below: &[&str] = match LAYERS.iter().find(|(layer, _)| *layer == source.layer) {
             Some((_, below)) => below,
             None if LEAVES.contains(&source.layer.as_str()) => &[],
-            None => continue,
+            None if ["cli", "lib", "main"].contains(&source.layer.as_str()) => continue,
+            None => panic!("add `{}` to LAYERS or LEAVES", source.layer),
         };
         for name in source.names() {
             let allowed = name == source.layer || LEAVES.contains(&name) || below.contains(&name);
@@ -91,13 +92,55 @@ fn layers_use_only_layers_below_them() {
 }
 
 #[test]
-fn leaves_use_no_layer_and_the_tool_only_exports() {
+fn paths_name_their_layer() {
+    // Grouped imports, relative paths and the exports of lib.rs would bypass the check of the layers.
+    let sources = sources();
+    let is_module = |name| sources.iter().any(|source| source.layer == name);
     let mut violations = Vec::new();
-    for source in sources() {
-        let is_tool = source.layer == "cli" || source.layer == "main";
-        for name in source.names() {
-            if is_tool && name != "cli" && LAYERS.iter().any(|(layer, _)| *layer == name) {
-                violations.push(format!("{} names {name}", source.path.display()));
+    for source in sources.iter().filter(|source| !source.is_test()) {
+        for line in source
+            .code
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.starts_with("//"))
+        {
+            let is_indirect = ["super::", "use super as", "use crate as"]
+                .iter()
+                .any(|it| line.contains(it));
+            if is_indirect || !names_after(line, "crate::").all(is_module) {
+                let path = source.path.display();
+                violations.push(format!("{path}: `{line}` must use `crate::<layer>`"));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn no_two_types_have_the_same_name() {
+    let sources = sources();
+    let mut paths = BTreeMap::new();
+    let mut violations = Vec::new();
+    // This file replaces the types of the feature `security`.
+    let is_stub = |source: &Source| source.path.ends_with("security/disabled.rs");
+    for source in sources.iter().filter(|it| !it.is_test() && !is_stub(it)) {
+        let path = source.path.display();
+        for name in source.declared(&["struct ", "enum ", "trait "]) {
+            if let Some(other) = paths.insert(name, &source.path) {
+                violations.push(format!("{name} is in {path} and {}", other.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn mod_files_describe_each_module() {
+    let mut violations = Vec::new();
+    for source in sources().iter().filter(|it| it.path.ends_with("mod.rs")) {
+        for name in source.declared(&["mod "]) {
+            if name != "tests" && !source.text.contains(&format!("`{name}`")) {
+                violations.push(format!("{} omits `{name}`", source.path.display()));
             }
         }
     }
@@ -106,7 +149,7 @@ fn leaves_use_no_layer_and_the_tool_only_exports() {
 
 #[test]
 fn only_zk_knows_the_zookeeper_client() {
-    let knows = |source: &Source| source.text.contains("zookeeper_client::");
+    let knows = |source: &Source| source.text.contains("zookeeper_client");
     let outside: Vec<String> = sources()
         .iter()
         .filter(|source| source.layer != "zk" && knows(source))
@@ -138,7 +181,7 @@ fn every_thread_has_an_owner_and_every_wait_a_limit() {
             let is_exception = exceptions
                 .iter()
                 .any(|(file, part)| source.path.ends_with(file) && word.contains(part));
-            if source.without_tests().contains(word) && !is_exception {
+            if source.code.contains(word) && !is_exception {
                 violations.push(format!("{} has {word}", source.path.display()));
             }
         }
@@ -185,12 +228,12 @@ fn sources_are_ascii_with_short_files_and_functions() {
         if let Some(line) = source.text.lines().position(|line| !line.is_ascii()) {
             violations.push(format!("{path}, line {}: not ASCII", line + 1));
         }
-        let lines = length(source.without_tests().lines());
+        let lines = length(source.code.lines());
         if !source.is_test() && lines > LONGEST_FILE {
             violations.push(format!("{path}: {lines} lines"));
         }
         if !source.is_test() {
-            let long_functions = long_functions(source.without_tests());
+            let long_functions = long_functions(&source.code);
             violations.extend(long_functions.map(|line| format!("{path}: `{line}` is too long")));
         }
         let name = source
@@ -315,37 +358,64 @@ fn every_scenario_is_on_a_list() {
 }
 
 struct Source {
+    /// Relative to `src`.
     path: PathBuf,
     /// First folder or file below `src`.
     layer: String,
     text: String,
+    /// Text without the unit tests.
+    code: String,
 }
 
 impl Source {
     fn is_test(&self) -> bool {
-        let text = self.path.to_string_lossy();
-        text.contains("/tests/") || text.ends_with("/tests.rs") || text.ends_with("fake_broker.rs")
-    }
-
-    /// Text before the unit tests.
-    fn without_tests(&self) -> &str {
-        let end = self.text.find("#[cfg(test)]\nmod tests {");
-        &self.text[..end.unwrap_or(self.text.len())]
+        let names = [
+            "tests",
+            "tests.rs",
+            "fake_broker.rs",
+            "test_zookeeper.rs",
+            "znode_samples.rs",
+        ];
+        self.path
+            .iter()
+            .any(|part| names.iter().any(|name| part == *name))
     }
 
     /// Modules of the crate that the file uses.
-    fn names(&self) -> Vec<&str> {
-        self.without_tests()
-            .split("crate::")
-            .skip(1)
-            .map(|rest| {
-                rest.split(|c: char| !c.is_alphanumeric() && c != '_')
-                    .next()
-                    .unwrap()
-            })
-            .filter(|name| name.starts_with(|c: char| c.is_lowercase()))
-            .collect()
+    fn names(&self) -> impl Iterator<Item = &str> {
+        names_after(&self.code, "crate::")
     }
+
+    /// Names of the items that begin with one of the keywords.
+    fn declared(&self, keywords: &[&str]) -> Vec<&str> {
+        let lines = self.code.lines().map(without_visibility);
+        let items = lines.filter_map(|line| keywords.iter().find_map(|it| line.strip_prefix(it)));
+        items.map(first_name).filter(|it| !it.is_empty()).collect()
+    }
+}
+
+fn names_after<'a>(text: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+    text.split(prefix).skip(1).map(first_name)
+}
+
+/// The identifier at the start of `text`. Empty if there is none.
+fn first_name(text: &str) -> &str {
+    let mut names = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+    names.next().unwrap()
+}
+
+fn without_visibility(line: &str) -> &str {
+    let line = line.trim_start().trim_start_matches("pub ");
+    let restricted = line.strip_prefix("pub(").and_then(|it| it.split_once(") "));
+    restricted.map_or(line, |(_, rest)| rest)
+}
+
+fn without_tests(text: &str) -> String {
+    let Some((before, tests)) = text.split_once("mod tests {\n") else {
+        return text.to_owned();
+    };
+    let (_, after) = tests.split_once("\n}\n").unwrap();
+    [before, after].concat()
 }
 
 fn sources() -> Vec<Source> {
@@ -353,10 +423,12 @@ fn sources() -> Vec<Source> {
     let sources = files("src", "rs").into_iter().map(|path| {
         let relative = path.strip_prefix(&root).unwrap();
         let first = relative.components().next().unwrap().as_os_str();
+        let text = fs::read_to_string(&path).unwrap();
         Source {
             layer: first.to_string_lossy().trim_end_matches(".rs").to_owned(),
-            text: fs::read_to_string(&path).unwrap(),
-            path,
+            path: relative.to_owned(),
+            code: without_tests(&text),
+            text,
         }
     });
     sources.collect()
@@ -397,10 +469,10 @@ fn length<'a>(lines: impl Iterator<Item = &'a str>) -> usize {
 fn long_functions(text: &str) -> impl Iterator<Item = &str> {
     let lines: Vec<&str> = text.lines().collect();
     let first_lines = text.lines().enumerate().filter(|(_, line)| {
-        let line = line.trim_start().trim_start_matches("pub ");
-        let line = line.strip_prefix("pub(crate) ").unwrap_or(line);
-        let line = line.strip_prefix("pub(super) ").unwrap_or(line);
-        line.starts_with("fn ") || line.starts_with("const fn ")
+        let line = without_visibility(line);
+        ["fn ", "const fn ", "async fn "]
+            .iter()
+            .any(|it| line.starts_with(it))
     });
     first_lines.filter_map(move |(number, line)| {
         let indent = &line[..line.len() - line.trim_start().len()];

@@ -6,6 +6,7 @@
 //! - `indexed_response`: describes responses like the index
 //! - `indexed_set`: compares message sets with the index
 //! - `layouts`: versions without recorded frames
+//! - `groups`: the requests of broker-coordinated groups
 //! - `hostile`: invalid bytes
 
 mod groups;
