@@ -165,6 +165,19 @@ mod tests {
     }
 
     #[test]
+    fn the_error_for_an_invalid_regex_quotes_it() {
+        for (list, regex) in [
+            ("a{1,3}", "a{1|3}"),
+            ("*abc", "*abc"),
+            ("a**", "a**"),
+            ("(", "("),
+        ] {
+            let reason = TopicFilter::new(WildcardPattern::BlackList, list).unwrap_err();
+            assert!(reason.contains(&format!("`{regex}`")), "{reason}");
+        }
+    }
+
+    #[test]
     fn a_blacklist_selects_other_topics() {
         for exclude_internal in [true, false] {
             let allows = |topic| blacklist("black1").allows(topic, exclude_internal).unwrap();

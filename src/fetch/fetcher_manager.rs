@@ -188,6 +188,7 @@ mod tests {
         assert_eq!(java_hash("test"), 3_556_498);
         assert_eq!(java_hash("__consumer_offsets"), -970_371_369);
         assert_eq!(java_hash("polygenelubricants"), i32::MIN);
+        assert_eq!(java_hash("\u{1d11e}"), 0xd834 * 31 + 0xdd1e);
     }
 
     #[test]

@@ -262,6 +262,16 @@ mod tests {
     }
 
     #[test]
+    fn send_fails_after_close() {
+        let broker = FakeBroker::responding(appended);
+        let producer = producer_of(broker.address(), LONG);
+        producer.close();
+        let error = producer.send(&request(RequiredAcks::Leader)).unwrap_err();
+        assert!(matches!(error, Error::Closed), "{error:?}");
+        assert_eq!(broker.connections(), 0);
+    }
+
+    #[test]
     fn converts_messages_to_format_of_highest_version() {
         use MessageFormat::{V0, V2};
         let times = [Some(1_000), Some(1_001)];

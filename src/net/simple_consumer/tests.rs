@@ -107,6 +107,32 @@ fn raw_frame(size: i32, correlation_id: i32, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+fn reads_response_in_many_packets() {
+    let broker = FakeBroker::handling::<MetadataRequest>(|received, stream| {
+        for part in received.frame(&of_topic("whole")).chunks(3) {
+            stream.write_all(part).unwrap();
+            stream.flush().unwrap();
+            thread::yield_now();
+        }
+        Then::Continue
+    });
+    let consumer = consumer_of(broker.address(), LONG);
+    for _ in 0..3 {
+        assert_eq!(consumer.topic_metadata(&["a"]).unwrap(), of_topic("whole"));
+    }
+    assert_eq!(broker.connections(), 1);
+}
+
+#[test]
+fn connecting_to_full_port_times_out() {
+    let port = FullPort::new();
+    let consumer = consumer_of(port.address.clone(), SHORT);
+    let error = consumer.topic_metadata(&["a"]).unwrap_err();
+    assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
+    assert!(error.to_string().contains("cannot connect"), "{error}");
+}
+
+#[test]
 fn rejects_client_id_with_special_characters() {
     for id in ["a b", "a/b", "\u{e4}", "a:b"] {
         let options = SimpleConsumerOptions {
