@@ -30,6 +30,9 @@ mod member_owner;
 mod rebalance_listener;
 mod topics;
 
+#[cfg(all(test, feature = "embedded"))]
+mod tests;
+
 pub use connector::ConsumerConnector;
 pub use rebalance_listener::RebalanceListener;
 pub use topics::Topics;
