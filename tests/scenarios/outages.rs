@@ -14,103 +14,6 @@ const NOISE: Duration = Duration::from_secs(5);
 /// Time in which a delivery after the end of the lease would show.
 const SILENCE: Duration = Duration::from_secs(1);
 
-/// Two members, a producer, and checks of the whole run.
-struct OutageGroup<C> {
-    cluster: C,
-    session: Duration,
-    journal: Journal,
-    a: Member,
-    b: Member,
-    producer: NumberedProducer,
-    /// `None` if a partition may briefly have two owners.
-    ownership: Option<Watch>,
-    offsets: Watch,
-}
-
-impl<C: Cluster> OutageGroup<C> {
-    fn start(version: impl Version<Cluster = C>, session: Duration) -> Self {
-        // The broker must keep its session during the outages.
-        let overrides = [("zookeeper.session.timeout.ms", "60000")];
-        let cluster = version.start_with(1, &overrides);
-        cluster.create_topic(TOPIC, PARTITIONS, 1);
-        let zookeeper = cluster.connect_string();
-        let journal = Journal::default();
-        let a = Member::join(member_config(&zookeeper, "a", session), &journal);
-        let b = Member::join(member_config(&zookeeper, "b", session), &journal);
-        let producer =
-            NumberedProducer::start(&cluster, TOPIC, PARTITIONS, Duration::from_millis(10));
-        let group = Self {
-            ownership: Some(watch_ownership([&a, &b])),
-            offsets: watch_offsets(&zookeeper, GROUP, TOPIC, PARTITIONS),
-            cluster,
-            session,
-            journal,
-            a,
-            b,
-            producer,
-        };
-        group.wait_until_settled();
-        group
-    }
-
-    /// Waits until the range assignment holds and all partitions deliver.
-    #[track_caller]
-    fn wait_until_settled(&self) {
-        wait_for_owners(&self.cluster.shell(), &OWNERS);
-        self.journal.wait_for_flow(PARTITIONS);
-        for member in [&self.a, &self.b] {
-            wait_until(LIMIT, "a member that consumes", || {
-                matches!(
-                    member.connector.state(),
-                    ConnectorState::Consuming { partitions: 2, .. }
-                )
-            });
-        }
-        assert_eq!(
-            (self.a.partitions(), self.b.partitions()),
-            (vec![0, 1], vec![2, 3])
-        );
-    }
-
-    /// Checks that nothing was delivered in this period.
-    #[track_caller]
-    fn assert_silence(&self, from: Instant, to: Instant) {
-        let late: Vec<_> = self
-            .journal
-            .deliveries()
-            .into_iter()
-            .filter(|delivery| delivery.at > from && delivery.at < to)
-            .collect();
-        assert!(
-            late.is_empty(),
-            "{} messages after the lease, the last {:?} after it: {:?}",
-            late.len(),
-            late.last().map(|delivery| delivery.at - from),
-            late.last()
-        );
-    }
-
-    /// Stops everything and checks that no message was lost.
-    #[track_caller]
-    fn finish(self) -> Journal {
-        let written = self.producer.stop();
-        self.journal.wait_for_all(&written);
-        if let Some(watch) = self.ownership {
-            watch.finish();
-        }
-        self.a.leave();
-        self.b.leave();
-        let shell = self.cluster.shell();
-        self.offsets.finish();
-        for (partition, written) in (0..).zip(&written) {
-            let stored = shell.get(&offset_path(GROUP, TOPIC, partition)).unwrap();
-            assert_eq!(stored, written.to_string(), "the last commit is incomplete");
-        }
-        self.journal.assert_without_gap(&written);
-        self.journal
-    }
-}
-
 pub(crate) fn reclaims_partitions_after_session_expiry(version: impl Version) {
     let mut group = OutageGroup::start(version, Duration::from_secs(3));
     // After a forced expiry, others can claim the partitions before the member notices.
@@ -255,5 +158,102 @@ fn assert_owned_by_live_sessions(group: &OutageGroup<impl Cluster>) {
     };
     for (owner, member) in dump {
         assert_eq!(owner, member, "one session holds all nodes of a member");
+    }
+}
+
+/// Two members, a producer, and checks of the whole run.
+struct OutageGroup<C> {
+    cluster: C,
+    session: Duration,
+    journal: Journal,
+    a: Member,
+    b: Member,
+    producer: NumberedProducer,
+    /// `None` if a partition may briefly have two owners.
+    ownership: Option<Watch>,
+    offsets: Watch,
+}
+
+impl<C: Cluster> OutageGroup<C> {
+    fn start(version: impl Version<Cluster = C>, session: Duration) -> Self {
+        // The broker must keep its session during the outages.
+        let overrides = [("zookeeper.session.timeout.ms", "60000")];
+        let cluster = version.start_with(1, &overrides);
+        cluster.create_topic(TOPIC, PARTITIONS, 1);
+        let zookeeper = cluster.connect_string();
+        let journal = Journal::default();
+        let a = Member::join(member_config(&zookeeper, "a", session), &journal);
+        let b = Member::join(member_config(&zookeeper, "b", session), &journal);
+        let producer =
+            NumberedProducer::start(&cluster, TOPIC, PARTITIONS, Duration::from_millis(10));
+        let group = Self {
+            ownership: Some(watch_ownership([&a, &b])),
+            offsets: watch_offsets(&zookeeper, GROUP, TOPIC, PARTITIONS),
+            cluster,
+            session,
+            journal,
+            a,
+            b,
+            producer,
+        };
+        group.wait_until_settled();
+        group
+    }
+
+    /// Waits until the range assignment holds and all partitions deliver.
+    #[track_caller]
+    fn wait_until_settled(&self) {
+        wait_for_owners(&self.cluster.shell(), &OWNERS);
+        self.journal.wait_for_flow(PARTITIONS);
+        for member in [&self.a, &self.b] {
+            wait_until(LIMIT, "a member that consumes", || {
+                matches!(
+                    member.connector.state(),
+                    ConnectorState::Consuming { partitions: 2, .. }
+                )
+            });
+        }
+        assert_eq!(
+            (self.a.partitions(), self.b.partitions()),
+            (vec![0, 1], vec![2, 3])
+        );
+    }
+
+    /// Checks that nothing was delivered in this period.
+    #[track_caller]
+    fn assert_silence(&self, from: Instant, to: Instant) {
+        let late: Vec<_> = self
+            .journal
+            .deliveries()
+            .into_iter()
+            .filter(|delivery| delivery.at > from && delivery.at < to)
+            .collect();
+        assert!(
+            late.is_empty(),
+            "{} messages after the lease, the last {:?} after it: {:?}",
+            late.len(),
+            late.last().map(|delivery| delivery.at - from),
+            late.last()
+        );
+    }
+
+    /// Stops everything and checks that no message was lost.
+    #[track_caller]
+    fn finish(self) -> Journal {
+        let written = self.producer.stop();
+        self.journal.wait_for_all(&written);
+        if let Some(watch) = self.ownership {
+            watch.finish();
+        }
+        self.a.leave();
+        self.b.leave();
+        let shell = self.cluster.shell();
+        self.offsets.finish();
+        for (partition, written) in (0..).zip(&written) {
+            let stored = shell.get(&offset_path(GROUP, TOPIC, partition)).unwrap();
+            assert_eq!(stored, written.to_string(), "the last commit is incomplete");
+        }
+        self.journal.assert_without_gap(&written);
+        self.journal
     }
 }
