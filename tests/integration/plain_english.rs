@@ -5,11 +5,13 @@ use std::fs;
 use crate::layering::{assert_none, files, markdown};
 
 /// Each phrase with its replacement.
-const PHRASES: [(&str, &str); 20] = [
-    ("told that", "report, log, return"),
-    ("told of", "report, log, return"),
-    ("is told", "report, log, return"),
-    ("are told", "report, log, return"),
+const PHRASES: [(&str, &str); 22] = [
+    ("tell", "report, log, return"),
+    ("tells", "reports, logs, returns"),
+    ("told", "reported, logged, returned"),
+    ("answer", "response, respond"),
+    ("answers", "responses, responds"),
+    ("anybody", "any member, any process"),
     ("whoever", "the caller, a broker, another member"),
     ("nobody", "no member, no process"),
     ("somebody", "another process, the caller"),
