@@ -10,7 +10,6 @@ use crate::protocol::{
     CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
 };
 use crate::stream::lender::{Lender, Stop};
-use crate::stream::message;
 use crate::stream::message::{Message, MessageBuffer};
 
 /// A message that cannot be delivered, its position, and the cause.
@@ -105,7 +104,7 @@ impl ChunkReader {
         let cursor = EntryCursor::without(chunk.aborted).trusting(checked);
         let buffer = MessageBuffer {
             info: Arc::clone(&chunk.info),
-            epoch: chunk.epoch,
+            serial: MessageBuffer::next_serial(),
             high_watermark: chunk.high_watermark,
             bytes: chunk.message_set,
         };
@@ -210,12 +209,12 @@ impl ChunkReader {
         let info = Arc::clone(&self.info);
         let (epoch, now) = (self.epoch, Instant::now());
         self.visit(&mut |lent, raw| {
-            let id = message::id(&raw);
+            let id = lent.id_at(&raw);
             // Before the visit, because the visitor may acknowledge the message.
             let may_continue = info.acks().add(id, epoch, now);
             match visit(lent, raw) {
                 Visit::Leave => {
-                    info.acks().acknowledge(id, epoch);
+                    info.acks().acknowledge(id);
                     Visit::Leave
                 }
                 Visit::TakeAndContinue if !may_continue => Visit::TakeAndStop,
@@ -304,7 +303,7 @@ impl ChunkReader {
             .open(wrapper, &around.bytes, limit, &mut unpacked);
         let buffer = MessageBuffer {
             info: Arc::clone(&around.info),
-            epoch: around.epoch,
+            serial: MessageBuffer::next_serial(),
             high_watermark: around.high_watermark,
             bytes: PooledBuffer::new(unpacked, pool),
         };

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::cluster::TopicPartition;
 use crate::fetch::{MessageId, PartitionTopicInfo, PooledBuffer};
@@ -11,10 +12,17 @@ use crate::protocol::{Headers, RawMessage, Timestamp};
 #[derive(Debug)]
 pub(crate) struct MessageBuffer {
     pub(crate) info: Arc<PartitionTopicInfo>,
-    /// Position epoch of `info` when the set was requested.
-    pub(crate) epoch: u64,
+    /// Distinguishes its messages from earlier ones with the same offsets.
+    pub(crate) serial: u64,
     pub(crate) high_watermark: Option<i64>,
     pub(crate) bytes: PooledBuffer,
+}
+
+impl MessageBuffer {
+    pub(crate) fn next_serial() -> u64 {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        NEXT.fetch_add(1, Ordering::Relaxed)
+    }
 }
 
 /// A message of a partition.
@@ -122,16 +130,14 @@ impl Message {
     /// # }
     /// ```
     pub fn ack(&self) {
-        let MessageBuffer { info, epoch, .. } = &*self.buffer;
-        info.acks().acknowledge(id(&self.raw), *epoch);
+        self.buffer.info.acks().acknowledge(self.id_at(&self.raw));
     }
 
     /// Returns a handle that acknowledges the message without keeping its bytes in memory.
     pub fn acker(&self) -> Acker {
         Acker {
             info: Arc::clone(&self.buffer.info),
-            epoch: self.buffer.epoch,
-            id: id(&self.raw),
+            id: self.id_at(&self.raw),
         }
     }
 
@@ -142,7 +148,7 @@ impl Message {
 
     /// Takes the message back, because its batch is not returned.
     pub(crate) fn discard(&self) {
-        self.buffer.info.acks().discard(id(&self.raw));
+        self.buffer.info.acks().discard(self.id_at(&self.raw));
     }
 
     /// Returns the number of bytes in key and value.
@@ -150,26 +156,26 @@ impl Message {
     pub(crate) fn size(&self) -> usize {
         self.raw.key.len() + self.raw.value.len()
     }
-}
 
-/// Identifies a message among those of its partition.
-pub(crate) fn id(raw: &RawMessage) -> MessageId {
-    let content = raw.value.range().or(raw.key.range());
-    (raw.offset, content.map_or(0, |range| range.end))
+    /// Identifies a message of the same buffer.
+    pub(crate) fn id_at(&self, raw: &RawMessage) -> MessageId {
+        let content = raw.value.range().or(raw.key.range());
+        let place = content.map_or(0, |range| range.end);
+        (raw.offset, self.buffer.serial, place)
+    }
 }
 
 /// Acknowledges one message. Created by [`Message::acker`], for example for the callback of a producer.
 #[derive(Clone)]
 pub struct Acker {
     info: Arc<PartitionTopicInfo>,
-    epoch: u64,
     id: MessageId,
 }
 
 impl Acker {
     /// Acknowledges the message, as [`Message::ack`] does.
     pub fn ack(&self) {
-        self.info.acks().acknowledge(self.id, self.epoch);
+        self.info.acks().acknowledge(self.id);
     }
 }
 

@@ -6,32 +6,26 @@ use std::time::{Duration, Instant};
 
 use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo, REPORT_INTERVAL};
 
-/// Offset of a message, and its place in the buffer.
+/// Offset of a message, the serial number of its buffer, and its place there.
 ///
-/// Messages within a compressed message that is itself within a compressed message share their offset.
-pub(crate) type MessageId = (i64, usize);
+/// An offset can return after a seek, a reset or a truncation. Messages of a nested compressed message share one.
+pub(crate) type MessageId = (i64, u64, usize);
 
 /// The unacknowledged messages of a partition, with `consumed.on=ack`.
 #[derive(Debug, Default)]
 pub(super) struct Unacknowledged {
-    messages: BTreeMap<MessageId, Returned>,
+    /// When each message was returned.
+    messages: BTreeMap<MessageId, Instant>,
     /// Offset of the first message that was taken back from a batch. No commit passes it.
     discarded: Option<i64>,
     last_report: Option<Instant>,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Returned {
-    /// Position epoch. After a seek or a truncation, the offset can belong to another message.
-    epoch: u64,
-    at: Instant,
-}
-
 impl Unacknowledged {
     /// The lowest unacknowledged offset, and when its message was returned.
     fn oldest(&self) -> Option<(i64, Instant)> {
-        let ((offset, _), returned) = self.messages.first_key_value()?;
-        Some((*offset, returned.at))
+        let ((offset, ..), returned) = self.messages.first_key_value()?;
+        Some((*offset, *returned))
     }
 
     /// Returns the next offset to commit if the stream is at `position`.
@@ -79,25 +73,20 @@ impl Acks<'_> {
             // The message was invalidated by a seek.
             return true;
         }
-        let returned = Returned { epoch, at };
         let messages = &mut fetching.unacknowledged.messages;
-        let is_new = messages.insert(message, returned).is_none();
+        let is_new = messages.insert(message, at).is_none();
         !is_new || self.info.queue.in_flight().add()
     }
 
     /// Acknowledges a message. No effect if it was acknowledged before, or after a seek or a release.
-    pub(crate) fn acknowledge(&self, message: MessageId, epoch: u64) {
+    pub(crate) fn acknowledge(&self, message: MessageId) {
         if !self.info.queue.in_flight().accept_ack() {
             return self.info.queue.nudge();
         }
         let mut fetching = self.info.fetching.lock();
-        let messages = &mut fetching.unacknowledged.messages;
-        let returned = messages.get(&message);
-        if returned.is_none_or(|returned| returned.epoch != epoch) {
-            return;
+        if fetching.unacknowledged.messages.remove(&message).is_some() {
+            self.remove_in_flight(1);
         }
-        messages.remove(&message);
-        self.remove_in_flight(1);
     }
 
     /// Takes back a message of a discarded batch.

@@ -327,7 +327,7 @@ fn a_skipped_message_does_not_take_back_a_commit() {
     // The application has committed more than it has acknowledged.
     let queue = ChunkQueue::with_acks(10, 1000, Some(10));
     let info = PartitionTopicInfo::new(TopicPartition::new("orders", 3), queue, Some(5));
-    info.acks().add((5, 0), 0, Instant::now());
+    info.acks().add((5, 0, 0), 0, Instant::now());
     info.mark_consumed(6, 0);
     info.commits().allow(9).unwrap();
     assert!(info.bad_messages().stop_at(StoppedAt::before(10), 10, 0));

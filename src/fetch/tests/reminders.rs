@@ -19,7 +19,7 @@ fn reports_are_repeated_after_a_minute() {
     let a_minute_ago = Instant::now() - REPORT_INTERVAL;
     assert!(stopped.bad_messages().stop_at(StoppedAt::before(7), 7, 0));
     stopped.reports().set_sent(&bad, a_minute_ago);
-    unacknowledged.acks().add((5, 0), 0, a_minute_ago);
+    unacknowledged.acks().add((5, 0, 0), 0, a_minute_ago);
     unread.queue().set_dropped(a_minute_ago);
     let mut reports = Vec::new();
     while reports.len() < 3 {

@@ -142,14 +142,14 @@ fn a_visitor_may_acknowledge_a_borrowed_message() {
 #[test]
 fn messages_with_the_same_offset_are_acknowledged_one_by_one() {
     // Messages of a nested compressed message share their offset.
-    let [message, other] = [(7, 20), (7, 40)];
+    let [message, other] = [(7, 0, 20), (7, 0, 40)];
     let harness = harness(0..1, &[]);
     for id in [message, other] {
         assert!(harness.info.acks().add(id, 0, Instant::now()));
     }
-    harness.info.acks().acknowledge(message, 0);
+    harness.info.acks().acknowledge(message);
     assert_eq!(harness.info.stats().oldest_unacknowledged.unwrap().0, 7);
-    harness.info.acks().acknowledge(other, 0);
+    harness.info.acks().acknowledge(other);
     assert_eq!(harness.info.stats().oldest_unacknowledged, None);
 }
 
@@ -190,4 +190,18 @@ fn a_stream_ends_after_the_last_acknowledgement() {
     assert!(reader.join().unwrap());
     let committed = harness.store.0.lock().last().cloned();
     assert_eq!(committed.map(|(_, offset)| offset), Some(2));
+}
+
+#[test]
+fn a_late_ack_does_not_cover_a_message_after_a_reset() {
+    // A truncated log reuses offsets for other messages.
+    let mut harness = harness(0..3, &[]);
+    let before = messages(&mut harness, 3);
+    assert!(harness.info.resets().apply(0, 0));
+    harness.fetch(plain(0..2), 2);
+    let after = messages(&mut harness, 2);
+    before.iter().for_each(Message::ack);
+    assert_eq!(harness.info.consumed(), Some(0));
+    after.iter().for_each(Message::ack);
+    assert_eq!(harness.info.consumed(), Some(2));
 }
