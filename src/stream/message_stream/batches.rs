@@ -52,7 +52,8 @@ impl MessageStream {
 
     /// Takes back a batch if its partitions were revoked while it was collected. Returns whether it did.
     fn discard(&mut self, batch: &[Message]) -> bool {
-        let is_revoked = batch.last().is_some_and(Message::is_draining);
+        // Partitions stop one by one. One that still delivers would continue after its discarded messages.
+        let is_revoked = !batch.is_empty() && batch.iter().all(Message::is_draining);
         // With `consumed.on=return`, its messages count as consumed already.
         if !is_revoked || self.consumed_on == ConsumedOn::Return {
             return false;

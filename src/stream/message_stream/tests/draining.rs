@@ -183,3 +183,24 @@ fn markers_of_a_revoked_partition_do_not_count_as_consumed() {
     assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
     assert_eq!(harness.info.consumed(), Some(8));
 }
+
+#[test]
+fn keeps_a_batch_while_one_of_its_partitions_delivers() {
+    let mut harness = harness("next");
+    let queue = Arc::clone(harness.info.queue());
+    let other = TopicPartition::new("orders", 1);
+    harness.info = PartitionTopicInfo::new(other, Arc::clone(&queue), Some(0));
+    harness.fetch(plain(0..1), 1);
+    let limits = BatchLimits {
+        fill: true,
+        ..HOUR.into()
+    };
+    let reader = thread::spawn(move || harness.stream.next_batch(limits));
+    while harness.info.stats().position != Some(1) {
+        thread::yield_now();
+    }
+    harness.info.drain();
+    queue.close();
+    let batch = reader.join().unwrap().unwrap();
+    assert_eq!(batch.map(|batch| batch.len()), Some(4));
+}
