@@ -91,9 +91,10 @@ impl MessageStream {
             ..
         } = limits;
         self.mark_consumed();
+        // Another thread may have read the last batch, and a shutdown must wait for the current reader.
+        self.queue.in_flight().leave();
         let mut messages = messages.unwrap_or_else(|| self.context.config.max_poll_records());
         if messages == 0 {
-            self.queue.in_flight().leave();
             return Ok(Some(0));
         }
         let mut lend = move |lent: &mut Message, raw: RawMessage| {

@@ -204,3 +204,15 @@ fn keeps_a_batch_while_one_of_its_partitions_delivers() {
     let batch = reader.join().unwrap().unwrap();
     assert_eq!(batch.map(|batch| batch.len()), Some(4));
 }
+
+#[test]
+fn a_batch_is_in_flight_in_the_thread_that_read_it() {
+    let mut harness = harness("next");
+    harness.stream.next_batch(up_to(1)).unwrap();
+    thread::scope(|scope| {
+        scope.spawn(|| harness.stream.next_batch(up_to(1)).unwrap());
+    });
+    let drain = Drain::new(HOUR);
+    drain.ignore_caller();
+    assert!(is_in_flight(&drain, &harness.info));
+}
