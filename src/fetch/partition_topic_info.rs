@@ -100,6 +100,16 @@ struct Fetching {
     leaders: LeaderHistory,
 }
 
+impl Fetching {
+    /// Moves the fetch position. Only a move backwards lowers the next commit.
+    fn continue_at(&mut self, offset: i64) {
+        if self.fetched.replace(offset) > Some(offset) {
+            self.commits.follow(offset);
+        }
+        self.leaders.forget_batch();
+    }
+}
+
 impl PartitionTopicInfo {
     #[cfg(test)]
     pub(crate) fn new(
@@ -359,11 +369,10 @@ impl PartitionTopicInfo {
         self.begin_epoch(&mut fetching);
         if is_seek {
             self.acks().forget(&mut fetching);
+            fetching.commits.follow(offset);
         }
-        fetching.fetched = Some(offset);
+        fetching.continue_at(offset);
         fetching.base = Some(offset);
-        fetching.leaders.forget_batch();
-        fetching.commits.follow(offset);
         drop(fetching);
         self.queue.wake_fetchers();
         true

@@ -35,15 +35,13 @@ impl Resets<'_> {
 
     pub(super) fn reposition(&self, fetching: &mut Fetching, offset: i64, epoch: u64) {
         let nothing_queued = self.info.marked(fetching) == fetching.fetched;
-        fetching.fetched = Some(offset);
+        fetching.continue_at(offset);
         fetching.reset_to = Some(offset);
-        fetching.leaders.forget_batch();
         fetching.damage.suspect = None;
         fetching.damage.skipped = None;
         if let Some(end) = &mut fetching.end {
             end.reopen();
         }
-        fetching.commits.follow(offset);
         if nothing_queued {
             fetching.base = Some(offset);
             self.info.consumed.correct(offset, epoch);

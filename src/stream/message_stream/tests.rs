@@ -360,6 +360,17 @@ fn a_corrupt_message_stops_its_partition_until_it_is_skipped() {
 }
 
 #[test]
+fn a_skip_or_forward_reset_keeps_the_committed_offset() {
+    let mut harness = StreamHarness::with(0, &[("on.bad.message", "skip")]);
+    harness.info.commits().allow(8).unwrap();
+    assert!(harness.fetch_too_large(0, 0));
+    harness.next().unwrap().unwrap_err();
+    assert_eq!(harness.stream.commit().unwrap()[0].1, 8);
+    assert!(harness.info.resets().apply(5, harness.position().epoch));
+    assert_eq!(harness.stream.commit().unwrap()[0].1, 8);
+}
+
+#[test]
 fn on_bad_message_skip_reports_and_skips() {
     let mut harness = StreamHarness::with(0, &[("on.bad.message", "skip")]);
     harness.fetch(damaged(0..4, 2), 4);
