@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::cluster::TopicPartition;
 use crate::consumer::connector_parts::ConnectorParts;
 use crate::consumer::group_backend::GroupBackend;
-use crate::coordination::{ConsumerThreadId, check_topic, unknown_topic};
+use crate::coordination::{ConsumerThreadId, MAX_STREAMS, check_topic, unknown_topic};
 use crate::error::Error;
 use crate::group::{Delivery, FixedAssignment, Rebalancer, ThreadPartition};
 use crate::offsets::GroupSession;
@@ -45,6 +45,11 @@ impl ChosenPartitions {
         }
         if streams == 0 {
             return Err(refused(String::from("no streams; request at least one")));
+        }
+        if streams > MAX_STREAMS {
+            return Err(refused(format!(
+                "{streams} streams are more than {MAX_STREAMS}"
+            )));
         }
         Ok(Self {
             partitions: chosen.into_iter().collect(),
@@ -130,6 +135,7 @@ mod tests {
         for (partitions, streams, part) in [
             (&[][..], 1, "the list is empty"),
             (&[("orders", 0)], 0, "no stream"),
+            (&[("orders", 0)], usize::MAX, "more than 1000000"),
             (&[("orders", -1)], 1, "orders/-1"),
             (&[("or/ders", 0)], 1, "`or/ders`"),
             (

@@ -8,7 +8,7 @@ use crate::coordination::topic_filter::{TopicFilter, WildcardPattern};
 use crate::error::Error;
 
 /// The most streams of one member. Protects the memory from registrations with huge numbers.
-const MAX_STREAMS: usize = 1_000_000;
+pub(crate) const MAX_STREAMS: usize = 1_000_000;
 
 /// The longest topic name that Kafka ever allowed.
 const MAX_TOPIC_LENGTH: usize = 255;
