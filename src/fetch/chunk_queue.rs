@@ -274,7 +274,7 @@ impl ChunkQueue {
         self.state.lock().finished
     }
 
-    /// Sets the partitions of members that may have crashed. The stream does not end while there are any.
+    /// Sets the partitions that may have no reader. The stream does not end while there are any.
     pub(crate) fn set_awaited(&self, partitions: Vec<TopicPartition>) {
         self.state.lock().awaited = partitions;
         self.nudge();

@@ -72,6 +72,7 @@ impl Member {
         let members = self.group.watch_members()?;
         self.record_earlier_members(&members);
         if self.brokers.is_empty()? && self.brokers.watch()? {
+            self.await_first_assignment()?;
             return Ok(Rebalanced::NoBrokers);
         }
         let assignment = self.assign(&members)?;
@@ -79,7 +80,7 @@ impl Member {
         self.check_partitions(&assignment)?;
         let mine = assignment.of_member(&self.id);
         if self.owns_already(&mine, session)? {
-            self.await_earlier_members(&assignment);
+            self.await_partitions(&assignment, &[]);
             self.settle_renewed();
             return Ok(Rebalanced::Unchanged);
         }
@@ -87,10 +88,11 @@ impl Member {
         self.release_claimed()?;
         self.claim(&mine)?;
         // Before the revocation, this could end a stream that is about to get more partitions.
-        self.await_earlier_members(&assignment);
+        self.await_partitions(&assignment, &mine);
         self.delivery
             .start(&mine, Some(session), &self.renewed)
             .inspect_err(|_| self.delivery.lose())?;
+        self.await_partitions(&assignment, &[]);
         self.settle_renewed();
         Ok(Rebalanced::Changed)
     }

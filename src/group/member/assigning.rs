@@ -104,7 +104,7 @@ impl Member {
     }
 
     /// Returns the topics of this member, by name. Unlike filters of other members, its own must not fail.
-    fn own_topics(&self, all_topics: &[String]) -> Result<TopicCount, Error> {
+    pub(super) fn own_topics(&self, all_topics: &[String]) -> Result<TopicCount, Error> {
         let exclude_internal = self.context.config.exclude_internal_topics();
         self.topic_count
             .resolve_filter(all_topics, exclude_internal, &|| self.stop.is_stopped())

@@ -6,6 +6,7 @@ use std::time::Instant;
 use crate::cluster::TopicPartition;
 use crate::coordination::{Assignment, TopicRegistry};
 use crate::error::Error;
+use crate::group::delivery::ThreadPartition;
 use crate::group::member::Member;
 
 /// The members that were registered when this one joined. They may have crashed.
@@ -27,13 +28,29 @@ impl Member {
         }
     }
 
-    /// Keeps the streams open while an earlier member has partitions of their topics.
-    pub(super) fn await_earlier_members(&self, assignment: &Assignment) {
+    /// Awaits all partitions, so that a shutdown before the first assignment reports them as incomplete.
+    pub(super) fn await_first_assignment(&self) -> Result<(), Error> {
+        if !self.context.config.stop_at_end() || self.delivery.owned().generation > 0 {
+            return Ok(());
+        }
+        let mine = self.own_topics(&self.topics.topics()?)?;
+        let topics: Vec<String> = mine.topics().map(str::to_owned).collect();
+        let mut awaited = Vec::new();
+        for (topic, numbers) in self.topics.partitions(&topics)?.partitions {
+            awaited.extend(numbers.iter().map(|it| TopicPartition::new(&*topic, *it)));
+        }
+        self.delivery.queues.set_awaited(&awaited);
+        Ok(())
+    }
+
+    /// Keeps the streams open for partitions that are `starting` or belong to earlier members.
+    pub(super) fn await_partitions(&self, assignment: &Assignment, starting: &[ThreadPartition]) {
         let Some(earlier) = &self.earlier else {
             return;
         };
         let shares = earlier.ids.iter().flat_map(|id| assignment.of_member(id));
         let awaited: Vec<TopicPartition> = shares
+            .chain(starting.iter().cloned())
             .map(|(partition, _)| partition)
             .filter(|partition| self.passing.iter().any(|topic| topic == partition.topic()))
             .collect();
@@ -52,7 +69,10 @@ impl Member {
             && earlier.expiry <= Instant::now()
         {
             earlier.ids.clear();
-            self.delivery.queues.set_awaited(&[]);
+            // Without an assignment, the streams also await the partitions of this member.
+            if self.delivery.owned().session.is_some() {
+                self.delivery.queues.set_awaited(&[]);
+            }
         }
     }
 

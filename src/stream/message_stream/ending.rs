@@ -1,5 +1,6 @@
 //! Ends a stream, with `stop.at.end` and after a shutdown.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
@@ -75,7 +76,10 @@ impl MessageStream {
         let mut unread: Vec<StreamError> = infos.filter_map(incomplete).collect();
         // A stream that has ended by itself awaits nothing.
         if !self.queue.is_finished() {
-            unread.extend(self.queue.awaited().into_iter().map(unassigned));
+            let last = owned.former.iter().chain(owned.infos());
+            let last: BTreeSet<_> = last.map(|info| info.topic_partition()).collect();
+            let awaited = self.queue.awaited().into_iter();
+            unread.extend(awaited.filter(|it| !last.contains(it)).map(unassigned));
         }
         unread.reverse();
         unread
@@ -93,7 +97,7 @@ fn incomplete(info: &Arc<PartitionTopicInfo>) -> Option<StreamError> {
 
 fn unassigned(topic_partition: TopicPartition) -> StreamError {
     StreamError::Incomplete {
-        reason: String::from("the consumer was shut down, and the owner may have crashed"),
+        reason: String::from("the consumer was shut down while it waited for the partition"),
         topic_partition,
         position: None,
         end: None,

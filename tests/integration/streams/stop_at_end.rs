@@ -306,7 +306,7 @@ fn shutdown_makes_an_awaited_share_incomplete() {
     let mut stream = connector.create_message_stream("orders").unwrap();
     connector.shutdown();
     let text = stream.next().unwrap().unwrap_err().to_string();
-    assert!(text.ends_with("the owner may have crashed"), "{text}");
+    assert!(text.ends_with("waited for the partition"), "{text}");
 }
 
 #[test]
@@ -336,4 +336,16 @@ fn incomplete_names_an_unusable_stored_offset() {
     let job = Reader::read_to_the_end(streams(&connector, "orders", 1));
     let text = error_texts(&job).pop().unwrap();
     assert!(text.contains("the stored offset is unusable"), "{text}");
+}
+
+#[test]
+fn shutdown_before_any_broker_is_up_is_incomplete() {
+    let cluster = cluster_with_orders(2, 10);
+    cluster.stop(0).unwrap();
+    let [stopped, waiting] = ["g", "h"].map(|group| connect(config(&cluster, group)));
+    let [unread, read] = [&stopped, &waiting].map(|it| streams(it, "orders", 1));
+    stopped.shutdown();
+    assert_eq!(Reader::read_to_the_end(unread).errors().len(), 2);
+    cluster.restart(0).unwrap();
+    assert_eq!(read_all(read).all_values().len(), 20);
 }
