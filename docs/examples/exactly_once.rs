@@ -36,8 +36,8 @@ fn store(zookeeper: &str, database: &Database, count: usize) -> Result<(), Box<d
         let (rows, offsets) = &mut *database.lock();
         let next = offsets.entry(message.topic_partition().clone());
         let next = next.or_default();
-        if *next != message.offset() {
-            return Err("the database expects another offset".into());
+        if message.offset() < *next {
+            return Err("another member has stored this message".into());
         }
         *next = message.offset() + 1;
         rows.push(String::from_utf8_lossy(message.value().unwrap_or_default()).into());
