@@ -91,6 +91,9 @@ impl MessageStream {
     /// Waits as [`next`](Self::next) does, and marks earlier messages as consumed. A commit does not cover the
     /// borrowed message. `None` after the shutdown.
     ///
+    /// [`Message::ack`] has no effect until the stream has returned the message. Acknowledge the result of
+    /// `next`, which can differ after a seek, a pause or a rebalance.
+    ///
     /// # Errors
     /// Returns each error once, as `next` does.
     pub fn peek(&mut self) -> Result<Option<&Message>, StreamError> {

@@ -67,6 +67,9 @@ impl MessageStream {
     ///
     /// Saves the allocation of the batch and a reference count for each message. Clone the messages to keep.
     ///
+    /// If the caller catches a panic of `visit`, [`seek`](crate::ConsumerConnector::seek) repeats that message.
+    /// Otherwise the stream continues after it.
+    ///
     /// # Errors
     /// As [`next_batch`](Self::next_batch).
     pub fn visit_batch(
