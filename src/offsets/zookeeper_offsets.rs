@@ -30,6 +30,8 @@ struct KnownNode {
     offset: Option<i64>,
     /// The offset of a write with an unknown outcome.
     attempted: Option<i64>,
+    /// The transaction that created the topic, as of the last fetch.
+    topic: Option<i64>,
 }
 
 impl KnownNode {
@@ -37,6 +39,7 @@ impl KnownNode {
         node: SeenNode::Unknown,
         offset: None,
         attempted: None,
+        topic: None,
     };
 }
 
@@ -85,6 +88,7 @@ impl ZooKeeperOffsets {
                         node: SeenNode::Version(*version),
                         offset: Some(*offset),
                         attempted: None,
+                        ..*known
                     },
                     Err(_) => KnownNode {
                         attempted: Some(*offset),
@@ -98,7 +102,7 @@ impl ZooKeeperOffsets {
         results
     }
 
-    /// Commits offsets of owned partitions. Skips offsets that are stored already.
+    /// Commits offsets of owned partitions. Skips stored offsets, and those of deleted topics.
     fn commit_owned(&self, offsets: &[(TopicPartition, i64)], session: i64) -> Results {
         let known: Vec<KnownNode> = {
             let known = self.known.lock();
@@ -107,11 +111,20 @@ impl ZooKeeperOffsets {
             all.map(|known| known.unwrap_or(KnownNode::UNKNOWN))
                 .collect()
         };
-        let is_stored = |known: &KnownNode, offset: i64| known.offset == Some(offset);
+        let topics = offsets
+            .iter()
+            .zip(&known)
+            .filter(|((_, offset), known)| known.offset != Some(*offset))
+            .filter_map(|((partition, _), known)| Some((partition.topic(), known.topic?)));
+        let deleted = self.group.deleted_topics(topics.collect());
+        // An offset of a deleted topic would skip messages of the next topic with that name.
+        let is_skipped = |partition: &TopicPartition, known: &KnownNode, offset: i64| {
+            known.offset == Some(offset) || (offset > 0 && deleted.contains(partition.topic()))
+        };
         let changed: Vec<OwnedOffset> = offsets
             .iter()
             .zip(&known)
-            .filter(|((_, offset), known)| !is_stored(known, *offset))
+            .filter(|((partition, offset), known)| !is_skipped(partition, known, *offset))
             .map(|((partition, offset), known)| OwnedOffset {
                 partition: partition.clone(),
                 offset: *offset,
@@ -126,7 +139,7 @@ impl ZooKeeperOffsets {
             .iter()
             .zip(&known)
             .map(|((partition, offset), known)| {
-                if is_stored(known, *offset) {
+                if is_skipped(partition, known, *offset) {
                     return Ok(());
                 }
                 let written = written.next().unwrap_or(Err(Error::Closed));
@@ -152,6 +165,7 @@ impl ZooKeeperOffsets {
                 node: SeenNode::Version(*version),
                 offset: Some(offset),
                 attempted: None,
+                ..*before
             },
             Err(_) => KnownNode {
                 offset: None,
@@ -222,6 +236,7 @@ impl OffsetStore for ZooKeeperOffsets {
                     _ => None,
                 },
                 attempted: None,
+                topic: seen.topic,
             };
             all_known.insert(partition.clone(), known);
             offsets.extend(start.map(|start| (partition, start)));

@@ -15,7 +15,7 @@ use crate::zk::call::call_all;
 use crate::zk::error::ZkError;
 use crate::zk::event::ZkEvent;
 use crate::zk::event_queue::EventQueue;
-use crate::zk::request::{Children, Create, Delete, DeleteTogether, Get, Set, ZkRequest};
+use crate::zk::request::{Children, Create, Creation, Delete, DeleteTogether, Get, Set, ZkRequest};
 use crate::zk::session::{Caller, ZkSession};
 use crate::zk::supervisor;
 use crate::zk::watch_request::{WatchChildren, WatchData};
@@ -279,6 +279,11 @@ impl ZkClient {
     /// [`get`](Self::get) of many nodes in one pipeline.
     pub(crate) fn get_all(&self, paths: &[String]) -> Vec<Result<Option<Znode>, ZkError>> {
         self.call_all(paths.iter().map(|path| (path.clone(), Get)))
+    }
+
+    /// Returns [`Znode::created`] of many nodes in one pipeline. `None` for a missing node.
+    pub(crate) fn created_all(&self, paths: &[String]) -> Vec<Result<Option<i64>, ZkError>> {
+        self.call_all(paths.iter().map(|path| (path.clone(), Creation)))
     }
 
     /// [`children`](Self::children) of many nodes in one pipeline.

@@ -109,6 +109,21 @@ impl ZkRequest for Get {
     }
 }
 
+/// Requests the transaction that created a node, without its data.
+pub(super) struct Creation;
+
+impl ZkRequest for Creation {
+    type Response = Option<i64>;
+
+    fn send<'a>(&'a self, path: &'a str, attempt: Attempt<'a>) -> Sent<'a, Self::Response> {
+        let sent = attempt.link.client.check_stat(path);
+        Box::pin(async move {
+            let stat = sent.await.map_err(|error| AttemptError::new(path, error))?;
+            Ok(stat.map(|stat| stat.czxid))
+        })
+    }
+}
+
 pub(super) struct Children;
 
 impl ZkRequest for Children {

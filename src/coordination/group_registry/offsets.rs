@@ -1,6 +1,6 @@
 //! The stored offsets of a group: `/consumers/<group>/offsets`.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::cluster::TopicPartition;
 use crate::coordination::group_registry::GroupRegistry;
@@ -22,6 +22,8 @@ pub(crate) struct SeenOffset {
     pub(crate) node: SeenNode,
     /// Whether it was stored for a deleted topic of the same name.
     pub(crate) is_of_earlier_topic: bool,
+    /// The transaction that created the topic. `None` if it is missing.
+    pub(crate) topic: Option<i64>,
 }
 
 /// The state of an offset node before a write.
@@ -78,6 +80,22 @@ impl GroupRegistry {
             offsets.insert(partition.clone(), seen);
         }
         Ok(offsets)
+    }
+
+    /// Returns the topics that were deleted after the transactions that `created` them.
+    ///
+    /// Takes one round trip. Omits topics whose node cannot be read.
+    pub(crate) fn deleted_topics<'a>(&self, created: BTreeMap<&'a str, i64>) -> BTreeSet<&'a str> {
+        let paths: Vec<String> = created
+            .keys()
+            .copied()
+            .map(TopicRegistry::path_of)
+            .collect();
+        created
+            .into_iter()
+            .zip(self.zk.created_all(&paths))
+            .filter_map(|((topic, before), now)| (now.ok()? != Some(before)).then_some(topic))
+            .collect()
     }
 
     /// Stores offsets unconditionally and returns the versions of the nodes, in the same order.
@@ -255,11 +273,13 @@ impl SeenOffset {
                 stored: Ok(None),
                 node: SeenNode::Absent,
                 is_of_earlier_topic: false,
+                topic,
             },
             Some(node) => Self {
                 stored: parse(&node.data),
                 node: SeenNode::Version(node.version),
                 is_of_earlier_topic: topic.is_some_and(|topic| node.modified < topic),
+                topic,
             },
         }
     }

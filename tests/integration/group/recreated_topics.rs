@@ -90,6 +90,22 @@ fn manual_commit_does_not_apply_to_a_recreated_topic() {
 }
 
 #[test]
+fn last_commit_does_not_apply_to_a_recreated_topic() {
+    let cluster = cluster_with_orders(1, 20);
+    let settings = quick_config(&cluster, "g").auto_commit_enable(false);
+    let connector = connect(settings.clone());
+    // With a filter, the rebalance starts after a pause, so the shutdown comes first.
+    let filter = TopicFilter::whitelist("orders").unwrap();
+    let mut stream = connector.create_message_stream(filter).unwrap();
+    assert_eq!(take(&mut stream, 20), values(0, 0..20));
+    recreate(&cluster);
+    stream.commit().unwrap();
+    connector.shutdown();
+    produce_numbers(&cluster, "orders", 2, 100..130);
+    read_all(&Reader::start(streams(&connect(settings), "orders", 1)));
+}
+
+#[test]
 fn filter_notices_a_recreated_topic_with_offsets_in_kafka() {
     let cluster = cluster();
     let settings = by(OffsetsStorage::Kafka, &cluster);
