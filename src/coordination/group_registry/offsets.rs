@@ -20,7 +20,7 @@ const SHOWN: usize = 40;
 pub(crate) struct SeenOffset {
     pub(crate) stored: StoredOffset,
     pub(crate) node: SeenNode,
-    /// Whether it was stored for a deleted topic of the same name.
+    /// Whether it was stored for a deleted topic of the same name. For a missing node, whether its parent was.
     pub(crate) is_of_earlier_topic: bool,
     /// The transaction that created the topic. `None` if it is missing.
     pub(crate) topic: Option<i64>,
@@ -64,19 +64,30 @@ impl GroupRegistry {
         let paths: Vec<String> = partitions.iter().map(|p| self.offset_path(p)).collect();
         let topics: BTreeSet<&str> = partitions.iter().map(TopicPartition::topic).collect();
         let topic_paths = topics.iter().map(|topic| TopicRegistry::path_of(topic));
+        let parent_paths = topics
+            .iter()
+            .map(|topic| format!("{}/offsets/{topic}", self.path));
         // Read the topics after the offsets, or offsets could seem to belong to a topic that was created in between.
-        let all_paths: Vec<String> = paths.iter().cloned().chain(topic_paths).collect();
+        let all_paths: Vec<String> = paths
+            .iter()
+            .cloned()
+            .chain(parent_paths)
+            .chain(topic_paths)
+            .collect();
         let mut nodes = self.zk.get_all(&all_paths).into_iter();
         let mut found: Vec<_> = nodes.by_ref().take(paths.len()).collect();
         reread(&self.zk, &paths, &mut found, |data| parse(data).is_ok());
-        let mut created = HashMap::with_capacity(topics.len());
-        for (topic, node) in topics.into_iter().zip(nodes) {
-            created.extend(node?.map(|node| (topic, node.created)));
-        }
+        let parents = creations(&topics, nodes.by_ref())?;
+        let created = creations(&topics, nodes)?;
         let mut offsets = HashMap::with_capacity(partitions.len());
         for (partition, node) in partitions.iter().zip(found) {
             let topic = created.get(partition.topic()).copied();
-            let seen = SeenOffset::of(node?.as_ref(), topic);
+            let mut seen = SeenOffset::of(node?.as_ref(), topic);
+            if seen.node == SeenNode::Absent {
+                // The new topic can have more partitions, whose messages `largest` would skip.
+                let parent = parents.get(partition.topic());
+                seen.is_of_earlier_topic = parent.is_some_and(|parent| Some(*parent) < topic);
+            }
             offsets.insert(partition.clone(), seen);
         }
         Ok(offsets)
@@ -292,6 +303,18 @@ impl WrittenOffset {
             replaced: None,
         }
     }
+}
+
+/// Takes one node for each topic, and returns the transactions that created them.
+fn creations<'a>(
+    topics: &BTreeSet<&'a str>,
+    nodes: impl Iterator<Item = Result<Option<Znode>, ZkError>>,
+) -> Result<HashMap<&'a str, i64>, ZkError> {
+    let mut created = HashMap::with_capacity(topics.len());
+    for (topic, node) in topics.iter().zip(nodes) {
+        created.extend(node?.map(|node| (*topic, node.created)));
+    }
+    Ok(created)
 }
 
 fn is_missing(stored: &Result<i32, ZkError>) -> bool {

@@ -40,6 +40,18 @@ fn reads_a_recreated_topic_from_its_start() {
 }
 
 #[test]
+fn reads_added_partitions_of_a_recreated_topic_from_the_start() {
+    // Partition 1 has no stored offset, so `largest` skipped its messages.
+    let cluster = cluster_with_orders(1, 20);
+    let settings = by(OffsetsStorage::ZooKeeper, &cluster);
+    let tool = connect(settings.clone());
+    tool.commit_offsets_for([(orders(0), 20)]).unwrap();
+    recreate(&cluster);
+    produce_numbers(&cluster, "orders", 2, 100..130);
+    read_all(&Reader::start(streams(&connect(settings), "orders", 1)));
+}
+
+#[test]
 fn late_member_continues_after_others_in_a_recreated_topic() {
     // The late member read the new topic from its start again.
     let cluster = cluster();
