@@ -20,7 +20,7 @@ pub(crate) struct FetchContext {
     pub(crate) pool: Arc<BufferPool>,
     pub(crate) metadata: Arc<ClusterMetadata>,
     pub(crate) leaderless: Arc<LeaderlessPartitions>,
-    /// Receives a message whenever start offsets were found.
+    /// Receives a message whenever start offsets were found, or a log was truncated.
     pub(crate) positions_found: Sender<()>,
 }
 

@@ -18,8 +18,8 @@ pub(crate) struct AutoCommit {
     pub(crate) interval: Duration,
     /// Number of attempts for a commit that cannot wait for the next interval.
     pub(crate) all_attempts: u32,
-    /// Requests a commit of positions that `auto.offset.reset` has chosen. If the member were killed before it, the
-    /// next owner would choose again, and with `largest` skip messages.
+    /// Requests a commit of positions that `auto.offset.reset` or a truncation has set. If the member were killed
+    /// before it, the next owner could skip messages.
     pub(crate) positions_found: Receiver<()>,
 }
 

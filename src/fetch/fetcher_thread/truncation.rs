@@ -84,6 +84,8 @@ impl Fetcher {
             return Ok(());
         };
         if info.leaders().truncate(offset, position) {
+            // After a crash, the stored offset would make the next owner skip the new messages before it.
+            let _ = self.context.positions_found.try_send(());
             self.context.report(Event::LogTruncated {
                 topic_partition: info.topic_partition().clone(),
                 from: position.offset,

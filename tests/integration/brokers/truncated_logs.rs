@@ -1,5 +1,7 @@
 //! Logs whose new leader has lost messages.
 
+use std::time::Duration;
+
 use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ConnectionFault, EmbeddedCluster, ResponseFault,
 };
@@ -78,6 +80,19 @@ fn commits_no_offset_after_the_end_of_a_truncated_log() {
     read(100..200);
     assert_eq!(connector.commit_offsets().unwrap(), [(orders(0), 149)]);
     connector.shutdown();
+}
+
+#[test]
+fn commits_immediately_after_a_truncation() {
+    // After a crash, the next owner would start at 100 and skip the new messages before it.
+    let cluster = cluster();
+    let settings = quick_config(&cluster, "g").auto_commit_interval(Duration::from_secs(3600));
+    let connector = connect(settings.auto_commit_enable(true));
+    let mut stream = only_stream(&connector, "orders");
+    take(&mut stream, 100);
+    assert_eq!(stream.commit().unwrap(), [(orders(0), 100)]);
+    restart_with_another_log(&cluster);
+    wait_until(LIMIT, "the commit", || stored(&cluster, 0) == Some(50));
 }
 
 #[test]
