@@ -306,7 +306,8 @@ impl PartitionTopicInfo {
 
     /// Puts `chunk` into the queue and moves the fetch position to `next`.
     ///
-    /// Returns `false` and does neither if a revocation, a seek or another fetcher came first.
+    /// Returns `false` and does neither if a revocation, a seek or another fetcher came first, or if the leader has
+    /// changed.
     pub(crate) fn enqueue(self: &Arc<Self>, mut chunk: Chunk, next: i64) -> bool {
         let mut fetching = self.fetching.lock();
         if fetching.fetched != Some(chunk.fetch_offset) || !self.is_current(chunk.epoch) {
@@ -321,7 +322,9 @@ impl PartitionTopicInfo {
             return false;
         }
         let epoch = chunk.epoch;
-        fetching.leaders.record_fetched(&chunk.message_set);
+        if !fetching.leaders.accept(&chunk.message_set) {
+            return false;
+        }
         chunk.begins_entry = fetching.damage.entry_start.replace(next) == Some(chunk.fetch_offset);
         self.queue.push(QueueEntry::Messages(chunk));
         fetching.fetched = Some(next.min(limit));

@@ -2,6 +2,7 @@
 
 use crate::fetch::fetch_position::{FetchPosition, LastBatch, UnverifiedPosition};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::protocol::OuterEntries;
 
 /// The leaders from which a partition was fetched.
 #[derive(Debug, Default)]
@@ -12,6 +13,8 @@ pub(super) struct LeaderHistory {
     leader: u64,
     /// The last leader whose log is known to have everything before the fetch position.
     verified: u64,
+    /// Whether the position was verified after the last fetched batch.
+    expects_new_epoch: bool,
 }
 
 impl LeaderHistory {
@@ -20,8 +23,22 @@ impl LeaderHistory {
         self.leader = self.leader.wrapping_add(1);
     }
 
-    pub(super) fn record_fetched(&mut self, set: &[u8]) {
+    /// Records a fetched set. Returns `false` if the position must be verified first.
+    pub(super) fn accept(&mut self, set: &[u8]) -> bool {
+        let first = OuterEntries::new(set)
+            .next()
+            .and_then(|entry| entry.leader_epoch());
+        let is_new_epoch = self
+            .last_batch
+            .is_some_and(|last| Some(last.leader_epoch) < first);
+        // A broker can lose and regain the leadership between two fetches, so that no request fails.
+        if is_new_epoch && !self.expects_new_epoch {
+            self.add();
+            return false;
+        }
+        self.expects_new_epoch = false;
         self.last_batch = LastBatch::after(set, self.last_batch);
+        true
     }
 
     /// Forgets the last batch, because the fetch position has moved away from it.
@@ -83,6 +100,7 @@ impl Leaders<'_> {
         // A late response of the previous leader may have moved the position.
         if fetching.fetched == Some(position.offset) {
             fetching.leaders.verified = position.leader;
+            fetching.leaders.expects_new_epoch = true;
         }
     }
 }

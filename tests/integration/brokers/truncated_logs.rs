@@ -57,6 +57,27 @@ fn notices_a_truncated_log_after_a_restart_during_a_pause() {
 }
 
 #[test]
+fn notices_a_truncation_although_no_request_fails() {
+    // The leadership moves away and back while the queue is full.
+    let cluster = quick_cluster().version(BrokerVersion::V2_3).brokers(2);
+    let cluster = cluster.topic("orders", 1, 2).start().unwrap();
+    produce_numbers(&cluster, "orders", 1, 0..100);
+    let connector = connect(quick_config(&cluster, "g").queued_max_message_chunks(1));
+    let mut stream = only_stream(&connector, "orders");
+    wait_until(LIMIT, "all messages to be fetched", || {
+        let partitions = connector.stats().partitions;
+        partitions.iter().all(|it| it.fetched == Some(100))
+    });
+    cluster.move_leader("orders", 0, 1).unwrap();
+    cluster.truncate("orders", 0, 50).unwrap();
+    produce_numbers(&cluster, "orders", 1, 100..200);
+    cluster.move_leader("orders", 0, 0).unwrap();
+    let old = values(0, 0..100);
+    let mut all = std::iter::repeat_with(|| value(&next(&mut stream).unwrap()));
+    assert_eq!(all.find(|it| !old.contains(it)), Some(numbered(0, 100)));
+}
+
+#[test]
 fn commits_no_offset_after_the_end_of_a_truncated_log() {
     // The queue holds 60 to 99 when the log ends at 50. Once consumed, they must not be committed.
     let cluster = cluster();

@@ -95,6 +95,11 @@ fn fetch(
 ) -> Result<(), String> {
     let (offset, epoch) = match info.fetch_position() {
         FetchPosition::At { offset, epoch } if offset <= log.end => (offset, epoch),
+        // The leader epoch of a batch is damaged.
+        FetchPosition::Unverified(position) => {
+            info.leaders().set_verified(&position);
+            return Ok(());
+        }
         other => return Err(format!("{other:?} in a log up to {}", log.end)),
     };
     let most = context.connector.config.fetch_message_max_bytes();
