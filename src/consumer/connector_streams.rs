@@ -108,10 +108,12 @@ impl ConsumerConnector {
 
     pub(super) fn stream_parts(&self) -> StreamParts {
         let parts = &self.core.parts;
+        let session = Arc::clone(&parts.session);
         StreamParts {
             member: Some(MemberOwner::of_streams(self)),
             context: parts.context.clone(),
             committer: Arc::clone(&parts.committer),
+            is_leased: Arc::new(move |claim| session.is_leased(claim)),
             closing: parts.closing.signal(),
             closed: parts.closed.signal(),
         }

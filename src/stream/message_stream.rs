@@ -37,6 +37,8 @@ pub(crate) struct StreamParts {
     /// All streams share one. `None` in tests.
     pub(crate) member: Option<Arc<dyn StreamOwner>>,
     pub(crate) committer: Arc<Committer>,
+    /// Returns whether no other member can own the partitions of a session.
+    pub(crate) is_leased: Arc<dyn Fn(i64) -> bool + Send + Sync>,
     /// Stopped when a shutdown begins.
     pub(crate) closing: StopSignal,
     /// Stopped when the shutdown has waited for messages in flight. From then on, commits fail.
@@ -315,6 +317,11 @@ impl MessageStream {
             Taken::Nudged => {}
             Taken::Entry(QueueEntry::Messages(chunk)) => {
                 self.current = Some(ChunkReader::new(chunk, self.unpacked_limit()));
+                // In a resumed process, the stream can run before the thread that revokes the partitions.
+                let session = self.parts.committer.owned().session;
+                if !session.is_none_or(&*self.parts.is_leased) {
+                    self.deferred = Some(Deferred::Paused);
+                }
             }
             Taken::Entry(QueueEntry::Reposition {
                 info,

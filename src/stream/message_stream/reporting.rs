@@ -15,7 +15,7 @@ use crate::stream::message_stream::MessageStream;
 pub(in crate::stream) enum Deferred {
     /// A corrupt entry in the current chunk.
     Corrupt(CorruptEntry),
-    /// The partition of the current chunk is paused.
+    /// The partition of the current chunk is paused, or the lease has ended.
     Paused,
     /// The fetcher has stopped.
     Halt(Halt),

@@ -48,6 +48,20 @@ fn skips_messages_before_the_position() {
 }
 
 #[test]
+fn opens_no_set_after_the_end_of_the_lease() {
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(plain(0..2), 2);
+    harness.fetch(plain(2..4), 4);
+    harness.stream.parts.is_leased = Arc::new(|_| false);
+    assert!(harness.drain().is_empty());
+    // The session can survive, so the messages must be fetched again.
+    assert_eq!(harness.position().offset, 0);
+    harness.stream.parts.is_leased = Arc::new(|_| true);
+    harness.fetch(plain(0..4), 4);
+    assert_eq!(harness.drain(), [0, 1, 2, 3]);
+}
+
+#[test]
 fn skips_a_set_before_the_position() {
     // Kafka 0.8.2.2: the last message of a chunk was returned again.
     let mut harness = StreamHarness::new(5);

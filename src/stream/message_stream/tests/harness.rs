@@ -81,6 +81,7 @@ impl StreamHarness {
             context,
             member: None,
             committer: Arc::new(committer),
+            is_leased: Arc::new(|_| true),
             closing: closing.signal(),
             closed: closed.signal(),
         };
