@@ -152,6 +152,7 @@ fn commits_nothing_after_the_partitions_were_released() {
     assert_eq!(bench.written(), [(partition(0), 6)]);
     info.mark_consumed(7, 0);
     assert_eq!(bench.commit_owned(1).unwrap(), []);
+    assert!(bench.commit(&[(partition(0), 3)]).is_err());
     assert_eq!(bench.written(), []);
 }
 
