@@ -157,6 +157,23 @@ fn lease_ends_a_quarter_of_the_timeout_early(mut server: Box<dyn TestZooKeeper>)
     assert!(client.lease_ends() > Instant::now() + timeout / 2);
 }
 
+#[cfg(feature = "embedded")]
+#[test]
+fn reads_do_not_renew_the_lease() {
+    // A server that is cut off from its ensemble responds to reads, but not to heartbeats.
+    let server = crate::embedded::EmbeddedZooKeeper::start(Default::default()).unwrap();
+    let (client, _events) = connect_to(&server.connect_string(), 40_000);
+    assert!(server.isolate_session(client.session_id().unwrap()));
+    let latest = Instant::now() + client.session_timeout() * 3 / 4;
+    client.get("/").unwrap();
+    client.children("/").unwrap();
+    client.watch_children("/").unwrap();
+    let root = [String::from("/")];
+    client.watch_data_all(&root).remove(0).unwrap();
+    client.created_all(&root).remove(0).unwrap();
+    assert!(client.lease_ends() <= latest);
+}
+
 fn a_write_does_not_move_to_the_next_session(server: Box<dyn TestZooKeeper>) {
     let relay = Relay::start(server.port());
     let (client, events) = connect_to(&relay.connect_string(), 20_000);
