@@ -38,6 +38,17 @@ fn damage_in_a_log_loses_only_the_damaged_entry() {
     }
 }
 
+#[test]
+fn job_ends_after_a_large_batch_with_a_damaged_header() {
+    for is_on_disk in [false, true] {
+        // Byte 25 is a part of `lastOffsetDelta`.
+        let longer = DamagedLog::with_header(|batch| batch[25] ^= 1 << 4, is_on_disk);
+        assert_eq!(check(&longer, true), Ok(()), "on disk: {is_on_disk}");
+        let zeroed = DamagedLog::with_header(|batch| batch[17..=60].fill(0), is_on_disk);
+        assert_eq!(check(&zeroed, true), Ok(()), "on disk: {is_on_disk}");
+    }
+}
+
 /// The messages and errors that the application has received.
 #[derive(Default)]
 struct StreamOutput {

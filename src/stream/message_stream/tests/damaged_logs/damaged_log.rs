@@ -105,6 +105,38 @@ impl DamagedLog {
         log
     }
 
+    /// Creates ten batches of 1,000 records, and applies `damage` to the header of the fourth.
+    pub(super) fn with_header(damage: fn(&mut [u8]), is_on_disk: bool) -> Self {
+        let batch = |index: i64| {
+            let offsets: Vec<i64> = (index * 1000..).take(1000).collect();
+            let mut set = MessageSetBuilder::new().in_format(MessageFormat::V2);
+            for offset in &offsets {
+                let value = value(*offset);
+                let key = vec![0; 600 - value.len()];
+                set.message(*offset, Some(&key), Some(value.as_bytes()))
+                    .unwrap();
+            }
+            let bytes = set.build().unwrap().as_bytes().to_vec();
+            LogEntry { offsets, bytes }
+        };
+        let mut entries: Vec<LogEntry> = (0..10).map(batch).collect();
+        damage(&mut entries[3].bytes);
+        Self {
+            damaged: 3,
+            damaged_at: 17,
+            damage: String::new(),
+            size: entries[3].bytes.len(),
+            gapless_from: 0,
+            end: 10_000,
+            misled_to: Cell::new(None),
+            shown: Cell::new(0),
+            gives_whole_entries: true,
+            is_on_disk,
+            notes_high_watermark_first: false,
+            entries,
+        }
+    }
+
     /// Flips a bit, zeroes a range or removes it. Returns whether this can be recognised as damage.
     fn damage(&mut self, random: &mut Random) -> bool {
         let sound = &self.entries[self.damaged].bytes;
