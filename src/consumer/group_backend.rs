@@ -118,6 +118,8 @@ fn member(
         renewed: BTreeSet::new(),
         found: Vec::new(),
         earlier: None,
+        unclaimed: BTreeSet::new(),
+        claims_deadline: None,
     }
 }
 

@@ -83,6 +83,8 @@ struct QueueState {
     nudged: bool,
     finished: bool,
     awaited: Vec<TopicPartition>,
+    unclaimed: Vec<TopicPartition>,
+    awaits_claims: bool,
     /// When the drop of the stream was last reported.
     dropped: Option<Instant>,
     /// Fetchers to notify when there is room.
@@ -265,9 +267,13 @@ impl ChunkQueue {
         self.arrived.notify_one();
     }
 
-    /// Records whether the stream has ended by itself. It does not read partitions that are assigned later.
-    pub(crate) fn set_finished(&self, is_finished: bool) {
-        self.state.lock().finished = is_finished;
+    /// Ends the stream if it awaits no partition and its assignment `is_current`. Returns whether it did.
+    ///
+    /// The lock ensures that a rebalance either sees the end or prevents it.
+    pub(crate) fn finish_if(&self, is_current: impl FnOnce() -> bool) -> bool {
+        let mut state = self.state.lock();
+        state.finished = state.awaited.is_empty() && !state.awaits_claims && is_current();
+        state.finished
     }
 
     pub(crate) fn is_finished(&self) -> bool {
@@ -282,6 +288,19 @@ impl ChunkQueue {
 
     pub(crate) fn awaited(&self) -> Vec<TopicPartition> {
         self.state.lock().awaited.clone()
+    }
+
+    /// Sets the unread partitions that have no new owner. The stream waits for them, or reports them at its end.
+    pub(crate) fn set_unclaimed(&self, partitions: Vec<TopicPartition>, is_awaited: bool) {
+        let mut state = self.state.lock();
+        state.awaits_claims = is_awaited && !partitions.is_empty();
+        state.unclaimed = partitions;
+        drop(state);
+        self.nudge();
+    }
+
+    pub(crate) fn unclaimed(&self) -> Vec<TopicPartition> {
+        self.state.lock().unclaimed.clone()
     }
 
     /// Records that the drop of the stream was reported at `at`.

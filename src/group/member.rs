@@ -2,14 +2,16 @@
 
 mod assigning;
 mod ending;
+mod unclaimed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::coordination::{
-    BrokerRegistry, Claim, GroupRegistry, PartitionAssignor, TopicCount, TopicRegistry,
+    Assignment, BrokerRegistry, Claim, GroupRegistry, PartitionAssignor, TopicCount, TopicRegistry,
     epoch_millis,
 };
 use crate::error::Error;
@@ -51,6 +53,10 @@ pub(crate) struct Member {
     pub(crate) found: Vec<Event>,
     /// `None` before the first attempt, and without `stop.at.end`.
     pub(crate) earlier: Option<EarlierMembers>,
+    /// Unread partitions that this member has released and no other one has claimed, with `stop.at.end`.
+    pub(crate) unclaimed: BTreeSet<TopicPartition>,
+    /// When the streams stop waiting for `unclaimed`. `None` if they do not wait.
+    pub(crate) claims_deadline: Option<Instant>,
 }
 
 /// The result of a successful attempt to rebalance.
@@ -78,23 +84,36 @@ impl Member {
         let assignment = self.assign(&members)?;
         self.end_renewed_topics();
         self.check_partitions(&assignment)?;
-        let mine = assignment.of_member(&self.id);
-        if self.owns_already(&mine, session)? {
+        if self.owns_already(&self.share(&assignment), session)? {
             self.await_partitions(&assignment, &[]);
             self.settle_renewed();
             return Ok(Rebalanced::Unchanged);
         }
         self.delivery.revoke()?;
         self.release_claimed()?;
-        self.claim(&mine)?;
-        // Before the revocation, this could end a stream that is about to get more partitions.
-        self.await_partitions(&assignment, &mine);
-        self.delivery
-            .start(&mine, Some(session), &self.renewed)
-            .inspect_err(|_| self.delivery.lose())?;
+        // A stream may have ended before the revocation. None can end from here to the start.
+        let mine = self.share(&assignment);
+        self.await_claims(&mine);
+        self.start(&assignment, &mine, session)
+            .inspect_err(|_| self.record_unstarted(&mine))?;
         self.await_partitions(&assignment, &[]);
         self.settle_renewed();
         Ok(Rebalanced::Changed)
+    }
+
+    /// Claims the partitions and starts their delivery.
+    fn start(
+        &mut self,
+        assignment: &Assignment,
+        mine: &[ThreadPartition],
+        session: i64,
+    ) -> Result<(), Error> {
+        self.claim(mine)?;
+        // Before the revocation, this could end a stream that is about to get more partitions.
+        self.await_partitions(assignment, mine);
+        self.delivery
+            .start(mine, Some(session), &self.renewed)
+            .inspect_err(|_| self.delivery.lose())
     }
 
     /// Registers the member, unless its node exists and is unchanged.

@@ -25,6 +25,9 @@ const TOPICS_PAUSE: Duration = Duration::from_millis(200);
 /// Otherwise a member with thousands of partitions would rebalance all the time while topics change.
 const TOPICS_REST: (u32, Duration) = (4, Duration::from_secs(2));
 
+/// Pause between checks while the streams wait for other members to claim partitions.
+const CLAIMS_PAUSE: Duration = Duration::from_millis(100);
+
 /// Turns ZooKeeper events into rebalances. Events that arrive together cause one rebalance.
 pub(crate) struct ZooKeeperRebalancer {
     member: Member,
@@ -378,6 +381,9 @@ impl ZooKeeperRebalancer {
         if self.member.unusable_topics().next().is_some() {
             pause = pause.min(self.context.config.rebalance_backoff());
         }
+        if self.member.claims_deadline.is_some() {
+            pause = pause.min(CLAIMS_PAUSE);
+        }
         let next = Instant::now() + pause;
         let expiry = self.member.earlier_members_expiry();
         self.next_check = expiry.map_or(next, |expiry| expiry.min(next));
@@ -386,6 +392,7 @@ impl ZooKeeperRebalancer {
     /// Checks that the member's nodes still exist, because another process may have deleted them.
     fn check(&mut self) {
         self.member.trust_earlier_members();
+        self.member.check_claims();
         self.schedule_check();
         match self.member.first_missing_node() {
             Ok(None) => {}

@@ -296,7 +296,7 @@ impl MessageStream {
         // Entries without messages, such as control records, count as consumed at once.
         self.mark_consumed();
         self.queue.in_flight().leave();
-        if self.is_over() {
+        if self.try_finish() {
             Opened::Closed
         } else {
             self.open_next(wait)

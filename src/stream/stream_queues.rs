@@ -1,6 +1,6 @@
 //! The queues of a member's streams.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
@@ -54,25 +54,33 @@ impl StreamQueues {
     pub(crate) fn of(&self, topic: &str, thread: &ConsumerThreadId) -> Option<&Arc<ChunkQueue>> {
         let of = |topic| self.by_thread.get(&(topic, thread.number()));
         let queue = of(None).or_else(|| of(Some(topic.to_owned())))?;
-        let is_of_topic = |name: &Option<String>| name.as_ref().is_none_or(|name| name == topic);
-        let mut others = self
-            .by_thread
-            .iter()
-            .filter(|((name, _), _)| is_of_topic(name));
         if queue.is_finished() {
-            others
-                .find(|(_, other)| !other.is_finished())
-                .map_or(Some(queue), |(_, other)| Some(other))
+            self.unfinished(topic).or(Some(queue))
         } else {
             Some(queue)
         }
     }
 
+    /// Returns the queue of a stream that still reads `topic`.
+    pub(crate) fn unfinished(&self, topic: &str) -> Option<&Arc<ChunkQueue>> {
+        self.by_thread
+            .iter()
+            .filter(|((name, _), _)| name.as_ref().is_none_or(|name| name == topic))
+            .map(|(_, queue)| queue)
+            .find(|queue| !queue.is_finished())
+    }
+
     /// Keeps the streams open that could get these partitions, with `stop.at.end`.
     pub(crate) fn set_awaited(&self, partitions: &[TopicPartition]) {
         for ((topic, _), queue) in &self.by_thread {
-            let is_served = |of: &&TopicPartition| topic.as_ref().is_none_or(|it| it == of.topic());
-            queue.set_awaited(partitions.iter().filter(is_served).cloned().collect());
+            queue.set_awaited(of_topic(topic.as_deref(), partitions));
+        }
+    }
+
+    /// Passes unread partitions without a new owner to the streams of their topics.
+    pub(crate) fn set_unclaimed(&self, partitions: &BTreeSet<TopicPartition>, is_awaited: bool) {
+        for ((topic, _), queue) in &self.by_thread {
+            queue.set_unclaimed(of_topic(topic.as_deref(), partitions), is_awaited);
         }
     }
 
@@ -88,6 +96,15 @@ impl StreamQueues {
         }
         streams
     }
+}
+
+/// Returns the partitions of `topic`, or all without one.
+fn of_topic<'a>(
+    topic: Option<&str>,
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
+) -> Vec<TopicPartition> {
+    let is_served = |of: &&TopicPartition| topic.is_none_or(|it| it == of.topic());
+    partitions.into_iter().filter(is_served).cloned().collect()
 }
 
 /// Creates queues with an equal share of `queued.max.bytes` each.

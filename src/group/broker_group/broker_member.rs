@@ -77,7 +77,9 @@ impl BrokerMember {
         let end = CallEnd::at(&self.delivery.stop);
         let membership = Arc::clone(&self.session.membership);
         self.subscribed = self.resolve_filter(&end)?;
-        let topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
+        let mut topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
+        // Partitions for ended streams would stay unread. No stream can end before the next assignment.
+        topics.retain(|topic| self.delivery.queues.unfinished(topic).is_some());
         let joined = membership.join(&topics, &end.stop)?;
         // Only the leader receives subscriptions, so the others request and assign nothing.
         let subscriptions = Subscriptions::of(&joined.members);

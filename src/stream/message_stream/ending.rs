@@ -1,12 +1,17 @@
 //! Ends a stream, with `stop.at.end` and after a shutdown.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::error::StreamError;
 use crate::fetch::PartitionTopicInfo;
+use crate::offsets::OwnedPartitions;
 use crate::stream::message_stream::{MessageStream, StreamParts};
+
+const AWAITED: &str = "the consumer was shut down while it waited for the partition";
+const UNCLAIMED: &str =
+    "its next owner has not claimed it; shut down members whose streams have ended";
 
 impl MessageStream {
     /// Returns whether the stream has received all messages, with `stop.at.end`.
@@ -28,30 +33,34 @@ impl MessageStream {
             && !infos.any(|info| info.is_draining())
     }
 
-    /// Returns whether the stream has ended. Called when all returned messages are consumed.
-    pub(super) fn is_over(&self) -> bool {
+    /// Ends the stream if possible, and returns whether it has ended. All returned messages must be consumed.
+    pub(super) fn try_finish(&mut self) -> bool {
         if self.unread.is_some() {
             return true;
         }
         let owned = self.parts.committer.owned();
-        if !self.has_all() || self.queue.in_flight().is_any(&[]) || !self.queue.awaited().is_empty()
+        let is_current = || Arc::ptr_eq(&owned, &self.parts.committer.owned());
+        if self.has_all() && !self.queue.in_flight().is_any(&[]) && self.queue.finish_if(is_current)
         {
-            return false;
+            self.finish(&owned);
         }
-        self.queue.set_finished(true);
-        // A rebalance that started before the mark may assign more partitions to this stream.
-        let is_over = Arc::ptr_eq(&owned, &self.parts.committer.owned());
-        self.queue.set_finished(is_over);
-        is_over
+        self.unread.is_some()
     }
 
     /// Returns an error for each partition that was not read to its end, and then `None` forever.
     pub(super) fn end<T>(&mut self) -> Result<Option<T>, StreamError> {
         if self.unread.is_none() {
-            self.commit_at_end();
+            self.finish(&self.parts.committer.owned());
         }
-        let unread = self.unread.take().unwrap_or_else(|| self.find_unread());
-        self.unread.insert(unread).pop().map_or(Ok(None), Err)
+        self.unread
+            .as_mut()
+            .and_then(Vec::pop)
+            .map_or(Ok(None), Err)
+    }
+
+    fn finish(&mut self, owned: &OwnedPartitions) {
+        self.unread = Some(self.find_unread(owned));
+        self.commit_at_end();
     }
 
     /// Commits, so that a process that exits after its loop does not repeat messages next time.
@@ -70,17 +79,19 @@ impl MessageStream {
     }
 
     /// Returns the errors in reverse order, for `pop`.
-    fn find_unread(&self) -> Vec<StreamError> {
-        let owned = self.parts.committer.owned();
+    fn find_unread(&self, owned: &OwnedPartitions) -> Vec<StreamError> {
         let infos = owned.last_of(&self.queue);
         let mut unread: Vec<StreamError> = infos.filter_map(incomplete).collect();
+        let unclaimed = self.queue.unclaimed().into_iter();
+        let mut others: BTreeMap<_, _> = unclaimed.map(|it| (it, UNCLAIMED)).collect();
         // A stream that has ended by itself awaits nothing.
         if !self.queue.is_finished() {
-            let last = owned.former.iter().chain(owned.infos());
-            let last: BTreeSet<_> = last.map(|info| info.topic_partition()).collect();
-            let awaited = self.queue.awaited().into_iter();
-            unread.extend(awaited.filter(|it| !last.contains(it)).map(unassigned));
+            others.extend(self.queue.awaited().into_iter().map(|it| (it, AWAITED)));
         }
+        for info in owned.former.iter().chain(owned.infos()) {
+            others.remove(info.topic_partition());
+        }
+        unread.extend(others.into_iter().map(unassigned));
         unread.reverse();
         unread
     }
@@ -95,9 +106,9 @@ fn incomplete(info: &Arc<PartitionTopicInfo>) -> Option<StreamError> {
     })
 }
 
-fn unassigned(topic_partition: TopicPartition) -> StreamError {
+fn unassigned((topic_partition, reason): (TopicPartition, &str)) -> StreamError {
     StreamError::Incomplete {
-        reason: String::from("the consumer was shut down while it waited for the partition"),
+        reason: reason.to_owned(),
         topic_partition,
         position: None,
         end: None,

@@ -176,6 +176,17 @@ fn job_ends_although_a_live_follower_stays() {
 }
 
 #[test]
+fn member_whose_stream_has_ended_gets_no_partitions() {
+    let cluster = kafka_4().topic(TOPIC, 2, 1).start().unwrap();
+    let member = || connect(broker_config(&cluster.servers(), GROUP).stop_at_end(true));
+    let mut ended = only_stream(&member(), TOPIC);
+    assert!(ended.next().is_none());
+    produce_numbers(&cluster, TOPIC, 2, 0..1);
+    let job = Reader::read_to_the_end([only_stream(&member(), TOPIC)]);
+    assert_eq!(numbers(job.all_values()), each(2, 0, 1));
+}
+
+#[test]
 fn rejected_join_names_the_key_to_change() {
     let delay = Duration::from_secs(1);
     let cluster = kafka_4()

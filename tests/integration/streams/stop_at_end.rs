@@ -184,6 +184,42 @@ fn partitions_of_an_ended_stream_move_to_one_that_reads() {
 }
 
 #[test]
+fn job_reads_a_partition_that_an_ended_member_declined() {
+    let cluster = cluster_with_orders(2, 10);
+    let (ended, mut job) = move_to_ended_member(&cluster, patient(&cluster));
+    assert!(job.next_batch(Duration::from_secs(1)).unwrap().is_some());
+    drop(ended);
+    assert_eq!(read_all(vec![job]).all_values(), values(1, 0..10));
+}
+
+#[test]
+fn partition_that_no_member_claims_is_incomplete() {
+    let cluster = cluster_with_orders(2, 10);
+    let (_ended, job) = move_to_ended_member(&cluster, config(&cluster, "g"));
+    let texts = error_texts(&Reader::read_to_the_end(vec![job]));
+    assert_eq!(texts.len(), 1, "{texts:?}");
+    assert!(texts[0].starts_with("orders/1 "), "{texts:?}");
+    assert!(texts[0].contains("has not claimed"), "{texts:?}");
+}
+
+/// Assigns the unread partition 1 to a member whose stream has ended. Returns that stream and the former owner's.
+fn move_to_ended_member(
+    cluster: &EmbeddedCluster,
+    job: ConsumerConfigBuilder,
+) -> (MessageStream, MessageStream) {
+    let job = connect(job.consumer_id("b"));
+    let unread = only_stream(&job, "orders");
+    let other = config(cluster, "g").consumer_id("a");
+    let mut ended = only_stream(&connect(other.rebalance_max_retries(100)), "orders");
+    assert_eq!(ended.by_ref().count(), 10);
+    cluster.add_partitions("orders", 3).unwrap();
+    wait_until(LIMIT, "the rebalance", || {
+        job.owned_partitions() == [orders(2)]
+    });
+    (ended, unread)
+}
+
+#[test]
 fn deleted_topic_is_incomplete() {
     let cluster = cluster_with_orders(2, 10);
     let connector = connect(config(&cluster, "g"));
