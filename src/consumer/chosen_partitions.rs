@@ -6,7 +6,9 @@ use std::sync::Arc;
 use crate::cluster::TopicPartition;
 use crate::consumer::connector_parts::ConnectorParts;
 use crate::consumer::group_backend::GroupBackend;
-use crate::coordination::{ConsumerThreadId, MAX_STREAMS, check_topic, unknown_topic};
+use crate::coordination::{
+    ConsumerThreadId, MAX_STREAMS, TopicPartitions, check_topic, unknown_topic,
+};
 use crate::error::Error;
 use crate::group::{Delivery, FixedAssignment, Rebalancer, ThreadPartition};
 use crate::offsets::GroupSession;
@@ -65,10 +67,12 @@ impl ChosenPartitions {
         delivery: Arc<Delivery>,
     ) -> Result<Box<dyn Rebalancer>, Error> {
         let stop = parts.closing.signal();
-        self.check_existence(&*parts.session, &stop)
+        let topics = self
+            .check_existence(&*parts.session, &stop)
             .map_err(|error| parts.metadata.or_denied(error, &stop))?;
         Ok(Box::new(FixedAssignment {
             partitions: self.threads(&parts.member_id),
+            topics,
             delivery,
             state: Arc::clone(&parts.state),
             zk_events: backend.zk_events(),
@@ -76,7 +80,11 @@ impl ChosenPartitions {
     }
 
     /// Fails if a partition does not exist, because that is usually a typing error.
-    fn check_existence(&self, session: &dyn GroupSession, stop: &StopSignal) -> Result<(), Error> {
+    fn check_existence(
+        &self,
+        session: &dyn GroupSession,
+        stop: &StopSignal,
+    ) -> Result<TopicPartitions, Error> {
         let topics: BTreeSet<&str> = self.partitions.iter().map(|it| it.topic()).collect();
         let topics: Vec<String> = topics.into_iter().map(String::from).collect();
         let existing = session.partitions(&topics, stop)?;
@@ -103,7 +111,7 @@ impl ChosenPartitions {
                 reason,
             });
         }
-        Ok(())
+        Ok(existing)
     }
 
     /// Assigns the partitions to the streams in turn.

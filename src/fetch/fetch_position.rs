@@ -41,6 +41,8 @@ pub(crate) enum StopReason {
     BadMessage(StoppedAt),
     /// There is no usable offset, and `auto.offset.reset=none` chooses none.
     NoOffset,
+    /// The topic of a chosen partition was deleted, with `stop.at.end`.
+    Deleted,
 }
 
 /// The last record batch that was fetched.

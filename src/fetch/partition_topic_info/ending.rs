@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::config::AutoOffsetReset;
 use crate::fetch::fetch_position::StopReason;
-use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo};
+use crate::fetch::partition_topic_info::{Fetching, PartitionTopicInfo, Successor};
 
 /// The end of a partition, and what its leader has reported.
 #[derive(Clone, Copy, Debug, Default)]
@@ -124,6 +124,13 @@ impl EndTracker<'_> {
         }
     }
 
+    /// Ends fetching and commits, because the topic was deleted. The stream still returns the queued messages.
+    pub(crate) fn stop_deleted(&self) {
+        self.info.commits().end_topic(Successor::Missing);
+        self.info.fetching.lock().stopped = Some(StopReason::Deleted);
+        self.info.queue.nudge();
+    }
+
     /// Whether fetching has ended unless the application acts, with `stop.at.end`.
     pub(crate) fn is_fetched(&self) -> bool {
         let fetching = self.info.fetching.lock();
@@ -139,8 +146,9 @@ impl EndTracker<'_> {
         }
         let is_unusable =
             fetching.fetched.is_none() && self.info.rule == Some(AutoOffsetReset::None);
-        Some(match fetching.stopped {
-            _ if fetching.commits.is_deleted() => String::from("the topic was deleted"),
+        let deleted = fetching.commits.is_deleted().then_some(StopReason::Deleted);
+        Some(match deleted.or(fetching.stopped) {
+            Some(StopReason::Deleted) => String::from("the topic was deleted"),
             Some(StopReason::BadMessage(at)) => {
                 format!(
                     "the message at offset {} is damaged or too large",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::embedded::{CreateMode, EmbeddedCluster, LocalSession};
+use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode, EmbeddedCluster, LocalSession};
 use kafka_zk_consumer::{
     AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream, StreamError,
     TopicFilter, TopicPartition,
@@ -384,4 +384,27 @@ fn shutdown_before_any_broker_is_up_is_incomplete() {
     assert_eq!(Reader::read_to_the_end(unread).errors().len(), 2);
     cluster.restart(0).unwrap();
     assert_eq!(read_all(read).all_values().len(), 20);
+}
+
+#[test]
+fn chosen_partition_of_a_deleted_topic_is_incomplete() {
+    for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
+        let cluster = quick_cluster().version(version).topic("orders", 1, 1);
+        let cluster = cluster.start().unwrap();
+        produce_numbers(&cluster, "orders", 1, 0..100);
+        let settings = if version == BrokerVersion::V4_4 {
+            broker_config(&cluster.servers(), "g").stop_at_end(true)
+        } else {
+            config(&cluster, "g")
+        };
+        let connector = connect(settings.fetch_message_max_bytes(100));
+        let mut streams = connector
+            .create_message_streams_for([orders(0)], 1)
+            .unwrap();
+        take(&mut streams[0], 1);
+        cluster.delete_topic("orders").unwrap();
+        let texts = error_texts(&Reader::read_to_the_end(streams));
+        assert_eq!(texts.len(), 1, "{texts:?}");
+        assert!(texts[0].ends_with("the topic was deleted"), "{texts:?}");
+    }
 }
