@@ -17,6 +17,7 @@ use crate::fetch::in_flight::InFlight;
 use crate::fetch::queue_entry::QueueEntry;
 
 pub(crate) use charge::Charge;
+pub(super) use turns::TURN_RENEWAL;
 
 /// The result of [`ChunkQueue::take`].
 #[derive(Debug)]

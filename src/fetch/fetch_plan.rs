@@ -6,7 +6,7 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 
 use crate::config::ConsumerConfig;
-use crate::fetch::chunk_queue::Full;
+use crate::fetch::chunk_queue::{Full, TURN_RENEWAL};
 use crate::fetch::fetch_position::UnverifiedPosition;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::pending_fetch::PendingFetch;
@@ -94,7 +94,9 @@ impl FetchPlan {
                     charge,
                 });
             }
-            Err(Full::Since(since)) => self.max_wait = self.max_wait.min(since.elapsed()),
+            Err(Full::Since(since)) => {
+                self.max_wait = self.max_wait.min(since.elapsed()).min(TURN_RENEWAL)
+            }
             Err(Full::Reserved) => {
                 self.omitted += 1;
                 if has_backlog {

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
 use crate::events::Event;
+use crate::fetch::chunk_queue::TURN_RENEWAL;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::fetch_plan::FetchPlan;
@@ -196,7 +197,7 @@ impl Fetcher {
                 self.find_ends(&plan.ends_wanted, stop);
             } else if plan.is_empty() {
                 let backoff = self.context.config().refresh_leader_backoff();
-                self.wait(backoff.max(Duration::from_millis(1)), stop);
+                self.wait(backoff.clamp(Duration::from_millis(1), TURN_RENEWAL), stop);
             } else {
                 let outcome = self.fetch(&mut session, plan);
                 self.complete(outcome, stop);

@@ -8,6 +8,9 @@ use crate::cluster::TopicPartition;
 /// How long a partition keeps its turn without a new request for room. Its fetcher may wait for a silent broker.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Longest pause between two requests for room. Keeps the turn from expiring while the application is slow.
+pub(crate) const TURN_RENEWAL: Duration = Duration::from_millis(250);
+
 /// The order in which partitions get room in a queue.
 ///
 /// While a partition waits, every other one gets room at most once more. Without this rule, short message sets always

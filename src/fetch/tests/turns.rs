@@ -80,3 +80,17 @@ fn serves_a_partition_with_large_messages_as_often_as_others() {
         assert!(overtaken <= 10, "{overtaken} times, leader {last}");
     }
 }
+
+#[test]
+fn requests_room_again_despite_a_long_backoff() {
+    // Nothing wakes the fetcher when a turn expires, be it its own or that of a silent broker.
+    let properties = [("refresh.leader.backoff.ms", "3600000")];
+    let harness = FetchHarness::start_with(&[Some(0)], [], &properties);
+    let _held = harness.take(0);
+    let (silent, queue) = (TopicPartition::new(TOPIC, 1), harness.infos[0].queue());
+    let room = queue.reserve_in_turn(&silent, true, queue.max_bytes(), &bounded(1).0);
+    assert!(room.is_err());
+    for _ in 0..20 {
+        harness.next_chunk(0);
+    }
+}
