@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use kafka_zk_consumer::StreamError;
 
-use crate::cli::run::printable;
+use crate::cli::printable::printable;
 
 /// A failure that ends the tool. Its text is printed on standard error.
 #[derive(Debug)]

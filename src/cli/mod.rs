@@ -18,6 +18,7 @@
 //! - `session`: joins the group, and leaves it at the end
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `message_progress`: the progress bar
+//! - `printable`: encodes control characters for the terminal
 //! - `commands`: what each command does
 
 mod arguments;
@@ -28,6 +29,7 @@ mod ending;
 mod exit_error;
 mod limits;
 mod message_progress;
+mod printable;
 mod produce_arguments;
 mod run;
 mod session;

@@ -21,6 +21,7 @@ use crate::cli::commands::produce::produce;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::suspend_bar;
+use crate::cli::printable::printable_lines;
 
 /// Runs the tool with these arguments. The first one is the name of the program.
 pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
@@ -45,28 +46,6 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
 /// Prints a line on standard error. Unlike `eprintln`, it does not panic if that is closed.
 pub(crate) fn print_status(line: &str) {
     let _ = suspend_bar(|| writeln!(io::stderr(), "{}", printable_lines(line)));
-}
-
-/// Encodes control characters as in a URL, so that names cannot control the terminal.
-pub(crate) fn printable(text: &str) -> String {
-    percent_encode(text, char::is_control)
-}
-
-/// Encodes the selected characters as in a URL.
-pub(crate) fn percent_encode(text: &str, is_selected: fn(char) -> bool) -> String {
-    let mut encoded = String::new();
-    for it in text.chars() {
-        if is_selected(it) {
-            encoded.extend(it.to_string().bytes().map(|byte| format!("%{byte:02X}")));
-        } else {
-            encoded.push(it);
-        }
-    }
-    encoded
-}
-
-fn printable_lines(text: &str) -> String {
-    percent_encode(text, |it| it.is_control() && it != '\n')
 }
 
 fn dispatch(command: &Command) -> Result<(), ExitError> {

@@ -14,7 +14,8 @@ use crate::cli::commands::admin::reset_offsets::reset_offsets;
 use crate::cli::commands::admin::table::{print_lines, print_table, word};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::run::{print_status, printable};
+use crate::cli::printable::printable;
+use crate::cli::run::print_status;
 
 const LIST: &str = "group members partitions unowned lag last_commit";
 const DESCRIBE: &str =

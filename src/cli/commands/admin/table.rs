@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::cli::commands::admin::arguments::Format;
 use crate::cli::exit_error::ExitError;
-use crate::cli::run::percent_encode;
+use crate::cli::printable::percent_encode;
 
 /// Prints JSON objects, or a table of their `columns`.
 ///
