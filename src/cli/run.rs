@@ -21,7 +21,7 @@ use crate::cli::commands::produce::produce;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::suspend_bar;
-use crate::cli::printable::printable_lines;
+use crate::cli::printable::{printable, printable_lines};
 
 /// Runs the tool with these arguments. The first one is the name of the program.
 pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
@@ -76,7 +76,7 @@ fn completions(shell: Shell) -> Result<(), ExitError> {
     }
 }
 
-/// Logs without damage to the progress bar.
+/// Logs one printable line per record, without damage to the progress bar.
 struct TerminalLog(env_logger::Logger);
 
 impl Log for TerminalLog {
@@ -85,7 +85,15 @@ impl Log for TerminalLog {
     }
 
     fn log(&self, record: &Record<'_>) {
-        suspend_bar(|| self.0.log(record));
+        let text = printable(&record.args().to_string());
+        suspend_bar(|| {
+            self.0.log(
+                &Record::builder()
+                    .metadata(record.metadata().clone())
+                    .args(format_args!("{text}"))
+                    .build(),
+            );
+        });
     }
 
     fn flush(&self) {
@@ -108,8 +116,7 @@ fn start_log(arguments: &Arguments) {
                 Level::Warn => String::from("warning"),
                 level => level.as_str().to_lowercase(),
             };
-            let text = printable_lines(&record.args().to_string());
-            writeln!(line, "{style}{level}{style:#}: {text}")
+            writeln!(line, "{style}{level}{style:#}: {}", record.args())
         });
         // Dependencies log details at `info` that do not help the user.
         builder

@@ -32,6 +32,17 @@ fn reports_an_unusable_registration_once() {
 }
 
 #[test]
+fn a_znode_cannot_add_lines_to_the_log() {
+    let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
+    let registration = r#"{"version":1,"subscription":{"a\nb\u001b":-1},"pattern":"static"}"#;
+    cluster
+        .shell()
+        .put("/consumers/g/ids/x", registration)
+        .unwrap();
+    Consumer::start(&cluster, &["--topic", "orders"]).wait_for(1, "`a%0Ab%1B`");
+}
+
+#[test]
 fn reports_a_missing_topic_once_with_the_nearest_name() {
     let cluster = quick_cluster().topic("order", 1, 1).start().unwrap();
     let mut consumer = Consumer::start(&cluster, &["--topic", "orders"]);
