@@ -138,7 +138,8 @@ pub enum Error {
     },
 
     /// The broker and this client have no common version of a request.
-    #[error("broker {address} {}, this client supports v{}-v{}", supported(api, theirs.as_ref()), ours.start(), ours.end())]
+    #[error("broker {address} {}, this client supports v{}-v{}{}", supported(api, theirs.as_ref()), ours.start(), ours.end(),
+        version_cure(api, ours, theirs.as_ref()))]
     UnsupportedVersion {
         /// The broker.
         address: BrokerAddress,
@@ -484,6 +485,20 @@ fn supported(api: &str, versions: Option<&RangeInclusive<i16>>) -> String {
     match versions {
         Some(versions) => format!("supports {api} v{}-v{}", versions.start(), versions.end()),
         None => format!("does not support {api}"),
+    }
+}
+
+/// Suggests ZooKeeper if the broker is too old to coordinate a group.
+fn version_cure(
+    api: &str,
+    ours: &RangeInclusive<i16>,
+    theirs: Option<&RangeInclusive<i16>>,
+) -> &'static str {
+    let is_older = theirs.is_none_or(|theirs| theirs.end() < ours.start());
+    if is_older && matches!(api, "JoinGroup" | "SyncGroup" | "Heartbeat" | "LeaveGroup") {
+        "; before Kafka 2.4, use zookeeper.connect (--zookeeper) instead of bootstrap.servers"
+    } else {
+        ""
     }
 }
 

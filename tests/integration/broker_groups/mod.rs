@@ -42,6 +42,8 @@ fn rejects_brokers_before_2_4() {
         let config = broker_config(&cluster.servers(), GROUP).build().unwrap();
         let error = ConsumerConnector::connect(config).unwrap_err();
         assert!(matches!(error, Error::UnsupportedVersion { .. }), "{error}");
+        let cure = "use zookeeper.connect (--zookeeper)";
+        assert!(error.to_string().contains(cure), "{error}");
     }
 }
 
