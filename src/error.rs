@@ -505,7 +505,7 @@ fn version_cure(
 /// Describes which brokers did not respond.
 fn without_response(brokers: &[String]) -> String {
     if brokers.is_empty() {
-        return String::from("no broker is registered in ZooKeeper");
+        return String::from("no usable broker is registered in ZooKeeper");
     }
     format!("no response from {}", Truncated(brokers))
 }
@@ -530,7 +530,7 @@ mod tests {
         );
         assert_eq!(
             error(&[]),
-            "no metadata for orders, bills: no broker is registered in ZooKeeper"
+            "no metadata for orders, bills: no usable broker is registered in ZooKeeper"
         );
     }
 

@@ -118,7 +118,7 @@ fn brokers(config: &ConsumerConfig) -> Result<Vec<BrokerAddress>, ExitError> {
     let brokers = registered_brokers(config).map_err(|error| ExitError::library(&error))?;
     if brokers.is_empty() {
         return Err(ExitError::Runtime(format!(
-            "no broker is registered in zookeeper {zookeeper}"
+            "no usable broker is registered in zookeeper {zookeeper}"
         )));
     }
     Ok(brokers.into_iter().map(|broker| broker.address).collect())

@@ -164,7 +164,7 @@ impl CoordinatorChannel {
             }
         }
         let reason = match &last {
-            None => "no broker is registered in ZooKeeper",
+            None => "no usable broker is registered in ZooKeeper",
             Some(error) if may_be_old && is_hang_up(error) => {
                 "no broker responded; brokers before Kafka 0.8.2 cannot store offsets, \
                  set offsets.storage=zookeeper for them"

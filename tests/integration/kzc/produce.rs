@@ -82,7 +82,7 @@ fn produce_names_a_missing_topic_or_broker() {
     check(["--broker", &closed], &[&closed]);
     check(["--zookeeper", &chroot], &["/nowhere"]);
     cluster.stop(0).unwrap();
-    check(["--zookeeper", &zookeeper], &["no broker"]);
+    check(["--zookeeper", &zookeeper], &["no usable broker"]);
     assert!(began.elapsed() < Duration::from_secs(30));
 }
 

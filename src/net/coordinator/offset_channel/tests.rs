@@ -257,7 +257,7 @@ fn search_waits_between_rounds_and_is_limited() {
     assert!(
         error
             .to_string()
-            .ends_with("no broker is registered in ZooKeeper"),
+            .ends_with("no usable broker is registered in ZooKeeper"),
         "{error}"
     );
 }
