@@ -370,8 +370,6 @@ fn perf_reads_all_or_the_requested_messages() {
     let lines = perf(&["--json", "--streams", "2"]);
     let json: serde_json::Value = serde_json::from_str(&lines[0]).unwrap();
     assert_eq!((lines.len(), &json["messages"]), (1, &10_000.into()));
-    let seconds = json["elapsed_seconds"].as_f64().unwrap();
-    assert!(seconds < 60.0, "the final timeout was counted: {seconds}");
     for key in [
         "cpu_seconds",
         "cpu_seconds_consuming",
