@@ -1,12 +1,12 @@
 //! `kzc perf`.
 
-use std::io;
 use std::io::Write;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
+use std::{io, slice};
 
 use kafka_zk_consumer::{
-    BatchLimits, ConsumerConnector, Message, MessageStream, OnBadMessage, StreamError,
+    BatchLimits, ConsumerConnector, GroupAdmin, Message, MessageStream, OnBadMessage, StreamError,
 };
 
 use crate::cli::arguments::PerfArguments;
@@ -50,6 +50,10 @@ struct StreamCounts {
 /// Reads a topic at full speed until the run ends, and prints the throughput.
 pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), ExitError> {
     let settings = Settings::for_perf(arguments)?;
+    if !settings.config.stop_at_end() {
+        // The connector would wait for a missing topic, and the run would succeed after the timeout.
+        GroupAdmin::connect(&settings.config)?.topics(slice::from_ref(&arguments.topic))?;
+    }
     let measurement = Measurement {
         counters: OnceLock::new(),
         idle: IdleTimeout::new(settings.config.consumer_timeout()),

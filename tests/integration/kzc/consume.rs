@@ -241,7 +241,11 @@ fn reads_messages_from_a_time_on() {
 #[test]
 fn unknown_topic_fails_with_the_nearest_name() {
     let cluster = quick_cluster().topic("order", 1, 1).start().unwrap();
-    for (command, more) in [("consume", &["--exit-at-end"][..]), ("perf", &[])] {
+    for (command, more) in [
+        ("consume", &["--exit-at-end"][..]),
+        ("perf", &[]),
+        ("perf", &["--from-latest"]),
+    ] {
         let (status, _, stderr) = run(&cluster, command, more);
         assert_eq!(status, 1, "{stderr}");
         let error = "kzc: no topic matches orders; did you mean order?\n";
