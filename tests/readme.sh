@@ -2,7 +2,8 @@
 # Runs the marked examples of README.md and docs/kzc.md, or of the given files, on a real cluster.
 #
 # An example is a block fenced as ```sh directly after a line <!-- smoke -->.
-# All examples run in order in one shell in the top folder, which stops at the first failure. It provides:
+# All examples run in order in one shell in the top folder, which stops at the first failure or after 5 minutes.
+# It provides:
 #   ZOOKEEPER  connect string of the cluster
 #   BROKERS    broker list of the cluster
 #   kzc        on the PATH

@@ -25,8 +25,10 @@ fn every_marked_example_succeeds() {
             &values.iter().map(String::as_str).collect::<Vec<_>>(),
         );
     }
-    let status = Command::new("bash")
-        .args(["-euo", "pipefail", &script])
+    // Unlike `Child::kill`, this program also ends the processes that the script has started.
+    let status = Command::new("timeout")
+        .args(["--verbose", "--kill-after=10s", "5m"])
+        .args(["bash", "-euo", "pipefail", &script])
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .env("ZOOKEEPER", cluster.connect_string())
         .env("BROKERS", cluster.broker_list())

@@ -87,14 +87,17 @@ impl Running {
 
     /// Lines of standard output. Dropping them closes the pipe.
     pub(super) fn lines(&mut self) -> Lines<BufReader<Pipe<ChildStdout>>> {
-        Pipe::lines(self.child().stdout.take().unwrap())
+        Pipe::buffered(self.child().stdout.take().unwrap()).lines()
     }
 
     /// Waits for a line on standard error that contains `part`.
     #[track_caller]
     pub(super) fn wait_for_error(&mut self, part: &str) {
         let mut others = Vec::new();
-        for line in Pipe::lines(self.child().stderr.take().unwrap()).map_while(Result::ok) {
+        for line in Pipe::buffered(self.child().stderr.take().unwrap())
+            .lines()
+            .map_while(Result::ok)
+        {
             if line.contains(part) {
                 return;
             }
@@ -128,9 +131,9 @@ pub(super) struct Pipe<R> {
 }
 
 impl<R: Read + AsFd> Pipe<R> {
-    fn lines(output: R) -> Lines<BufReader<Self>> {
+    pub(super) fn buffered(output: R) -> BufReader<Self> {
         let deadline = Instant::now() + LIMIT;
-        BufReader::new(Self { output, deadline }).lines()
+        BufReader::new(Self { output, deadline })
     }
 }
 

@@ -1,12 +1,13 @@
 //! Text that is only shown on a terminal.
 
-use std::io::{BufRead, BufReader};
+use std::io::BufRead;
 use std::process::{Command, Stdio};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
 use super::connecting::member;
-use super::running::cluster;
+use super::running::{Pipe, Running, cluster};
+use crate::members::KilledOnDrop;
 use crate::support::{LIMIT, wait_until};
 
 /// Returns the output of a shell command on a terminal of this type.
@@ -18,19 +19,20 @@ fn on_terminal(kind: &str, command: &str) -> String {
 fn watch_terminal(kind: &str, command: &str, on_line: impl Fn(&str)) -> String {
     let command = command.replace("kzc", env!("CARGO_BIN_EXE_kzc"));
     let command = format!("stty cols 80 rows 30; {command}");
-    let mut script = Command::new("script")
+    let script = Command::new("script")
         .env("TERM", kind)
         .args(["--quiet", "--return", "--command", &command, "/dev/null"])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut output = BufReader::new(script.stdout.take().unwrap());
+    let mut script = Running(KilledOnDrop(script));
+    let mut output = Pipe::buffered(script.child().stdout.take().unwrap());
     let mut shown = String::new();
-    while let length @ 1.. = output.read_line(&mut shown).unwrap() {
+    while let length @ 1.. = output.read_line(&mut shown).expect(&shown) {
         on_line(&shown[shown.len() - length..]);
     }
-    assert!(script.wait().unwrap().success(), "{shown}");
+    assert_eq!(script.end(), 0, "{shown}");
     shown
 }
 

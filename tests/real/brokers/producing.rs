@@ -1,7 +1,5 @@
 //! `kzc produce` and clients that detect the version of a broker.
 
-use std::io::Write;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -73,19 +71,15 @@ fn check(brokers: &str, fallback: Option<&str>, has_time: bool, has_headers: boo
 
 /// Returns whether `kzc produce` succeeded, and standard error.
 fn produce(brokers: &str, codec: &str, header: &[&str]) -> (bool, String) {
-    let mut kzc = Command::new(env!("CARGO_BIN_EXE_kzc"))
+    let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
         .env_remove("RUST_LOG")
         .args(["produce", "--broker", brokers, "--topic", TOPIC])
         .args(["--key-separator", ":", "--compression", codec])
         .args(header)
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
+        .write_stdin(format!("key:{codec}\n"))
+        .timeout(LIMIT)
+        .output()
         .unwrap();
-    let mut stdin = kzc.stdin.take().unwrap();
-    writeln!(stdin, "key:{codec}").unwrap();
-    drop(stdin);
-    let output = kzc.wait_with_output().unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
     (output.status.success(), stderr)
 }
@@ -164,7 +158,8 @@ fn version_probes_do_not_disturb_a_0_9_broker() {
 pub(crate) fn names_a_broker_port_used_for_zookeeper(version: KafkaVersion) {
     let cluster = RealCluster::start(version, 1);
     let address = cluster.broker_list();
-    let output = Command::new(env!("CARGO_BIN_EXE_kzc"))
+    let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
+        .timeout(LIMIT)
         .args(["consume", "--topic", "orders", "--zookeeper", &address])
         .output()
         .unwrap();

@@ -1,6 +1,5 @@
 //! ZooKeeper nodes without permission. The embedded server does not check ACLs.
 
-use std::process::Command;
 use std::time::Instant;
 
 use kafka_zk_consumer::{ConsumerConnector, Error};
@@ -68,7 +67,8 @@ fn kzc_consume_reports_a_denied_read_without_v() {
     root.put("/brokers/topics/t", topic).unwrap();
     for path in ["/brokers/topics/t", "/brokers/ids"] {
         root.set_permissions(path, ADMIN).unwrap();
-        let output = Command::new(env!("CARGO_BIN_EXE_kzc"))
+        let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
+            .timeout(LIMIT)
             .env_remove("RUST_LOG")
             .args(["consume", "--topic", "t", "--group", "g"])
             .args(["--zookeeper", &zookeeper.connect_string()])
