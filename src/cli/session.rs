@@ -262,18 +262,19 @@ impl WaitReport {
             self.since = None;
         } else if self.since.get_or_insert_with(Instant::now).elapsed() >= REPORT_DELAY {
             self.is_due = false;
-            let has_messages = stats.partitions.iter().any(|it| it.consumed != Some(0));
-            let reason = reason(settings, has_messages);
+            let reason = reason(settings, &stats.partitions);
             print_status(&format!("kzc: waiting for new messages{reason}"));
         }
     }
 }
 
-fn reason(settings: &Settings, has_messages: bool) -> String {
+fn reason(settings: &Settings, partitions: &[PartitionStats]) -> String {
     let config = &settings.config;
-    if !has_messages {
+    let has_offsets =
+        config.auto_commit_enable() || partitions.iter().any(|it| it.committed.is_some());
+    if partitions.iter().all(|it| it.consumed == Some(0)) {
         String::from("; there are none yet")
-    } else if !settings.is_temporary {
+    } else if has_offsets && !settings.is_temporary {
         format!(
             "; group {} has offsets, where it continues\n\
              kzc: to read old messages, use --from-beginning with another --group",

@@ -99,6 +99,8 @@ fn consume_reports_why_it_waits() {
             "--group g --from-beginning",
             "group g has offsets, where it continues",
         ),
+        ("orders", "--group g --no-commit", "group g has offsets"),
+        ("orders", "--group new --no-commit", "--from-beginning also"),
         ("orders", "", "--from-beginning also reads old ones"),
     ] {
         let end = "--max-messages 1 --timeout-ms 120000";
