@@ -37,6 +37,7 @@ mod harness;
 mod hostile;
 mod lookups;
 mod reminders;
+mod seeks;
 mod sessions;
 mod silence;
 mod sizes;

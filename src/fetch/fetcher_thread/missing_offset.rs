@@ -38,7 +38,7 @@ pub(super) fn report(
         let is_within = |log: &Range<i64>| {
             offset.is_some_and(|offset| log.start <= offset && offset <= log.end)
         };
-        if log.as_ref().is_some_and(is_within) {
+        if log.as_ref().is_some_and(is_within) && !info.is_outdated(*epoch) {
             failed.push((Arc::clone(info), "out of range within the log".into()));
             continue;
         }

@@ -124,6 +124,10 @@ impl Fetcher {
     ) -> Result<(), FetchFailure> {
         let offset = offset?;
         let from = info.fetched();
+        // The broker has not rejected the offset of a seek during the lookup.
+        if info.is_outdated(epoch) {
+            return Ok(());
+        }
         // A reset chose this offset before, or chooses it again, and it is out of range. A pause avoids a busy loop.
         let is_futile = |from: &i64| *from == offset || info.resets().is_last(*from);
         let futile = from.filter(is_futile);
