@@ -152,6 +152,8 @@ impl<'a> ResponseSink<'a> {
         let (mut bytes, start) = (message_set.bytes, message_set.start);
         let set = bytes.get(start..).unwrap_or_default();
         let high_watermark = header.high_watermark;
+        // Even if the messages are dropped, because a fetch session does not repeat it.
+        requested.info.set_high_watermark(high_watermark);
         let (readable, aborted) = self.apply_isolation(header);
         requested.info.ending().set_readable(readable);
         let bad_messages = requested.info.bad_messages();
@@ -271,7 +273,6 @@ impl<'a> ResponseSink<'a> {
             requested.info.estimate().update(0);
             requested.info.fetch_size().reset();
         }
-        requested.info.set_high_watermark(high_watermark);
         self.results.empty.push(requested);
     }
 

@@ -13,6 +13,20 @@ fn a_seek_during_an_offset_lookup_is_no_failure() {
     }
 }
 
+#[test]
+fn a_seek_during_a_fetch_keeps_the_high_watermark() {
+    // As in a fetch session, only the first response contains the high watermark.
+    let harness = seek_during(Some(0), &[], |cluster, request: &FetchRequest| {
+        let mut response = cluster.fetch(request);
+        if request.partitions[0].fetch_offset > 0 {
+            response.partitions[0].header.high_watermark = None;
+        }
+        response
+    });
+    assert_eq!(harness.next_chunk(0), 500);
+    assert_eq!(harness.infos[0].high_watermark(), Some(1000));
+}
+
 /// Seeks to offset 500 before the broker responds to the first request of type `Q`.
 fn seek_during<Q: Request + 'static>(
     start: Option<i64>,
