@@ -247,14 +247,27 @@ impl<'a> ResponseSink<'a> {
         end: SetEnd,
         set: &[u8],
     ) {
+        let fetch_size = self.context.config().fetch_message_max_bytes();
+        let fits = |bytes| i32::try_from(bytes).is_ok_and(|bytes| bytes <= fetch_size);
         match end {
+            SetEnd::Cut {
+                needed: Some(needed),
+                ..
+            } if fits(needed) => {
+                let reason = CorruptReason::Length {
+                    field: "header",
+                    length: i32::try_from(needed).unwrap_or(i32::MAX),
+                    left: set.len(),
+                };
+                self.corrupt(requested, set, &reason);
+            }
             SetEnd::Whole | SetEnd::Filler => self.no_messages(requested, high_watermark),
             SetEnd::Cut { needed, .. } => {
                 let needed = needed.and_then(|bytes| u64::try_from(bytes).ok());
                 let error = StreamError::TooLarge {
                     topic_partition: requested.info.topic_partition().clone(),
                     offset: requested.offset,
-                    fetch_size: self.context.config().fetch_message_max_bytes(),
+                    fetch_size,
                     needed,
                 };
                 self.reset_size(&requested);

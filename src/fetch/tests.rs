@@ -246,8 +246,10 @@ fn a_full_queue_holds_back_its_own_partition_only() {
 #[test]
 fn reports_a_too_large_message_once_and_waits() {
     // Kafka 0.8.2.2: the same report was queued again and again.
-    let whole = messages(0..1);
-    let cut = MessageSet::from(whole.as_bytes()[..20].to_vec());
+    let mut whole = MessageSetBuilder::new();
+    whole.message(0, None, Some(&[7; 1000])).unwrap();
+    let whole = whole.build().unwrap();
+    let cut = MessageSet::from(whole.as_bytes()[..1000].to_vec());
     let script = vec![Ok(cut.clone()), Ok(cut)];
     let harness = FetchHarness::start(&[Some(0), Some(0)], [(0, script)]);
     let (offset, error) = harness.next_bad_message(0);

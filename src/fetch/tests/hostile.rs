@@ -147,6 +147,18 @@ fn an_offset_without_a_successor_is_damage() {
 }
 
 #[test]
+fn a_cut_entry_within_the_fetch_size_is_corrupt() {
+    // The error suggested a fetch size below the configured one.
+    let harness = bench_of(4, &[], |request| {
+        let mut set = plain([0]).as_bytes().to_vec();
+        set[10] ^= 1;
+        one(&request.partitions[0], up_to(1), MessageSet::from(set))
+    });
+    let error = harness.next_error(0);
+    assert!(matches!(error, StreamError::Corrupt { .. }), "{error}");
+}
+
+#[test]
 fn a_response_with_more_than_was_requested_is_an_error() {
     let harness = bench_of(4, &[], |request| {
         let from = request.partitions[0].fetch_offset;
