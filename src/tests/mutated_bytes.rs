@@ -43,6 +43,7 @@ fn decode_mutations() {
     println!("KZC_MUTATION_SEED={first}");
     let samples = [
         crate::protocol::tests::hostile::samples(),
+        crate::protocol::tests::written_samples::samples(),
         crate::coordination::znode_samples::samples(),
     ];
     let samples: Vec<Sample> = samples.into_iter().flatten().collect();

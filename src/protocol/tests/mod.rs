@@ -8,6 +8,7 @@
 //! - `layouts`: versions without recorded frames
 //! - `groups`: the requests of broker-coordinated groups
 //! - `hostile`: invalid bytes
+//! - `written_samples`: valid bytes for the decoders without recorded frames
 
 mod groups;
 pub(crate) mod hostile;
@@ -17,3 +18,4 @@ mod indexed_set;
 mod layouts;
 pub(crate) mod recorded;
 mod vectors;
+pub(crate) mod written_samples;
