@@ -30,6 +30,23 @@ struct Idle {
     bytes_in_use: usize,
 }
 
+impl Idle {
+    /// Removes the smallest buffer with room for `size` bytes, or else one with room for at least half of them.
+    ///
+    /// Decompression must not take the large buffers from the fetchers. Growing a buffer needs fewer new memory pages
+    /// than allocating one. Of equal buffers, the newest is most likely in the CPU's cache.
+    fn remove_nearest(&mut self, size: usize) -> Option<Vec<u8>> {
+        let capacities = self.buffers.iter().map(|(buffer, _)| buffer.capacity());
+        let (index, capacity) = capacities
+            .enumerate()
+            .rev()
+            .filter(|&(_, capacity)| capacity >= size / 2)
+            .min_by_key(|&(_, capacity)| (capacity < size, capacity.abs_diff(size)))?;
+        self.bytes -= capacity;
+        Some(self.buffers.swap_remove(index).0)
+    }
+}
+
 impl BufferPool {
     pub(crate) fn new(max_bytes: usize) -> Arc<Self> {
         Arc::new(Self {
@@ -42,21 +59,9 @@ impl BufferPool {
     ///
     /// The buffer keeps its old content, to be overwritten. This avoids zeroing memory before a read into it.
     pub(crate) fn take(&self, size: usize) -> Vec<u8> {
-        let recycled = {
-            let mut idle = self.idle.lock();
-            // The smallest one, so that decompression does not take the large buffers from the fetchers. Of equal ones
-            // the newest, which is most likely in the CPU cache.
-            let buffers = idle.buffers.iter().enumerate().rev();
-            let fitting = buffers
-                .filter(|(_, (buffer, _))| buffer.capacity() >= size)
-                .min_by_key(|(_, (buffer, _))| buffer.capacity());
-            fitting.map(|(index, _)| index).map(|index| {
-                let (buffer, _) = idle.buffers.swap_remove(index);
-                idle.bytes = idle.bytes.saturating_sub(buffer.capacity());
-                buffer
-            })
-        };
-        recycled.unwrap_or_else(|| Vec::with_capacity(size))
+        let mut buffer = self.idle.lock().remove_nearest(size).unwrap_or_default();
+        buffer.reserve_exact(size.saturating_sub(buffer.len()));
+        buffer
     }
 
     /// Frees the buffers that are no longer needed. Otherwise a consumer would keep the memory for a backlog forever.
@@ -166,11 +171,13 @@ mod tests {
     }
 
     #[test]
-    fn a_buffer_too_small_stays_in_the_pool() {
+    fn grows_a_buffer_only_if_none_fits_and_at_most_twofold() {
         let pool = BufferPool::new(1000);
-        drop(PooledBuffer::new(pool.take(100), &pool));
-        assert!(pool.take(101).capacity() >= 101);
-        assert_eq!(pool.idle.lock().buffers.len(), 1);
+        drop([100, 300].map(|size| PooledBuffer::new(pool.take(size), &pool)));
+        let take = |size| (pool.take(size).capacity(), pool.idle.lock().bytes);
+        assert_eq!(take(101), (300, 100));
+        assert_eq!(take(202), (202, 100));
+        assert_eq!(take(200), (200, 0));
     }
 
     #[test]
