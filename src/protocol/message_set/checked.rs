@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 
 use crate::protocol::message_set::entry_cursor::{FRAMING, Visitor};
 use crate::protocol::message_set::outline::OuterEntry;
-use crate::protocol::message_set::raw_message::{RawMessage, Span, header_size, timestamp};
+use crate::protocol::message_set::raw_message::{RawMessage, Span, header_size};
+use crate::protocol::message_set::timestamp::Timestamp;
 
 /// The minimum average size of marked entries. Marks take up at most half as much memory as their entries.
 const LEAST_MARKED: usize = 2 * size_of::<Mark>();
@@ -19,8 +20,14 @@ pub(crate) struct Checked {
     end: usize,
     /// The marks of the first entries, which have the same format.
     marks: Vec<Mark>,
-    /// The offset of the first entry.
-    first_offset: i64,
+    base: MarkBase,
+}
+
+/// The fields of the first entry, to which marks are relative.
+#[derive(Clone, Copy, Debug, Default)]
+struct MarkBase {
+    offset: i64,
+    timestamp: Option<Timestamp>,
 }
 
 /// An uncompressed message, as positions in its set.
@@ -34,6 +41,8 @@ struct Mark {
     end: u32,
     /// The offset, relative to the first entry.
     offset: u32,
+    /// The timestamp, relative to the first entry.
+    millis: i32,
 }
 
 impl Checked {
@@ -59,22 +68,21 @@ impl Checked {
         self.marks.len()
     }
 
-    /// Passes the unread marked messages to `visitor`. Advances the count `read` and the `position` in `set`.
+    /// Passes the unread marked messages to `visitor`. Advances the count `read` and the `position` in the set.
     #[inline(always)]
     pub(super) fn visit<const FORMAT: u8, V: Visitor>(
         &self,
-        set: &[u8],
         read: &mut usize,
         position: &mut usize,
         visitor: &mut V,
     ) -> ControlFlow<V::Break> {
         let mut unread = self.marks.get(*read..).unwrap_or_default().iter();
-        let (mut start, first_offset) = (*position, self.first_offset);
+        let (mut start, base) = (*position, self.base);
         let mut flow = ControlFlow::Continue(());
         while flow.is_continue()
             && let Some(mark) = unread.next()
         {
-            flow = visitor.visit(mark.message::<FORMAT>(set, start, first_offset));
+            flow = visitor.visit(mark.message::<FORMAT>(start, base));
             start = mark.end as usize;
         }
         *read = self.marks.len() - unread.len();
@@ -96,13 +104,14 @@ impl Checked {
     #[inline(always)]
     pub(super) fn mark(&mut self, message: &RawMessage, end: usize, set_size: usize) -> Option<()> {
         if self.marks.len() == self.marks.capacity() {
-            self.reserve(message.offset, end, set_size)?;
+            self.reserve(message.offset, message.timestamp, end, set_size)?;
         }
         self.marks.push(Mark {
             key_end: message.key.end,
             value_start: message.value.start,
             end: Span::new(0..end).end,
-            offset: u32::try_from(message.offset.wrapping_sub(self.first_offset)).ok()?,
+            offset: u32::try_from(message.offset.wrapping_sub(self.base.offset)).ok()?,
+            millis: self.base.millis_until(message.timestamp)?,
         });
         self.end = end;
         Some(())
@@ -110,9 +119,15 @@ impl Checked {
 
     /// Reserves marks for the rest of the set. `None` if the entries up to `end` are too small for marks.
     #[cold]
-    fn reserve(&mut self, offset: i64, end: usize, set_size: usize) -> Option<()> {
+    fn reserve(
+        &mut self,
+        offset: i64,
+        timestamp: Option<Timestamp>,
+        end: usize,
+        set_size: usize,
+    ) -> Option<()> {
         if self.marks.is_empty() {
-            self.first_offset = offset;
+            self.base = MarkBase { offset, timestamp };
         }
         let average = end / (self.marks.len() + 1);
         // A set that is larger than expected must not cause an allocation for each message.
@@ -127,26 +142,36 @@ impl Checked {
     }
 }
 
-impl Mark {
-    /// Returns the message, whose entry starts at position `start` of `set`.
+impl MarkBase {
+    /// Returns the time from the first entry to `timestamp`. `None` if it is too long, or if their types differ.
     #[inline(always)]
-    fn message<const FORMAT: u8>(&self, set: &[u8], start: usize, first_offset: i64) -> RawMessage {
-        let header = start + FRAMING;
-        let key_start = header + header_size(FORMAT) + size_of::<i32>();
+    fn millis_until(&self, timestamp: Option<Timestamp>) -> Option<i32> {
+        match (self.timestamp, timestamp) {
+            (None, None) => Some(0),
+            (Some(base), Some(other)) if base.timestamp_type == other.timestamp_type => {
+                i32::try_from(other.millis.wrapping_sub(base.millis)).ok()
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Mark {
+    /// Returns the message, whose entry starts at position `start` of its set.
+    #[inline(always)]
+    fn message<const FORMAT: u8>(&self, start: usize, base: MarkBase) -> RawMessage {
+        let key_start = start + FRAMING + header_size(FORMAT) + size_of::<i32>();
         RawMessage {
-            offset: first_offset.wrapping_add(i64::from(self.offset)),
+            offset: base.offset.wrapping_add(i64::from(self.offset)),
             key: Span::new(key_start..self.key_end as usize),
             value: Span {
                 start: self.value_start,
                 end: self.end,
             },
-            timestamp: match FORMAT {
-                0 => None,
-                _ => set
-                    .get(header..)
-                    .and_then(<[u8]>::first_chunk)
-                    .and_then(timestamp),
-            },
+            timestamp: base.timestamp.filter(|_| FORMAT > 0).map(|base| Timestamp {
+                millis: base.millis.wrapping_add(i64::from(self.millis)),
+                ..base
+            }),
             headers: Span::default(),
         }
     }

@@ -161,8 +161,8 @@ impl EntryCursor {
         if self.marks_read < self.checked.marked() {
             let (read, position) = (&mut self.marks_read, &mut self.position);
             return match magic_at(set, 0) {
-                Some(0) => self.checked.visit::<0, V>(set, read, position, visitor),
-                _ => self.checked.visit::<1, V>(set, read, position, visitor),
+                Some(0) => self.checked.visit::<0, V>(read, position, visitor),
+                _ => self.checked.visit::<1, V>(read, position, visitor),
             };
         }
         match magic_at(set, self.position) {

@@ -138,7 +138,7 @@ pub(super) fn header_size(magic: u8) -> usize {
 
 /// The timestamp of a message of format 1 that is not compressed.
 #[inline]
-pub(super) fn timestamp(header: &[u8; V1_HEADER]) -> Option<Timestamp> {
+fn timestamp(header: &[u8; V1_HEADER]) -> Option<Timestamp> {
     let [_, _, _, _, _, attributes, millis @ ..] = *header;
     let millis = i64::from_be_bytes(millis);
     match attributes & LOG_APPEND_TIME {
