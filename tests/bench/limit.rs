@@ -3,13 +3,14 @@
 //! Uses none of the crate's code. It parses responses in a small buffer while they arrive, so they stay in the cache.
 
 use std::hint::black_box;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::mem;
 use std::net::TcpStream;
 use std::time::Instant;
 
 use bytes::{Buf, BufMut};
 use kafka_zk_consumer::protocol::MessageFormat;
+use rustix::net::{RecvFlags, recv};
 use socket2::SockRef;
 
 use crate::FETCH_SIZE;
@@ -28,34 +29,38 @@ const BUFFER: usize = 256 * 1024;
 pub(crate) struct Settings {
     /// `SO_RCVBUF`. `None` lets the kernel choose.
     receive_buffer: Option<usize>,
+    /// The flags for reads within a response.
+    flags: RecvFlags,
     fetch_size: usize,
 }
 
 /// Returns the fastest settings with the default fetch size, and the fastest with any.
 pub(crate) fn best_settings(address: &str, workload: &Workload) -> (Settings, Settings) {
-    let fastest = |candidates: [Settings; 3]| {
-        let rounds = [(); 3].map(|()| candidates.map(|it| read(address, workload, it).speed));
-        let median = |index: usize| {
-            let mut speeds = rounds.map(|round| round[index] as u64);
-            speeds.sort_unstable();
-            speeds[1]
-        };
-        candidates[(0..3).max_by_key(|index| median(*index)).unwrap()]
+    let buffers = [None, Some(512 << 10), Some(2 << 20)].map(|receive_buffer| Settings {
+        receive_buffer,
+        flags: RecvFlags::empty(),
+        fetch_size: FETCH_SIZE,
+    });
+    let best = fastest(address, workload, buffers);
+    let flags = [RecvFlags::empty(), RecvFlags::WAITALL].map(|flags| Settings { flags, ..best });
+    let best = fastest(address, workload, flags);
+    let sizes = [FETCH_SIZE, 4 << 20, 8 << 20].map(|fetch_size| Settings { fetch_size, ..best });
+    (best, fastest(address, workload, sizes))
+}
+
+/// Returns the candidate with the highest median speed in three rounds.
+fn fastest<const N: usize>(
+    address: &str,
+    workload: &Workload,
+    candidates: [Settings; N],
+) -> Settings {
+    let rounds = [(); 3].map(|()| candidates.map(|it| read(address, workload, it).speed));
+    let median = |index: &usize| {
+        let mut speeds = rounds.map(|round| round[*index] as u64);
+        speeds.sort_unstable();
+        speeds[1]
     };
-    let usual = fastest(
-        [None, Some(512 << 10), Some(2 << 20)].map(|receive_buffer| Settings {
-            receive_buffer,
-            fetch_size: FETCH_SIZE,
-        }),
-    );
-    let sizes = [FETCH_SIZE, 4 << 20, 8 << 20];
-    (
-        usual,
-        fastest(sizes.map(|fetch_size| Settings {
-            fetch_size,
-            ..usual
-        })),
-    )
+    candidates[(0..N).max_by_key(median).unwrap()]
 }
 
 /// Reads all messages of a workload.
@@ -65,6 +70,7 @@ pub(crate) fn read(address: &str, workload: &Workload, settings: Settings) -> Re
         fetcher.version = 4;
     }
     fetcher.fetch_size = settings.fetch_size;
+    fetcher.input.flags = settings.flags;
     if let Some(size) = settings.receive_buffer {
         let socket = SockRef::from(&fetcher.input.socket);
         socket.set_recv_buffer_size(size).expect("SO_RCVBUF");
@@ -103,6 +109,8 @@ impl FetchLoop {
                 buffer: vec![0; BUFFER],
                 start: 0,
                 end: 0,
+                due: 0,
+                flags: RecvFlags::empty(),
             },
             version: 0,
             fetch_size: FETCH_SIZE,
@@ -120,8 +128,9 @@ impl FetchLoop {
         self.send_request();
         let (throttle_time, transactions) = if self.version == 0 { (0, 0) } else { (4, 12) };
         let input = &mut self.input;
-        // Size, correlation id, number of topics, name.
-        input.take(14 + throttle_time + self.topic.len());
+        input.due = input.take(4).get_u32() as usize - (input.end - input.start);
+        // Correlation id, number of topics, name.
+        input.take(10 + throttle_time + self.topic.len());
         let mut count = 0;
         for _ in 0..input.take(4).get_i32() {
             let mut header = input.take(18 + transactions);
@@ -176,6 +185,9 @@ struct Input {
     buffer: Vec<u8>,
     start: usize,
     end: usize,
+    /// The bytes of the response that are still to be received. 0 until its size is known.
+    due: usize,
+    flags: RecvFlags,
 }
 
 impl Input {
@@ -199,9 +211,14 @@ impl Input {
         self.buffer.copy_within(self.start..self.end, 0);
         self.end -= mem::take(&mut self.start);
         while self.end < size {
-            let read = self.socket.read(&mut self.buffer[self.end..]).unwrap();
+            let (end, flags) = match self.due {
+                0 => (BUFFER, RecvFlags::empty()),
+                due => (BUFFER.min(self.end + due), self.flags),
+            };
+            let (read, _) = recv(&self.socket, &mut self.buffer[self.end..end], flags).unwrap();
             assert!(read > 0, "the broker closed the connection");
             self.end += read;
+            self.due = self.due.saturating_sub(read);
         }
     }
 }
