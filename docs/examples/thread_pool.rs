@@ -43,7 +43,7 @@ fn work(worker: u64, tasks: &Receiver<Message>) {
         thread::sleep(Duration::from_millis(10 * worker));
         let value = String::from_utf8_lossy(message.value().unwrap_or_default());
         println!("worker {worker}: {value}");
-        // Also needed for a message that the program ignores.
+        // Also needed for ignored messages: no commit passes an unacknowledged one.
         message.ack();
     }
 }

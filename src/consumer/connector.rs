@@ -128,7 +128,7 @@ impl ConsumerConnector {
     /// Each is the next offset to read. Retries up to `offsets.commit.max.retries` times, until the owned
     /// partitions change.
     ///
-    /// In a loop that reads a stream, the commit does not cover the current message.
+    /// In a loop that reads a stream, the commit does not cover the current message or batch.
     /// [`MessageStream::commit`](crate::MessageStream::commit) covers it.
     ///
     /// Does nothing while the member owns nothing, as in a rebalance or after a lost session.
