@@ -5,12 +5,15 @@ use std::io;
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::protocol_version::ProtocolVersion;
-use crate::net::request_channel::{NOT_KAFKA, RECEIVING, RequestChannel};
+use crate::net::request_channel::{RECEIVING, RequestChannel};
 use crate::net::transport::is_closed;
 use crate::protocol::{MetadataRequest, Request};
 
 /// The largest response: some 50 bytes for each broker of the cluster.
 const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
+
+/// The usual reason for a port that does not respond like a Kafka broker.
+const NOT_KAFKA: &str = "the port belongs to another service; use the port of a Kafka broker";
 
 /// Sends Metadata v1 for an illegal topic, over a separate connection.
 ///

@@ -34,10 +34,6 @@ const WARN_AFTER: Duration = Duration::from_secs(3);
 /// The operation in the error for a lost response.
 pub(super) const RECEIVING: &str = "waiting for the response";
 
-/// The usual reason for a port that does not respond like a Kafka broker.
-pub(super) const NOT_KAFKA: &str =
-    "the port belongs to another service; use the port of a Kafka broker";
-
 const MAY_REQUIRE_LOGIN: &str = "connection closed without a response; if this listener requires a login, \
                                  set security.protocol to SASL_PLAINTEXT or SASL_SSL";
 
@@ -381,7 +377,7 @@ impl RequestChannel {
         })
     }
 
-    /// Waits for a response, and warns if it is late. The port of another service may never send one.
+    /// Waits for a response, and warns if it is late. A suspended broker or another service may never send one.
     fn await_first_byte(&mut self, deadline: Instant) -> io::Result<()> {
         let warning = Instant::now() + WARN_AFTER;
         let Some(connection) = self.connection.as_mut().filter(|_| warning < deadline) else {
@@ -393,7 +389,7 @@ impl RequestChannel {
                 let (address, seconds) = (&self.address, WARN_AFTER.as_secs());
                 log::warn!(
                     "{address} accepts connections but has not responded for {seconds} s; \
-                     if this persists, {NOT_KAFKA}"
+                     if this persists, check that a Kafka broker runs there and is not suspended or overloaded"
                 );
                 Ok(())
             }

@@ -210,6 +210,8 @@ fn names_a_zookeeper_address_that_never_responds() {
     let stderr = String::from_utf8(output.stderr).unwrap();
     let warning = format!("{address} accepts connections but has not responded");
     assert!(stderr.contains(&warning), "{stderr}");
+    // A suspended broker behaves the same way.
+    assert!(!stderr.contains("another service"), "{stderr}");
 }
 
 #[test]
