@@ -44,6 +44,7 @@ scenarios! {
     delete_group_supports_more_nodes_than_one_request,
     unusable_live_brokers_are_listed,
     partitions_are_read_and_changes_reported,
+    leaders_are_read_from_usable_state_nodes,
 }
 
 /// A separate chroot on a shared server, with a client under test and another client.
@@ -599,6 +600,23 @@ fn unusable_live_brokers_are_listed(kind: ServerKind) {
     let ids: Vec<_> = brokers.connectable.iter().map(|broker| broker.id).collect();
     assert_eq!(ids, [9, 10]);
     assert_eq!(brokers.skipped[0].0, "3");
+}
+
+fn leaders_are_read_from_usable_state_nodes(kind: ServerKind) {
+    let fixture = Fixture::new(kind);
+    let states = [
+        "{",
+        r#"{"controller_epoch":1,"leader":7,"version":1,"leader_epoch":1,"isr":[7]}"#,
+        r#"{"leader":4294967297}"#,
+        r#"{"leader":null}"#,
+    ];
+    for (number, state) in states.iter().enumerate() {
+        let path = format!("/brokers/topics/a/partitions/{number}/state");
+        fixture.other.put(&path, state).unwrap();
+    }
+    let partitions = [0, 1, 2, 3, 4].map(|number| TopicPartition::new("a", number));
+    let leaders = TopicRegistry::new(Arc::clone(&fixture.zk)).leaders(&partitions);
+    assert_eq!(leaders, [(partitions[1].clone(), 7)].into());
 }
 
 fn partitions_are_read_and_changes_reported(kind: ServerKind) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::cluster::TopicPartition;
 use crate::config::nearest;
 use crate::coordination::redo::reread;
 use crate::coordination::topic_count::check_topic;
@@ -85,6 +86,17 @@ impl TopicRegistry {
         Ok(existing)
     }
 
+    /// Returns the leader of each partition with a usable `state` node, in one round trip.
+    ///
+    /// The id is negative for a partition without a leader.
+    pub(crate) fn leaders(&self, partitions: &[TopicPartition]) -> BTreeMap<TopicPartition, i32> {
+        let paths: Vec<String> = partitions.iter().map(state_path).collect();
+        let nodes = partitions.iter().cloned().zip(self.zk.get_all(&paths));
+        nodes
+            .filter_map(|(partition, node)| Some((partition, parse_leader(&node.ok()??.data)?)))
+            .collect()
+    }
+
     /// Returns whether one of `topics` is marked for deletion, in one round trip.
     pub(crate) fn is_deleting(&self, topics: &[String]) -> Result<bool, Error> {
         let marks: Vec<String> = topics
@@ -118,6 +130,11 @@ fn paths(topics: &[String]) -> Vec<String> {
         .iter()
         .map(|topic| TopicRegistry::path_of(topic))
         .collect()
+}
+
+fn state_path(partition: &TopicPartition) -> String {
+    let topic = TopicRegistry::path_of(partition.topic());
+    format!("{topic}/partitions/{}/state", partition.partition())
 }
 
 /// The partitions of the requested topics.
@@ -175,6 +192,12 @@ pub(super) fn parse(node: &[u8]) -> Result<Vec<i32>, String> {
     partitions.sort_unstable();
     partitions.dedup();
     Ok(partitions)
+}
+
+/// Reads `leader` from the `state` node of a partition.
+pub(super) fn parse_leader(node: &[u8]) -> Option<i32> {
+    let json: Value = serde_json::from_slice(node).ok()?;
+    json.get("leader")?.as_i64()?.try_into().ok()
 }
 
 #[cfg(test)]

@@ -19,6 +19,8 @@ const TOPICS: [&str; 2] = [
     r#"{"version":3,"topic_id":"x","partitions":{"2":[1],"0":[1]},"adding_replicas":{},"removing_replicas":{}}"#,
 ];
 
+const STATE: &str = r#"{"controller_epoch":1,"leader":7,"version":1,"leader_epoch":1,"isr":[7]}"#;
+
 const MEMBERS: [&str; 4] = [
     r#"{"version":1,"subscription":{"orders":2,"payments":1},"pattern":"static","timestamp":"1420485325400"}"#,
     r#"{"version":1,"subscription":{"ord.*|pay(ments)?":4},"pattern":"white_list","timestamp":"1420485325400"}"#,
@@ -47,6 +49,9 @@ pub(crate) fn samples() -> Vec<Sample> {
     BROKERS.iter().for_each(|text| add("broker", text, broker));
     TOPICS.iter().for_each(|text| add("topic", text, topic));
     MEMBERS.iter().for_each(|text| add("member", text, member));
+    add("partition state", STATE, |bytes| {
+        let _ = topic_registry::parse_leader(bytes);
+    });
     add("offset", "9223372036854775807", |bytes| {
         drop(parse_offset(bytes))
     });

@@ -22,7 +22,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Watches the fetchers for silent brokers.
 ///
-/// A fetch continues while the other brokers name the same leader: the link may be slow, and brokers up to 1.1 delay a
+/// A fetch continues while the partition still has the same leader: the link may be slow, and brokers up to 1.1 delay a
 /// response to enforce a quota.
 pub(super) struct SilentBrokers {
     next_check: Instant,

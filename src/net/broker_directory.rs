@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::Broker;
+use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::thread::StopSignal;
@@ -40,6 +40,15 @@ pub(crate) trait BrokerDirectory: Send + Sync {
     /// Call it before [`existing_topics`](Self::existing_topics), because the mark is deleted after the topic.
     fn is_deleting(&self, _topics: &[String], _stop: &StopSignal) -> Result<bool, Error> {
         Ok(false)
+    }
+
+    /// Returns the leaders that the controller has stored. Omits those that cannot be read quickly.
+    fn leaders(
+        &self,
+        _partitions: &[TopicPartition],
+        _stop: &StopSignal,
+    ) -> BTreeMap<TopicPartition, i32> {
+        BTreeMap::new()
     }
 
     /// The current version of broker `id`.

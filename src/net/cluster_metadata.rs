@@ -1,5 +1,7 @@
 //! Caches the metadata of the cluster and refreshes it.
 
+mod elected_leaders;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,6 +16,7 @@ use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::broker_order::BrokerOrder;
 use crate::net::canceller::{CallEnd, Canceller};
+use crate::net::cluster_metadata::elected_leaders::ElectedLeaders;
 use crate::net::cluster_view::ClusterView;
 use crate::net::metadata_round::MetadataRound;
 use crate::net::probe::probe;
@@ -79,6 +82,7 @@ pub(crate) struct ClusterMetadata {
     directory: Arc<dyn BrokerDirectory>,
     options: ClusterMetadataOptions,
     order: BrokerOrder,
+    elected: ElectedLeaders,
     state: Mutex<RefreshState>,
 }
 
@@ -141,6 +145,7 @@ impl ClusterMetadata {
             directory,
             options,
             order: BrokerOrder::default(),
+            elected: ElectedLeaders::default(),
             state: Mutex::new(state),
         }
     }
@@ -383,6 +388,8 @@ impl ClusterMetadata {
                 // The leader has registered since, and its registration contains its version.
                 registered = self.directory.brokers(stop)?;
             }
+            self.elected
+                .correct(&mut response, &registered, &*self.directory, stop);
             (registered, response)
         };
         let requested: BTreeSet<String> = topics.iter().cloned().collect();

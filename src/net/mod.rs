@@ -15,6 +15,7 @@
 //! - `simple_consumer/offset_lookup`: finds the start, the end or the offset of a time in a log
 //! - `sync_producer`: produces messages, without retries
 //! - `cluster_metadata`, `metadata_round`, `cluster_view`: leaders of partitions, their refresh, and its result
+//! - `cluster_metadata/elected_leaders`: corrects outdated leaders from ZooKeeper
 //! - `coordinator`: the clients of a group's coordinator, for offsets and for members
 //! - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
 //! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper

@@ -1,10 +1,12 @@
 //! Looks up brokers and topics in ZooKeeper.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::coordination::{BrokerRegistry, ListenerChoice, TopicRegistry};
 use crate::error::Error;
@@ -12,6 +14,9 @@ use crate::events::Event;
 use crate::net::{BrokerDirectory, RegisteredBrokers};
 use crate::thread::StopSignal;
 use crate::zk::ZkClient;
+
+/// How long reading the stored leaders may delay metadata that has already arrived.
+const LEADERS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The brokers and topics that are registered in ZooKeeper.
 pub(crate) struct ZooKeeperDirectory {
@@ -58,5 +63,14 @@ impl BrokerDirectory for ZooKeeperDirectory {
 
     fn is_deleting(&self, topics: &[String], stop: &StopSignal) -> Result<bool, Error> {
         TopicRegistry::new(self.zk.observing(stop)).is_deleting(topics)
+    }
+
+    fn leaders(
+        &self,
+        partitions: &[TopicPartition],
+        stop: &StopSignal,
+    ) -> BTreeMap<TopicPartition, i32> {
+        let zk = self.zk.observing(stop).with_timeout(LEADERS_TIMEOUT);
+        TopicRegistry::new(zk).leaders(partitions)
     }
 }

@@ -22,7 +22,8 @@ pub(super) fn call_all<R: ZkRequest>(
     requests: Vec<(String, R)>,
 ) -> Vec<Result<R::Response, ZkError>> {
     let writes = R::PERMISSION != READ;
-    let deadline = Instant::now() + session.timeout().max(session.config.connection_timeout);
+    let default = session.timeout().max(session.config.connection_timeout);
+    let deadline = Instant::now() + caller.timeout.unwrap_or(default);
     let mut results: Vec<_> = requests.iter().map(|_| None).collect();
     let requests = Arc::new(requests);
     let mut todo: Vec<usize> = (0..requests.len()).collect();

@@ -119,6 +119,7 @@ impl ZkClient {
             stop: session.cancel_signal(),
             within_lease: false,
             session: None,
+            timeout: None,
         };
         let client = Self {
             caller,
@@ -151,6 +152,14 @@ impl ZkClient {
     pub(crate) fn within_lease(&self) -> Arc<Self> {
         self.handle(Caller {
             within_lease: true,
+            ..self.caller.clone()
+        })
+    }
+
+    /// Returns a handle whose calls each end after `timeout`.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Arc<Self> {
+        self.handle(Caller {
+            timeout: Some(timeout),
             ..self.caller.clone()
         })
     }

@@ -64,6 +64,8 @@ pub(super) struct Caller {
     pub(super) within_lease: bool,
     /// The only session in which calls may write. `None`: the session at the time of the call.
     pub(super) session: Option<i64>,
+    /// The limit of each call. `None`: the longer of the session and connection timeouts.
+    pub(super) timeout: Option<Duration>,
 }
 
 /// How often a call without a link checks whether its caller was stopped.

@@ -1,4 +1,5 @@
 use std::collections::HashSet;
+mod elections;
 mod harness;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

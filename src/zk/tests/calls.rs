@@ -24,6 +24,7 @@ scenarios! {
     calls_wait_while_the_server_restarts,
     a_call_without_server_ends_at_its_deadline,
     a_call_within_the_lease_ends_with_the_lease,
+    a_call_ends_at_the_timeout_of_its_handle,
     cancel_ends_a_call_without_connection,
     cancel_ends_a_call_without_response,
     cancel_at_ends_calls_at_the_given_time,
@@ -355,6 +356,17 @@ fn a_call_within_the_lease_ends_with_the_lease(mut server: Box<dyn TestZooKeeper
         );
     });
     assert!(within.exists("/").unwrap());
+}
+
+fn a_call_ends_at_the_timeout_of_its_handle(mut server: Box<dyn TestZooKeeper>) {
+    let (client, _events) = connect(&*server, 20_000);
+    server.pause();
+    let begun = Instant::now();
+    let read = client.with_timeout(Duration::from_millis(100)).get("/a");
+    let elapsed = begun.elapsed();
+    server.resume();
+    assert!(matches!(read, Err(ZkError::Timeout { .. })), "{read:?}");
+    assert!(elapsed < client.session_timeout() / 2, "{elapsed:?}");
 }
 
 fn cancel_ends_a_call_without_connection(mut server: Box<dyn TestZooKeeper>) {

@@ -186,7 +186,6 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("auto.leader.rebalance.enable", "false"),
     ("zookeeper.connection.timeout.ms", "30000"),
     ("controller.socket.timeout.ms", "3000"),
-    ("replica.socket.timeout.ms", "3000"),
     ("replica.lag.time.max.ms", "3000"),
     ("replica.fetch.wait.max.ms", "100"),
     ("offsets.topic.num.partitions", "4"),

@@ -15,6 +15,9 @@ pub(super) struct Directory {
     pub(super) topics: Mutex<Option<HashSet<String>>>,
     pub(super) is_lost: AtomicBool,
     pub(super) is_deleting: AtomicBool,
+    /// The stored leader of all partitions. `None` if it is unreadable.
+    pub(super) leader: Mutex<Option<i32>>,
+    pub(super) leader_reads: AtomicUsize,
 }
 
 impl Directory {
@@ -25,6 +28,8 @@ impl Directory {
             topics: Mutex::new(None),
             is_lost: AtomicBool::new(false),
             is_deleting: AtomicBool::new(false),
+            leader: Mutex::new(None),
+            leader_reads: AtomicUsize::new(0),
         })
     }
 }
@@ -48,6 +53,19 @@ impl BrokerDirectory for Directory {
         let known = self.topics.lock();
         let exists = |topic: &&String| known.as_ref().is_none_or(|known| known.contains(*topic));
         Ok(topics.iter().filter(exists).cloned().collect())
+    }
+
+    fn leaders(
+        &self,
+        partitions: &[TopicPartition],
+        _stop: &StopSignal,
+    ) -> BTreeMap<TopicPartition, i32> {
+        self.leader_reads.fetch_add(1, Ordering::SeqCst);
+        let leader = *self.leader.lock();
+        partitions
+            .iter()
+            .filter_map(|it| Some((it.clone(), leader?)))
+            .collect()
     }
 
     fn is_deleting(&self, _topics: &[String], _stop: &StopSignal) -> Result<bool, Error> {
