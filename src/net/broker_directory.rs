@@ -42,7 +42,7 @@ pub(crate) trait BrokerDirectory: Send + Sync {
         Ok(false)
     }
 
-    /// Returns the leaders that the controller has stored. Omits those that cannot be read quickly.
+    /// Returns the leaders that the controller has stored. Omits a partition if its read fails or is slow.
     fn leaders(
         &self,
         _partitions: &[TopicPartition],

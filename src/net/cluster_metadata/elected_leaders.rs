@@ -1,4 +1,4 @@
-//! Replaces outdated leaders in metadata by those that the controller has stored in ZooKeeper.
+//! Corrects outdated metadata with the leaders that the controller has stored in ZooKeeper.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +11,8 @@ use crate::thread::StopSignal;
 
 /// The leaders from ZooKeeper that no metadata response has confirmed yet.
 ///
-/// A 0.8.2 broker that takes over from a silent one serves fetches at once. It updates its metadata only after its
-/// replica fetcher has timed out, which takes a minute by default.
+/// A 0.8 or 0.9 broker that takes over from a silent one serves fetches at once. It updates its metadata only after its
+/// replica fetcher has timed out, which takes 30 to 60 seconds by default.
 #[derive(Default)]
 pub(super) struct ElectedLeaders {
     unconfirmed: Mutex<BTreeMap<TopicPartition, i32>>,
