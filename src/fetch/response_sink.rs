@@ -250,6 +250,7 @@ impl<'a> ResponseSink<'a> {
         let fetch_size = self.context.config().fetch_message_max_bytes();
         let fits = |bytes| i32::try_from(bytes).is_ok_and(|bytes| bytes <= fetch_size);
         match end {
+            // Brokers cut a first entry only at the fetch size. At `fetch.max.bytes`, they send an empty set.
             SetEnd::Cut {
                 needed: Some(needed),
                 ..

@@ -83,7 +83,7 @@ fn serves_a_partition_with_large_messages_as_often_as_others() {
 
 #[test]
 fn requests_room_again_despite_a_long_backoff() {
-    // Nothing wakes the fetcher when a turn expires, be it its own or that of a silent broker.
+    // An expired turn does not wake the fetcher.
     let properties = [("refresh.leader.backoff.ms", "3600000")];
     let harness = FetchHarness::start_with(&[Some(0)], [], &properties);
     let _held = harness.take(0);

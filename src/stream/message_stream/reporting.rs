@@ -49,7 +49,7 @@ impl MessageStream {
         reader.is_some_and(|reader| reader.info().is_paused())
     }
 
-    /// Drops the current chunk of a paused partition. Its rest is fetched again after the resume.
+    /// Drops the current chunk during a pause or without a lease. Its rest is fetched again.
     fn set_aside(&mut self) -> Option<StreamError> {
         let reader = self.current.as_ref()?;
         reader
