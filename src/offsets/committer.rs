@@ -173,7 +173,7 @@ impl Committer {
         let owned = self.owned();
         *self.owned.lock() = Arc::new(OwnedPartitions {
             generation: owned.generation,
-            former: owned.former.iter().chain(owned.infos()).cloned().collect(),
+            former: owned.with_former().cloned().collect(),
             ..OwnedPartitions::default()
         });
         owned.infos().for_each(|info| info.acks().release());

@@ -48,6 +48,11 @@ impl OwnedPartitions {
         self.partitions.values().map(|owned| &owned.info)
     }
 
+    /// As [`infos`](Self::infos), preceded by the former partitions.
+    pub(crate) fn with_former(&self) -> impl Iterator<Item = &Arc<PartitionTopicInfo>> {
+        self.former.iter().chain(self.infos())
+    }
+
     /// Returns the partitions of one stream.
     pub(crate) fn infos_of(
         &self,
@@ -62,10 +67,8 @@ impl OwnedPartitions {
         &self,
         queue: &Arc<ChunkQueue>,
     ) -> impl Iterator<Item = &Arc<PartitionTopicInfo>> {
-        let former = self.former.iter();
-        former
+        self.with_former()
             .filter(move |info| Arc::ptr_eq(info.queue(), queue))
-            .chain(self.infos_of(queue))
     }
 
     /// Returns the offsets to commit. Omits partitions without a known position.

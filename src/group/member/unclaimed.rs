@@ -13,8 +13,10 @@ impl Member {
     /// Returns the partitions to claim. Omits new ones that no stream would read.
     pub(super) fn share(&self, assignment: &Assignment) -> Vec<ThreadPartition> {
         let owned = self.delivery.owned();
-        let last = owned.former.iter().chain(owned.infos());
-        let last: BTreeSet<_> = last.map(|info| info.topic_partition()).collect();
+        let last: BTreeSet<_> = owned
+            .with_former()
+            .map(|info| info.topic_partition())
+            .collect();
         let queues = &self.delivery.queues;
         let mut mine = assignment.of_member(&self.id);
         mine.retain(|(it, _)| last.contains(it) || queues.unfinished(it.topic()).is_some());

@@ -88,7 +88,7 @@ impl MessageStream {
         if !self.queue.is_finished() {
             others.extend(self.queue.awaited().into_iter().map(|it| (it, AWAITED)));
         }
-        for info in owned.former.iter().chain(owned.infos()) {
+        for info in owned.with_former() {
             others.remove(info.topic_partition());
         }
         unread.extend(others.into_iter().map(unassigned));
