@@ -21,6 +21,7 @@ pub(super) use turns::TURN_RENEWAL;
 
 /// The result of [`ChunkQueue::take`].
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "only returned, never stored")]
 pub(crate) enum Taken {
     Entry(QueueEntry),
     /// There is no entry, but [`ChunkQueue::nudge`] was called.
