@@ -112,3 +112,19 @@ pub(super) fn compress(set: &[u8]) -> io::Result<Vec<u8>> {
     // Like Java clients: streams do not contain their decompressed size.
     zstd::stream::encode_all(set, zstd::DEFAULT_COMPRESSION_LEVEL)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_damaged_frame_reserves_at_most_one_block() {
+        let intact = compress(b"a short message, a short message, and its end").unwrap();
+        for bit in 0..8 * intact.len() {
+            let (mut payload, mut out) = (intact.clone(), Vec::new());
+            payload[bit / 8] ^= 1 << (bit % 8);
+            let _ = decompress(&payload, 64 << 20, &mut out);
+            assert!(out.capacity() <= LARGEST_BLOCK, "bit {bit}");
+        }
+    }
+}

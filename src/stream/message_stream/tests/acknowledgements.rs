@@ -205,3 +205,25 @@ fn a_late_ack_does_not_cover_a_message_after_a_reset() {
     after.iter().for_each(Message::ack);
     assert_eq!(harness.info.consumed(), Some(2));
 }
+
+#[test]
+fn control_records_need_no_acknowledgement() {
+    let mut harness = StreamHarness::with(0, &[ACK]);
+    harness.fetch(transactions(), 10);
+    let batch = messages(&mut harness, 7);
+    assert!(harness.try_next().unwrap().is_err());
+    assert_eq!(harness.info.consumed(), Some(0));
+    batch.iter().for_each(Message::ack);
+    assert_eq!(harness.info.consumed(), Some(10));
+}
+
+#[test]
+fn unacknowledged_messages_take_no_room_in_the_queue() {
+    let mut harness = harness(0..3, &[]);
+    let queue = Arc::clone(harness.info.queue());
+    let (wake, _woken) = crossbeam_channel::bounded(1);
+    assert!(queue.reserve(queue.max_bytes(), &wake).is_err());
+    let _held = messages(&mut harness, 3);
+    assert!(harness.try_next().unwrap().is_err());
+    assert!(queue.reserve(queue.max_bytes(), &wake).is_ok());
+}
