@@ -69,12 +69,7 @@ pub(crate) fn survives_a_rolling_restart_without_rebalance(version: impl Version
         cluster.restart_broker(broker);
         cluster.wait_for_leaders(TOPIC);
         // Stop the next broker only when the others have all messages.
-        wait_until(LIMIT, "in-sync replicas", || {
-            (0..PARTITIONS).all(|partition| {
-                let state = cluster.partition_state(TOPIC, partition);
-                state.is_some_and(|state| state.isr.len() == 3)
-            })
-        });
+        cluster.wait_for_isr(TOPIC, PARTITIONS, 3);
         journal.wait_for_flow(PARTITIONS);
     }
     let written = producer.stop();
@@ -121,6 +116,7 @@ pub(crate) fn follows_the_leader_when_a_broker_falls_silent(version: impl Versio
     let member = Member::join(config, &journal);
     produce(&cluster, TOPIC, 2, 0, 10);
     journal.wait_for_all(&[10; 2]);
+    cluster.wait_for_isr(TOPIC, 2, 2);
     let silent = cluster.leader(TOPIC, 0);
     let since = Instant::now();
     cluster.pause_broker(silent);
@@ -198,6 +194,8 @@ fn assert_after_an_unclean_election(
         });
     };
     wait_for(&expected);
+    // A follower that started late is not in sync at first, and may lack these messages.
+    cluster.wait_for_isr(TOPIC, 1, 2);
     let leader = cluster.leader(TOPIC, 0);
     let follower = 1 - leader;
     cluster.kill_broker(follower);

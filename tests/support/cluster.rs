@@ -130,6 +130,18 @@ pub trait Cluster {
         });
     }
 
+    /// Waits until each partition has `replicas` in-sync replicas.
+    #[track_caller]
+    fn wait_for_isr(&self, topic: &str, partitions: i32, replicas: usize) {
+        let shell = self.shell();
+        wait_until(ELECTION_LIMIT, "in-sync replicas", || {
+            (0..partitions).all(|partition| {
+                let state = partition_state(&shell, topic, partition);
+                state.is_some_and(|state| state.isr.len() == replicas)
+            })
+        });
+    }
+
     /// Reads the state of a partition. `None` until the controller has written it.
     fn partition_state(&self, topic: &str, partition: i32) -> Option<PartitionState> {
         partition_state(&self.shell(), topic, partition)

@@ -46,12 +46,7 @@ fn brokers_upgraded_from_0_9_0_1_to_3_9_2_lose_nothing() {
         };
         for id in [0, 1] {
             cluster.broker(id).restart_as(version, overrides);
-            wait_until(LIMIT, "in-sync replicas", || {
-                (0..PARTITIONS).all(|partition| {
-                    let state = cluster.partition_state(TOPIC, partition);
-                    state.is_some_and(|state| state.isr.len() == 2)
-                })
-            });
+            cluster.wait_for_isr(TOPIC, PARTITIONS, 2);
             cluster.wait_for_leaders(TOPIC);
             journal.wait_for_flow(PARTITIONS);
         }
