@@ -186,6 +186,8 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("auto.leader.rebalance.enable", "false"),
     ("zookeeper.connection.timeout.ms", "30000"),
     ("controller.socket.timeout.ms", "3000"),
+    // With the default, a silent broker can block the acknowledgements of the others for a minute.
+    ("replica.socket.timeout.ms", "3000"),
     ("replica.lag.time.max.ms", "3000"),
     ("replica.fetch.wait.max.ms", "100"),
     ("offsets.topic.num.partitions", "4"),
