@@ -164,6 +164,21 @@ fn last_commit_includes_acks_in_on_revoke() {
 }
 
 #[test]
+fn acks_stay_valid_after_a_skipped_message() {
+    let cluster = cluster_with_orders(1, 20);
+    cluster.corrupt("orders", 0, 10).unwrap();
+    let connector = connect(settings(&cluster, ConsumedOn::Ack));
+    let mut stream = only_stream(&connector, "orders");
+    let mut messages: Vec<Message> = (0..10).map(|_| next(&mut stream).unwrap()).collect();
+    assert!(next(&mut stream).is_err());
+    connector.skip_bad_message(&orders(0)).unwrap();
+    messages.extend((11..20).map(|_| next(&mut stream).unwrap()));
+    assert_eq!(connector.commit_offsets().unwrap()[0].1, 0);
+    messages.iter().rev().for_each(Message::ack);
+    assert_eq!(connector.commit_offsets().unwrap()[0].1, 20);
+}
+
+#[test]
 fn counts_acks_during_seeks_once() {
     let cluster = cluster_with_orders(1, 200);
     // A message that stays counted after its acknowledgement would stop the stream.
