@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::{ErrorCode, StreamError};
 use crate::fetch::buffer_pool::PooledBuffer;
-use crate::fetch::chunk_queue::StreamPace;
+use crate::fetch::chunk_queue::{ChunkQueue, StreamPace};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::fetch_position::Verdict;
@@ -59,7 +59,7 @@ pub(super) struct ResponseSink<'a> {
     sent: Instant,
     /// The time from then to the first partition of the response.
     wait: Option<Duration>,
-    /// Partitions with a full message set, and the pace of their streams at its arrival.
+    /// Partitions with a full message set, and the pace of their streams.
     full: Vec<(Arc<PartitionTopicInfo>, StreamPace)>,
 }
 
@@ -219,11 +219,20 @@ impl<'a> ResponseSink<'a> {
         let info = &requested.info;
         // Some brokers send only complete entries, so a full set can be smaller than requested.
         if bytes > usize::try_from(requested.fetch_size / 2).unwrap_or(0) {
-            self.full
-                .push((Arc::clone(info), info.queue().stream_pace()));
+            self.full.push((Arc::clone(info), self.pace(info.queue())));
         } else {
             info.fetch_size().reset();
         }
+    }
+
+    /// Returns the pace of a stream at its first full message set of this response.
+    ///
+    /// At later sets, the stream may still read the first one. Their fetches would then never grow.
+    fn pace(&self, queue: &Arc<ChunkQueue>) -> StreamPace {
+        self.full
+            .iter()
+            .find(|(info, _)| Arc::ptr_eq(info.queue(), queue))
+            .map_or_else(|| queue.stream_pace(), |&(_, pace)| pace)
     }
 
     /// Returns the end of the readable log, and the transactions to skip.

@@ -24,6 +24,22 @@ fn fetches_grow_during_a_backlog_and_shrink_after_it() {
 }
 
 #[test]
+fn the_partitions_of_a_stream_grow_together() {
+    let fetcher = ManualFetcher::new();
+    let (first, queue) = (&fetcher.info, fetcher.info.queue());
+    let second = PartitionTopicInfo::new(TopicPartition::new(TOPIC, 1), Arc::clone(queue), Some(0));
+    let deadline = Instant::now() + 6 * TIMEOUT;
+    while first.fetch_size().bytes(MIB) == MIB {
+        assert!(Instant::now() < deadline, "the size does not grow");
+        let mut plan = fetcher.plan();
+        plan.add(&second, second.fetched().unwrap(), 0, &bounded(1).0);
+        fetcher.send(plan);
+        queue.clear();
+    }
+    assert_eq!(second.fetch_size().bytes(MIB), 2 * MIB);
+}
+
+#[test]
 fn a_failed_fetch_shrinks_size_and_reservation() {
     // Otherwise the retries at a silent broker would take the room of the other brokers' partitions.
     let mut fetcher = ManualFetcher::new();
@@ -149,10 +165,10 @@ impl ManualFetcher {
         plan
     }
 
-    /// Sends one request and checks the received messages. Returns the requested size.
-    fn fetch(&mut self) -> i32 {
+    /// Sends one request. Returns the size that it requested for its first partition.
+    fn send(&self, plan: FetchPlan) -> i32 {
         let (awaited, mut size) = (RequestedPartitions::default(), 0);
-        let pending = self.plan().into_request(self.context.config(), &awaited);
+        let pending = plan.into_request(self.context.config(), &awaited);
         let outcome = pending.send(&self.context, |request, sink| {
             size = request.partitions[0].max_bytes;
             let mut session = FetchSession::new();
@@ -160,6 +176,12 @@ impl ManualFetcher {
         });
         let error = outcome.error;
         assert!(matches!(error, None | Some(Error::Closed)), "{error:?}");
+        size
+    }
+
+    /// Sends one request and checks the received messages. Returns the requested size.
+    fn fetch(&mut self) -> i32 {
+        let size = self.send(self.plan());
         let taken = self.info.queue().take(Some(Instant::now()));
         if let Taken::Entry(QueueEntry::Messages(chunk)) = taken {
             for message in MessageSet::from(chunk.message_set.to_vec()).messages() {
@@ -171,19 +193,21 @@ impl ManualFetcher {
     }
 }
 
-/// Responds late, with a set that is cut at the requested size.
+/// Responds late, with sets that are cut at the requested size.
 fn respond(request: &FetchRequest, log_end: i64) -> FetchResponse {
     std::thread::sleep(Duration::from_millis(50));
-    let requested = &request.partitions[0];
-    let size = usize::try_from(requested.max_bytes).unwrap();
-    let (mut set, value) = (MessageSetBuilder::new(), vec![7; VALUE_SIZE]);
-    for offset in (requested.fetch_offset..log_end).take(size.div_ceil(VALUE_SIZE)) {
-        set.message(offset, None, Some(&value)).unwrap();
-    }
-    let mut set = set.build().unwrap().as_bytes().to_vec();
-    set.truncate(size);
+    let partitions = request.partitions.iter().map(|requested| {
+        let size = usize::try_from(requested.max_bytes).unwrap();
+        let (mut set, value) = (MessageSetBuilder::new(), vec![7; VALUE_SIZE]);
+        for offset in (requested.fetch_offset..log_end).take(size.div_ceil(VALUE_SIZE)) {
+            set.message(offset, None, Some(&value)).unwrap();
+        }
+        let mut set = set.build().unwrap().as_bytes().to_vec();
+        set.truncate(size);
+        response_to(requested, log_end, set.into())
+    });
     FetchResponse {
-        partitions: vec![response_to(requested, log_end, set.into())],
+        partitions: partitions.collect(),
         ..FetchResponse::default()
     }
 }
