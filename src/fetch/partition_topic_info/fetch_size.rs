@@ -16,7 +16,7 @@ const MAX_BYTES: i32 = 8 << 20;
 const SETS_IN_QUEUE: usize = 8;
 
 /// A wait up to this time costs less than the cache misses of a larger fetch.
-const SHORT_WAIT: Duration = Duration::from_millis(1);
+const SHORT_WAIT: Duration = Duration::from_micros(200);
 
 /// The size grows until a fetch takes this many times as long as its wait.
 const WAITS_IN_FETCH: u32 = 8;
@@ -116,13 +116,14 @@ mod tests {
     }
 
     #[test]
-    fn keeps_or_halves_the_size_at_another_bottleneck() {
+    fn grows_only_while_the_wait_is_the_bottleneck() {
         for (fetch, expected) in [
             ((50_000, 100_000, Reading), 4),
             ((50_000, 100_000, Lagging), 2),
             ((10_000, 100_000, Waiting), 4),
             ((5_000, 100_000, Waiting), 2),
-            ((400, 800, Waiting), 2),
+            ((400, 800, Waiting), 8),
+            ((80, 160, Waiting), 2),
             ((300_000, 600_000, Waiting), 4),
             ((600_000, 1_200_000, Waiting), 2),
         ] {
