@@ -28,6 +28,9 @@ use crate::protocol::{
 /// The largest response to any request except Fetch. Metadata needs about 100 bytes per partition of the cluster.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 
+/// The size of the read buffer. Larger reads bypass it.
+const BUFFER: usize = 8 * 1024;
+
 /// How long the first response on a connection may take before a warning.
 const WARN_AFTER: Duration = Duration::from_secs(3);
 
@@ -327,7 +330,7 @@ impl RequestChannel {
         let transport = self.secure(socket)?;
         #[cfg(not(feature = "security"))]
         let transport = Transport::Plain(socket);
-        self.connection = Some(transport.buffered());
+        self.connection = Some(BufReader::with_capacity(BUFFER, transport));
         self.connections = self.connections.wrapping_add(1);
         Ok(())
     }

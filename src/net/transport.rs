@@ -10,7 +10,7 @@ mod sasl_login;
 mod tls_socket;
 
 use std::io;
-use std::io::{BufReader, ErrorKind, Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::time::Instant;
 
 pub(super) use deadline_socket::DeadlineSocket;
@@ -18,12 +18,7 @@ pub(super) use frame::{REQUIRES_TLS, ReceiveError, read_frame};
 #[cfg(feature = "security")]
 pub(super) use handshake::{HandshakeError, handshake, tls_rejection};
 
-/// The size of the read buffer. Larger reads bypass it.
-const BUFFER: usize = 8 * 1024;
-
 /// A connection whose reads and writes end at a deadline.
-///
-/// A read of more than [`BUFFER`] bytes must stay within the current frame, because it may wait for all of them.
 pub(super) enum Transport {
     Plain(DeadlineSocket),
     #[cfg(feature = "security")]
@@ -31,10 +26,6 @@ pub(super) enum Transport {
 }
 
 impl Transport {
-    pub(super) fn buffered(self) -> BufReader<Self> {
-        BufReader::with_capacity(BUFFER, self)
-    }
-
     pub(super) fn set_deadline(&mut self, deadline: Instant) {
         match self {
             Self::Plain(socket) => socket.set_deadline(deadline),
@@ -64,7 +55,6 @@ impl Transport {
 impl Read for Transport {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
-            Self::Plain(socket) if buffer.len() > BUFFER => socket.fill(buffer),
             Self::Plain(socket) => socket.read(buffer),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.read(buffer),

@@ -6,8 +6,6 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::net::{RecvFlags, recv};
-
 use crate::net::canceller::Canceller;
 use crate::net::silence_timer::SilenceTimer;
 
@@ -61,31 +59,6 @@ impl DeadlineSocket {
         !matches!(peeked, Err(error) if error.kind() == ErrorKind::WouldBlock)
     }
 
-    /// Like [`read`](Read::read), but may wait until `buffer` is full. Needs fewer system calls.
-    pub(super) fn fill(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // Linux returns a part at the socket's timeout. Elsewhere, a slow link could look like a silent broker.
-        let mut flags = RecvFlags::empty();
-        flags.set(RecvFlags::WAITALL, cfg!(target_os = "linux"));
-        self.receive(buffer, flags)
-    }
-
-    fn receive(&mut self, buffer: &mut [u8], flags: RecvFlags) -> io::Result<usize> {
-        loop {
-            self.limit_wait("no complete response in time")?;
-            match recv(&self.socket, &mut *buffer, flags).map_err(io::Error::from) {
-                Ok((0, _)) if !buffer.is_empty() => {
-                    return Err(closed_by_broker());
-                }
-                Err(error) if self.can_retry(&error) => {}
-                Ok((read, _)) => {
-                    self.silence.restart();
-                    return Ok(read);
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
     /// Sets the socket's timeout. Fails with `late` at the deadline.
     fn limit_wait(&mut self, late: &'static str) -> io::Result<()> {
         let left = self.deadline.saturating_duration_since(Instant::now());
@@ -108,7 +81,20 @@ impl DeadlineSocket {
 
 impl Read for DeadlineSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.receive(buffer, RecvFlags::empty())
+        loop {
+            self.limit_wait("no complete response in time")?;
+            match (&*self.socket).read(buffer) {
+                Ok(0) if !buffer.is_empty() => {
+                    return Err(closed_by_broker());
+                }
+                Err(error) if self.can_retry(&error) => {}
+                Ok(read) => {
+                    self.silence.restart();
+                    return Ok(read);
+                }
+                error => return error,
+            }
+        }
     }
 }
 
@@ -139,35 +125,5 @@ fn is_temporary(error: &io::Error) -> bool {
         // The socket's own timeout on Windows. On other systems, the peer no longer responds.
         ErrorKind::TimedOut => cfg!(windows),
         _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::TcpListener;
-
-    use super::*;
-
-    #[test]
-    fn fill_returns_a_part_if_the_peer_pauses_or_closes() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let client = Arc::new(TcpStream::connect(listener.local_addr().unwrap()).unwrap());
-        let (mut peer, _) = listener.accept().unwrap();
-        let deadline = Instant::now() + Duration::from_secs(60);
-        let mut socket = DeadlineSocket::new(
-            client,
-            Canceller::default(),
-            SilenceTimer::default(),
-            deadline,
-        );
-        let mut buffer = [0; 100];
-        peer.write_all(b"one").unwrap();
-        assert_eq!(socket.fill(&mut buffer).unwrap(), 3);
-        peer.write_all(b"two").unwrap();
-        drop(peer);
-        assert_eq!(socket.fill(&mut buffer[3..]).unwrap(), 3);
-        assert!(buffer.starts_with(b"onetwo"));
-        let error = socket.fill(&mut buffer).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::UnexpectedEof);
     }
 }
