@@ -69,9 +69,9 @@ impl GroupBackend {
     fn connect_to_zookeeper(context: Context) -> Result<(Self, ConnectorParts), Error> {
         let (zk, events) = ZkClient::connect(ZkConfig::of(&context.config))?;
         let directory = ZooKeeperDirectory::new(context.clone(), Arc::clone(&zk));
+        let store = built_in_store(&context, &zk, &directory);
         let metadata = metadata(&context, Arc::new(directory));
         metadata.check_security(&zk.cancel_signal())?;
-        let store = built_in_store(&context, &zk);
         let parts = ConnectorParts::new(context, zk.clone(), store, metadata);
         Ok((Self::ZooKeeper(zk, events), parts))
     }

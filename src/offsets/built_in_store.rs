@@ -13,14 +13,20 @@ use crate::offsets::zookeeper_offsets::ZooKeeperOffsets;
 use crate::zk::ZkClient;
 
 /// Creates the store that `offsets.storage` and `dual.commit.enabled` select.
-pub(crate) fn built_in_store(context: &Context, zk: &Arc<ZkClient>) -> Arc<dyn OffsetStore> {
+pub(crate) fn built_in_store(
+    context: &Context,
+    zk: &Arc<ZkClient>,
+    directory: &ZooKeeperDirectory,
+) -> Arc<dyn OffsetStore> {
     let config = &context.config;
     let zookeeper = zookeeper_offsets(context, zk);
+    let directory = Arc::new(directory.within_lease());
+    let kafka = || KafkaOffsets::new(context, directory, zk.within_lease());
     match (config.offsets_storage(), config.dual_commit_enabled()) {
         (OffsetsStorage::ZooKeeper, _) => Arc::new(zookeeper),
-        (OffsetsStorage::Kafka, false) => Arc::new(kafka_offsets(context, zk)),
+        (OffsetsStorage::Kafka, false) => Arc::new(kafka()),
         (OffsetsStorage::Kafka, true) => Arc::new(DualOffsets {
-            kafka: kafka_offsets(context, zk),
+            kafka: kafka(),
             zookeeper,
         }),
     }
@@ -30,9 +36,4 @@ fn zookeeper_offsets(context: &Context, zk: &Arc<ZkClient>) -> ZooKeeperOffsets 
     // A commit that waits for longer than the lease would delay the release of partitions.
     let group = GroupRegistry::new(zk.within_lease(), context.config.group_id());
     ZooKeeperOffsets::new(context.clone(), group)
-}
-
-fn kafka_offsets(context: &Context, zk: &Arc<ZkClient>) -> KafkaOffsets {
-    let directory = ZooKeeperDirectory::new(context.clone(), zk.within_lease());
-    KafkaOffsets::new(context, Arc::new(directory), zk.within_lease())
 }

@@ -23,7 +23,7 @@ pub(crate) struct ZooKeeperDirectory {
     context: Context,
     zk: Arc<ZkClient>,
     /// Unusable brokers that were reported already, with the reason.
-    reported: Mutex<BTreeSet<(String, String)>>,
+    reported: Arc<Mutex<BTreeSet<(String, String)>>>,
 }
 
 impl ZooKeeperDirectory {
@@ -31,7 +31,16 @@ impl ZooKeeperDirectory {
         Self {
             context,
             zk,
-            reported: Mutex::default(),
+            reported: Arc::default(),
+        }
+    }
+
+    /// Returns a directory that waits only until the lease ends. Both share their reports.
+    pub(super) fn within_lease(&self) -> Self {
+        Self {
+            context: self.context.clone(),
+            zk: self.zk.within_lease(),
+            reported: Arc::clone(&self.reported),
         }
     }
 }

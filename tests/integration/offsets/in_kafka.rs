@@ -26,6 +26,17 @@ const VERSIONS: [BrokerVersion; 4] = [
 ];
 
 #[test]
+fn reports_an_unusable_broker_once() {
+    // The search for the coordinator and the leader finder both read the registrations.
+    let cluster = cluster_with_orders(1, 1);
+    cluster.shell().create("/brokers/ids/x", "{}").unwrap();
+    let connector = connect(quick_config(&cluster, "g").offsets_storage(OffsetsStorage::Kafka));
+    let mut stream = connector.create_message_stream("orders").unwrap();
+    next(&mut stream).unwrap();
+    assert_eq!(connector.stats().unusable_znodes, 1);
+}
+
+#[test]
 fn commits_survive_the_death_of_each_coordinator() {
     let cluster = quick_cluster().brokers(3).topic("orders", 1, 3);
     let cluster = cluster.offsets_topic(3, 3).start().unwrap();
