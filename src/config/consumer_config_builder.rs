@@ -103,6 +103,7 @@ impl ConsumerConfigBuilder {
             .cloned()
             .collect();
         for key in &keys {
+            self.check_prefixed_protocol(key)?;
             let nearest = nearest_key::equivalent(key).or_else(|| nearest_key::find(key, known()));
             if security_keys::affects_security(key)
                 || nearest.is_some_and(security_keys::affects_security)
@@ -114,6 +115,19 @@ impl ConsumerConfigBuilder {
             }
         }
         Ok(keys)
+    }
+
+    /// Rejects a key such as Kafka Connect's `consumer.security.protocol` unless `security.protocol` is set.
+    fn check_prefixed_protocol(&self, key: &str) -> Result<(), Error> {
+        let is_secure = |value| !trimmed(value).eq_ignore_ascii_case("PLAINTEXT");
+        if key.ends_with(".security.protocol")
+            && self.get(key).is_some_and(is_secure)
+            && self.get("security.protocol").is_none()
+        {
+            let reason = "has no effect because of its prefix; set security.protocol";
+            return Err(invalid(key, reason));
+        }
+        Ok(())
     }
 
     /// Logs which keys are set, with the values that cannot be secrets.

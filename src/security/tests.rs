@@ -131,6 +131,14 @@ fn secrets_in_a_file_that_others_can_read_cause_a_warning() {
 }
 
 #[test]
+fn a_prefixed_protocol_does_not_lead_to_clear_text() {
+    let prefixed = "consumer.security.protocol";
+    assert_errors("", &[&format!("{prefixed}=SSL => set security.protocol")]);
+    load(&format!("{prefixed}=PLAINTEXT")).unwrap();
+    load(&format!("{TLS}|{prefixed}=SSL")).unwrap();
+}
+
+#[test]
 fn the_page_describes_every_key() {
     let page = include_str!("../../docs/security.md");
     for key in keys::all() {
@@ -230,6 +238,21 @@ proptest! {
         let password = suffix.ends_with("p12").then_some("changeit");
         if let Ok(store) = KeyStore::read(&bytes, password) {
             let _ = Identity::new(&store, password.unwrap_or("key-secret"));
+        }
+    }
+
+    #[test]
+    fn damaged_jaas_lines_cause_no_panic(
+        line in damaged(r#"PlainLoginModule required /* c */ username="a\"b" password='c'; // d"#),
+    ) {
+        let builder = ConsumerConfig::builder().zookeeper_connect("h").group_id("g");
+        let _ = builder.properties(pairs(SASL)).set("sasl.jaas.config", line).build();
+    }
+
+    #[test]
+    fn damaged_scram_messages_cause_no_panic(challenge in damaged(CHALLENGE), last in "[ev]=.*") {
+        if let Ok(proof) = client(&pencil(), ScramHash::Sha256).respond(&challenge) {
+            prop_assert!(proof.verify(&last).is_err());
         }
     }
 }
@@ -362,6 +385,19 @@ fn scram_rejects_a_hostile_challenge() {
             .unwrap();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+/// Replaces some characters of `text`, and may cut it.
+fn damaged(text: &'static str) -> impl Strategy<Value = String> {
+    let changes = prop::collection::vec(any::<(Index, char)>(), 0..4);
+    (changes, any::<Option<Index>>()).prop_map(|(changes, end)| {
+        let mut characters: Vec<char> = text.chars().collect();
+        for (place, character) in changes {
+            *place.get_mut(&mut characters) = character;
+        }
+        characters.truncate(end.map_or(usize::MAX, |end| end.index(characters.len())));
+        String::from_iter(characters)
+    })
 }
 
 fn pencil() -> Login {
