@@ -19,6 +19,8 @@ use crate::cli::settings::Settings;
 /// Longest wait for an event before the watching thread checks everything else.
 const SLICE: Duration = Duration::from_millis(50);
 
+const UNCOMMITTED: &str = "the last commit may have failed, so the next run can repeat messages";
+
 /// Topics or partition to read, and the number of streams.
 #[derive(Debug)]
 pub(crate) enum Subscription {
@@ -95,7 +97,8 @@ pub(crate) fn run(
             log::warn!("temporary group {} stays", settings.config.group_id());
         }
         _ if settings.is_temporary => delete(settings),
-        Some(event) => ending.fail(ExitError::Runtime(format!("at the end: {event}"))),
+        // The library has logged the cause.
+        Some(_) => ending.fail(ExitError::Runtime(UNCOMMITTED.into())),
         None => {}
     }
     ending.outcome()

@@ -51,6 +51,21 @@ fn signal_ends_consume_after_a_commit() {
     assert_eq!(stored(&cluster, 0), Some(6));
 }
 
+#[test]
+fn failed_last_commit_is_an_error_with_each_cause_once() {
+    let mut cluster = cluster_with_orders(1, 1);
+    let timeout = ["--property", "zookeeper.session.timeout.ms=20000"];
+    let mut running = Running::on(&cluster, "consume", &[&GROUP[..], &timeout].concat());
+    let mut lines = running.lines();
+    lines.next().unwrap().unwrap();
+    cluster.kill_zookeeper();
+    assert_eq!(running.signal(Signal::TERM), 1);
+    let stderr = running.stderr();
+    for part in ["shutdown incomplete", "the next run can repeat messages"] {
+        assert_eq!(stderr.matches(part).count(), 1, "{stderr}");
+    }
+}
+
 /// `timeout 5 kzc consume` signals the child and then its process group. Counting both ended the run without a
 /// commit.
 #[test]
