@@ -59,6 +59,9 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
         ending,
     };
     production.await_partitions(&arguments.topic)?;
+    if io::stdin().is_terminal() {
+        print_status("kzc: type one message per line; Ctrl-D ends the input");
+    }
     let mut batches = LineBatches::of_standard_input(arguments.key_separator.clone())?;
     ending.defer_signals();
     let result = production.run(&mut batches);

@@ -59,6 +59,16 @@ fn shows_progress_on_a_terminal() {
     }
 }
 
+#[test]
+fn produce_explains_that_it_reads_the_terminal() {
+    let cluster = cluster(1);
+    let of = format!("--zookeeper {} --topic orders", cluster.connect_string());
+    for (input, has_hint) in [("", true), ("< /dev/null", false)] {
+        let shown = on_terminal("xterm", &format!("kzc produce {of} {input}"));
+        assert_eq!(shown.contains("Ctrl-D"), has_hint, "{shown}");
+    }
+}
+
 /// The last table was printed and erased once per line below the verdict.
 #[test]
 fn demo_draws_a_live_table_on_a_terminal() {
