@@ -76,6 +76,27 @@ fn filter_excludes_internal_topics_as_configured() {
 }
 
 #[test]
+fn round_robin_reassigns_other_topics_after_a_deletion() {
+    let cluster = quick_cluster().topic("a", 1, 1).topic("b", 1, 1);
+    let cluster = cluster.start().unwrap();
+    let members = ["one", "two"].map(|id| {
+        let config = quick_config(&cluster, "g").consumer_id(id);
+        let connector = connect(config.set("partition.assignment.strategy", "roundrobin"));
+        (by_whitelist(&connector, "a|b", 1), connector)
+    });
+    let owned = || members.each_ref().map(|(_, it)| owned_topics(it).concat());
+    let mut before = owned();
+    wait_until(LIMIT, "a topic for each member", || {
+        before = owned();
+        before == ["a", "b"] || before == ["b", "a"]
+    });
+    cluster.delete_topic(&before[0]).unwrap();
+    wait_until(LIMIT, "the other topic at the first member", || {
+        owned() == [before[1].as_str(), ""]
+    });
+}
+
+#[test]
 fn other_topics_cause_no_rebalance() {
     let cluster = quick_cluster().start().unwrap();
     let connector = connect(quick_config(&cluster, "g"));

@@ -207,11 +207,16 @@ fn interrupt_without_zookeeper_opens_no_new_connection() {
 fn zookeeper_variable_is_the_default_address() {
     let cluster = cluster(1);
     let (zookeeper, broker) = (cluster.connect_string(), &cluster.bootstrap()[0]);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("zookeeper.connect={zookeeper}")).unwrap();
+    let config = format!("--config {}", file.path().display());
     for (variable, command) in [
         (zookeeper.as_str(), "produce"),
         (&zookeeper, "consume --exit-at-end"),
         ("unused:1", &format!("produce --broker {broker}")),
         ("unused:1", &format!("produce --zookeeper {zookeeper}")),
+        ("unused:1", &format!("produce {config}")),
+        ("unused:1", &format!("consume --exit-at-end {config}")),
     ] {
         let words: Vec<&str> = command.split(' ').chain(["--topic", "orders"]).collect();
         let mut running = Running::start_within(&["env", &format!("ZOOKEEPER={variable}")], &words);

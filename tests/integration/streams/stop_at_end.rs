@@ -90,6 +90,33 @@ fn unknown_topic_fails_with_a_suggestion() {
 }
 
 #[test]
+fn resets_a_position_after_the_log_as_configured() {
+    let cluster = cluster_with_orders(1, 10);
+    for (group, choice, read) in [
+        ("small", AutoOffsetReset::Smallest, 10),
+        ("large", AutoOffsetReset::Largest, 0),
+    ] {
+        let connector = connect(config(&cluster, group).auto_offset_reset(choice));
+        connector.commit_offsets_for([(orders(0), 15)]).unwrap();
+        let job = read_all(streams(&connector, "orders", 1));
+        assert_eq!(job.all_values(), values(0, 0..read), "{group}");
+        assert_eq!(positions(&connector), [Some(10)]);
+    }
+}
+
+#[test]
+fn keeps_a_position_between_the_end_and_the_high_watermark() {
+    let cluster = cluster_with_orders(1, 10);
+    let connector = connect(config(&cluster, "g"));
+    let mut stream = connector.create_message_stream("orders").unwrap();
+    assert_eq!(next(&mut stream).unwrap().offset(), 0);
+    produce_numbers(&cluster, "orders", 1, 10..20);
+    connector.seek(&orders(0), 15).unwrap();
+    assert_eq!(read_all(vec![stream]).all_values(), [""; 0]);
+    assert_eq!(positions(&connector), [Some(15)]);
+}
+
+#[test]
 fn job_continues_after_its_brokers_restart() {
     let cluster = quick_cluster().brokers(2).topic("orders", 4, 1);
     let cluster = cluster.start().unwrap();
