@@ -78,7 +78,7 @@ keys! {
         ///
         /// Brokers before 0.10.1 cannot send larger messages. Later ones send one message of any size.
         ///
-        /// If the key is not set, fetches grow while the stream waits for a distant or slow broker. They reach 8 MiB,
+        /// If the key is not set, fetches grow while the stream waits for the broker. They reach 8 MiB,
         /// or an eighth of the stream's share of `queued.max.bytes`. The limit for one message does not grow.
         fetch_message_max_bytes("fetch.message.max.bytes"): i32 = "1048576", at_least(1);
 

@@ -227,7 +227,7 @@ impl<'a> ResponseSink<'a> {
 
     /// Returns the pace of a stream at its first full message set of this response.
     ///
-    /// At later sets, the stream may still read the first one. Their fetches would then never grow.
+    /// Later sets find the stream busy with the first one, so their partitions would never grow.
     fn pace(&self, queue: &Arc<ChunkQueue>) -> StreamPace {
         self.full
             .iter()

@@ -35,7 +35,7 @@ impl ZooKeeperDirectory {
         }
     }
 
-    /// Returns a directory that waits only until the lease ends. Both share their reports.
+    /// Returns a directory that waits only until the lease ends. It shares the list of reported brokers.
     pub(super) fn within_lease(&self) -> Self {
         Self {
             context: self.context.clone(),
