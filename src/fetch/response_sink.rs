@@ -229,9 +229,10 @@ impl<'a> ResponseSink<'a> {
     ///
     /// Later sets find the stream busy with the first one, so their partitions would never grow.
     fn pace(&self, queue: &Arc<ChunkQueue>) -> StreamPace {
+        // All entries of a stream have the same pace. A search from the front would take quadratic time.
         self.full
             .iter()
-            .find(|(info, _)| Arc::ptr_eq(info.queue(), queue))
+            .rfind(|(info, _)| Arc::ptr_eq(info.queue(), queue))
             .map_or_else(|| queue.stream_pace(), |&(_, pace)| pace)
     }
 
