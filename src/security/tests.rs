@@ -231,10 +231,7 @@ proptest! {
         end in any::<Option<Index>>(),
     ) {
         let mut bytes = fs::read(security_fixture(&format!("test-client{suffix}"))).unwrap();
-        for (place, byte) in changes {
-            *place.get_mut(&mut bytes) = byte;
-        }
-        bytes.truncate(end.map_or(usize::MAX, |end| end.index(bytes.len())));
+        damage(&mut bytes, changes, end);
         let password = suffix.ends_with("p12").then_some("changeit");
         if let Ok(store) = KeyStore::read(&bytes, password) {
             let _ = Identity::new(&store, password.unwrap_or("key-secret"));
@@ -387,15 +384,19 @@ fn scram_rejects_a_hostile_challenge() {
     }
 }
 
-/// Replaces some characters of `text`, and may cut it.
+/// Replaces some of `items`, and cuts them at `end`.
+fn damage<T>(items: &mut Vec<T>, changes: Vec<(Index, T)>, end: Option<Index>) {
+    for (place, item) in changes {
+        *place.get_mut(items) = item;
+    }
+    items.truncate(end.map_or(usize::MAX, |end| end.index(items.len())));
+}
+
 fn damaged(text: &'static str) -> impl Strategy<Value = String> {
     let changes = prop::collection::vec(any::<(Index, char)>(), 0..4);
     (changes, any::<Option<Index>>()).prop_map(|(changes, end)| {
-        let mut characters: Vec<char> = text.chars().collect();
-        for (place, character) in changes {
-            *place.get_mut(&mut characters) = character;
-        }
-        characters.truncate(end.map_or(usize::MAX, |end| end.index(characters.len())));
+        let mut characters = text.chars().collect();
+        damage(&mut characters, changes, end);
         String::from_iter(characters)
     })
 }
