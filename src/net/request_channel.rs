@@ -29,7 +29,7 @@ use crate::protocol::{
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 
 /// The size of the read buffer. Larger reads bypass it.
-const BUFFER: usize = 8 * 1024;
+const READ_BUFFER_BYTES: usize = 8 * 1024;
 
 /// How long the first response on a connection may take before a warning.
 const WARN_AFTER: Duration = Duration::from_secs(3);
@@ -330,7 +330,7 @@ impl RequestChannel {
         let transport = self.secure(socket)?;
         #[cfg(not(feature = "security"))]
         let transport = Transport::Plain(socket);
-        self.connection = Some(BufReader::with_capacity(BUFFER, transport));
+        self.connection = Some(BufReader::with_capacity(READ_BUFFER_BYTES, transport));
         self.connections = self.connections.wrapping_add(1);
         Ok(())
     }
