@@ -176,15 +176,7 @@ impl EntryCursor {
         let Some(batch) = &mut self.batch else {
             return ControlFlow::Continue(());
         };
-        let (set, mut position) = (set.get(..batch.end).unwrap_or_default(), self.position);
-        while !batch.is_read()
-            && let Some((record, end)) = batch.next_short(set, position)
-        {
-            position = end;
-            self.position = end;
-            visitor.visit(record)?;
-        }
-        ControlFlow::Continue(())
+        batch.visit(set, &mut self.position, visitor)
     }
 
     #[inline(always)]

@@ -1,11 +1,13 @@
 //! Reads record batches (message format 2).
 
 use std::io;
+use std::ops::ControlFlow;
 
 use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
+use crate::protocol::message_set::entry_cursor::Visitor;
 use crate::protocol::message_set::headers;
 use crate::protocol::message_set::raw_message::{RawMessage, Span};
 use crate::protocol::message_set::timestamp::Timestamp;
@@ -21,6 +23,9 @@ const CHECKED: usize = 9;
 pub(super) const LOG_APPEND_TIME: u8 = 8;
 pub(super) const TRANSACTIONAL: u8 = 0x10;
 pub(super) const CONTROL: u8 = 0x20;
+
+/// The bit of an encoded number that is set if it is negative.
+const SIGN: u32 = 1;
 
 /// The encoded length of a null field: -1.
 const NULL: u32 = 1;
@@ -151,43 +156,31 @@ impl RecordBatch {
         CorruptReason::RecordCount { claimed }
     }
 
-    /// Reads the record at `position` of `set`, which ends with the batch. Also returns its end.
+    /// Passes the records from `position` on to `visitor`, and advances `position`.
     ///
     /// Faster than [`next`](Self::next), to which it leaves damaged records and those with long or negative numbers.
     #[inline(always)]
-    pub(super) fn next_short(
+    pub(super) fn visit<V: Visitor>(
         &mut self,
         set: &[u8],
-        position: usize,
-    ) -> Option<(RawMessage, usize)> {
-        // An array of this size has room for four short numbers and the attributes, without bounds checks.
-        let head = set.get(position..)?.first_chunk::<9>()?;
-        let mut at = 0;
-        let length = short(head, &mut at)?;
-        let end = position + at + length as usize / 2;
-        at += 1;
-        let (timestamp, delta) = (short(head, &mut at)?, short(head, &mut at)?);
-        // The lowest bit is the sign.
-        if (length | timestamp | delta) & 1 != 0 || delta / 2 > self.last_offset_delta {
-            return None;
+        position: &mut usize,
+        visitor: &mut V,
+    ) -> ControlFlow<V::Break> {
+        let Some(base) = RecordBase::of(self) else {
+            return ControlFlow::Continue(());
+        };
+        let set = set.get(..self.end).unwrap_or_default();
+        let (mut left, mut start) = (self.left, *position);
+        let mut flow = ControlFlow::Continue(());
+        while flow.is_continue()
+            && left > 0
+            && let Some((record, end)) = base.short_record(set, start)
+        {
+            (left, start) = (left - 1, end);
+            flow = visitor.visit(record);
         }
-        let key_length = short(head, &mut at)?;
-        let (record, mut at) = (set.get(..end)?, position + at);
-        let key = short_span(key_length, &mut at)?;
-        let value = short_span(short(record, &mut at)?, &mut at)?;
-        let headers = match record.get(at)? {
-            0 => Span::default(),
-            _ => headers(end, record.get(at..)?).ok()?,
-        };
-        let message = RawMessage {
-            offset: self.base_offset.checked_add(i64::from(delta / 2))?,
-            key,
-            value,
-            timestamp: self.timestamp(i64::from(timestamp / 2)),
-            headers,
-        };
-        self.left -= 1;
-        Some((message, end))
+        (self.left, *position) = (left, start);
+        flow
     }
 
     #[inline(always)]
@@ -225,6 +218,70 @@ impl RecordBatch {
             timestamp: self.timestamp(timestamp),
             headers,
         })
+    }
+}
+
+/// The fields of a batch to which its records are relative. Adding a short number to them cannot overflow.
+#[derive(Clone, Copy)]
+struct RecordBase {
+    offset: i64,
+    last_offset_delta: u32,
+    timestamp: Option<Timestamp>,
+    /// The bits of an encoded time delta that count: none if the records share the broker's timestamp.
+    time_bits: u32,
+    /// The bits that need the general path: the sign, or all if the base is the missing timestamp.
+    unusual_time_bits: u32,
+}
+
+impl RecordBase {
+    /// Returns `None` if offset or timestamp are negative, or close to their maximum.
+    #[inline(always)]
+    fn of(batch: &RecordBatch) -> Option<Self> {
+        let is_usual = |number| (0..i64::MAX - i64::from(u16::MAX)).contains(&number);
+        let timestamp = batch.timestamp(0);
+        let has_usual_time = timestamp.is_none_or(|it| is_usual(it.millis));
+        (has_usual_time && is_usual(batch.base_offset)).then_some(Self {
+            offset: batch.base_offset,
+            last_offset_delta: batch.last_offset_delta,
+            timestamp,
+            time_bits: batch.log_append_time.map_or(u32::MAX, |_| 0),
+            unusual_time_bits: timestamp.map_or(u32::MAX, |_| SIGN),
+        })
+    }
+
+    /// Reads the record at `position` of `set`, if its numbers are short. Also returns its end.
+    #[inline(always)]
+    fn short_record(self, set: &[u8], position: usize) -> Option<(RawMessage, usize)> {
+        // An array of this size has room for four short numbers and the attributes, without bounds checks.
+        let head = set.get(position..)?.first_chunk::<9>()?;
+        let mut at = 0;
+        let length = short(head, &mut at)?;
+        let end = position + at + length as usize / 2;
+        at += 1;
+        let (millis, delta) = (short(head, &mut at)?, short(head, &mut at)?);
+        let unusual_bits = (length | delta) & SIGN | millis & self.unusual_time_bits;
+        if unusual_bits != 0 || delta / 2 > self.last_offset_delta {
+            return None;
+        }
+        let key_length = short(head, &mut at)?;
+        let (record, mut at) = (set.get(..end)?, position + at);
+        let key = short_span(key_length, &mut at)?;
+        let value = short_span(short(record, &mut at)?, &mut at)?;
+        let headers = match record.get(at)? {
+            0 => Span::default(),
+            _ => headers(end, record.get(at..)?).ok()?,
+        };
+        let message = RawMessage {
+            offset: self.offset + i64::from(delta / 2),
+            key,
+            value,
+            timestamp: self.timestamp.map(|base| Timestamp {
+                millis: base.millis + i64::from((millis & self.time_bits) / 2),
+                ..base
+            }),
+            headers,
+        };
+        Some((message, end))
     }
 }
 
@@ -279,7 +336,7 @@ fn span(name: &'static str, fields: &mut &[u8], end: usize) -> Result<Span, Corr
 /// Returns the field at position `at`, which moves past it. `length` is encoded. `None` if it is invalid.
 #[inline(always)]
 fn short_span(length: u32, at: &mut usize) -> Option<Span> {
-    if length & 1 != 0 {
+    if length & SIGN != 0 {
         return (length == NULL).then_some(Span::NULL);
     }
     let start = *at;
