@@ -1,15 +1,19 @@
 //! Reuses the buffers of message sets.
 
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::protocol::Checked;
+use crate::protocol::{Checked, Marks};
 
 /// The time after which an idle buffer is freed.
 const LONGEST_IDLE: Duration = Duration::from_secs(1);
+
+/// The most idle marks: their number of message sets, and the bytes for each.
+const IDLE_MARKS: usize = 4;
+const LARGEST_IDLE_MARKS: usize = 512 * 1024;
 
 /// Idle buffers for the next message sets.
 ///
@@ -28,6 +32,7 @@ struct Idle {
     bytes: usize,
     /// Capacity of all existing [`PooledBuffer`]s.
     bytes_in_use: usize,
+    marks: Vec<Marks>,
 }
 
 impl Idle {
@@ -64,11 +69,29 @@ impl BufferPool {
         buffer
     }
 
+    /// Returns the memory of marks that a stream has read, or none.
+    pub(crate) fn take_marks(&self) -> Marks {
+        self.idle.lock().marks.pop().unwrap_or_default()
+    }
+
+    pub(crate) fn give_back_marks(&self, marks: Marks) {
+        let mut idle = self.idle.lock();
+        if idle.marks.len() < IDLE_MARKS && (1..=LARGEST_IDLE_MARKS).contains(&marks.bytes()) {
+            idle.marks.push(marks);
+        }
+    }
+
     /// Frees the buffers that are no longer needed. Otherwise a consumer would keep the memory for a backlog forever.
     pub(crate) fn shrink(&self, now: Instant) {
-        let Idle { buffers, bytes, .. } = &mut *self.idle.lock();
+        let Idle {
+            buffers,
+            bytes,
+            marks,
+            ..
+        } = &mut *self.idle.lock();
         for (buffer, _) in buffers.extract_if(.., |(_, since)| now - *since > LONGEST_IDLE) {
             *bytes -= buffer.capacity();
+            marks.clear();
         }
     }
 
@@ -98,32 +121,34 @@ impl BufferPool {
 #[derive(Debug)]
 pub(crate) struct PooledBuffer {
     bytes: Vec<u8>,
-    /// The number of unused bytes at the front.
-    start: usize,
+    /// The bytes in use. The others stay, so that the next use of the buffer need not zero them.
+    range: Range<usize>,
     /// The checks of a fetched message set, until the stream takes them.
     checked: Checked,
     pool: Arc<BufferPool>,
 }
 
 impl PooledBuffer {
+    #[cfg(test)]
     pub(crate) fn new(bytes: Vec<u8>, pool: &Arc<BufferPool>) -> Self {
-        Self::checked(bytes, 0, Checked::default(), pool)
+        let range = 0..bytes.len();
+        Self::of_range(bytes, range, pool)
     }
 
-    /// Creates the buffer of a message set that a fetcher has checked. It begins at `start`.
-    pub(crate) fn checked(
-        bytes: Vec<u8>,
-        start: usize,
-        checked: Checked,
-        pool: &Arc<BufferPool>,
-    ) -> Self {
+    pub(crate) fn of_range(bytes: Vec<u8>, range: Range<usize>, pool: &Arc<BufferPool>) -> Self {
         pool.note_in_use(&bytes);
         Self {
             bytes,
-            start,
-            checked,
+            range,
+            checked: Checked::default(),
             pool: Arc::clone(pool),
         }
+    }
+
+    /// Adds the result of a fetcher's checks.
+    pub(crate) fn with_checked(mut self, checked: Checked) -> Self {
+        self.checked = checked;
+        self
     }
 
     pub(crate) fn take_checked(&mut self) -> Checked {
@@ -144,7 +169,13 @@ impl Deref for PooledBuffer {
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        self.bytes.get(self.start..).unwrap_or_default()
+        self.bytes.get(self.range.clone()).unwrap_or_default()
+    }
+}
+
+impl AsRef<[u8]> for PooledBuffer {
+    fn as_ref(&self) -> &[u8] {
+        self
     }
 }
 
@@ -168,6 +199,16 @@ mod tests {
         let again = pool.take(50);
         assert_eq!(again.as_ptr(), address);
         assert_eq!(again, b"old");
+    }
+
+    #[test]
+    fn a_buffer_keeps_the_bytes_outside_its_range() {
+        let pool = BufferPool::new(1000);
+        assert_eq!(
+            *PooledBuffer::of_range(b"abcd".to_vec(), 1..3, &pool),
+            *b"bc"
+        );
+        assert_eq!(pool.take(4), b"abcd");
     }
 
     #[test]

@@ -204,7 +204,7 @@ impl ChunkQueue {
             drop(entry);
             return;
         }
-        if matches!(entry, QueueEntry::Messages(_)) {
+        if entry.ends_set() {
             state.chunks += 1;
             if state.chunks >= self.max_chunks {
                 state.full_since.get_or_insert_with(Instant::now);
@@ -219,7 +219,7 @@ impl ChunkQueue {
     pub(crate) fn take(&self, deadline: Option<Instant>) -> Taken {
         self.wait(deadline, |state| {
             let entry = state.entries.pop_front()?;
-            if matches!(entry, QueueEntry::Messages(_)) {
+            if entry.ends_set() {
                 state.chunks -= 1;
             }
             self.made_room(state);
@@ -410,6 +410,7 @@ mod tests {
             epoch: 0,
             fetch_offset: 0,
             begins_entry: false,
+            is_continued: false,
             high_watermark: None,
             message_set: PooledBuffer::new(vec![0; charge.bytes()], &BufferPool::new(0)),
             aborted: AbortedTransactions::default(),

@@ -26,6 +26,7 @@
 //! - `pending_fetch`: sends the request, and returns its outcome
 //! - `requested_partitions`: the partitions that wait for the response
 //! - `response_sink`: checks and queues the message sets of the response
+//! - `fetch_growth`: measures the response, to adapt the size of the next one
 //! - `fetch_failure`: why a fetcher releases a partition
 //! - `partition_topic_info`: the positions in one partition
 //! - `fetch_position`: the next step of a fetcher for a partition
@@ -41,6 +42,7 @@ mod buffer_pool;
 mod chunk_queue;
 mod fetch_context;
 mod fetch_failure;
+mod fetch_growth;
 mod fetch_plan;
 mod fetch_position;
 mod fetcher_manager;

@@ -8,7 +8,7 @@ use crate::fetch::chunk_queue::Charge;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::protocol::AbortedTransactions;
 
-/// A message set from a fetcher.
+/// A message set from a fetcher, or a part of a large one.
 #[derive(Debug)]
 pub(crate) struct Chunk {
     pub(crate) info: Arc<PartitionTopicInfo>,
@@ -18,6 +18,8 @@ pub(crate) struct Chunk {
     pub(crate) fetch_offset: i64,
     /// Whether an entry is known to begin at `fetch_offset`. If not, the first messages may be before it.
     pub(crate) begins_entry: bool,
+    /// Whether more of the same message set follows. Only the last part counts for `queued.max.message.chunks`.
+    pub(crate) is_continued: bool,
     pub(crate) high_watermark: Option<i64>,
     pub(crate) message_set: PooledBuffer,
     /// Aborted transactions in the set, which are not delivered.
@@ -54,4 +56,11 @@ pub(crate) enum QueueEntry {
         offset: i64,
     },
     Halt(Halt),
+}
+
+impl QueueEntry {
+    /// Whether this is a message set, or its last part.
+    pub(super) fn ends_set(&self) -> bool {
+        matches!(self, Self::Messages(chunk) if !chunk.is_continued)
+    }
 }

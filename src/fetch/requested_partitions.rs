@@ -7,9 +7,12 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::error::StreamError;
+use crate::fetch::buffer_pool::PooledBuffer;
 use crate::fetch::chunk_queue::Charge;
 use crate::fetch::fetch_position::StoppedAt;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::queue_entry::Chunk;
+use crate::protocol::AbortedTransactions;
 
 /// The partitions of a fetch request that have no response yet, with their reserved room.
 ///
@@ -33,13 +36,37 @@ impl RequestedPartitions {
         *self.0.lock() = by_topic;
     }
 
-    /// Returns the requested offset and size of a partition without a response.
-    pub(super) fn offset_and_size(&self, topic: &str, partition: i32) -> Option<(i64, i32)> {
-        let requested = self.0.lock();
-        requested
-            .get(topic)?
-            .get(&partition)
-            .map(|it| (it.offset, it.fetch_size))
+    /// Returns a partition without a response, with its requested offset and size.
+    pub(super) fn get(
+        &self,
+        topic: &str,
+        partition: i32,
+    ) -> Option<(Arc<PartitionTopicInfo>, i64, i32)> {
+        let by_topic = self.0.lock();
+        let requested = by_topic.get(topic)?.get(&partition)?;
+        Some((
+            Arc::clone(&requested.info),
+            requested.offset,
+            requested.fetch_size,
+        ))
+    }
+
+    /// Splits off the request for a part of `bytes`. The rest of the partition's message set begins at offset `next`.
+    pub(super) fn split_off(
+        &self,
+        topic: &str,
+        partition: i32,
+        bytes: usize,
+        next: i64,
+    ) -> Option<RequestedPartition> {
+        let mut by_topic = self.0.lock();
+        let rest = by_topic.get_mut(topic)?.get_mut(&partition)?;
+        Some(RequestedPartition {
+            info: Arc::clone(&rest.info),
+            offset: std::mem::replace(&mut rest.offset, next),
+            charge: rest.charge.split_off(bytes),
+            ..*rest
+        })
     }
 
     pub(super) fn take(&self, topic: &str, partition: i32) -> Option<RequestedPartition> {
@@ -67,6 +94,27 @@ pub(crate) struct RequestedPartition {
 }
 
 impl RequestedPartition {
+    /// Creates the chunk for a `message_set` that ends before offset `next`.
+    pub(super) fn into_chunk(
+        self,
+        message_set: PooledBuffer,
+        high_watermark: Option<i64>,
+        next: i64,
+    ) -> Chunk {
+        Chunk {
+            info: self.info,
+            epoch: self.epoch,
+            fetch_offset: self.offset,
+            begins_entry: false,
+            is_continued: false,
+            // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
+            high_watermark: high_watermark.map(|end| end.max(next)),
+            message_set,
+            aborted: AbortedTransactions::default(),
+            charge: self.charge,
+        }
+    }
+
     /// Stops fetching before the first entry of `set`, and queues `error` for the stream.
     pub(super) fn stop(&self, set: &[u8], error: StreamError) {
         let at = StoppedAt::before_damaged(self.offset, set);

@@ -1,22 +1,23 @@
 //! Processes a fetch response while it arrives.
 
+mod parts;
+
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::error::{ErrorCode, StreamError};
 use crate::fetch::buffer_pool::PooledBuffer;
-use crate::fetch::chunk_queue::{ChunkQueue, StreamPace};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
+use crate::fetch::fetch_growth::FetchGrowth;
 use crate::fetch::fetch_position::Verdict;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::fetch::partition_topic_info::fetch_size::FetchTimes;
 use crate::fetch::queue_entry::Chunk;
 use crate::fetch::requested_partitions::{RequestedPartition, RequestedPartitions};
 use crate::net::{Absence, means_stale};
 use crate::protocol::{
-    AbortedTransactions, Arrival, ArrivingSet, CorruptReason, FetchSink, IsolationLevel,
-    PartitionHeader, SetEnd,
+    AbortedTransaction, AbortedTransactions, Arrival, ArrivingSet, CorruptReason, FetchSink,
+    IsolationLevel, PartitionHeader, SetEnd,
 };
 
 /// Unused bytes before each message set.
@@ -55,12 +56,11 @@ pub(super) struct ResponseSink<'a> {
     context: &'a FetchContext,
     requested: &'a RequestedPartitions,
     results: PartitionResults,
-    /// The time of the request.
-    sent: Instant,
-    /// The time from then to the first partition of the response.
-    wait: Option<Duration>,
-    /// Partitions with a full message set, and the pace of their streams.
-    full: Vec<(Arc<PartitionTopicInfo>, StreamPace)>,
+    growth: FetchGrowth,
+    /// The size of the current message set, including the parts that were queued.
+    set_size: usize,
+    /// The memory for its marks and transactions.
+    set_overhead: usize,
 }
 
 impl<'a> ResponseSink<'a> {
@@ -69,9 +69,9 @@ impl<'a> ResponseSink<'a> {
             context,
             requested,
             results: PartitionResults::default(),
-            sent: Instant::now(),
-            wait: None,
-            full: Vec::new(),
+            growth: FetchGrowth::start(),
+            set_size: 0,
+            set_overhead: 0,
         }
     }
 
@@ -99,21 +99,9 @@ impl<'a> ResponseSink<'a> {
                 .ending()
                 .record_empty(requested.offset, requested.epoch, is_complete);
         }
-        self.adapt_fetch_sizes();
+        self.growth.finish(self.context.config());
         self.context.pool.shrink(Instant::now());
         self.results
-    }
-
-    fn adapt_fetch_sizes(&self) {
-        let times = FetchTimes {
-            wait: self.wait.unwrap_or_default(),
-            total: self.sent.elapsed(),
-        };
-        for (info, pace) in &self.full {
-            let room = info.queue().max_bytes();
-            info.fetch_size()
-                .adapt(self.context.config(), times, *pace, room);
-        }
     }
 
     /// Returns to the configured fetch size after a request without a result.
@@ -149,13 +137,11 @@ impl<'a> ResponseSink<'a> {
         header: PartitionHeader,
         message_set: ArrivingSet,
     ) {
-        let (mut bytes, start) = (message_set.bytes, message_set.start);
-        let set = bytes.get(start..).unwrap_or_default();
+        let (bytes, range) = (message_set.bytes, message_set.range);
+        let set = bytes.get(range.clone()).unwrap_or_default();
         let high_watermark = header.high_watermark;
-        // Even if the messages are dropped, because a fetch session does not repeat it.
-        requested.info.set_high_watermark(high_watermark);
-        let (readable, aborted) = self.apply_isolation(header);
-        requested.info.ending().set_readable(readable);
+        let readable = self.record_ends(&requested.info, &header);
+        let aborted = AbortedTransactions::new(self.aborted(&header).to_vec());
         let bad_messages = requested.info.bad_messages();
         let offset = requested.offset;
         let passed = bad_messages.pass_damage(offset, requested.epoch, set, readable);
@@ -175,14 +161,14 @@ impl<'a> ResponseSink<'a> {
             self.results.is_filled = true;
             return requested.stop_at_damage(&[], reason);
         }
-        self.record_memory(&requested, set, checked.bytes() + aborted.bytes());
+        self.record_memory(&requested.info, checked.bytes() + aborted.bytes());
         let Some(last) = outline.last_offset else {
             return self.no_valid_entry(requested, high_watermark, outline.end, set);
         };
-        self.record_size(&requested, set.len());
+        self.growth.record(&requested, self.set_size);
         // The next fetch begins with the entry that is cut off here.
-        bytes.truncate(start + begin + outline.valid_bytes);
-        let set = PooledBuffer::checked(bytes, start + begin, checked, &self.context.pool);
+        let valid = range.start + begin..range.start + begin + outline.valid_bytes;
+        let set = PooledBuffer::of_range(bytes, valid, &self.context.pool).with_checked(checked);
         let next = last.saturating_add(1);
         if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = &outline.end
             && last < expected
@@ -190,63 +176,43 @@ impl<'a> ResponseSink<'a> {
             bad_messages.set_misplaced(next, reason.to_string());
         }
         let chunk = Chunk {
-            begins_entry: false,
-            info: requested.info,
-            epoch: requested.epoch,
-            fetch_offset: requested.offset,
-            // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
-            high_watermark: high_watermark.map(|end| end.max(next)),
-            message_set: set,
             aborted,
-            charge: requested.charge,
+            ..requested.into_chunk(set, high_watermark, next)
         };
         self.deliver(chunk, next);
     }
 
-    /// Records the memory for `set`, plus `more` bytes for its marks and transactions.
-    fn record_memory(&mut self, requested: &RequestedPartition, set: &[u8], more: usize) {
-        if !set.is_empty() {
-            self.results.is_filled = true;
-            requested
-                .info
-                .estimate()
-                .update(set.len().saturating_add(more));
-        }
-    }
-
-    /// Records a message set of `bytes`, on which the size of the partition's next fetch depends.
-    fn record_size(&mut self, requested: &RequestedPartition, bytes: usize) {
-        let info = &requested.info;
-        // Some brokers send only complete entries, so a full set can be smaller than requested.
-        if bytes > usize::try_from(requested.fetch_size / 2).unwrap_or(0) {
-            self.full.push((Arc::clone(info), self.pace(info.queue())));
-        } else {
-            info.fetch_size().reset();
-        }
-    }
-
-    /// Returns the pace of a stream at its first full message set of this response.
+    /// Records where the partition's log ends, and returns the end of its readable part.
     ///
-    /// Later sets find the stream busy with the first one, so their partitions would never grow.
-    fn pace(&self, queue: &Arc<ChunkQueue>) -> StreamPace {
-        // All entries of a stream have the same pace. A search from the front would take quadratic time.
-        self.full
-            .iter()
-            .rfind(|(info, _)| Arc::ptr_eq(info.queue(), queue))
-            .map_or_else(|| queue.stream_pace(), |&(_, pace)| pace)
+    /// Needed even if the messages are dropped, because a fetch session does not repeat it.
+    fn record_ends(&self, info: &Arc<PartitionTopicInfo>, header: &PartitionHeader) -> Option<i64> {
+        let readable = match self.context.config().isolation_level() {
+            IsolationLevel::ReadCommitted => header.last_stable_offset.or(header.high_watermark),
+            IsolationLevel::ReadUncommitted => header.high_watermark,
+        };
+        info.set_high_watermark(header.high_watermark);
+        info.ending().set_readable(readable);
+        readable
     }
 
-    /// Returns the end of the readable log, and the transactions to skip.
-    fn apply_isolation(&self, header: PartitionHeader) -> (Option<i64>, AbortedTransactions) {
-        // With `read_uncommitted`, the application gets aborted messages, too.
-        let (readable, aborted) = match self.context.config().isolation_level() {
-            IsolationLevel::ReadCommitted => (
-                header.last_stable_offset.or(header.high_watermark),
-                header.aborted_transactions.unwrap_or_default(),
-            ),
-            IsolationLevel::ReadUncommitted => (header.high_watermark, Vec::new()),
-        };
-        (readable, AbortedTransactions::new(aborted))
+    /// Records the memory for the current message set, after adding `more` bytes for marks and transactions.
+    fn record_memory(&mut self, info: &PartitionTopicInfo, more: usize) {
+        if self.set_size > 0 {
+            self.results.is_filled = true;
+            self.set_overhead = self.set_overhead.saturating_add(more);
+            info.estimate()
+                .update(self.set_size.saturating_add(self.set_overhead));
+        }
+    }
+
+    /// Returns the transactions to skip.
+    fn aborted<'h>(&self, header: &'h PartitionHeader) -> &'h [AbortedTransaction] {
+        match self.context.config().isolation_level() {
+            IsolationLevel::ReadCommitted => {
+                header.aborted_transactions.as_deref().unwrap_or_default()
+            }
+            IsolationLevel::ReadUncommitted => &[],
+        }
     }
 
     /// Handles a message set that does not begin with a complete and valid entry.
@@ -301,14 +267,15 @@ impl<'a> ResponseSink<'a> {
     }
 
     fn deliver(&mut self, mut chunk: Chunk, next: i64) {
+        self.growth.observe(chunk.info.queue());
         if !chunk.charge.settle(chunk.bytes()) {
             // There is no room for more than expected. The next request reserves enough.
             return;
         }
-        let bytes = chunk.message_set.len();
+        let (bytes, sets) = (chunk.message_set.len(), u64::from(!chunk.is_continued));
         let info = Arc::clone(&chunk.info);
         if info.enqueue(chunk, next) {
-            self.context.stats().chunks.increment();
+            self.context.stats().chunks.add(sets);
             self.context
                 .stats()
                 .bytes
@@ -341,23 +308,49 @@ impl FetchSink for ResponseSink<'_> {
         header: &PartitionHeader,
         size: usize,
     ) -> ArrivingSet {
-        self.wait.get_or_insert_with(|| self.sent.elapsed());
-        let requested = self.requested.offset_and_size(topic, partition);
+        self.growth.end_wait();
+        (self.set_size, self.set_overhead) = (size, 0);
+        let requested = self.requested.get(topic, partition);
         // An empty set never returns its buffer to the pool.
-        let Some((offset, fetch_size)) = requested.filter(|_| size > 0) else {
+        let Some((info, offset, fetch_size)) = requested.filter(|_| size > 0) else {
             return ArrivingSet::default();
         };
-        let capacity = size.min(usize::try_from(fetch_size).unwrap_or(0));
-        let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
         let configured = self.context.config().fetch_message_max_bytes();
+        let [fetch_size, configured] =
+            [fetch_size, configured].map(|it| usize::try_from(it).unwrap_or(0));
+        let part_size = self.part_size(&info, header);
+        let capacity = size.min(fetch_size).min(part_size.unwrap_or(usize::MAX));
+        let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
+        arrival.reuse(self.context.pool.take_marks());
         if fetch_size > configured {
             // Otherwise it would depend on timing whether a message is too large.
-            arrival.limit_entries(usize::try_from(configured).unwrap_or(0));
+            arrival.limit_entries(configured);
         }
         ArrivingSet {
             bytes: self.context.pool.take(PADDING + capacity),
-            start: PADDING,
+            range: PADDING..PADDING,
             arrival: Some(arrival),
+            part_size,
+        }
+    }
+
+    fn part(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        message_set: &mut ArrivingSet,
+    ) {
+        let Some((part, next)) = self.split_front(message_set) else {
+            return;
+        };
+        let requested = self
+            .requested
+            .split_off(topic, partition, part.bytes_with_marks(), next);
+        let continues = requested.is_some_and(|it| self.deliver_part(it, header, part, next));
+        // Damage in the rest would move the fetch position there, past messages that were not queued.
+        if !continues && let Some(rest) = self.requested.take(topic, partition) {
+            self.growth.record(&rest, self.set_size);
         }
     }
 
@@ -369,7 +362,9 @@ impl FetchSink for ResponseSink<'_> {
         message_set: ArrivingSet,
     ) {
         let Some(requested) = self.requested.take(topic, partition) else {
-            log::debug!("dropped a response for {topic}/{partition}: moved or not requested");
+            log::debug!(
+                "dropped a response for {topic}/{partition}: moved, outdated or not requested"
+            );
             return;
         };
         match header.error {

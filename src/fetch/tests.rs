@@ -36,6 +36,7 @@ mod hand_overs;
 mod harness;
 mod hostile;
 mod lookups;
+mod parts;
 mod reminders;
 mod seeks;
 mod sessions;

@@ -434,6 +434,17 @@ impl FetchSink for ObservedSink<'_> {
         self.sink.buffer(topic, partition, header, size)
     }
 
+    fn part(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        message_set: &mut ArrivingSet,
+    ) {
+        self.has_received.set(true);
+        self.sink.part(topic, partition, header, message_set);
+    }
+
     fn partition(
         &mut self,
         topic: &str,

@@ -214,7 +214,7 @@ impl FetchSink for Collected {
         self.partitions.push(FetchedPartition {
             topic_partition: TopicPartition::new(topic, partition),
             header,
-            message_set: MessageSet::from(message_set.bytes),
+            message_set: MessageSet::from(message_set.into_vec()),
         });
     }
 }

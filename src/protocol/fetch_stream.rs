@@ -1,6 +1,8 @@
 //! Decodes a Fetch response while it arrives.
 
 use std::io::Read;
+use std::mem;
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::error::ErrorCode;
@@ -28,7 +30,12 @@ pub(crate) trait FetchSink {
         size: usize,
     ) -> ArrivingSet;
 
-    /// Receives a partition. The buffer of `message_set` ends with the set.
+    /// Receives an incomplete `message_set` that has reached its [`part_size`](ArrivingSet::part_size).
+    ///
+    /// The sink can split off its front. Otherwise the next call is [`partition`](Self::partition).
+    fn part(&mut self, _: &str, _: i32, _: &PartitionHeader, _message_set: &mut ArrivingSet) {}
+
+    /// Receives a partition, with the rest of its message set.
     fn partition(
         &mut self,
         topic: &str,
@@ -42,9 +49,58 @@ pub(crate) trait FetchSink {
 #[derive(Default)]
 pub(crate) struct ArrivingSet {
     pub(crate) bytes: Vec<u8>,
-    /// The position of the set in `bytes`.
-    pub(crate) start: usize,
+    /// The position of the received bytes in `bytes`.
+    pub(crate) range: Range<usize>,
     pub(crate) arrival: Option<Arrival>,
+    /// The size at which the sink receives a part of the set. `None` if it needs the complete set.
+    pub(crate) part_size: Option<usize>,
+}
+
+impl ArrivingSet {
+    pub(crate) fn received(&self) -> &[u8] {
+        self.bytes.get(self.range.clone()).unwrap_or_default()
+    }
+
+    /// Returns the received bytes.
+    pub(crate) fn into_vec(mut self) -> Vec<u8> {
+        self.bytes.truncate(self.range.end);
+        self.bytes.drain(..self.range.start.min(self.bytes.len()));
+        self.bytes
+    }
+
+    /// Continues in `buffer`, without the first `size` bytes. Returns the old buffer, and their position in it.
+    pub(crate) fn split_off(
+        &mut self,
+        size: usize,
+        mut buffer: Vec<u8>,
+    ) -> (Vec<u8>, Range<usize>) {
+        let rest = self.received().get(size..).unwrap_or_default();
+        let (start, end) = (self.range.start, self.range.start + rest.len());
+        buffer.resize(buffer.len().max(end), 0);
+        if let Some(target) = buffer.get_mut(start..end) {
+            target.copy_from_slice(rest);
+        }
+        self.range.end = end;
+        (mem::replace(&mut self.bytes, buffer), start..start + size)
+    }
+
+    /// Returns the bytes that complete the current part. `None` if the rest of the set belongs to it.
+    fn missing_in_part(&self) -> Option<usize> {
+        let missing = self.part_size?.checked_sub(self.range.len())?;
+        (missing > 0).then_some(missing)
+    }
+
+    /// Reads and checks the next `size` bytes.
+    fn read<R: Read>(&mut self, body: &mut Reader<R>, size: usize) -> Result<(), DecodeError> {
+        let Range { start, end } = &mut self.range;
+        self.bytes.resize(self.bytes.len().max(*end), 0);
+        let mut check = |front: &[u8]| {
+            if let Some(arrival) = &mut self.arrival {
+                arrival.advance(front.get(*start..).unwrap_or_default());
+            }
+        };
+        body.fill_from(end, "message_set", size, &mut self.bytes, Some(&mut check))
+    }
 }
 
 #[cfg(test)]
@@ -128,14 +184,11 @@ fn read_partition<R: Read>(
     {
         arrival.limit_entries(usize::MAX);
     }
-    let (start, bytes) = (set.start, &mut set.bytes);
-    bytes.resize(bytes.len().max(start), 0);
-    let mut read = 0;
+    let mut left = size;
     if size > limit.most {
-        read = size.min(FRAMING);
-        body.fill_from(start, "message_set", read, bytes, None)?;
-        let framing = bytes.get(start..).unwrap_or_default();
-        if !limit.allows_one_message || !is_one_entry(framing, size) {
+        set.read(body, size.min(FRAMING))?;
+        left = size.saturating_sub(FRAMING);
+        if !limit.allows_one_message || !is_one_entry(set.received(), size) {
             return Err(DecodeError::Oversized {
                 field: "message_set",
                 size,
@@ -144,18 +197,12 @@ fn read_partition<R: Read>(
         }
         limit.allows_one_message = false;
     }
-    let mut check = |front: &[u8]| {
-        if let Some(arrival) = &mut set.arrival {
-            arrival.advance(front.get(start..).unwrap_or_default());
-        }
-    };
-    body.fill_from(
-        start + read,
-        "message_set",
-        size - read,
-        bytes,
-        Some(&mut check),
-    )?;
+    while let Some(missing) = set.missing_in_part().filter(|missing| *missing < left) {
+        set.read(body, missing)?;
+        left -= missing;
+        sink.part(topic, partition, &header, &mut set);
+    }
+    set.read(body, left)?;
     sink.partition(topic, partition, header, set);
     Ok(())
 }

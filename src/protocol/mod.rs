@@ -99,7 +99,7 @@ pub(crate) use message_set::rebuild;
 #[cfg(feature = "embedded")]
 pub(crate) use message_set::set_log_append_time;
 pub(crate) use message_set::{
-    AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead,
+    AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead, Marks,
     OuterEntries, RawMessage, RawWrapper, SetEnd, Visitor, convert,
 };
 pub use message_set::{

@@ -172,33 +172,36 @@ impl<R: Read> Reader<R> {
     }
 
     /// Replaces the content of `bytes` by the next `length` bytes. It grows only while they arrive.
-    ///
-    /// Overwrites the old content without clearing it, because zeroing memory again would slow down large reads.
     pub(crate) fn fill(
         &mut self,
         field: &'static str,
         length: usize,
         bytes: &mut Vec<u8>,
     ) -> Result<(), DecodeError> {
-        self.fill_from(0, field, length, bytes, None)
+        let mut end = 0;
+        let filled = self.fill_from(&mut end, field, length, bytes, None);
+        bytes.truncate(end);
+        filled
     }
 
-    /// Replaces the content of `bytes` from `start` on by the next `length` bytes, like [`fill`](Self::fill).
+    /// Overwrites `bytes` with the next `length` bytes, from `position` on, which moves past them.
+    ///
+    /// Keeps the old content after them, because zeroing memory again would slow down the next use of the buffer.
     ///
     /// After each read, passes the received front of `bytes` to `received`. Such reads are short, so that the new bytes
     /// are still in the CPU's cache.
     pub(super) fn fill_from(
         &mut self,
-        start: usize,
+        position: &mut usize,
         field: &'static str,
         length: usize,
         bytes: &mut Vec<u8>,
         received: Option<Received<'_>>,
     ) -> Result<(), DecodeError> {
         self.claim(field, length)?;
-        let end = start.saturating_add(length);
-        let (read, outcome) = self.overwrite(start, end, bytes, received);
-        bytes.truncate(read);
+        let end = position.saturating_add(length);
+        let (read, outcome) = self.overwrite(*position, end, bytes, received);
+        *position = read;
         match outcome {
             Ok(()) if read == end => Ok(()),
             Ok(()) => Err(ended(field)),

@@ -4,8 +4,10 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
+use bytes::Bytes;
+
 use crate::error::StreamError;
-use crate::fetch::{Charge, Chunk, PartitionTopicInfo, PooledBuffer, StoppedAt};
+use crate::fetch::{BufferPool, Charge, Chunk, PartitionTopicInfo, PooledBuffer, StoppedAt};
 use crate::protocol::{
     CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
 };
@@ -39,6 +41,7 @@ pub(crate) struct ChunkReader {
     /// Reserves room in the queue for the bytes in use here.
     charge: Charge,
     fetched_bytes: usize,
+    pool: Arc<BufferPool>,
 }
 
 /// The reaction of a visitor to a message.
@@ -101,12 +104,13 @@ impl ChunkReader {
         let position = chunk.fetch_offset;
         let fetched_bytes = chunk.bytes();
         let checked = chunk.message_set.take_checked();
+        let pool = Arc::clone(chunk.message_set.pool());
         let cursor = EntryCursor::without(chunk.aborted).trusting(checked);
         let buffer = MessageBuffer {
             info: Arc::clone(&chunk.info),
             serial: MessageBuffer::next_serial(),
             high_watermark: chunk.high_watermark,
-            bytes: chunk.message_set,
+            bytes: Bytes::from_owner(chunk.message_set),
         };
         Self {
             end: chunk.info.ending().limit(),
@@ -120,6 +124,7 @@ impl ChunkReader {
             limit,
             charge: chunk.charge,
             fetched_bytes,
+            pool,
         }
     }
 
@@ -294,22 +299,23 @@ impl ChunkReader {
     fn open(&mut self, wrapper: &RawWrapper) -> Result<(), CorruptMessage> {
         let level = self.level();
         let around = &level.buffer;
-        let pool = around.bytes.pool();
+        let pool = &self.pool;
         // The unpacked size is larger, but a size that the message claims cannot be trusted.
         let mut unpacked = pool.take(wrapper.payload.len());
         let limit = self.limit.saturating_sub(self.unpacked());
         let opened = level
             .cursor
             .open(wrapper, &around.bytes, limit, &mut unpacked);
+        let (cursor, size) = opened?;
         let buffer = MessageBuffer {
             info: Arc::clone(&around.info),
             serial: MessageBuffer::next_serial(),
             high_watermark: around.high_watermark,
-            bytes: PooledBuffer::new(unpacked, pool),
+            bytes: Bytes::from_owner(PooledBuffer::of_range(unpacked, 0..size, pool)),
         };
         let is_nested = !self.inner.is_empty();
         let shared_offset = is_nested.then_some(wrapper.offset);
-        self.inner.push(Level::new(buffer, opened?, shared_offset));
+        self.inner.push(Level::new(buffer, cursor, shared_offset));
         self.charge_for_levels();
         Ok(())
     }
@@ -362,6 +368,12 @@ impl ChunkReader {
         let passed = self.outer.cursor.after_batches();
         self.position = self.position.max(passed);
         Some(StoppedAt::before_damaged(self.position, from_there))
+    }
+}
+
+impl Drop for ChunkReader {
+    fn drop(&mut self) {
+        self.pool.give_back_marks(self.outer.cursor.take_marks());
     }
 }
 

@@ -4,8 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bytes::Bytes;
+
 use crate::cluster::TopicPartition;
-use crate::fetch::{MessageId, PartitionTopicInfo, PooledBuffer};
+use crate::fetch::{MessageId, PartitionTopicInfo};
 use crate::protocol::{Headers, RawMessage, Timestamp};
 
 /// A fetched message set, or the unpacked content of a compressed message. Messages are slices of it.
@@ -15,7 +17,8 @@ pub(crate) struct MessageBuffer {
     /// Distinguishes its messages from earlier ones with the same offsets.
     pub(crate) serial: u64,
     pub(crate) high_watermark: Option<i64>,
-    pub(crate) bytes: PooledBuffer,
+    /// Owns a pooled buffer, and reaches its bytes without a bounds check.
+    pub(crate) bytes: Bytes,
 }
 
 impl MessageBuffer {
@@ -27,7 +30,7 @@ impl MessageBuffer {
 
 /// A message of a partition.
 ///
-/// Key and value are slices of the fetched message set, not copies. So a message keeps its whole set in memory, up to
+/// Key and value are slices of the fetched message set, not copies. So a message can keep its whole set in memory, up to
 /// `fetch.message.max.bytes` (8 MiB if not set), or the unpacked size of a compressed message.
 /// Copy the data that you keep for long.
 #[derive(Clone)]

@@ -23,6 +23,17 @@ impl Charge {
         }
     }
 
+    /// Moves up to `bytes` of this charge to a new one.
+    pub(crate) fn split_off(&mut self, bytes: usize) -> Self {
+        let bytes = bytes.min(self.bytes);
+        self.bytes -= bytes;
+        Self {
+            queue: Arc::clone(&self.queue),
+            bytes,
+            is_reservation: self.is_reservation,
+        }
+    }
+
     /// Sets the charge to the `bytes` of a response. Returns `false`, without effect, if there is no room for them.
     pub(crate) fn settle(&mut self, bytes: usize) -> bool {
         let queue = Arc::clone(&self.queue);

@@ -38,6 +38,12 @@ pub(crate) struct BadMessages<'a> {
 }
 
 impl BadMessages<'_> {
+    /// Whether the next response may begin with a known damaged entry, or after one.
+    pub(crate) fn is_expected(&self) -> bool {
+        let damage = &self.info.fetching.lock().damage;
+        damage.skipped.is_some() || damage.misplaced.is_some()
+    }
+
     /// Records that an entry begins at `offset`.
     pub(crate) fn set_entry_start(&self, offset: i64, epoch: u64) {
         let mut fetching = self.info.fetching.lock();

@@ -36,6 +36,7 @@ fn chunk(info: &Arc<PartitionTopicInfo>, fetch_offset: i64, epoch: u64) -> Chunk
         epoch,
         fetch_offset,
         begins_entry: false,
+        is_continued: false,
         high_watermark: Some(100),
         message_set: PooledBuffer::new(vec![1], &BufferPool::new(0)),
         aborted: AbortedTransactions::default(),

@@ -163,6 +163,7 @@ fn fetched_with_epoch(
         info: Arc::clone(&info),
         epoch: 0,
         begins_entry: false,
+        is_continued: false,
         fetch_offset: 5,
         high_watermark: Some(100),
         message_set: PooledBuffer::new(batch, &BufferPool::new(0)),

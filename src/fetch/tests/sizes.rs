@@ -182,8 +182,8 @@ impl ManualFetcher {
     /// Sends one request and checks the received messages. Returns the requested size.
     fn fetch(&mut self) -> i32 {
         let size = self.send(self.plan());
-        let taken = self.info.queue().take(Some(Instant::now()));
-        if let Taken::Entry(QueueEntry::Messages(chunk)) = taken {
+        let take = || self.info.queue().take(Some(Instant::now()));
+        while let Taken::Entry(QueueEntry::Messages(chunk)) = take() {
             for message in MessageSet::from(chunk.message_set.to_vec()).messages() {
                 assert_eq!(message.unwrap().offset, self.next);
                 self.next += 1;

@@ -586,7 +586,7 @@ impl FetchSink for Sink {
             ("topic", None, Some(100))
         );
         self.partitions
-            .send((partition, message_set.bytes.len()))
+            .send((partition, message_set.received().len()))
             .unwrap();
     }
 }

@@ -1,6 +1,6 @@
 //! Checks a fetched message set while it arrives.
 
-use crate::protocol::message_set::checked::Checked;
+use crate::protocol::message_set::checked::{Checked, Marks};
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::entry_cursor::magic_at;
 use crate::protocol::message_set::outline::{BATCH, OuterEntries, OuterEntry, Outline};
@@ -30,6 +30,17 @@ pub(crate) struct Arrival {
     /// The outline of the set if an entry has damaged offsets.
     before_damaged: Option<Outline>,
     checked: Checked,
+    /// The memory of earlier marks, until the first message needs a mark.
+    spare: Marks,
+}
+
+/// The intact entries at the front of a message set that is still arriving.
+#[derive(Debug)]
+pub(crate) struct Front {
+    pub(crate) bytes: usize,
+    /// The offset after them.
+    pub(crate) next: i64,
+    pub(crate) checked: Checked,
 }
 
 impl Arrival {
@@ -44,6 +55,7 @@ impl Arrival {
             last: None,
             before_damaged: None,
             checked: Checked::default(),
+            spare: Marks::default(),
         }
     }
 
@@ -52,12 +64,36 @@ impl Arrival {
         self.largest_entry = bytes;
     }
 
+    /// Offers the memory of earlier marks for the next ones.
+    pub(crate) fn reuse(&mut self, marks: Marks) {
+        self.spare = marks;
+    }
+
     /// Starts the checks again, for the part of the set from `offset` on.
     pub(crate) fn restart(&mut self, offset: i64) {
         *self = Self {
             largest_entry: self.largest_entry,
             ..Self::new(offset, Some(self.log_end), self.size)
         };
+    }
+
+    /// Splits off the checked entries except the last one, with which the checks start again.
+    ///
+    /// The last one stays, because only the next entry can show that its offset is damaged. Returns `None` after any
+    /// damage, and if the front has less than `least` bytes.
+    pub(crate) fn split_front(&mut self, least: usize) -> Option<Front> {
+        let (bytes, next) = self.last?;
+        if bytes < least || self.before_damaged.is_some() || !self.checked.covers(bytes) {
+            return None;
+        }
+        let mut checked = std::mem::take(&mut self.checked);
+        checked.truncate(bytes);
+        self.restart(next);
+        Some(Front {
+            bytes,
+            next,
+            checked,
+        })
     }
 
     /// Checks the new complete entries of `set`, which has grown since the last call.
@@ -91,17 +127,21 @@ impl Arrival {
     /// Checks and marks uncompressed messages of format `FORMAT`, up to the first other or doubtful entry.
     #[inline(never)]
     fn mark<const FORMAT: u8>(&mut self, set: &[u8]) {
-        while let Some((message, end)) =
-            raw_message::uncompressed::<FORMAT>(set, self.position, false)
-            && end - self.position <= self.largest_entry
-            && (message.offset == self.next || (self.next..self.log_end).contains(&message.offset))
-            && let Some(next) = message.offset.checked_add(1)
-            && self.checked.mark(&message, end, self.size).is_some()
+        // Fields would be read again after each write, and that waits for the cache misses of the marks.
+        let (mut position, mut next, mut last) = (self.position, self.next, self.last);
+        while let Some((message, end)) = raw_message::uncompressed::<FORMAT>(set, position, false)
+            && end - position <= self.largest_entry
+            && (message.offset == next || (next..self.log_end).contains(&message.offset))
+            && let Some(after) = message.offset.checked_add(1)
+            && self
+                .checked
+                .mark(&message, end, self.size, &mut self.spare)
+                .is_some()
         {
-            self.last = Some((self.position, self.next));
-            self.position = end;
-            self.next = next;
+            last = Some((position, next));
+            (position, next) = (end, after);
         }
+        (self.position, self.next, self.last) = (position, next, last);
     }
 
     /// Checks the rest of `set`, which is complete.
@@ -191,6 +231,23 @@ mod tests {
             message.or_else(|| cursor.next(set))
         };
         std::iter::from_fn(next).collect()
+    }
+
+    #[test]
+    fn reuses_only_marks_of_about_the_right_size() {
+        let set = messages(MessageFormat::V1);
+        let check = |size, marks| {
+            let mut arrival = Arrival::new(3, Some(9), size);
+            arrival.reuse(marks);
+            arrival.finish(&set).1
+        };
+        let marks = |size| check(size, Marks::default()).take_marks();
+        let expected = read(&set, EntryCursor::outer());
+        for (earlier, capacity) in [(400, 10_000), (11_000, 11_000), (20_000, 10_000)] {
+            let checked = check(10_000, marks(earlier));
+            assert_eq!(checked.bytes(), marks(capacity).bytes());
+            assert_eq!(read(&set, EntryCursor::outer().trusting(checked)), expected);
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The part of a message set that its fetcher has checked.
 
+use std::mem;
 use std::ops::ControlFlow;
 
 use crate::protocol::message_set::entry_cursor::{FRAMING, Visitor};
@@ -21,6 +22,16 @@ pub(crate) struct Checked {
     /// The marks of the first entries, which have the same format.
     marks: Vec<Mark>,
     base: MarkBase,
+}
+
+/// The memory of marks that were read. Reusing it avoids the page faults of a new allocation.
+#[derive(Debug, Default)]
+pub(crate) struct Marks(Vec<Mark>);
+
+impl Marks {
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.capacity().saturating_mul(size_of::<Mark>())
+    }
 }
 
 /// The fields of the first entry, to which marks are relative.
@@ -100,11 +111,17 @@ impl Checked {
 
     /// Marks the next message, which is verified and ends at `end`. `None` if it cannot have a mark.
     ///
-    /// The set will have about `set_size` bytes.
+    /// The set will have about `set_size` bytes. The first mark takes the memory of `spare` if that has the right size.
     #[inline(always)]
-    pub(super) fn mark(&mut self, message: &RawMessage, end: usize, set_size: usize) -> Option<()> {
+    pub(super) fn mark(
+        &mut self,
+        message: &RawMessage,
+        end: usize,
+        set_size: usize,
+        spare: &mut Marks,
+    ) -> Option<()> {
         if self.marks.len() == self.marks.capacity() {
-            self.reserve(message.offset, message.timestamp, end, set_size)?;
+            self.reserve(message.offset, message.timestamp, end, set_size, spare)?;
         }
         self.marks.push(Mark {
             key_end: message.key.end,
@@ -125,14 +142,29 @@ impl Checked {
         timestamp: Option<Timestamp>,
         end: usize,
         set_size: usize,
+        spare: &mut Marks,
     ) -> Option<()> {
+        let average = end / (self.marks.len() + 1);
+        if average < LEAST_MARKED {
+            return None;
+        }
+        // A set that is larger than expected must not cause an allocation for each message.
+        let more = set_size.checked_sub(end).unwrap_or(end) / average + 1;
         if self.marks.is_empty() {
             self.base = MarkBase { offset, timestamp };
+            // The capacity counts for `queued.max.bytes`.
+            if spare.0.capacity() <= more + more / 4 {
+                self.marks = mem::take(&mut spare.0);
+            }
         }
-        let average = end / (self.marks.len() + 1);
-        // A set that is larger than expected must not cause an allocation for each message.
-        let rest = set_size.checked_sub(end).unwrap_or(end);
-        (average >= LEAST_MARKED).then(|| self.marks.reserve_exact(rest / average + 1))
+        self.marks.reserve_exact(more);
+        Some(())
+    }
+
+    /// Forgets the marks, and returns their memory.
+    pub(super) fn take_marks(&mut self) -> Marks {
+        self.marks.clear();
+        Marks(mem::take(&mut self.marks))
     }
 
     /// Forgets the entries after `end`, which are cut off.

@@ -59,25 +59,38 @@ impl Codec {
         }
     }
 
-    /// Decompresses `payload` into `out`, whose content is replaced. After an error, the content is undefined.
-    ///
-    /// `out` never has more than `limit` bytes, nor more than the length of `payload` makes possible.
+    /// Replaces the content of `out` by that of `payload`, like [`overwrite`](Self::overwrite).
     pub(crate) fn decompress(
         self,
         payload: &[u8],
         limit: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), CorruptReason> {
+        let size = self.overwrite(payload, limit, out)?;
+        out.truncate(size);
+        Ok(())
+    }
+
+    /// Decompresses `payload` to the start of `out`, and returns the size of the content.
+    ///
+    /// Old bytes can remain after it, because zeroing them again would slow down the next use of the buffer.
+    /// `out` never grows beyond `limit` bytes, nor more than the length of `payload` makes possible.
+    pub(super) fn overwrite(
+        self,
+        payload: &[u8],
+        limit: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<usize, CorruptReason> {
         // The other codecs overwrite the old content.
         if self == Self::Zstd {
             out.clear();
         }
         let result = match self {
-            Self::Gzip => gzip::decompress(payload, limit, out),
+            Self::Gzip => gzip::decompress(payload, limit, out).map(|()| out.len()),
             Self::Snappy => snappy::decompress(payload, limit, out),
             Self::Lz4 => lz4::decompress(payload, limit, out),
             #[cfg(feature = "zstd")]
-            Self::Zstd => zstandard::decompress(payload, limit, out),
+            Self::Zstd => zstandard::decompress(payload, limit, out).map(|()| out.len()),
             #[cfg(not(feature = "zstd"))]
             Self::Zstd => return Err(CorruptReason::CodecLeftOut(self)),
         };

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::message_set::aborted_transactions::AbortedTransactions;
-use crate::protocol::message_set::checked::Checked;
+use crate::protocol::message_set::checked::{Checked, Marks};
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::{CorruptMessage, CorruptReason};
 use crate::protocol::message_set::format::MessageFormat;
@@ -98,16 +98,21 @@ impl EntryCursor {
         Self { checked, ..self }
     }
 
-    /// Decompresses a wrapper of `set` into `out`, and returns the cursor for `out`.
+    /// Forgets the fetcher's marks, and returns their memory.
+    pub(crate) fn take_marks(&mut self) -> Marks {
+        self.checked.take_marks()
+    }
+
+    /// Decompresses a wrapper of `set` to the start of `out`. Returns the cursor for the content, and its size.
     ///
-    /// Replaces the content of `out`, which never exceeds `limit` bytes. After an error, the content is undefined.
+    /// The content never exceeds `limit` bytes. Old bytes can remain after it.
     pub(crate) fn open(
         &self,
         wrapper: &RawWrapper,
         set: &[u8],
         limit: usize,
         out: &mut Vec<u8>,
-    ) -> Result<Self, CorruptMessage> {
+    ) -> Result<(Self, usize), CorruptMessage> {
         let corrupt = |reason| match &wrapper.content {
             Content::Records(batch) => of_batch(batch, reason),
             Content::V0 | Content::V1 { .. } => CorruptMessage::entry(wrapper.offset, reason),
@@ -116,22 +121,22 @@ impl EntryCursor {
             return Err(corrupt(CorruptReason::NestedTooDeep));
         }
         let payload = set.get(wrapper.payload.clone()).unwrap_or_default();
-        let decompressed = wrapper
+        let size = wrapper
             .codec
-            .decompress(payload, limit.min(Span::MAX_BUFFER), out);
-        decompressed.map_err(corrupt)?;
-        if out.is_empty() {
+            .overwrite(payload, limit.min(Span::MAX_BUFFER), out);
+        let content = out.get(..size.map_err(corrupt)?).unwrap_or_default();
+        if content.is_empty() {
             return Err(corrupt(CorruptReason::EmptyWrapper));
         }
-        let parent = Parent::of(wrapper, out).map_err(corrupt)?;
+        let parent = Parent::of(wrapper, content).map_err(corrupt)?;
         let mut inner = Self::at_start(match self.level {
             Nesting::Outer => Nesting::Inner(parent),
             Nesting::Inner(_) | Nesting::Nested(_) => Nesting::Nested(parent),
         });
         if let Content::Records(batch) = &wrapper.content {
-            inner.batch = Some(RecordBatch::clone(batch).in_buffer_of(out.len()));
+            inner.batch = Some(RecordBatch::clone(batch).in_buffer_of(content.len()));
         }
-        Ok(inner)
+        Ok((inner, content.len()))
     }
 
     /// The position of the next entry in the buffer.

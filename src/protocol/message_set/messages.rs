@@ -71,7 +71,7 @@ impl Iterator for Messages {
             };
             let mut inner = Vec::new();
             match cursor.open(&wrapper, set, self.limit, &mut inner) {
-                Ok(cursor) => self.open.push((Bytes::from(inner), cursor)),
+                Ok((cursor, size)) => self.open.push((Bytes::from(inner).slice(..size), cursor)),
                 Err(corrupt) => return Some(Err(corrupt)),
             }
         }

@@ -64,7 +64,7 @@ mod tests;
 pub(crate) use aborted_transactions::AbortedTransactions;
 pub(crate) use arrival::Arrival;
 pub use builder::{MessageSetBuilder, NewMessage};
-pub(crate) use checked::Checked;
+pub(crate) use checked::{Checked, Marks};
 pub use codec::Codec;
 #[cfg(feature = "embedded")]
 pub(crate) use conversion::down_convert;

@@ -339,9 +339,10 @@ fn open_reuses_the_buffer() {
     };
     let mut buffer = vec![9; 1 << 16];
     let address = buffer.as_ptr();
-    let mut inner = cursor
+    let (mut inner, size) = cursor
         .open(&wrapper, set.as_bytes(), 1 << 16, &mut buffer)
         .unwrap();
+    buffer.truncate(size);
     assert_eq!(buffer.as_ptr(), address);
     assert_eq!(buffer, plain(0..3).as_bytes());
     let mut messages = 0;

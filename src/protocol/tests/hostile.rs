@@ -222,7 +222,7 @@ fn partitions_before_a_broken_one_reach_the_sink() {
             _: PartitionHeader,
             message_set: ArrivingSet,
         ) {
-            self.0.push((partition, message_set.bytes));
+            self.0.push((partition, message_set.into_vec()));
         }
     }
     let mut body = vec![0, 0, 0, 1, 0, 1, b't', 0, 0, 0, 2];

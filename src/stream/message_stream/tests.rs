@@ -596,6 +596,7 @@ fn random_pauses_lose_nothing() {
                     epoch,
                     fetch_offset: offset,
                     begins_entry: false,
+                    is_continued: false,
                     high_watermark: None,
                     charge,
                     message_set: PooledBuffer::new(bytes, &pool),

@@ -152,7 +152,9 @@ impl AppendRules {
         let mut inner = Vec::new();
         let limit = MessageSet::DEFAULT_LIMIT;
         let opened = cursor.open(&wrapper, entry, limit, &mut inner);
-        let counted = count_from(&mut opened.map_err(corrupt)?, &inner, offset)?;
+        let (mut opened, size) = opened.map_err(corrupt)?;
+        inner.truncate(size);
+        let counted = count_from(&mut opened, &inner, offset)?;
         let relative = match format {
             // Format 0 has absolute offsets.
             MessageFormat::V0 => (counted.0, false),

@@ -34,14 +34,14 @@ const WINDOW: usize = 64 * 1024;
 /// An upper limit of the compression ratio.
 const MOST_PER_BYTE: usize = 256;
 
-/// Decompresses `payload` into `out`. Ignores bytes after the frame, like Java clients.
+/// Decompresses to the start of `out`, which grows if necessary. Returns the decompressed size.
 ///
-/// Overwrites the old content without clearing it, which would require zeroing it again.
+/// Ignores bytes after the frame, like Java clients.
 pub(super) fn decompress(
     payload: &[u8],
     limit: usize,
     out: &mut Vec<u8>,
-) -> Result<(), CodecError> {
+) -> Result<usize, CodecError> {
     let (frame, mut rest) = Frame::parse(payload)?;
     let mut end = 0;
     loop {
@@ -67,13 +67,12 @@ pub(super) fn decompress(
             frame.decompress(block, limit, out, end)?
         };
     }
-    out.truncate(end);
-    let size = u64::try_from(out.len()).unwrap_or(u64::MAX);
+    let size = u64::try_from(end).unwrap_or(u64::MAX);
     match frame.content_size {
         Some(claimed) if claimed != size => Err(CodecError::malformed(format_args!(
             "the frame claims {claimed} bytes of content, but contains {size}"
         ))),
-        _ => Ok(()),
+        _ => Ok(end),
     }
 }
 

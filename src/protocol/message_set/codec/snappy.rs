@@ -19,21 +19,12 @@ const CHUNK: usize = 32 * 1024;
 /// An upper limit of the compression ratio: three bytes copy at most 64.
 const MOST_PER_BYTE: usize = 22;
 
-/// Decompresses `payload` into `out`. After an error, the content of `out` is undefined.
-///
-/// Overwrites the old content without clearing it, which would require zeroing it again.
+/// Decompresses to the start of `out`, which grows if necessary. Returns the decompressed size.
 pub(super) fn decompress(
     payload: &[u8],
     limit: usize,
     out: &mut Vec<u8>,
-) -> Result<(), CodecError> {
-    let size = overwrite(payload, limit, out)?;
-    out.truncate(size);
-    Ok(())
-}
-
-/// Decompresses to the start of `out`, which grows if necessary. Returns the decompressed size.
-fn overwrite(payload: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<usize, CodecError> {
+) -> Result<usize, CodecError> {
     let mut decoder = raw::Decoder::new();
     let Some(framed) = payload.strip_prefix(&XERIAL_MAGIC) else {
         return block(&mut decoder, payload, limit, out, 0);

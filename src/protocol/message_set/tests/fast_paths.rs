@@ -42,10 +42,10 @@ fn visits_within_wrappers_equal_the_general_path() {
         for set in damaged_sets(format) {
             let payload = Codec::Snappy.compress(format, &set).unwrap();
             wrapper.payload = 0..payload.len();
-            if let Ok(inner) = outer.open(&wrapper, &payload, 1000, &mut content) {
-                let nested = inner.open(&wrapper, &payload, 1000, &mut content).unwrap();
-                compare(&content, &inner, inner.clone());
-                compare(&content, &nested, nested.clone());
+            if let Ok((inner, _)) = outer.open(&wrapper, &payload, 1000, &mut content) {
+                let (nested, size) = inner.open(&wrapper, &payload, 1000, &mut content).unwrap();
+                compare(&content[..size], &inner, inner.clone());
+                compare(&content[..size], &nested, nested.clone());
                 opened += 1;
             }
         }

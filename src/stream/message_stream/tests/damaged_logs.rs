@@ -1,7 +1,9 @@
 //! Tests with damaged logs, from the response of the broker to the messages that the application receives.
 
 mod damaged_log;
+mod small_parts;
 
+use std::ops::Range;
 use std::{env, process};
 
 use crate::config::BrokerAddressMap;
@@ -10,32 +12,53 @@ use crate::fetch::{FetchContext, FetchPlan, LeaderlessPartitions, RequestedParti
 use crate::net::{
     Absence, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers,
 };
-use crate::protocol::PartitionHeader;
 use crate::security::Security;
 use crate::support::Random;
 use crate::thread::StopSignal;
 
 use super::*;
 use damaged_log::DamagedLog;
+use small_parts::SmallParts;
 
 /// Number of requests after which a log counts as stalled.
 const MOST_REQUESTS: usize = 500;
 
 #[test]
 fn damage_in_a_log_loses_only_the_damaged_entry() {
-    let from_environment = |name| env::var(name).ok().map(|text| text.parse().unwrap());
-    let first = from_environment("KZC_DAMAGE_SEED");
-    let first: u64 = first.unwrap_or_else(|| Random::new(process::id().into()).number() >> 1);
-    let logs = from_environment("KZC_DAMAGE_LOGS").unwrap_or(2_000);
-    println!("KZC_DAMAGE_SEED={first}");
-    for seed in first..first + logs {
+    for seed in seeds() {
         let mut random = Random::new(seed);
-        let log = DamagedLog::new(&mut random);
+        let log = DamagedLog::new(&mut random, 3);
         let is_job = random.is_one_in(4);
         if let Err(problem) = check(&log, is_job) {
             panic!("KZC_DAMAGE_SEED={seed}, {}: {problem}", log.damage);
         }
     }
+}
+
+#[test]
+fn damage_in_a_log_is_reported_alike_with_parts() {
+    let (mut logs, mut parts) = (0, 0);
+    for seed in seeds().step_by(4) {
+        let mut random = Random::new(seed);
+        let [whole, split] = [(); 2].map(|()| {
+            random = Random::new(seed);
+            DamagedLog::new(&mut random, 40)
+        });
+        // The first part ends near the damaged entry.
+        let entries = whole.entries.iter().take(whole.damaged + random.below(4));
+        let part_size = entries.map(|entry| entry.bytes.len()).sum::<usize>() + random.below(30);
+        let is_job = random.is_one_in(4);
+        let expected = read(&whole, is_job, 1 << 19, &mut SmallParts::new(usize::MAX));
+        let mut sink = SmallParts::new(part_size);
+        let received = read(&split, is_job, 1 << 19, &mut sink);
+        assert_eq!(
+            received, expected,
+            "KZC_DAMAGE_SEED={seed}, {}",
+            whole.damage
+        );
+        (logs, parts) = (logs + 1, parts + sink.parts);
+    }
+    assert!(parts > logs / 8, "only {parts} parts in {logs} logs");
 }
 
 #[test]
@@ -49,19 +72,41 @@ fn job_ends_after_a_large_batch_with_a_damaged_header() {
     }
 }
 
+fn seeds() -> Range<u64> {
+    let from_environment = |name| env::var(name).ok().map(|text| text.parse().unwrap());
+    let first = from_environment("KZC_DAMAGE_SEED");
+    let first: u64 = first.unwrap_or_else(|| Random::new(process::id().into()).number() >> 1);
+    println!("KZC_DAMAGE_SEED={first}");
+    first..first + from_environment("KZC_DAMAGE_LOGS").unwrap_or(2_000)
+}
+
 /// The messages and errors that the application has received.
-#[derive(Default)]
+#[derive(Debug, Default, PartialEq)]
 struct StreamOutput {
     messages: Vec<(i64, String)>,
     errors: Vec<String>,
 }
 
-/// Reads the log as a member does, and compares the messages with the log.
-///
-/// With `is_job`, the stream must end at the end of the log.
+/// Reads the log with short fetches, and compares the messages with the log.
 fn check(log: &DamagedLog, is_job: bool) -> Result<(), String> {
     let largest = log.entries.iter().map(|entry| entry.bytes.len()).max();
-    let fetch_size = (largest.unwrap() + 100).to_string();
+    let received = read(
+        log,
+        is_job,
+        largest.unwrap() + 100,
+        &mut SmallParts::new(usize::MAX),
+    )?;
+    compare(log, &received)
+}
+
+/// Reads the log as a member does. With `is_job`, the stream must end at the end of the log.
+fn read(
+    log: &DamagedLog,
+    is_job: bool,
+    fetch_size: usize,
+    parts: &mut SmallParts,
+) -> Result<StreamOutput, String> {
+    let fetch_size = fetch_size.to_string();
     let properties = [
         ("on.bad.message", "skip"),
         ("fetch.message.max.bytes", fetch_size.as_str()),
@@ -72,9 +117,9 @@ fn check(log: &DamagedLog, is_job: bool) -> Result<(), String> {
     for _ in 0..MOST_REQUESTS {
         let is_over = receive(&mut harness, &mut received);
         if is_over || (!is_job && harness.info.consumed() == Some(log.end)) {
-            return compare(log, &received);
+            return Ok(received);
         }
-        fetch(log, &harness.info, &context)?;
+        fetch(log, &harness.info, &context, parts)?;
     }
     let position = harness.info.fetched();
     let errors = &received.errors;
@@ -103,6 +148,7 @@ fn fetch(
     log: &DamagedLog,
     info: &Arc<PartitionTopicInfo>,
     context: &FetchContext,
+    parts: &mut SmallParts,
 ) -> Result<(), String> {
     let (offset, epoch) = match info.fetch_position() {
         FetchPosition::At { offset, epoch } if offset <= log.end => (offset, epoch),
@@ -120,12 +166,8 @@ fn fetch(
     let requested = RequestedPartitions::default();
     let pending = plan.into_request(&context.connector.config, &requested);
     let (high_watermark, set) = log.fetch(offset, usize::try_from(most).unwrap());
-    let header = PartitionHeader {
-        high_watermark: Some(high_watermark),
-        ..PartitionHeader::default()
-    };
     pending.send(context, |_, sink| {
-        sink.partition("orders", 0, header, set.into());
+        parts.respond(sink, high_watermark, &set);
         Ok(Absence::Failed)
     });
     Ok(())

@@ -115,6 +115,7 @@ impl StreamHarness {
             epoch,
             fetch_offset: offset,
             begins_entry: false,
+            is_continued: false,
             high_watermark: Some(1000),
             charge: self.info.queue().reserve(bytes.len(), &waiter).unwrap(),
             message_set: PooledBuffer::new(bytes, &self.pool),

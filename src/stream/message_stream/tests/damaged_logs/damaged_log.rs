@@ -45,7 +45,7 @@ impl LogEntry {
 }
 
 impl DamagedLog {
-    pub(super) fn new(random: &mut Random) -> Self {
+    pub(super) fn new(random: &mut Random, least_entries: usize) -> Self {
         let formats = [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2];
         let format = *random.choice(&formats).unwrap();
         let codecs = [
@@ -59,7 +59,7 @@ impl DamagedLog {
             4 if format == MessageFormat::V2 => Some(Codec::Zstd),
             codec => codecs[codec % 4],
         };
-        let count = 3 + random.below(20);
+        let count = least_entries + random.below(20);
         // Compaction does not affect the end of the log.
         let compacted = [0, count / 2][random.below(2)];
         let mut entries = Vec::new();

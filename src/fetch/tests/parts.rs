@@ -1,0 +1,178 @@
+//! Tests large message sets, which a fetcher queues in parts.
+
+use std::io;
+use std::io::Read;
+use std::ops::Range;
+
+use super::*;
+use crate::fetch::fetch_plan::FetchPlan;
+use crate::fetch::requested_partitions::RequestedPartitions;
+use crate::fetch::{Chunk, ReadingEnd};
+use crate::net::Absence;
+use crate::protocol::{Reader, read_fetch_response};
+
+const MIB: usize = 1 << 20;
+
+/// The size of an entry of [`set`].
+const ENTRY: usize = 10_026;
+
+/// The number of entries in the first part. One more has arrived completely.
+const FIRST_PART: usize = MIB / ENTRY - 1;
+
+#[test]
+fn parts_have_each_message_once_and_count_as_one_set() {
+    let fetcher = OneResponse::new(None);
+    fetcher.receive(&response(&set(0..400, ENTRY), false)[..]);
+    assert_eq!(fetcher.info.queue().len(), 1);
+    assert_eq!(fetcher.context.stats().chunks.get(), 1);
+    assert_eq!(fetcher.offsets(), [0..103, 103..206, 206..309, 309..400]);
+    assert_eq!(fetcher.info.fetched(), Some(400));
+    let wake = bounded(1).0;
+    assert!(
+        fetcher.info.queue().reserve(usize::MAX, &wake).is_ok(),
+        "all room is free"
+    );
+}
+
+#[test]
+fn a_broken_response_keeps_its_complete_parts() {
+    let fetcher = OneResponse::new(None);
+    fetcher.receive(&response(&set(0..400, ENTRY), false)[..5 * MIB / 2]);
+    assert_eq!(fetcher.offsets(), [0..103, 103..206]);
+    assert_eq!(fetcher.info.fetched(), Some(206));
+}
+
+#[test]
+fn large_entries_get_large_parts() {
+    // Otherwise much of each part would be copied and checked twice.
+    let fetcher = OneResponse::new(None);
+    fetcher.receive(&response(&set(0..50, 100_000), false)[..]);
+    assert_eq!(fetcher.offsets(), [0..19, 19..38, 38..50]);
+}
+
+#[test]
+fn a_set_with_aborted_transactions_stays_whole() {
+    let fetcher = OneResponse::new(None);
+    fetcher.receive(&response(&set(0..400, ENTRY), true)[..]);
+    let sizes: Vec<_> = fetcher.chunks().map(|it| it.message_set.len()).collect();
+    assert_eq!(sizes, [400 * ENTRY]);
+}
+
+#[test]
+fn damage_after_a_dropped_part_does_not_move_the_position() {
+    let fetcher = OneResponse::new(None);
+    let response = response(&misplaced_after_first_part(), false);
+    let (before, after) = response.split_at(MIB / 2);
+    let (during, after) = after.split_at(MIB * 3 / 4);
+    let (pause, resume) = (
+        Call(|| fetcher.info.pause()),
+        Call(|| fetcher.info.resume()),
+    );
+    fetcher.receive(before.chain(pause).chain(during).chain(resume).chain(after));
+    assert_eq!(fetcher.offsets(), []);
+    assert_eq!(fetcher.info.fetched(), Some(0));
+}
+
+#[test]
+fn damage_after_the_end_does_not_affect_a_job() {
+    let fetcher = OneResponse::new(Some(50));
+    fetcher.receive(&response(&misplaced_after_first_part(), false)[..]);
+    assert_eq!(fetcher.info.fetched(), Some(50));
+    let chunk = fetcher.chunks().next().unwrap();
+    assert!(fetcher.info.is_current(chunk.epoch));
+}
+
+/// Requests 8 MiB of one partition with `read_committed`.
+struct OneResponse {
+    context: FetchContext,
+    info: Arc<PartitionTopicInfo>,
+}
+
+impl OneResponse {
+    fn new(end: Option<i64>) -> Self {
+        let properties = [
+            ("fetch.message.max.bytes", "8388608"),
+            ("isolation.level", "read_committed"),
+        ];
+        let (partition, queue) = (TopicPartition::new(TOPIC, 0), ChunkQueue::new(2, 64 * MIB));
+        let end = end.map(|end| ReadingEnd::new(Some(end)));
+        Self {
+            context: FetchContext {
+                connector: Context::with(&properties).0,
+                ..FetchHarness::start(&[], []).context.clone()
+            },
+            info: PartitionTopicInfo::with_end(partition, queue, Some(0), None, end),
+        }
+    }
+
+    fn receive(&self, response: impl Read) {
+        let config = self.context.config();
+        let mut plan = FetchPlan::new(config.fetch_message_max_bytes(), Duration::ZERO);
+        plan.add(&self.info, 0, 0, &bounded(1).0);
+        let awaited = RequestedPartitions::default();
+        plan.into_request(config, &awaited)
+            .send(&self.context, |_, sink| {
+                let read =
+                    read_fetch_response(4, 8 * MIB, &mut Reader::of_frame(response, 9 * MIB), sink);
+                read.map(|_| Absence::Unchanged).map_err(|_| Error::Closed)
+            });
+    }
+
+    fn chunks(&self) -> impl Iterator<Item = Chunk> {
+        std::iter::from_fn(|| match self.info.queue().take(Some(Instant::now())) {
+            Taken::Entry(QueueEntry::Messages(chunk)) => Some(chunk),
+            _ => None,
+        })
+    }
+
+    /// Takes the chunks, and returns the offsets of their messages.
+    fn offsets(&self) -> Vec<Range<i64>> {
+        let offsets = |chunk: Chunk| {
+            let mut next = chunk.fetch_offset;
+            for message in MessageSet::from(chunk.message_set.to_vec()).messages() {
+                assert_eq!(message.unwrap().offset, next);
+                next += 1;
+            }
+            chunk.fetch_offset..next
+        };
+        self.chunks().map(offsets).collect()
+    }
+}
+
+/// An empty stream that calls a function when it is read.
+struct Call<F>(F);
+
+impl<F: Fn()> Read for Call<F> {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        self.0();
+        Ok(0)
+    }
+}
+
+fn set(offsets: Range<i64>, entry_size: usize) -> Vec<u8> {
+    let (mut set, value) = (MessageSetBuilder::new(), vec![7; entry_size - 26]);
+    for offset in offsets {
+        set.message(offset, None, Some(&value)).unwrap();
+    }
+    set.build().unwrap().as_bytes().to_vec()
+}
+
+/// Returns a set whose second part begins with an offset that is too large.
+fn misplaced_after_first_part() -> Vec<u8> {
+    let mut set = set(0..200, ENTRY);
+    set[FIRST_PART * ENTRY..][..8].copy_from_slice(&900_i64.to_be_bytes());
+    set
+}
+
+/// Returns a response in version 4.
+fn response(set: &[u8], has_aborted: bool) -> Vec<u8> {
+    // Throttle time, one topic, one partition without an error.
+    let mut body = b"\0\0\0\0\0\0\0\x01\0\x06orders\0\0\0\x01\0\0\0\0\0\0".to_vec();
+    // High watermark and last stable offset.
+    body.extend(1_000_i64.to_be_bytes().repeat(2));
+    body.extend(u32::from(has_aborted).to_be_bytes());
+    body.extend([0; 16].repeat(usize::from(has_aborted)));
+    body.extend(u32::try_from(set.len()).unwrap().to_be_bytes());
+    body.extend_from_slice(set);
+    body
+}
