@@ -1,12 +1,13 @@
 //! Chooses the partitions and the wait of a fetch request.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
 
 use crate::config::ConsumerConfig;
-use crate::fetch::chunk_queue::{Full, TURN_RENEWAL};
+use crate::fetch::chunk_queue::{Charge, ChunkQueue, Full, TURN_RENEWAL};
 use crate::fetch::fetch_position::UnverifiedPosition;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::pending_fetch::PendingFetch;
@@ -30,8 +31,8 @@ pub(crate) struct FetchPlan {
     requested: Vec<RequestedPartition>,
     /// Number of partitions left out because others have the room.
     omitted: usize,
-    /// The room reserved for partitions whose fetch size has grown.
-    enlarged: usize,
+    /// The room reserved for partitions whose fetch size has grown, by the address of their queue.
+    enlarged: HashMap<*const ChunkQueue, usize>,
     /// Partitions that first need an offset from `auto.offset.reset`, with their epoch.
     pub(crate) unresolved: Vec<(Arc<PartitionTopicInfo>, u64)>,
     /// Partitions whose new leader may have lost messages.
@@ -47,7 +48,7 @@ impl FetchPlan {
             max_wait,
             requested: Vec::new(),
             omitted: 0,
-            enlarged: 0,
+            enlarged: HashMap::new(),
             unresolved: Vec::new(),
             unverified: Vec::new(),
             ends_wanted: Vec::new(),
@@ -66,26 +67,9 @@ impl FetchPlan {
         wake: &Sender<()>,
     ) {
         let fetch_size = info.fetch_size().bytes(self.fetch_size);
-        let bytes = info
-            .estimate()
-            .bytes(usize::try_from(fetch_size).unwrap_or(0));
         let has_backlog = info.high_watermark().is_none_or(|end| end > offset);
-        let partition = info.topic_partition();
-        let queue = info.queue();
-        let enlarged = if fetch_size > self.fetch_size {
-            bytes
-        } else {
-            0
-        };
-        // If the broker falls silent, the partitions of other brokers still need room.
-        let reserved = if enlarged > 0 && self.enlarged >= queue.max_bytes() / 2 {
-            Err(Full::Reserved)
-        } else {
-            queue.reserve_in_turn(partition, has_backlog, bytes, wake)
-        };
-        match reserved {
+        match self.reserve(info, fetch_size, has_backlog, wake) {
             Ok(charge) => {
-                self.enlarged += enlarged;
                 self.requested.push(RequestedPartition {
                     info: Arc::clone(info),
                     offset,
@@ -104,6 +88,32 @@ impl FetchPlan {
                 }
             }
         }
+    }
+
+    /// Reserves room for the response to a fetch of `fetch_size`.
+    fn reserve(
+        &mut self,
+        info: &PartitionTopicInfo,
+        fetch_size: i32,
+        has_backlog: bool,
+        wake: &Sender<()>,
+    ) -> Result<Charge, Full> {
+        let (partition, queue) = (info.topic_partition(), info.queue());
+        let full_set = usize::try_from(fetch_size).unwrap_or(0);
+        let bytes = info.estimate().bytes(full_set);
+        if fetch_size <= self.fetch_size {
+            return queue.reserve_in_turn(partition, has_backlog, bytes, wake);
+        }
+        let enlarged = self.enlarged.entry(Arc::as_ptr(queue)).or_default();
+        // If the broker falls silent, the partitions of other brokers still need room.
+        if *enlarged >= queue.max_bytes() / 2 {
+            return Err(Full::Reserved);
+        }
+        // The estimate is too small if the size has just grown.
+        let bytes = bytes.max(full_set);
+        let charge = queue.reserve_in_turn(partition, has_backlog, bytes, wake)?;
+        *enlarged += bytes;
+        Ok(charge)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

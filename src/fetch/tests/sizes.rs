@@ -3,6 +3,7 @@
 use super::*;
 use crate::fetch::PooledBuffer;
 use crate::fetch::fetch_plan::FetchPlan;
+use crate::fetch::partition_topic_info::fetch_size::{FetchTimes, StreamProgress};
 use crate::fetch::requested_partitions::RequestedPartitions;
 use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
 use crate::protocol::{Reader, read_fetch_response};
@@ -62,6 +63,34 @@ fn large_fetches_leave_room_for_other_brokers() {
         plan.add(&fetcher.info, 0, 0, &wake);
     }
     assert!(fetcher.info.queue().reserve(ROOM / 4, &wake).is_ok());
+}
+
+#[test]
+fn large_fetches_of_other_streams_do_not_limit_a_request() {
+    let fetcher = ManualFetcher::new();
+    let config = fetcher.context.config();
+    let mut plan = FetchPlan::new(MIB, Duration::ZERO);
+    for partition in 0..32 {
+        let partition = TopicPartition::new(TOPIC, partition);
+        let info = PartitionTopicInfo::new(partition, ChunkQueue::new(2, ROOM), Some(0));
+        let times = FetchTimes {
+            wait: Duration::from_millis(1),
+            total: Duration::from_millis(2),
+        };
+        let stream = StreamProgress {
+            is_lagging: false,
+            waits: 9,
+        };
+        info.fetch_size().adapt(config, times, stream, ROOM);
+        plan.add(&info, 0, 0, &bounded(1).0);
+    }
+    let awaited = RequestedPartitions::default();
+    plan.into_request(config, &awaited)
+        .send(&fetcher.context, |request, _| {
+            let sizes: Vec<_> = request.partitions.iter().map(|it| it.max_bytes).collect();
+            assert_eq!(sizes, [8 * MIB; 32]);
+            Ok(Absence::Unchanged)
+        });
 }
 
 #[test]
