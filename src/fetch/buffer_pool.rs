@@ -11,8 +11,10 @@ use crate::protocol::{Checked, Marks};
 /// The time after which an idle buffer is freed.
 const LONGEST_IDLE: Duration = Duration::from_secs(1);
 
-/// The most idle marks: their number of message sets, and the bytes for each.
+/// The number of message sets whose marks are kept.
 const IDLE_MARKS: usize = 4;
+
+/// The largest marks to keep, in bytes.
 const LARGEST_IDLE_MARKS: usize = 512 * 1024;
 
 /// Idle buffers for the next message sets.
@@ -21,7 +23,7 @@ const LARGEST_IDLE_MARKS: usize = 512 * 1024;
 #[derive(Debug)]
 pub(crate) struct BufferPool {
     idle: Mutex<Idle>,
-    /// Maximum capacity in bytes, of buffers in use and idle ones. No buffer is kept beyond it.
+    /// Maximum capacity in bytes, of buffers in use and idle ones. No buffer is kept beyond it. Marks do not count.
     max_bytes: usize,
 }
 
@@ -69,7 +71,7 @@ impl BufferPool {
         buffer
     }
 
-    /// Returns the memory of marks that a stream has read, or none.
+    /// Returns idle memory for marks. Empty if there is none.
     pub(crate) fn take_marks(&self) -> Marks {
         self.idle.lock().marks.pop().unwrap_or_default()
     }

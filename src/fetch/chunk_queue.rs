@@ -45,7 +45,7 @@ pub(crate) enum Full {
 pub(crate) enum StreamPace {
     /// It has read all message sets.
     Waiting,
-    /// It reads the last one.
+    /// It reads the last one, which may still be arriving.
     Reading,
     /// Message sets wait in the queue.
     Lagging,

@@ -57,10 +57,17 @@ pub(super) struct ResponseSink<'a> {
     requested: &'a RequestedPartitions,
     results: PartitionResults,
     growth: FetchGrowth,
-    /// The size of the current message set, including the parts that were queued.
-    set_size: usize,
-    /// The memory for its marks and transactions.
-    set_overhead: usize,
+    set: CurrentSet,
+}
+
+/// The sizes of the message set that is arriving, over all its parts.
+#[derive(Default)]
+struct CurrentSet {
+    size: usize,
+    /// The bytes after the parts that were split off.
+    rest: usize,
+    /// The size, plus the memory for the marks and transactions so far.
+    memory: usize,
 }
 
 impl<'a> ResponseSink<'a> {
@@ -70,8 +77,7 @@ impl<'a> ResponseSink<'a> {
             requested,
             results: PartitionResults::default(),
             growth: FetchGrowth::start(),
-            set_size: 0,
-            set_overhead: 0,
+            set: CurrentSet::default(),
         }
     }
 
@@ -165,7 +171,7 @@ impl<'a> ResponseSink<'a> {
         let Some(last) = outline.last_offset else {
             return self.no_valid_entry(requested, high_watermark, outline.end, set);
         };
-        self.growth.record(&requested, self.set_size);
+        self.growth.record(&requested, self.set.size);
         // The next fetch begins with the entry that is cut off here.
         let valid = range.start + begin..range.start + begin + outline.valid_bytes;
         let set = PooledBuffer::of_range(bytes, valid, &self.context.pool).with_checked(checked);
@@ -197,11 +203,10 @@ impl<'a> ResponseSink<'a> {
 
     /// Records the memory for the current message set, after adding `more` bytes for marks and transactions.
     fn record_memory(&mut self, info: &PartitionTopicInfo, more: usize) {
-        if self.set_size > 0 {
+        if self.set.size > 0 {
             self.results.is_filled = true;
-            self.set_overhead = self.set_overhead.saturating_add(more);
-            info.estimate()
-                .update(self.set_size.saturating_add(self.set_overhead));
+            self.set.memory = self.set.memory.saturating_add(more);
+            info.estimate().update(self.set.memory);
         }
     }
 
@@ -272,15 +277,17 @@ impl<'a> ResponseSink<'a> {
             // There is no room for more than expected. The next request reserves enough.
             return;
         }
-        let (bytes, sets) = (chunk.message_set.len(), u64::from(!chunk.is_continued));
+        let bytes = u64::try_from(chunk.message_set.len()).unwrap_or(0);
         let info = Arc::clone(&chunk.info);
-        if info.enqueue(chunk, next) {
-            self.context.stats().chunks.add(sets);
-            self.context
-                .stats()
-                .bytes
-                .add(u64::try_from(bytes).unwrap_or(0));
-            self.results.delivered.push(info);
+        if !info.enqueue(chunk, next) {
+            return;
+        }
+        self.context.stats().bytes.add(bytes);
+        let delivered = &mut self.results.delivered;
+        let is_later_part = delivered.last().is_some_and(|it| Arc::ptr_eq(it, &info));
+        if !is_later_part {
+            self.context.stats().chunks.increment();
+            delivered.push(info);
         }
     }
 
@@ -309,7 +316,11 @@ impl FetchSink for ResponseSink<'_> {
         size: usize,
     ) -> ArrivingSet {
         self.growth.end_wait();
-        (self.set_size, self.set_overhead) = (size, 0);
+        self.set = CurrentSet {
+            size,
+            rest: size,
+            memory: size,
+        };
         let requested = self.requested.get(topic, partition);
         // An empty set never returns its buffer to the pool.
         let Some((info, offset, fetch_size)) = requested.filter(|_| size > 0) else {
@@ -350,7 +361,7 @@ impl FetchSink for ResponseSink<'_> {
         let continues = requested.is_some_and(|it| self.deliver_part(it, header, part, next));
         // Damage in the rest would move the fetch position there, past messages that were not queued.
         if !continues && let Some(rest) = self.requested.take(topic, partition) {
-            self.growth.record(&rest, self.set_size);
+            self.growth.record(&rest, self.set.size);
         }
     }
 

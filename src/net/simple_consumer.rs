@@ -417,7 +417,7 @@ fn largest_set(version: i16, request: &FetchRequest) -> usize {
 /// A sink that records what passes through it.
 struct ObservedSink<'a> {
     sink: &'a mut dyn FetchSink,
-    /// Whether the sink has received a partition.
+    /// Whether the sink has received a partition, or a part of one.
     has_received: &'a Cell<bool>,
     /// Whether the leader has redirected to a follower.
     names_follower: bool,

@@ -32,7 +32,7 @@ pub(crate) trait FetchSink {
 
     /// Receives an incomplete `message_set` that has reached its [`part_size`](ArrivingSet::part_size).
     ///
-    /// The sink can split off its front. Otherwise the next call is [`partition`](Self::partition).
+    /// The sink can split off its front, or raise the size. Otherwise the next call is [`partition`](Self::partition).
     fn part(&mut self, _: &str, _: i32, _: &PartitionHeader, _message_set: &mut ArrivingSet) {}
 
     /// Receives a partition, with the rest of its message set.
@@ -68,7 +68,7 @@ impl ArrivingSet {
         self.bytes
     }
 
-    /// Continues in `buffer`, without the first `size` bytes. Returns the old buffer, and their position in it.
+    /// Moves the bytes after the first `size` to `buffer`. Returns the old buffer, and the range of the first bytes.
     pub(crate) fn split_off(
         &mut self,
         size: usize,
@@ -84,7 +84,7 @@ impl ArrivingSet {
         (mem::replace(&mut self.bytes, buffer), start..start + size)
     }
 
-    /// Returns the bytes that complete the current part. `None` if the rest of the set belongs to it.
+    /// Returns how many bytes the current part lacks. `None` if the sink wants no more parts.
     fn missing_in_part(&self) -> Option<usize> {
         let missing = self.part_size?.checked_sub(self.range.len())?;
         (missing > 0).then_some(missing)
@@ -100,16 +100,6 @@ impl ArrivingSet {
             }
         };
         body.fill_from(end, "message_set", size, &mut self.bytes, Some(&mut check))
-    }
-}
-
-#[cfg(test)]
-impl From<Vec<u8>> for ArrivingSet {
-    fn from(bytes: Vec<u8>) -> Self {
-        Self {
-            bytes,
-            ..Self::default()
-        }
     }
 }
 

@@ -17,7 +17,7 @@ pub(crate) struct MessageBuffer {
     /// Distinguishes its messages from earlier ones with the same offsets.
     pub(crate) serial: u64,
     pub(crate) high_watermark: Option<i64>,
-    /// Owns a pooled buffer, and reaches its bytes without a bounds check.
+    /// A pooled buffer. Unlike `PooledBuffer`, `Bytes` needs no bounds check for each access.
     pub(crate) bytes: Bytes,
 }
 
@@ -30,8 +30,8 @@ impl MessageBuffer {
 
 /// A message of a partition.
 ///
-/// Key and value are slices of the fetched message set, not copies. So a message can keep its whole set in memory, up to
-/// `fetch.message.max.bytes` (8 MiB if not set), or the unpacked size of a compressed message.
+/// Key and value are slices of the fetched message set, not copies. So a message can keep its whole set in memory,
+/// up to `fetch.message.max.bytes` (8 MiB if not set), or the unpacked size of a compressed message.
 /// Copy the data that you keep for long.
 #[derive(Clone)]
 pub struct Message {

@@ -39,7 +39,7 @@ pub(crate) struct BadMessages<'a> {
 
 impl BadMessages<'_> {
     /// Whether the next response may begin with a known damaged entry, or after one.
-    pub(crate) fn is_expected(&self) -> bool {
+    pub(crate) fn has_known_damage(&self) -> bool {
         let damage = &self.info.fetching.lock().damage;
         damage.skipped.is_some() || damage.misplaced.is_some()
     }

@@ -1,7 +1,7 @@
 //! Enlarges the fetches of a partition with a backlog, if that makes them faster.
 //!
 //! Each fetch begins with a wait: for the round trip, and for the broker's search in the log. Larger fetches wait less
-//! often, but delay other partitions, and fill the queue of a slow stream. So the size grows only while the stream waits.
+//! often, but delay other partitions, and fill the queue of a slow stream. So they grow only while the stream waits.
 
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(crate) struct FetchTimes {
 /// How well a stream kept up with a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StreamProgress {
-    /// Whether earlier message sets were still in its queue when the response began.
+    /// Whether earlier message sets were still in its queue at its first chunk of the response.
     pub(crate) is_lagging: bool,
     /// The number of chunks of the response for which it waited.
     pub(crate) waits: u32,

@@ -16,8 +16,8 @@ use crate::protocol::{ArrivingSet, PartitionHeader};
 /// The usual size of a part. Smaller ones wake the stream too often.
 const PART_SIZE: usize = 1 << 20;
 
-/// A part is at least this many times as large as the bytes that are copied to the next one.
-const PART_PER_COPIED: usize = 8;
+/// The bytes that are copied to the next part are at most this fraction of a part.
+const COPIED_FRACTION: usize = 8;
 
 impl ResponseSink<'_> {
     /// Returns the size of the first part of a message set. `None` if the set must be complete.
@@ -29,22 +29,24 @@ impl ResponseSink<'_> {
         // A later part would not know that an aborted transaction has ended, and skip committed messages.
         let is_ordinary = header.error.is_none()
             && self.aborted(header).is_empty()
-            && !info.bad_messages().is_expected();
+            && !info.bad_messages().has_known_damage();
         is_ordinary.then_some(PART_SIZE)
     }
 
     /// Splits off the checked front of `set`. Returns it, and the offset after it.
     ///
     /// Doubles the size of the part instead if its entries are large or damaged.
-    pub(super) fn split_front(&self, set: &mut ArrivingSet) -> Option<(PooledBuffer, i64)> {
+    pub(super) fn split_front(&mut self, set: &mut ArrivingSet) -> Option<(PooledBuffer, i64)> {
         let (size, pool) = (set.received().len(), &self.context.pool);
         let arrival = set.arrival.as_mut()?;
-        let Some(front) = arrival.split_front(size - size / PART_PER_COPIED) else {
+        let Some(front) = arrival.split_front(size - size / COPIED_FRACTION, self.set.rest) else {
             set.part_size = Some(size.saturating_mul(2));
             return None;
         };
         arrival.reuse(pool.take_marks());
-        let (bytes, range) = set.split_off(front.bytes, pool.take(PADDING + size));
+        self.set.rest = self.set.rest.saturating_sub(front.bytes);
+        let buffer = pool.take(PADDING + size.min(self.set.rest));
+        let (bytes, range) = set.split_off(front.bytes, buffer);
         let buffer = PooledBuffer::of_range(bytes, range, pool);
         Some((buffer.with_checked(front.checked), front.next))
     }

@@ -20,7 +20,7 @@ const ENTRY: usize = 10_026;
 const FIRST_PART: usize = MIB / ENTRY - 1;
 
 #[test]
-fn parts_have_each_message_once_and_count_as_one_set() {
+fn parts_have_each_message_once_and_count_once() {
     let fetcher = OneResponse::new(None);
     fetcher.receive(&response(&set(0..400, ENTRY), false)[..]);
     assert_eq!(fetcher.info.queue().len(), 1);
@@ -40,6 +40,16 @@ fn a_broken_response_keeps_its_complete_parts() {
     fetcher.receive(&response(&set(0..400, ENTRY), false)[..5 * MIB / 2]);
     assert_eq!(fetcher.offsets(), [0..103, 103..206]);
     assert_eq!(fetcher.info.fetched(), Some(206));
+    assert_eq!(fetcher.context.stats().chunks.get(), 1);
+}
+
+#[test]
+fn a_short_last_part_reserves_few_marks() {
+    let fetcher = OneResponse::new(None);
+    fetcher.receive(&response(&set(0..11_000, 100), false)[..]);
+    let last = fetcher.chunks().last().unwrap();
+    assert_eq!(last.message_set.len(), 51_600);
+    assert_eq!(last.bytes(), 51_600 + 516 * 20);
 }
 
 #[test]

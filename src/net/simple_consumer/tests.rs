@@ -570,8 +570,8 @@ impl Sink {
 }
 
 impl FetchSink for Sink {
-    fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, size: usize) -> ArrivingSet {
-        Vec::with_capacity(size).into()
+    fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, _: usize) -> ArrivingSet {
+        ArrivingSet::default()
     }
 
     fn partition(

@@ -80,14 +80,15 @@ impl Arrival {
     /// Splits off the checked entries except the last one, with which the checks start again.
     ///
     /// The last one stays, because only the next entry can show that its offset is damaged. Returns `None` after any
-    /// damage, and if the front has less than `least` bytes.
-    pub(crate) fn split_front(&mut self, least: usize) -> Option<Front> {
+    /// damage, and if the front has less than `least` bytes. The complete set will have `set_size` bytes.
+    pub(crate) fn split_front(&mut self, least: usize, set_size: usize) -> Option<Front> {
         let (bytes, next) = self.last?;
         if bytes < least || self.before_damaged.is_some() || !self.checked.covers(bytes) {
             return None;
         }
         let mut checked = std::mem::take(&mut self.checked);
         checked.truncate(bytes);
+        self.size = self.size.min(set_size.saturating_sub(bytes));
         self.restart(next);
         Some(Front {
             bytes,
@@ -127,7 +128,7 @@ impl Arrival {
     /// Checks and marks uncompressed messages of format `FORMAT`, up to the first other or doubtful entry.
     #[inline(never)]
     fn mark<const FORMAT: u8>(&mut self, set: &[u8]) {
-        // Fields would be read again after each write, and that waits for the cache misses of the marks.
+        // Local variables, because the compiler would reload the fields after each mark.
         let (mut position, mut next, mut last) = (self.position, self.next, self.last);
         while let Some((message, end)) = raw_message::uncompressed::<FORMAT>(set, position, false)
             && end - position <= self.largest_entry
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn reuses_only_marks_of_about_the_right_size() {
+    fn reuses_marks_unless_they_are_too_large() {
         let set = messages(MessageFormat::V1);
         let check = |size, marks| {
             let mut arrival = Arrival::new(3, Some(9), size);

@@ -111,7 +111,7 @@ impl Checked {
 
     /// Marks the next message, which is verified and ends at `end`. `None` if it cannot have a mark.
     ///
-    /// The set will have about `set_size` bytes. The first mark takes the memory of `spare` if that has the right size.
+    /// The set will have about `set_size` bytes. The first mark takes the memory of `spare` unless that is too large.
     #[inline(always)]
     pub(super) fn mark(
         &mut self,

@@ -259,7 +259,7 @@ impl RecordBase {
         let end = position + at + length as usize / 2;
         at += 1;
         let (millis, delta) = (short(head, &mut at)?, short(head, &mut at)?);
-        let unusual_bits = (length | delta) & SIGN | millis & self.unusual_time_bits;
+        let unusual_bits = ((length | delta) & SIGN) | (millis & self.unusual_time_bits);
         if unusual_bits != 0 || delta / 2 > self.last_offset_delta {
             return None;
         }

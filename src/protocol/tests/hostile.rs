@@ -212,7 +212,10 @@ fn partitions_before_a_broken_one_reach_the_sink() {
         fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, size: usize) -> ArrivingSet {
             self.1.push(size);
             // The old content must not appear in the message set.
-            vec![9; 3].into()
+            ArrivingSet {
+                bytes: vec![9; 3],
+                ..ArrivingSet::default()
+            }
         }
 
         fn partition(
