@@ -171,16 +171,15 @@ impl RecordBatch {
         };
         let set = set.get(..self.end).unwrap_or_default();
         let (mut left, mut start) = (self.left, *position);
-        let mut flow = ControlFlow::Continue(());
-        while flow.is_continue()
-            && left > 0
+        while left > 0
             && let Some((record, end)) = base.short_record(set, start)
         {
             (left, start) = (left - 1, end);
-            flow = visitor.visit(record);
+            // Before the visit, so that a caught panic does not repeat records.
+            (self.left, *position) = (left, start);
+            visitor.visit(record)?;
         }
-        (self.left, *position) = (left, start);
-        flow
+        ControlFlow::Continue(())
     }
 
     #[inline(always)]

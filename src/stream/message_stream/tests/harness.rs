@@ -1,6 +1,7 @@
 //! The setup that these tests share.
 
 use super::*;
+use crate::protocol::Arrival;
 
 /// A stream of the partition `orders/0`. The tests take the place of the fetcher.
 pub(super) struct StreamHarness {
@@ -110,6 +111,7 @@ impl StreamHarness {
         let (waiter, _token) = bounded(1);
         let bytes = set.as_ref().to_vec();
         let FetchedAt { offset, epoch } = self.position();
+        let (_, checked) = Arrival::new(offset, None, bytes.len()).finish(&bytes);
         let chunk = Chunk {
             info: Arc::clone(&self.info),
             epoch,
@@ -118,7 +120,7 @@ impl StreamHarness {
             is_continued: false,
             high_watermark: Some(1000),
             charge: self.info.queue().reserve(bytes.len(), &waiter).unwrap(),
-            message_set: PooledBuffer::new(bytes, &self.pool),
+            message_set: PooledBuffer::new(bytes, &self.pool).with_checked(checked),
             aborted,
         };
         assert!(self.info.enqueue(chunk, next));
