@@ -51,6 +51,15 @@ impl RequestedPartitions {
         ))
     }
 
+    /// Raises the reservation of a partition to at least `bytes`. Returns whether there is room.
+    pub(super) fn extend(&self, topic: &str, partition: i32, bytes: usize) -> bool {
+        let mut by_topic = self.0.lock();
+        let requested = by_topic
+            .get_mut(topic)
+            .and_then(|it| it.get_mut(&partition));
+        requested.is_some_and(|it| it.charge.extend(bytes))
+    }
+
     /// Splits off the request for a part of `bytes`. The rest of the partition's message set begins at offset `next`.
     pub(super) fn split_off(
         &self,

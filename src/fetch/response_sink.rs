@@ -60,7 +60,7 @@ pub(super) struct ResponseSink<'a> {
     set: CurrentSet,
 }
 
-/// The sizes of the message set that is arriving, over all its parts.
+/// The message set that is arriving, with all its parts.
 #[derive(Default)]
 struct CurrentSet {
     size: usize,
@@ -68,6 +68,14 @@ struct CurrentSet {
     rest: usize,
     /// The size, plus the memory for the marks and transactions so far.
     memory: usize,
+    /// Whether the first part has reserved room for all parts.
+    has_room: bool,
+}
+
+impl CurrentSet {
+    fn is_split(&self) -> bool {
+        self.rest < self.size
+    }
 }
 
 impl<'a> ResponseSink<'a> {
@@ -169,7 +177,11 @@ impl<'a> ResponseSink<'a> {
         }
         self.record_memory(&requested.info, checked.bytes() + aborted.bytes());
         let Some(last) = outline.last_offset else {
-            return self.no_valid_entry(requested, high_watermark, outline.end, set);
+            // After a part, the damage is not at the requested offset. The next fetch begins there.
+            if !self.set.is_split() {
+                self.no_valid_entry(requested, high_watermark, outline.end, set);
+            }
+            return;
         };
         self.growth.record(&requested, self.set.size);
         // The next fetch begins with the entry that is cut off here.
@@ -273,7 +285,9 @@ impl<'a> ResponseSink<'a> {
 
     fn deliver(&mut self, mut chunk: Chunk, next: i64) {
         self.growth.observe(chunk.info.queue());
-        if !chunk.charge.settle(chunk.bytes()) {
+        if self.set.has_room {
+            chunk.charge.resize(chunk.bytes());
+        } else if !chunk.charge.settle(chunk.bytes()) {
             // There is no room for more than expected. The next request reserves enough.
             return;
         }
@@ -320,6 +334,7 @@ impl FetchSink for ResponseSink<'_> {
             size,
             rest: size,
             memory: size,
+            has_room: false,
         };
         let requested = self.requested.get(topic, partition);
         // An empty set never returns its buffer to the pool.
@@ -352,17 +367,7 @@ impl FetchSink for ResponseSink<'_> {
         header: &PartitionHeader,
         message_set: &mut ArrivingSet,
     ) {
-        let Some((part, next)) = self.split_front(message_set) else {
-            return;
-        };
-        let requested = self
-            .requested
-            .split_off(topic, partition, part.bytes_with_marks(), next);
-        let continues = requested.is_some_and(|it| self.deliver_part(it, header, part, next));
-        // Damage in the rest would move the fetch position there, past messages that were not queued.
-        if !continues && let Some(rest) = self.requested.take(topic, partition) {
-            self.growth.record(&rest, self.set.size);
-        }
+        self.deliver_part(topic, partition, header, message_set);
     }
 
     fn partition(
@@ -373,9 +378,7 @@ impl FetchSink for ResponseSink<'_> {
         message_set: ArrivingSet,
     ) {
         let Some(requested) = self.requested.take(topic, partition) else {
-            log::debug!(
-                "dropped a response for {topic}/{partition}: moved, outdated or not requested"
-            );
+            log::debug!("dropped a response for {topic}/{partition}: moved or not requested");
             return;
         };
         match header.error {

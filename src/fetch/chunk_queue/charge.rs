@@ -34,14 +34,25 @@ impl Charge {
         }
     }
 
+    /// Raises the reservation to at least `bytes`. Returns `false`, without effect, if there is no room for them.
+    pub(crate) fn extend(&mut self, bytes: usize) -> bool {
+        let mut state = self.queue.state.lock();
+        if !self.has_room(bytes, &state) {
+            return false;
+        }
+        let more = bytes.saturating_sub(self.bytes);
+        state.bytes += more;
+        state.reserved += more;
+        self.bytes += more;
+        true
+    }
+
     /// Sets the charge to the `bytes` of a response. Returns `false`, without effect, if there is no room for them.
     pub(crate) fn settle(&mut self, bytes: usize) -> bool {
         let queue = Arc::clone(&self.queue);
         // Locked for both the check and the change, because several fetchers receive responses at the same time.
         let mut state = queue.state.lock();
-        let others = state.bytes.saturating_sub(self.bytes);
-        let fits = others == 0 || others.saturating_add(bytes) <= queue.max_bytes;
-        if bytes > self.bytes && !fits {
+        if !self.has_room(bytes, &state) {
             return false;
         }
         self.set(bytes, &mut state);
@@ -52,6 +63,12 @@ impl Charge {
     pub(crate) fn resize(&mut self, bytes: usize) {
         let queue = Arc::clone(&self.queue);
         self.set(bytes, &mut queue.state.lock());
+    }
+
+    /// Whether the charge can become `bytes`. An otherwise empty queue always has room.
+    fn has_room(&self, bytes: usize, state: &QueueState) -> bool {
+        let others = state.bytes.saturating_sub(self.bytes);
+        bytes <= self.bytes || others == 0 || others.saturating_add(bytes) <= self.queue.max_bytes
     }
 
     fn set(&mut self, bytes: usize, state: &mut QueueState) {

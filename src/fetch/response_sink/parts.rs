@@ -6,10 +6,8 @@
 use std::sync::Arc;
 
 use crate::fetch::buffer_pool::PooledBuffer;
-use crate::fetch::fetch_position::FetchPosition;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::queue_entry::Chunk;
-use crate::fetch::requested_partitions::RequestedPartition;
 use crate::fetch::response_sink::{PADDING, ResponseSink};
 use crate::protocol::{ArrivingSet, PartitionHeader};
 
@@ -33,10 +31,42 @@ impl ResponseSink<'_> {
         is_ordinary.then_some(PART_SIZE)
     }
 
+    /// Queues the checked front of `set`.
+    ///
+    /// If that fails, so do the later parts, because they do not begin at the fetch position.
+    pub(super) fn deliver_part(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        set: &mut ArrivingSet,
+    ) {
+        let is_first = !self.set.is_split();
+        let Some((part, next)) = self.split_front(set) else {
+            return;
+        };
+        let memory = part.bytes_with_marks();
+        if is_first {
+            // Otherwise the first parts would take the room of the later ones, even in an empty queue.
+            let marks = (memory - part.len()).saturating_mul(self.set.size / part.len().max(1));
+            let expected = self.set.size.saturating_add(marks);
+            self.set.has_room = self.requested.extend(topic, partition, expected);
+        }
+        let Some(requested) = self.requested.split_off(topic, partition, memory, next) else {
+            return;
+        };
+        self.record_memory(&requested.info, memory - part.len());
+        let chunk = Chunk {
+            is_continued: true,
+            ..requested.into_chunk(part, header.high_watermark, next)
+        };
+        self.deliver(chunk, next);
+    }
+
     /// Splits off the checked front of `set`. Returns it, and the offset after it.
     ///
     /// Doubles the size of the part instead if its entries are large or damaged.
-    pub(super) fn split_front(&mut self, set: &mut ArrivingSet) -> Option<(PooledBuffer, i64)> {
+    fn split_front(&mut self, set: &mut ArrivingSet) -> Option<(PooledBuffer, i64)> {
         let (size, pool) = (set.received().len(), &self.context.pool);
         let arrival = set.arrival.as_mut()?;
         let Some(front) = arrival.split_front(size - size / COPIED_FRACTION, self.set.rest) else {
@@ -49,28 +79,5 @@ impl ResponseSink<'_> {
         let (bytes, range) = set.split_off(front.bytes, buffer);
         let buffer = PooledBuffer::of_range(bytes, range, pool);
         Some((buffer.with_checked(front.checked), front.next))
-    }
-
-    /// Queues a part that ends before offset `next`. Returns whether the partition continues there.
-    pub(super) fn deliver_part(
-        &mut self,
-        requested: RequestedPartition,
-        header: &PartitionHeader,
-        part: PooledBuffer,
-        next: i64,
-    ) -> bool {
-        let (info, epoch) = (Arc::clone(&requested.info), requested.epoch);
-        self.record_ends(&info, header);
-        self.record_memory(&info, part.bytes_with_marks() - part.len());
-        let chunk = Chunk {
-            is_continued: true,
-            ..requested.into_chunk(part, header.high_watermark, next)
-        };
-        self.deliver(chunk, next);
-        info.fetch_position()
-            == FetchPosition::At {
-                offset: next,
-                epoch,
-            }
     }
 }

@@ -6,8 +6,9 @@ use std::ops::Range;
 
 use super::*;
 use crate::fetch::fetch_plan::FetchPlan;
+use crate::fetch::pending_fetch::FetchOutcome;
 use crate::fetch::requested_partitions::RequestedPartitions;
-use crate::fetch::{Chunk, ReadingEnd};
+use crate::fetch::{Chunk, FetchPosition, ReadingEnd, StoppedAt};
 use crate::net::Absence;
 use crate::protocol::{Reader, read_fetch_response};
 
@@ -21,7 +22,7 @@ const FIRST_PART: usize = MIB / ENTRY - 1;
 
 #[test]
 fn parts_have_each_message_once_and_count_once() {
-    let fetcher = OneResponse::new(None);
+    let fetcher = OnePartition::new(None);
     fetcher.receive(&response(&set(0..400, ENTRY), false)[..]);
     assert_eq!(fetcher.info.queue().len(), 1);
     assert_eq!(fetcher.context.stats().chunks.get(), 1);
@@ -36,7 +37,7 @@ fn parts_have_each_message_once_and_count_once() {
 
 #[test]
 fn a_broken_response_keeps_its_complete_parts() {
-    let fetcher = OneResponse::new(None);
+    let fetcher = OnePartition::new(None);
     fetcher.receive(&response(&set(0..400, ENTRY), false)[..5 * MIB / 2]);
     assert_eq!(fetcher.offsets(), [0..103, 103..206]);
     assert_eq!(fetcher.info.fetched(), Some(206));
@@ -45,7 +46,7 @@ fn a_broken_response_keeps_its_complete_parts() {
 
 #[test]
 fn a_short_last_part_reserves_few_marks() {
-    let fetcher = OneResponse::new(None);
+    let fetcher = OnePartition::new(None);
     fetcher.receive(&response(&set(0..11_000, 100), false)[..]);
     let last = fetcher.chunks().last().unwrap();
     assert_eq!(last.message_set.len(), 51_600);
@@ -55,14 +56,14 @@ fn a_short_last_part_reserves_few_marks() {
 #[test]
 fn large_entries_get_large_parts() {
     // Otherwise much of each part would be copied and checked twice.
-    let fetcher = OneResponse::new(None);
+    let fetcher = OnePartition::new(None);
     fetcher.receive(&response(&set(0..50, 100_000), false)[..]);
     assert_eq!(fetcher.offsets(), [0..19, 19..38, 38..50]);
 }
 
 #[test]
 fn a_set_with_aborted_transactions_stays_whole() {
-    let fetcher = OneResponse::new(None);
+    let fetcher = OnePartition::new(None);
     fetcher.receive(&response(&set(0..400, ENTRY), true)[..]);
     let sizes: Vec<_> = fetcher.chunks().map(|it| it.message_set.len()).collect();
     assert_eq!(sizes, [400 * ENTRY]);
@@ -70,7 +71,7 @@ fn a_set_with_aborted_transactions_stays_whole() {
 
 #[test]
 fn damage_after_a_dropped_part_does_not_move_the_position() {
-    let fetcher = OneResponse::new(None);
+    let fetcher = OnePartition::new(None);
     let response = response(&misplaced_after_first_part(), false);
     let (before, after) = response.split_at(MIB / 2);
     let (during, after) = after.split_at(MIB * 3 / 4);
@@ -85,26 +86,102 @@ fn damage_after_a_dropped_part_does_not_move_the_position() {
 
 #[test]
 fn damage_after_the_end_does_not_affect_a_job() {
-    let fetcher = OneResponse::new(Some(50));
+    let fetcher = OnePartition::new(Some(50));
     fetcher.receive(&response(&misplaced_after_first_part(), false)[..]);
     assert_eq!(fetcher.info.fetched(), Some(50));
     let chunk = fetcher.chunks().next().unwrap();
     assert!(fetcher.info.is_current(chunk.epoch));
 }
 
+#[test]
+fn an_empty_queue_takes_a_set_larger_than_its_room() {
+    // Otherwise most of each burst would be fetched twice.
+    let fetcher = OnePartition::with_room(2 * MIB, None);
+    fetcher.info.estimate().update(0);
+    fetcher.receive(&response(&set(0..800, ENTRY), false)[..]);
+    assert_eq!(fetcher.info.fetched(), Some(800));
+}
+
+#[test]
+fn a_used_queue_takes_only_the_parts_that_fit() {
+    let fetcher = OnePartition::with_room(3 * MIB, None);
+    let _others = fetcher.info.queue().reserve(MIB / 2, &bounded(1).0);
+    fetcher.info.estimate().update(0);
+    fetcher.receive(&response(&set(0..750, ENTRY), false)[..]);
+    assert_eq!(fetcher.offsets(), [0..103, 103..206]);
+    assert_eq!(fetcher.info.fetched(), Some(206));
+}
+
+#[test]
+fn a_damaged_offset_near_a_part_is_fetched_again_silently() {
+    for (entry, shift) in (100..107).flat_map(|entry| [(entry, 700), (entry, -50)]) {
+        let (fetcher, mut set) = (OnePartition::new(None), set(0..200, ENTRY));
+        let offset = i64::try_from(entry).unwrap();
+        set[entry * ENTRY..][..8].copy_from_slice(&(offset + shift).to_be_bytes());
+        let outcome = fetcher.receive(&response(&set, false)[..]);
+        assert!(outcome.partitions.failed.is_empty(), "{entry}, {shift}");
+        assert_eq!(fetcher.info.fetched(), Some(offset), "{shift}");
+    }
+}
+
+#[test]
+fn a_set_with_a_wrong_checksum_stays_whole() {
+    // The offsets of a damaged entry must not decide where a part ends.
+    let (fetcher, mut set) = (OnePartition::new(None), set(0..200, ENTRY));
+    set[FIRST_PART * ENTRY + 100] ^= 1;
+    fetcher.receive(&response(&set, false)[..]);
+    assert_eq!(fetcher.chunks().count(), 1);
+}
+
+#[test]
+fn a_search_after_a_skipped_entry_queues_no_part() {
+    // The search can fetch after valid messages, which a part would skip.
+    let (fetcher, mut damaged) = (OnePartition::new(None), set(0..1, ENTRY));
+    damaged[100] ^= 1;
+    let info = &fetcher.info;
+    assert!(
+        info.bad_messages()
+            .stop_at(StoppedAt::before_damaged(0, &damaged), 0, 0)
+    );
+    info.reports().set_sent(&Event::NoBrokers, Instant::now());
+    info.bad_messages().skip().unwrap();
+    fetcher.receive(&response(&damaged, false)[..]);
+    assert_eq!(info.fetched(), Some(3));
+    fetcher.receive(&response(&set(3..300, ENTRY), false)[..]);
+    assert_eq!(fetcher.offsets(), []);
+    assert_eq!(info.fetched(), Some(2));
+}
+
+#[test]
+fn a_misplaced_entry_is_reported_before_a_large_set() {
+    // The broker does not return the entry again, so a part would skip it without an error.
+    let fetcher = OnePartition::new(None);
+    fetcher
+        .info
+        .bad_messages()
+        .set_misplaced(0, String::from("misplaced"));
+    fetcher.receive(&response(&set(1..300, ENTRY), false)[..]);
+    let taken = fetcher.info.queue().take(Some(Instant::now()));
+    assert!(matches!(taken, Taken::Entry(QueueEntry::Halt(_))));
+}
+
 /// Requests 8 MiB of one partition with `read_committed`.
-struct OneResponse {
+struct OnePartition {
     context: FetchContext,
     info: Arc<PartitionTopicInfo>,
 }
 
-impl OneResponse {
+impl OnePartition {
     fn new(end: Option<i64>) -> Self {
+        Self::with_room(64 * MIB, end)
+    }
+
+    fn with_room(room: usize, end: Option<i64>) -> Self {
         let properties = [
             ("fetch.message.max.bytes", "8388608"),
             ("isolation.level", "read_committed"),
         ];
-        let (partition, queue) = (TopicPartition::new(TOPIC, 0), ChunkQueue::new(2, 64 * MIB));
+        let (partition, queue) = (TopicPartition::new(TOPIC, 0), ChunkQueue::new(2, room));
         let end = end.map(|end| ReadingEnd::new(Some(end)));
         Self {
             context: FetchContext {
@@ -115,17 +192,20 @@ impl OneResponse {
         }
     }
 
-    fn receive(&self, response: impl Read) {
+    fn receive(&self, response: impl Read) -> FetchOutcome {
         let config = self.context.config();
         let mut plan = FetchPlan::new(config.fetch_message_max_bytes(), Duration::ZERO);
-        plan.add(&self.info, 0, 0, &bounded(1).0);
+        let FetchPosition::At { offset, epoch } = self.info.fetch_position() else {
+            panic!("nothing to fetch");
+        };
+        plan.add(&self.info, offset, epoch, &bounded(1).0);
         let awaited = RequestedPartitions::default();
         plan.into_request(config, &awaited)
             .send(&self.context, |_, sink| {
                 let read =
                     read_fetch_response(4, 8 * MIB, &mut Reader::of_frame(response, 9 * MIB), sink);
                 read.map(|_| Absence::Unchanged).map_err(|_| Error::Closed)
-            });
+            })
     }
 
     fn chunks(&self) -> impl Iterator<Item = Chunk> {

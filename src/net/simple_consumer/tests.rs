@@ -559,19 +559,30 @@ fn two_responses() -> FetchResponse {
 
 /// Sends the number and size of each received partition to a channel.
 struct Sink {
+    part_size: Option<usize>,
     partitions: Sender<(i32, usize)>,
 }
 
 impl Sink {
     fn new() -> (Self, Receiver<(i32, usize)>) {
         let (partitions, received) = unbounded();
-        (Self { partitions }, received)
+        let part_size = None;
+        (
+            Self {
+                part_size,
+                partitions,
+            },
+            received,
+        )
     }
 }
 
 impl FetchSink for Sink {
     fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, _: usize) -> ArrivingSet {
-        ArrivingSet::default()
+        ArrivingSet {
+            part_size: self.part_size,
+            ..ArrivingSet::default()
+        }
     }
 
     fn partition(
@@ -649,6 +660,17 @@ fn does_not_repeat_fetch_after_first_partition() {
     assert_eq!(broker.received().len(), 1);
     fetch_into(&consumer, two_partitions(), &mut sink).unwrap();
     assert_eq!(received.len(), 2, "the next call uses a new connection");
+}
+
+#[test]
+fn does_not_repeat_fetch_after_first_part() {
+    // The sink may have queued the part, so the offset of the request is out of date.
+    let broker = broken_off_at(300);
+    let (mut sink, _received) = Sink::new();
+    sink.part_size = Some(100);
+    let consumer = consumer_of(broker.address(), LONG);
+    fetch_into(&consumer, two_partitions(), &mut sink).unwrap_err();
+    assert_eq!(broker.received().len(), 1);
 }
 
 #[test]
