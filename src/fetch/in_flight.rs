@@ -55,6 +55,7 @@ impl InFlight {
         }
     }
 
+    #[inline]
     pub(crate) fn is_gated(&self) -> bool {
         self.is_gated.load(Ordering::Relaxed)
     }

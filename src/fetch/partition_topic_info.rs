@@ -265,6 +265,7 @@ impl PartitionTopicInfo {
     }
 
     /// Records that the application has consumed all messages before `next`. Called by the stream's thread.
+    #[inline]
     pub(crate) fn mark_consumed(&self, next: i64, epoch: u64) {
         if self.epoch.load(Ordering::Acquire) == epoch {
             self.consumed.mark(next, epoch);
@@ -272,6 +273,7 @@ impl PartitionTopicInfo {
     }
 
     /// Records that the stream has returned all messages before `next`. Called by the stream's thread.
+    #[inline]
     pub(crate) fn mark_returned(&self, next: i64, epoch: u64) {
         self.returned.mark(next, epoch);
     }

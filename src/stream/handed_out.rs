@@ -39,12 +39,17 @@ impl HandedOut {
     pub(crate) fn mark_consumed(&mut self, present: Option<&ChunkReader>) {
         // This runs for each message, but the list is filled only once per chunk.
         if !self.before.is_empty() {
-            for (info, epoch, next) in self.before.drain(..) {
-                info.mark_consumed(next, epoch);
-            }
+            self.mark_earlier_chunks();
         }
         if let (Some(next), Some(chunk)) = (self.present.take(), present) {
             chunk.info().mark_consumed(next, chunk.epoch());
+        }
+    }
+
+    #[cold]
+    fn mark_earlier_chunks(&mut self) {
+        for (info, epoch, next) in self.before.drain(..) {
+            info.mark_consumed(next, epoch);
         }
     }
 }

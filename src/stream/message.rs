@@ -154,12 +154,6 @@ impl Message {
         self.buffer.info.acks().discard(self.id_at(&self.raw));
     }
 
-    /// Returns the number of bytes in key and value.
-    #[inline]
-    pub(crate) fn size(&self) -> usize {
-        self.raw.key.len() + self.raw.value.len()
-    }
-
     /// Identifies a message of the same buffer.
     pub(crate) fn id_at(&self, raw: &RawMessage) -> MessageId {
         let content = raw.value.range().or(raw.key.range());

@@ -146,6 +146,16 @@ impl MessageStream {
         self.handed_out.mark_consumed(self.current.as_ref());
     }
 
+    /// Waits for the next message, after the current chunk had none.
+    fn wait_for_next(&mut self) -> Option<Result<Message, StreamError>> {
+        let mut demand = Demand::new(self.consumer_timeout(), false);
+        let mut next = None;
+        if let Err(error) = self.fill(&mut demand, &mut keep(&mut next)).transpose()? {
+            return Some(Err(error));
+        }
+        next.map(Ok)
+    }
+
     fn consumer_timeout(&self) -> Wait {
         Wait::within_or_forever(self.context.config.consumer_timeout())
     }
@@ -384,18 +394,21 @@ impl Iterator for MessageStream {
     fn next(&mut self) -> Option<Self::Item> {
         self.mark_consumed();
         let mut next = None;
-        let mut keep = |lent: &mut Message, raw: RawMessage| {
-            next = Some(lent.at(raw));
-            Visit::TakeAndStop
-        };
         // Fast path, because most messages come from the current chunk.
-        if !self.visit_chunk(&mut keep).is_stopped {
-            let mut demand = Demand::new(self.consumer_timeout(), false);
-            if let Err(error) = self.fill(&mut demand, &mut keep).transpose()? {
-                return Some(Err(error));
-            }
+        if self.visit_chunk(&mut keep(&mut next)).is_stopped {
+            return next.map(Ok);
         }
-        next.map(Ok)
+        self.wait_for_next()
+    }
+}
+
+/// Returns a visitor that puts one message into `slot`.
+#[inline]
+fn keep(slot: &mut Option<Message>) -> impl FnMut(&mut Message, RawMessage) -> Visit {
+    #[inline(always)]
+    |lent, raw| {
+        *slot = Some(lent.at(raw));
+        Visit::TakeAndStop
     }
 }
 

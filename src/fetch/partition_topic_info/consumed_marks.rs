@@ -24,6 +24,7 @@ impl ConsumedMarks {
     }
 
     /// Sets the mark. Called by the stream's thread.
+    #[inline]
     pub(super) fn mark(&self, next: i64, epoch: u64) {
         // In this order: a thread that reads the epoch must not read an older offset.
         self.next.store(next, Ordering::Release);

@@ -39,6 +39,14 @@ pub(crate) struct RawMessage {
     pub(crate) headers: Span,
 }
 
+impl RawMessage {
+    /// Returns the number of bytes in key and value.
+    #[inline]
+    pub(crate) fn size(&self) -> usize {
+        self.key.len() + self.value.len()
+    }
+}
+
 /// A message that contains compressed messages, or a compressed record batch. Its checksum is correct.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RawWrapper {

@@ -1,5 +1,7 @@
 //! Reads several messages in one call.
 
+use std::iter;
+
 use crate::config::ConsumedOn;
 use crate::error::StreamError;
 use crate::protocol::RawMessage;
@@ -42,7 +44,8 @@ impl MessageStream {
         let mut demand = Demand::new(Wait::within(limits.wait), limits.fill);
         loop {
             let mut batch = Vec::new();
-            let visit = |message: &Message| batch.push(message.clone());
+            // Builds the message in place. `push` would copy fields that were just written, which stalls the CPU.
+            let visit = |lent: &mut Message, raw| batch.extend(iter::once_with(|| lent.at(raw)));
             let visited = self.visit_within(limits, &mut demand, visit)?;
             if !self.discard(&batch) {
                 return Ok(visited.map(|_| batch));
@@ -75,18 +78,21 @@ impl MessageStream {
     pub fn visit_batch(
         &mut self,
         limits: impl Into<BatchLimits>,
-        visit: impl FnMut(&Message),
+        mut visit: impl FnMut(&Message),
     ) -> Result<Option<usize>, StreamError> {
         let limits = limits.into();
         let mut demand = Demand::new(Wait::within(limits.wait), limits.fill);
-        self.visit_within(limits, &mut demand, visit)
+        self.visit_within(limits, &mut demand, move |lent, raw| {
+            lent.move_to(raw);
+            visit(lent);
+        })
     }
 
     fn visit_within(
         &mut self,
         limits: BatchLimits,
         demand: &mut Demand,
-        mut visit: impl FnMut(&Message),
+        mut visit: impl FnMut(&mut Message, RawMessage),
     ) -> Result<Option<usize>, StreamError> {
         let BatchLimits {
             messages,
@@ -101,13 +107,12 @@ impl MessageStream {
             return Ok(Some(0));
         }
         let mut lend = move |lent: &mut Message, raw: RawMessage| {
-            lent.move_to(raw);
             // Most batches have no byte limit, and computing each size would slow them down.
             if bytes < usize::MAX {
-                bytes = bytes.saturating_sub(lent.size());
+                bytes = bytes.saturating_sub(raw.size());
             }
             messages -= 1;
-            visit(lent);
+            visit(lent, raw);
             if messages == 0 || bytes == 0 {
                 Visit::TakeAndStop
             } else {
