@@ -1,9 +1,12 @@
 //! The command line of `kzc`.
 
+use std::fmt::Display;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
-use clap::{ArgAction, Args, Parser, Subcommand, value_parser};
+use clap::{ArgAction, Args, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::cli::commands::admin::arguments as admin;
@@ -161,7 +164,7 @@ pub(crate) struct CommonArguments {
     /// Number of streams, each read by its own thread
     ///
     /// More streams than partitions have no effect.
-    #[arg(long, value_name = "N", default_value = "1", value_parser = streams)]
+    #[arg(long, value_name = "N", default_value = "1", value_parser = within(1..=1000_usize))]
     pub(crate) streams: usize,
 
     /// Java properties file of Kafka's 0.8-style consumer
@@ -222,7 +225,7 @@ pub(crate) struct ConsumeArguments {
     ///
     /// The run does not use the group: its offsets are neither read nor changed. Reading begins after the newest
     /// message, unless --from-beginning, --offset or --from-time is given.
-    #[arg(long, value_name = "N", requires = "topic", conflicts_with = "group", value_parser = value_parser!(i32).range(0..))]
+    #[arg(long, value_name = "N", requires = "topic", conflicts_with = "group", value_parser = within(0..=i32::MAX))]
     pub(crate) partition: Option<i32>,
 
     /// Begin at this offset of --partition: a number, earliest or latest
@@ -230,13 +233,13 @@ pub(crate) struct ConsumeArguments {
     pub(crate) offset: Option<OffsetArgument>,
 
     /// End after N messages, over all streams
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = within(0..=u64::MAX))]
     pub(crate) max_messages: Option<u64>,
 
     /// End after N milliseconds without a message
     ///
     /// By default consumer.timeout.ms, which is never unless configured.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = millis)]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = millis_from(0))]
     pub(crate) timeout_ms: Option<Duration>,
 
     /// End where the partitions ended at the start
@@ -275,14 +278,14 @@ pub(crate) struct PerfArguments {
     /// End after N messages, over all streams
     ///
     /// By default the run stops at the end of the topic, or after consumer.timeout.ms (here 1000) without a message.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = within(0..=u64::MAX))]
     pub(crate) messages: Option<u64>,
 
     /// Bytes to request of each partition at once
     ///
     /// Sets fetch.message.max.bytes, whose default of 1 MiB grows during a backlog. Brokers before 0.10.1 cannot send
     /// a larger message.
-    #[arg(long, value_name = "BYTES")]
+    #[arg(long, value_name = "BYTES", value_parser = within(1..=i32::MAX))]
     pub(crate) fetch_size: Option<i32>,
 
     /// Begin after the newest message, not at the oldest
@@ -298,7 +301,7 @@ pub(crate) struct PerfArguments {
     pub(crate) show_detailed_stats: bool,
 
     /// Milliseconds between two detailed rows of a stream
-    #[arg(long, value_name = "N", default_value = "5000", value_parser = interval)]
+    #[arg(long, value_name = "N", default_value = "5000", value_parser = millis_from(1))]
     pub(crate) reporting_interval: Duration,
 
     /// Do not print the names of the columns
@@ -312,28 +315,27 @@ pub(crate) struct PerfArguments {
     pub(crate) json: bool,
 }
 
-fn streams(text: &str) -> Result<usize, String> {
-    match text.parse() {
-        Ok(0) => Err(String::from("at least 1 is needed")),
-        Ok(streams) if streams > 1000 => Err(String::from("at most 1000 are possible")),
-        Ok(streams) => Ok(streams),
-        Err(_) => Err(String::from("not a number")),
+/// Returns a parser for whole numbers in `range`. Unlike that of clap, its error always names the range.
+pub(crate) fn within<T>(range: RangeInclusive<T>) -> impl Fn(&str) -> Result<T, String> + Clone
+where
+    T: Clone + Display + FromStr + PartialOrd,
+{
+    move |text| {
+        let number = text.parse().ok().filter(|number| range.contains(number));
+        number.ok_or_else(|| {
+            format!(
+                "not a whole number from {} to {}",
+                range.start(),
+                range.end()
+            )
+        })
     }
 }
 
-/// Parses milliseconds in the range of `consumer.timeout.ms`.
-fn millis(text: &str) -> Result<Duration, String> {
-    match text.parse::<u32>() {
-        Ok(millis) if i32::try_from(millis).is_ok() => Ok(Duration::from_millis(millis.into())),
-        _ => Err(format!("not a number from 0 to {}", i32::MAX)),
-    }
-}
-
-fn interval(text: &str) -> Result<Duration, String> {
-    match millis(text)? {
-        Duration::ZERO => Err(String::from("at least 1 is needed")),
-        interval => Ok(interval),
-    }
+/// Returns a parser for milliseconds, from `least` to the maximum of `consumer.timeout.ms`.
+fn millis_from(least: u64) -> impl Fn(&str) -> Result<Duration, String> + Clone {
+    let millis = within(least..=i32::MAX.unsigned_abs().into());
+    move |text| millis(text).map(Duration::from_millis)
 }
 
 /// Splits a property at its first `=`. The value can be empty.
@@ -505,6 +507,27 @@ mod tests {
         for (text, why) in [("a", "missing"), ("=1", "key")] {
             let error = consume(&["--property", text]).unwrap_err();
             assert!(error.contains(text) && error.contains(why), "{error}");
+        }
+    }
+
+    #[test]
+    fn error_for_a_number_names_the_range() {
+        for (words, range) in [
+            ("perf --fetch-size 8MiB", "1 to 2147483647"),
+            ("perf --messages 1e6", "0 to 18446744073709551615"),
+            ("perf --reporting-interval 0", "1 to 2147483647"),
+            ("consume --streams 1001", "1 to 1000"),
+            ("consume --partition first", "0 to 2147483647"),
+            ("consume --timeout-ms 1.5", "0 to 2147483647"),
+            (
+                "groups reset-offsets --to-offset x",
+                "0 to 9223372036854775807",
+            ),
+        ] {
+            let words = ["kzc"].into_iter().chain(words.split(' '));
+            let error = Arguments::try_parse_from(words).unwrap_err().to_string();
+            let reason = format!(": not a whole number from {range}\n");
+            assert!(error.contains(&reason), "{error}");
         }
     }
 

@@ -1,6 +1,5 @@
 //! Arguments of the commands that start an embedded cluster.
 
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -9,6 +8,8 @@ use clap::Args;
 #[cfg(feature = "security")]
 use kafka_zk_consumer::SecurityProtocol;
 use kafka_zk_consumer::embedded::BrokerVersion;
+
+use crate::cli::arguments::within;
 
 pub(crate) const DEMO_EXAMPLE: &str = "\
 Examples:
@@ -37,18 +38,18 @@ pub(crate) struct DemoArguments {
     pub(crate) seconds: Duration,
 
     /// Number of brokers, at most 9
-    #[arg(long, value_name = "N", default_value = "3", value_parser = |text: &str| within(text, 1..=9))]
+    #[arg(long, value_name = "N", default_value = "3", value_parser = within(1..=9))]
     pub(crate) brokers: i32,
 
     /// Number of members at the start, at most 20
-    #[arg(long, value_name = "N", default_value = "3", value_parser = |text: &str| within(text, 1..=20))]
+    #[arg(long, value_name = "N", default_value = "3", value_parser = within(1..=20))]
     pub(crate) members: i32,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct DevClusterArguments {
     /// Number of brokers, at most 9
-    #[arg(long, value_name = "N", default_value = "1", value_parser = |text: &str| within(text, 1..=9))]
+    #[arg(long, value_name = "N", default_value = "1", value_parser = within(1..=9))]
     pub(crate) brokers: i32,
 
     /// Kafka version of the brokers
@@ -72,13 +73,13 @@ pub(crate) struct DevClusterArguments {
     /// Port of ZooKeeper
     ///
     /// 0 selects a free one.
-    #[arg(long, value_name = "PORT", default_value = "2181")]
+    #[arg(long, value_name = "PORT", default_value = "2181", value_parser = within(0..=u16::MAX))]
     pub(crate) zookeeper_port: u16,
 
     /// Port of the first broker
     ///
     /// The other brokers use the ports after it. 0 selects free ones.
-    #[arg(long, value_name = "PORT", default_value = "9092")]
+    #[arg(long, value_name = "PORT", default_value = "9092", value_parser = within(0..=u16::MAX))]
     pub(crate) broker_port: u16,
 
     /// Folder that keeps the data between runs
@@ -114,7 +115,7 @@ impl FromStr for TopicArgument {
         let name = parts.next().unwrap_or_default();
         let mut number = |what: &str, most: i32| match parts.next() {
             None => Ok(None),
-            Some(part) => within(part, 1..=most)
+            Some(part) => within(1..=most)(part)
                 .map(Some)
                 .map_err(|reason| format!("{what} `{part}`: {reason}")),
         };
@@ -155,19 +156,7 @@ fn is_last_number(text: &str) -> bool {
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds = within(text, 1..=3600)?;
-    Ok(Duration::from_secs(u64::from(seconds.unsigned_abs())))
-}
-
-fn within(text: &str, range: RangeInclusive<i32>) -> Result<i32, String> {
-    match text.parse() {
-        Ok(number) if range.contains(&number) => Ok(number),
-        _ => Err(format!(
-            "not a number from {} to {}",
-            range.start(),
-            range.end()
-        )),
-    }
+    within(1..=3600)(text).map(Duration::from_secs)
 }
 
 #[cfg(test)]

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{ArgGroup, Args, Subcommand, value_parser};
+use clap::{ArgGroup, Args, Subcommand};
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use kafka_zk_consumer::{ConsumerConfig, OffsetsStorage, TopicSelection};
 
-use crate::cli::arguments::{CommonArguments, property};
+use crate::cli::arguments::{CommonArguments, property, within};
 use crate::cli::exit_error::ExitError;
 use crate::cli::settings::Settings;
 
@@ -132,14 +132,15 @@ pub(crate) struct ResetArguments {
     #[arg(long, group = "target")]
     pub(super) to_latest: bool,
     /// Move to this offset
-    #[arg(long, group = "target", value_name = "N", allow_negative_numbers = true, value_parser = value_parser!(i64).range(0..))]
+    #[arg(long, group = "target", value_name = "N", allow_negative_numbers = true, value_parser = within(0..=i64::MAX))]
     pub(super) to_offset: Option<i64>,
     /// Add N, which may be negative, to each offset
     #[arg(
         long,
         group = "target",
         value_name = "N",
-        allow_negative_numbers = true
+        allow_negative_numbers = true,
+        value_parser = within(i64::MIN..=i64::MAX)
     )]
     pub(super) shift_by: Option<i64>,
     /// Move to the first message of this time; UTC by default
