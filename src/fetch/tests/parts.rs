@@ -54,6 +54,19 @@ fn a_short_last_part_reserves_few_marks() {
 }
 
 #[test]
+fn marks_beyond_the_reservation_take_room() {
+    // The first part predicts few marks, and the smallest entries that get marks follow.
+    let fetcher = OnePartition::with_room(10 * MIB, None);
+    let set = [set(0..110, ENTRY), set(110..180_000, 40)].concat();
+    fetcher.receive(&response(&set, false)[..]);
+    assert_eq!(fetcher.info.fetched(), Some(180_000));
+    let chunks: Vec<_> = fetcher.chunks().collect();
+    let bytes: usize = chunks.iter().map(Chunk::bytes).sum();
+    assert!((10 * MIB..set.len() * 3 / 2).contains(&bytes), "{bytes}");
+    assert!(fetcher.info.queue().reserve(1, &bounded(1).0).is_err());
+}
+
+#[test]
 fn large_entries_get_large_parts() {
     // Otherwise much of each part would be copied and checked twice.
     let fetcher = OnePartition::new(None);

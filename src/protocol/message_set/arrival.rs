@@ -252,6 +252,20 @@ mod tests {
     }
 
     #[test]
+    fn splits_off_no_front_after_a_damaged_offset() {
+        let front = |set: &[u8]| {
+            let mut arrival = Arrival::new(3, Some(9), set.len());
+            arrival.advance(set);
+            arrival.split_front(1, set.len()).map(|front| front.next)
+        };
+        let mut set = messages(MessageFormat::V0);
+        assert_eq!(front(&set), Some(8));
+        let last = OuterEntries::new(&set).last().unwrap().position;
+        set[last..][..8].copy_from_slice(&2_i64.to_be_bytes());
+        assert_eq!(front(&set), None);
+    }
+
+    #[test]
     fn checks_in_pieces_find_the_same_damage() {
         for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
             let intact = messages(format);
