@@ -158,6 +158,20 @@ struct SetLimit {
     allows_one_message: bool,
 }
 
+impl SetLimit {
+    /// Allows a larger set of `size` bytes that begins with `front`, if it is the first and has a single message.
+    fn allow_larger(&mut self, front: &[u8], size: usize) -> Result<(), DecodeError> {
+        if mem::take(&mut self.allows_one_message) && is_one_entry(front, size) {
+            return Ok(());
+        }
+        Err(DecodeError::Oversized {
+            field: "message_set",
+            size,
+            most: self.most,
+        })
+    }
+}
+
 fn read_partition<R: Read>(
     topic: &str,
     limit: &mut SetLimit,
@@ -178,14 +192,7 @@ fn read_partition<R: Read>(
     if size > limit.most {
         set.read(body, size.min(FRAMING))?;
         left = size.saturating_sub(FRAMING);
-        if !limit.allows_one_message || !is_one_entry(set.received(), size) {
-            return Err(DecodeError::Oversized {
-                field: "message_set",
-                size,
-                most: limit.most,
-            });
-        }
-        limit.allows_one_message = false;
+        limit.allow_larger(set.received(), size)?;
     }
     while let Some(missing) = set.missing_in_part().filter(|missing| *missing < left) {
         set.read(body, missing)?;

@@ -34,7 +34,7 @@ impl Charge {
         }
     }
 
-    /// Raises the reservation to at least `bytes`. Returns `false`, without effect, if there is no room for them.
+    /// Raises the charge to at least `bytes`. Returns `false`, without effect, if there is no room for them.
     pub(crate) fn extend(&mut self, bytes: usize) -> bool {
         let mut state = self.queue.state.lock();
         if !self.has_room(bytes, &state) {
@@ -42,7 +42,9 @@ impl Charge {
         }
         let more = bytes.saturating_sub(self.bytes);
         state.bytes += more;
-        state.reserved += more;
+        if self.is_reservation {
+            state.reserved += more;
+        }
         self.bytes += more;
         true
     }

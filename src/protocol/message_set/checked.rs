@@ -30,7 +30,7 @@ pub(crate) struct Marks(Vec<Mark>);
 
 impl Marks {
     pub(crate) fn bytes(&self) -> usize {
-        self.0.capacity().saturating_mul(size_of::<Mark>())
+        Mark::bytes_of(self.0.capacity())
     }
 }
 
@@ -59,7 +59,7 @@ struct Mark {
 impl Checked {
     /// The memory in use.
     pub(crate) fn bytes(&self) -> usize {
-        self.marks.capacity().saturating_mul(size_of::<Mark>())
+        Mark::bytes_of(self.marks.capacity())
     }
 
     /// Whether the entry at `position` has the correct checksum.
@@ -186,6 +186,10 @@ impl MarkBase {
 }
 
 impl Mark {
+    fn bytes_of(count: usize) -> usize {
+        count.saturating_mul(size_of::<Self>())
+    }
+
     /// Returns the message, whose entry starts at position `start` of its set.
     #[inline(always)]
     fn message<const FORMAT: u8>(&self, start: usize, base: MarkBase) -> RawMessage {
