@@ -4,13 +4,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::protocol::MessageSetBuilder;
-use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
 
 use crate::arguments::Arguments;
 use crate::limit::FetchLoop;
 use crate::report::{Goal, Report, percentile};
 use crate::support::{Cluster, RealCluster};
-use crate::workload::{produce, producer};
+use crate::workload::{connector, produce, producer};
 
 /// Lets the reader's next request reach the broker before the next message does.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -40,11 +39,7 @@ pub(crate) fn run(cluster: &RealCluster, arguments: &Arguments, report: &mut Rep
 ///
 /// A latency is negative if the reader has the message before the producer has the acknowledgement.
 fn measure(cluster: &RealCluster, topics: &[String; 2], messages: usize) -> [Vec<f64>; 2] {
-    let config = ConsumerConfig::builder()
-        .zookeeper_connect(cluster.connect_string())
-        .group_id(&topics[0])
-        .set("auto.offset.reset", "smallest");
-    let connector = ConsumerConnector::connect(config.build().unwrap()).unwrap();
+    let connector = connector(cluster, &topics[0]);
     let stream = connector.create_message_stream(topics[0].as_str()).unwrap();
     let mut fetcher = FetchLoop::connect(&cluster.broker_list(), &topics[1], 1);
     let start = Instant::now();

@@ -4,6 +4,7 @@
 //! - `workload`: the topics, and the goals for each
 //! - `readers`: `kzc perf`, Kafka's consumer and kcat
 //! - `limit`: one thread that only reads a socket and checks messages
+//! - `calls`: the CPU time of `next`, `next_batch` and `visit_batch`
 //! - `tls`: speed and CPU time over TLS
 //! - `latency`: the time from a producer to the application
 //! - `rebalance`: the time until two members share a topic
@@ -25,6 +26,7 @@
 mod support;
 
 mod arguments;
+mod calls;
 mod chart;
 mod latency;
 mod limit;
@@ -60,6 +62,11 @@ fn main() {
         for workload in Workload::selected(format, &arguments) {
             let cluster = cluster.get_or_insert_with(|| start_broker(format));
             workload.run(cluster, &arguments, &mut report);
+        }
+    }
+    if arguments.selects("calls") {
+        for format in [MessageFormat::V0, MessageFormat::V2] {
+            calls::run(&start_broker(format), format, &arguments, &mut report);
         }
     }
     if arguments.selects("tls") {

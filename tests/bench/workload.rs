@@ -4,12 +4,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::UNIX_EPOCH;
 
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::net::{BrokerAddress, SyncProducer, SyncProducerOptions};
 use kafka_zk_consumer::protocol::{
     Codec, MessageFormat, MessageSet, MessageSetBuilder, NewMessage, ProducePartition,
     ProduceRequest,
 };
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, TopicPartition};
 
 use crate::arguments::Arguments;
 use crate::process_usage::{MEBIBYTE, cpu_seconds};
@@ -177,6 +177,15 @@ impl Workload {
         }
         set.build().expect("a message set")
     }
+}
+
+/// Returns a member of a new `group`, which begins at the oldest message.
+pub(crate) fn connector(cluster: &RealCluster, group: &str) -> ConsumerConnector {
+    let config = ConsumerConfig::builder()
+        .zookeeper_connect(cluster.connect_string())
+        .group_id(group)
+        .set("auto.offset.reset", "smallest");
+    ConsumerConnector::connect(config.build().unwrap()).unwrap()
 }
 
 pub(crate) fn producer(cluster: &RealCluster) -> SyncProducer {
