@@ -164,7 +164,7 @@ pub(crate) struct CommonArguments {
     /// Number of streams, each read by its own thread
     ///
     /// More streams than partitions have no effect.
-    #[arg(long, value_name = "N", default_value = "1", value_parser = within(1..=1000_usize))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "1", value_parser = within(1..=1000_usize))]
     pub(crate) streams: usize,
 
     /// Java properties file of Kafka's 0.8-style consumer
@@ -225,7 +225,7 @@ pub(crate) struct ConsumeArguments {
     ///
     /// The run does not use the group: its offsets are neither read nor changed. Reading begins after the newest
     /// message, unless --from-beginning, --offset or --from-time is given.
-    #[arg(long, value_name = "N", requires = "topic", conflicts_with = "group", value_parser = within(0..=i32::MAX))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "topic", conflicts_with = "group", value_parser = within(0..=i32::MAX))]
     pub(crate) partition: Option<i32>,
 
     /// Begin at this offset of --partition: a number, earliest or latest
@@ -233,7 +233,7 @@ pub(crate) struct ConsumeArguments {
     pub(crate) offset: Option<OffsetArgument>,
 
     /// End after N messages, over all streams
-    #[arg(long, value_name = "N", value_parser = within(0..=u64::MAX))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = within(0..=u64::MAX))]
     pub(crate) max_messages: Option<u64>,
 
     /// End after N milliseconds without a message
@@ -278,14 +278,14 @@ pub(crate) struct PerfArguments {
     /// End after N messages, over all streams
     ///
     /// By default the run stops at the end of the topic, or after consumer.timeout.ms (here 1000) without a message.
-    #[arg(long, value_name = "N", value_parser = within(0..=u64::MAX))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = within(0..=u64::MAX))]
     pub(crate) messages: Option<u64>,
 
     /// Bytes to request of each partition at once
     ///
-    /// Sets fetch.message.max.bytes, whose default of 1 MiB grows during a backlog. Brokers before 0.10.1 cannot send
-    /// a larger message.
-    #[arg(long, value_name = "BYTES", value_parser = within(1..=i32::MAX))]
+    /// Sets fetch.message.max.bytes. Without it, fetches start at 1 MiB and grow during a backlog. Brokers before
+    /// 0.10.1 cannot send a larger message.
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = within(1..=i32::MAX))]
     pub(crate) fetch_size: Option<i32>,
 
     /// Begin after the newest message, not at the oldest
@@ -301,7 +301,7 @@ pub(crate) struct PerfArguments {
     pub(crate) show_detailed_stats: bool,
 
     /// Milliseconds between two detailed rows of a stream
-    #[arg(long, value_name = "N", default_value = "5000", value_parser = millis_from(1))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "5000", value_parser = millis_from(1))]
     pub(crate) reporting_interval: Duration,
 
     /// Do not print the names of the columns
@@ -315,7 +315,7 @@ pub(crate) struct PerfArguments {
     pub(crate) json: bool,
 }
 
-/// Returns a parser for whole numbers in `range`. Unlike that of clap, its error always names the range.
+/// Returns a parser for whole numbers in `range`. Unlike clap's parser, it names the range in every error.
 pub(crate) fn within<T>(range: RangeInclusive<T>) -> impl Fn(&str) -> Result<T, String> + Clone
 where
     T: Clone + Display + FromStr + PartialOrd,
@@ -511,23 +511,25 @@ mod tests {
     }
 
     #[test]
-    fn error_for_a_number_names_the_range() {
-        for (words, range) in [
-            ("perf --fetch-size 8MiB", "1 to 2147483647"),
-            ("perf --messages 1e6", "0 to 18446744073709551615"),
-            ("perf --reporting-interval 0", "1 to 2147483647"),
-            ("consume --streams 1001", "1 to 1000"),
-            ("consume --partition first", "0 to 2147483647"),
-            ("consume --timeout-ms 1.5", "0 to 2147483647"),
-            (
-                "groups reset-offsets --to-offset x",
-                "0 to 9223372036854775807",
-            ),
-        ] {
-            let words = ["kzc"].into_iter().chain(words.split(' '));
-            let error = Arguments::try_parse_from(words).unwrap_err().to_string();
-            let reason = format!(": not a whole number from {range}\n");
-            assert!(error.contains(&reason), "{error}");
+    fn each_numeric_option_reports_its_range() {
+        let mut command = Arguments::command();
+        command.build();
+        let of_groups = command.find_subcommand("groups").unwrap().get_subcommands();
+        let is_number = |name: &str| ["BYTES", "N", "PORT", "SECONDS"].contains(&name);
+        let mut lines = Vec::new();
+        for command in command.get_subcommands().chain(of_groups) {
+            let name = command.get_bin_name().unwrap();
+            let options = command.get_opts();
+            let numeric = options.filter(|it| is_number(&it.get_value_names().unwrap()[0]));
+            lines.extend(numeric.map(|it| format!("{name} --{}", it.get_long().unwrap())));
+        }
+        assert!(lines.iter().any(|it| it == "kzc groups check --wait"));
+        for line in lines {
+            for value in ["8MiB", "-99999999999999999999"] {
+                let error = Arguments::try_parse_from(line.split(' ').chain([value]));
+                let error = error.unwrap_err().to_string();
+                assert!(error.contains(" number from "), "{line}: {error}");
+            }
         }
     }
 

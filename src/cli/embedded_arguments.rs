@@ -34,22 +34,22 @@ Only --topic creates topics.";
 #[derive(Args, Debug)]
 pub(crate) struct DemoArguments {
     /// Duration in seconds after all members have joined, at most 3600
-    #[arg(long, value_name = "N", default_value = "20", value_parser = seconds)]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "20", value_parser = seconds)]
     pub(crate) seconds: Duration,
 
     /// Number of brokers, at most 9
-    #[arg(long, value_name = "N", default_value = "3", value_parser = within(1..=9))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "3", value_parser = within(1..=9))]
     pub(crate) brokers: i32,
 
     /// Number of members at the start, at most 20
-    #[arg(long, value_name = "N", default_value = "3", value_parser = within(1..=20))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "3", value_parser = within(1..=20))]
     pub(crate) members: i32,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct DevClusterArguments {
     /// Number of brokers, at most 9
-    #[arg(long, value_name = "N", default_value = "1", value_parser = within(1..=9))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "1", value_parser = within(1..=9))]
     pub(crate) brokers: i32,
 
     /// Kafka version of the brokers
@@ -73,13 +73,13 @@ pub(crate) struct DevClusterArguments {
     /// Port of ZooKeeper
     ///
     /// 0 selects a free one.
-    #[arg(long, value_name = "PORT", default_value = "2181", value_parser = within(0..=u16::MAX))]
+    #[arg(long, value_name = "PORT", allow_negative_numbers = true, default_value = "2181", value_parser = within(0..=u16::MAX))]
     pub(crate) zookeeper_port: u16,
 
     /// Port of the first broker
     ///
     /// The other brokers use the ports after it. 0 selects free ones.
-    #[arg(long, value_name = "PORT", default_value = "9092", value_parser = within(0..=u16::MAX))]
+    #[arg(long, value_name = "PORT", allow_negative_numbers = true, default_value = "9092", value_parser = within(0..=u16::MAX))]
     pub(crate) broker_port: u16,
 
     /// Folder that keeps the data between runs

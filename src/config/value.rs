@@ -41,7 +41,7 @@ macro_rules! numbers {
         impl Value for $type {
             fn parse(key: &str, text: &str) -> Result<Self, Error> {
                 let bits = $text::BITS;
-                let malformed = |_| invalid(key, format!("`{text}` is not a number of {bits} bits"));
+                let malformed = |_| invalid(key, format!("`{text}` is not a {bits}-bit integer"));
                 let number: $text = text.parse().map_err(malformed)?;
                 Self::try_from(number).map_err(|_| invalid(key, format!("{number} is less than 0")))
             }

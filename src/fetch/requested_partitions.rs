@@ -42,14 +42,22 @@ impl RequestedPartitions {
         topic: &str,
         partition: i32,
     ) -> Option<(Arc<PartitionTopicInfo>, i64, i32)> {
-        self.with(topic, partition, |it| {
-            (Arc::clone(&it.info), it.offset, it.fetch_size)
-        })
+        let by_topic = self.0.lock();
+        let requested = by_topic.get(topic)?.get(&partition)?;
+        Some((
+            Arc::clone(&requested.info),
+            requested.offset,
+            requested.fetch_size,
+        ))
     }
 
     /// Raises the reservation of a partition to at least `bytes`. Returns whether there is room.
     pub(super) fn extend(&self, topic: &str, partition: i32, bytes: usize) -> bool {
-        self.with(topic, partition, |it| it.charge.extend(bytes)) == Some(true)
+        let mut by_topic = self.0.lock();
+        let requested = by_topic
+            .get_mut(topic)
+            .and_then(|it| it.get_mut(&partition));
+        requested.is_some_and(|it| it.charge.extend(bytes))
     }
 
     /// Splits off the request for a part of `bytes`. The rest of the partition's message set begins at offset `next`.
@@ -60,7 +68,9 @@ impl RequestedPartitions {
         bytes: usize,
         next: i64,
     ) -> Option<RequestedPartition> {
-        self.with(topic, partition, |rest| RequestedPartition {
+        let mut by_topic = self.0.lock();
+        let rest = by_topic.get_mut(topic)?.get_mut(&partition)?;
+        Some(RequestedPartition {
             info: Arc::clone(&rest.info),
             offset: std::mem::replace(&mut rest.offset, next),
             charge: rest.charge.split_off(bytes),
@@ -80,17 +90,6 @@ impl RequestedPartitions {
     /// Releases the room of a partition. Its response will be dropped.
     pub(super) fn release(&self, of: &TopicPartition) {
         drop(self.take(of.topic(), of.partition()));
-    }
-
-    /// Calls `access` under the lock. `None` if the partition is not requested.
-    fn with<T>(
-        &self,
-        topic: &str,
-        partition: i32,
-        access: impl FnOnce(&mut RequestedPartition) -> T,
-    ) -> Option<T> {
-        let mut by_topic = self.0.lock();
-        by_topic.get_mut(topic)?.get_mut(&partition).map(access)
     }
 }
 

@@ -444,7 +444,7 @@ fn times_are_rounded_up_to_milliseconds() {
     let config = minimal().fetch_wait_max(Duration::from_micros(1)).build();
     assert_eq!(config.unwrap().fetch_wait_max(), ms(1));
     let error = minimal().socket_timeout(Duration::MAX).build().unwrap_err();
-    assert!(error.to_string().contains("32 bits"), "{error}");
+    assert!(error.to_string().contains("32-bit"), "{error}");
 }
 
 #[test]

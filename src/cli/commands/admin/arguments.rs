@@ -175,7 +175,7 @@ pub(crate) struct CheckArguments {
     #[command(flatten)]
     pub(super) groups: GroupArguments,
     /// Repeat the check for this long, until it passes
-    #[arg(long, value_name = "SECONDS", default_value = "0")]
+    #[arg(long, value_name = "SECONDS", allow_negative_numbers = true, default_value = "0", value_parser = within(0..=u32::MAX))]
     pub(super) wait: u32,
     /// Also require progress in each partition with lag
     ///
@@ -194,7 +194,7 @@ pub(crate) struct TopArguments {
     #[arg(long, value_name = "TOPIC[:0,1]")]
     pub(super) topic: Vec<TopicSelection>,
     /// Time between two refreshes
-    #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = interval)]
+    #[arg(long, value_name = "SECONDS", allow_negative_numbers = true, default_value = "2", value_parser = interval)]
     pub(super) interval: Duration,
 }
 
