@@ -159,7 +159,7 @@ struct SetLimit {
 }
 
 impl SetLimit {
-    /// Allows a larger set of `size` bytes that begins with `front`, if it is the first and has a single message.
+    /// Accepts one oversized set per response, if it is a single message. `front` begins the set.
     fn allow_larger(&mut self, front: &[u8], size: usize) -> Result<(), DecodeError> {
         if mem::take(&mut self.allows_one_message) && is_one_entry(front, size) {
             return Ok(());

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn splits_off_no_front_after_a_damaged_offset() {
+    fn does_not_split_after_a_damaged_offset() {
         let front = |set: &[u8]| {
             let mut arrival = Arrival::new(3, Some(9), set.len());
             arrival.advance(set);
