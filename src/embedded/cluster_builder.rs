@@ -251,28 +251,11 @@ impl ClusterBuilder {
     ///
     /// # Errors
     ///
-    /// - [`Error::InvalidArgument`] for an invalid topic, listener or number of brokers, or an unknown broker id
+    /// - [`Error::InvalidArgument`] for an invalid topic, listener, port or number of brokers, or an unknown broker id
     /// - [`Error::Broker`] if a port is in use
     /// - [`Error::DataFolder`] if the folder cannot be used
     pub fn start(mut self) -> Result<EmbeddedCluster, Error> {
-        if self.brokers < 1 {
-            let reason = format!("{} is less than 1", self.brokers);
-            return Err(Error::InvalidArgument {
-                name: "brokers",
-                reason,
-            });
-        }
-        let stray = self
-            .versions
-            .keys()
-            .find(|id| !(0..self.brokers).contains(*id));
-        if let Some(id) = stray {
-            let reason = format!("broker {id} is not one of the {} brokers", self.brokers);
-            return Err(Error::InvalidArgument {
-                name: "broker_version",
-                reason,
-            });
-        }
+        self.check_brokers()?;
         if let Some(folder) = &self.data_dir {
             self.settings.log_dir = Some(folder.join("logs"));
             self.zookeeper.data_dir = Some(folder.join("zookeeper"));
@@ -300,6 +283,35 @@ impl ClusterBuilder {
         }
         Ok(cluster)
     }
+
+    fn check_brokers(&self) -> Result<(), Error> {
+        if self.brokers < 1 {
+            let reason = format!("{} is less than 1", self.brokers);
+            return Err(Error::InvalidArgument {
+                name: "brokers",
+                reason,
+            });
+        }
+        let stray = self
+            .versions
+            .keys()
+            .find(|id| !(0..self.brokers).contains(*id));
+        if let Some(id) = stray {
+            let reason = format!("broker {id} is not one of the {} brokers", self.brokers);
+            return Err(Error::InvalidArgument {
+                name: "broker_version",
+                reason,
+            });
+        }
+        let (brokers, port) = (self.brokers, self.first_port);
+        if port > 0 && brokers - 1 > i32::from(u16::MAX - port) {
+            return Err(Error::InvalidArgument {
+                name: "broker_port",
+                reason: format!("{brokers} brokers from port {port} on need ports above 65535"),
+            });
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -311,6 +323,10 @@ mod tests {
         let builder = EmbeddedCluster::builder;
         for (builder, text) in [
             (builder().brokers(0), "invalid brokers: 0 is less than 1"),
+            (
+                builder().brokers(2).broker_port(u16::MAX),
+                "invalid broker_port: 2 brokers from port 65535 on need ports above 65535",
+            ),
             (
                 builder().brokers(3).broker_version(3, BrokerVersion::V2_3),
                 "invalid broker_version: broker 3 is not one of the 3 brokers",
