@@ -307,7 +307,7 @@ impl ClusterBuilder {
         if port > 0 && brokers - 1 > i32::from(u16::MAX - port) {
             return Err(Error::InvalidArgument {
                 name: "broker_port",
-                reason: format!("{brokers} brokers from port {port} on need ports above 65535"),
+                reason: format!("{brokers} brokers starting at port {port} need ports above 65535"),
             });
         }
         Ok(())
@@ -325,7 +325,7 @@ mod tests {
             (builder().brokers(0), "invalid brokers: 0 is less than 1"),
             (
                 builder().brokers(2).broker_port(u16::MAX),
-                "invalid broker_port: 2 brokers from port 65535 on need ports above 65535",
+                "invalid broker_port: 2 brokers starting at port 65535 need ports above 65535",
             ),
             (
                 builder().brokers(3).broker_version(3, BrokerVersion::V2_3),

@@ -63,6 +63,7 @@ fn nanoseconds(
     (thread_cpu_seconds() - start) * 1e9 / f64::from(workload.messages)
 }
 
+/// Can panic, like the code of most applications. That affects what the compiler inlines.
 fn read(message: &Message) {
-    black_box(message.value());
+    black_box(message.value().unwrap());
 }

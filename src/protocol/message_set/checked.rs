@@ -87,15 +87,18 @@ impl Checked {
         position: &mut usize,
         visitor: &mut V,
     ) -> ControlFlow<V::Break> {
-        let (mut count, mut start, base) = (*read, *position, self.base);
-        for mark in self.marks.get(count..).unwrap_or_default() {
-            let message = mark.message::<FORMAT>(start, base);
-            (count, start) = (count + 1, mark.end as usize);
-            // Before the visit, so that a caught panic does not repeat messages.
-            (*read, *position) = (count, start);
-            visitor.visit(message)?;
+        let mut unread = self.marks.get(*read..).unwrap_or_default().iter();
+        let (mut start, base) = (*position, self.base);
+        let mut flow = ControlFlow::Continue(());
+        while flow.is_continue()
+            && let Some(mark) = unread.next()
+        {
+            flow = visitor.visit(mark.message::<FORMAT>(start, base));
+            start = mark.end as usize;
         }
-        ControlFlow::Continue(())
+        *read = self.marks.len() - unread.len();
+        *position = start;
+        flow
     }
 
     /// Verifies the next entry, unless one before it is damaged.

@@ -171,15 +171,16 @@ impl RecordBatch {
         };
         let set = set.get(..self.end).unwrap_or_default();
         let (mut left, mut start) = (self.left, *position);
-        while left > 0
+        let mut flow = ControlFlow::Continue(());
+        while flow.is_continue()
+            && left > 0
             && let Some((record, end)) = base.short_record(set, start)
         {
             (left, start) = (left - 1, end);
-            // Before the visit, so that a caught panic does not repeat records.
-            (self.left, *position) = (left, start);
-            visitor.visit(record)?;
+            flow = visitor.visit(record);
         }
-        ControlFlow::Continue(())
+        (self.left, *position) = (left, start);
+        flow
     }
 
     #[inline(always)]

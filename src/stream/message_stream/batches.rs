@@ -1,6 +1,7 @@
 //! Reads several messages in one call.
 
 use std::iter;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use crate::config::ConsumedOn;
 use crate::error::StreamError;
@@ -45,7 +46,10 @@ impl MessageStream {
         loop {
             let mut batch = Vec::new();
             // Builds the message in place. `push` would copy fields that were just written, which stalls the CPU.
-            let visit = |lent: &mut Message, raw| batch.extend(iter::once_with(|| lent.at(raw)));
+            let visit = |lent: &mut Message, raw| {
+                batch.extend(iter::once_with(|| lent.at(raw)));
+                true
+            };
             let visited = self.visit_within(limits, &mut demand, visit)?;
             if !self.discard(&batch) {
                 return Ok(visited.map(|_| batch));
@@ -70,8 +74,9 @@ impl MessageStream {
     ///
     /// Saves the allocation of the batch and a reference count for each message. Clone the messages to keep.
     ///
-    /// If the caller catches a panic of `visit`, [`seek`](crate::ConsumerConnector::seek) repeats that message.
-    /// Otherwise the stream continues after it.
+    /// A panic of `visit` ends the batch after the current message, which counts as returned. So `consumed.on=return`
+    /// consumes it at once, `next` at the next call or [`commit`](Self::commit), and `ack` awaits its acknowledgement.
+    /// If the caller catches the panic, [`seek`](crate::ConsumerConnector::seek) repeats that message.
     ///
     /// # Errors
     /// As [`next_batch`](Self::next_batch).
@@ -82,46 +87,62 @@ impl MessageStream {
     ) -> Result<Option<usize>, StreamError> {
         let limits = limits.into();
         let mut demand = Demand::new(Wait::within(limits.wait), limits.fill);
-        self.visit_within(limits, &mut demand, move |lent, raw| {
-            lent.move_to(raw);
-            visit(lent);
-        })
+        let mut panic = None;
+        let visited = self.visit_within(
+            limits,
+            &mut demand,
+            // Without inlining, each message needs about 50 % more CPU time.
+            #[inline(always)]
+            |lent, raw| {
+                lent.move_to(raw);
+                // Unwinding at once would skip the update of the position, so a pause or a commit would use an old one.
+                let visited = catch_unwind(AssertUnwindSafe(|| visit(lent)));
+                visited.map_err(|payload| panic = Some(payload)).is_ok()
+            },
+        );
+        panic.map_or(visited, |payload| resume_unwind(payload))
     }
 
+    /// Passes messages to `visit` until it returns `false` or reaches a limit.
     fn visit_within(
         &mut self,
         limits: BatchLimits,
         demand: &mut Demand,
-        mut visit: impl FnMut(&mut Message, RawMessage),
+        visit: impl FnMut(&mut Message, RawMessage) -> bool,
     ) -> Result<Option<usize>, StreamError> {
-        let BatchLimits {
-            messages,
-            mut bytes,
-            ..
-        } = limits;
         self.mark_consumed();
         // Another thread may have read the last batch, and a shutdown must wait for the current reader.
         self.queue.in_flight().leave();
-        let mut messages = messages.unwrap_or_else(|| self.context.config.max_poll_records());
+        let messages = limits
+            .messages
+            .unwrap_or_else(|| self.context.config.max_poll_records());
         if messages == 0 {
             return Ok(Some(0));
         }
-        let mut lend = move |lent: &mut Message, raw: RawMessage| {
-            // Most batches have no byte limit, and computing each size would slow them down.
-            if bytes < usize::MAX {
-                bytes = bytes.saturating_sub(raw.size());
-            }
-            messages -= 1;
-            visit(lent, raw);
-            if messages == 0 || bytes == 0 {
-                Visit::TakeAndStop
-            } else {
-                Visit::TakeAndContinue
-            }
-        };
-        match self.fill(demand, &mut lend) {
+        match self.fill(demand, &mut limited(messages, limits.bytes, visit)) {
             Err(StreamError::Timeout) => Ok(Some(0)),
             filled => filled,
+        }
+    }
+}
+
+/// Returns a visitor that stops after `messages` or `bytes`, or when `visit` returns `false`.
+fn limited(
+    mut messages: usize,
+    mut bytes: usize,
+    mut visit: impl FnMut(&mut Message, RawMessage) -> bool,
+) -> impl FnMut(&mut Message, RawMessage) -> Visit {
+    #[inline(always)]
+    move |lent, raw| {
+        // Most batches have no byte limit, and computing each size would slow them down.
+        if bytes < usize::MAX {
+            bytes = bytes.saturating_sub(raw.size());
+        }
+        messages -= 1;
+        if !visit(lent, raw) || messages == 0 || bytes == 0 {
+            Visit::TakeAndStop
+        } else {
+            Visit::TakeAndContinue
         }
     }
 }

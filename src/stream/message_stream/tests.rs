@@ -1,5 +1,4 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -31,6 +30,7 @@ mod acknowledgements;
 mod damaged_logs;
 mod draining;
 mod harness;
+mod panics;
 mod unpacking;
 
 use harness::*;
@@ -1186,34 +1186,4 @@ fn a_waiting_stream_consumes_markers() {
     harness.fetch(&set[set.len() - 78..], 10);
     assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
     assert_eq!(harness.info.consumed(), Some(10));
-}
-
-#[test]
-fn a_stream_continues_after_a_caught_panic() {
-    // Otherwise a message that always causes a panic would repeat the ones before it forever.
-    for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
-        // Only the longer messages get marks.
-        for value in [&[7; 1][..], &[7; 100]] {
-            let mut set = MessageSetBuilder::new().in_format(format);
-            for offset in 0..6 {
-                set.message(offset, None, Some(value)).unwrap();
-            }
-            let (mut harness, mut seen) = (StreamHarness::new(0), Vec::new());
-            harness.fetch(set.build().unwrap(), 6);
-            let mut visit = || {
-                harness.stream.visit_batch(up_to(100), |message| {
-                    seen.push(message.offset());
-                    assert!(message.offset() != 3, "on purpose");
-                })
-            };
-            for panics in [true, false] {
-                assert_eq!(
-                    catch_unwind(AssertUnwindSafe(&mut visit)).is_err(),
-                    panics,
-                    "{format}"
-                );
-            }
-            assert_eq!(seen, [0, 1, 2, 3, 4, 5], "{format}");
-        }
-    }
 }
