@@ -72,6 +72,7 @@ pub mod protocol;
 mod security;
 mod stats;
 mod stream;
+mod sync;
 mod thread;
 mod zk;
 

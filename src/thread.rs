@@ -9,6 +9,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounde
 use parking_lot::Mutex;
 
 use crate::error::Error;
+use crate::sync;
 
 /// The message type of a stop channel. It has no values; only the disconnect matters.
 #[derive(Debug)]
@@ -53,16 +54,16 @@ impl StopSignal {
 
     /// Waits for `time`. Returns `false` if the stop ended the wait.
     pub(crate) fn pause(&self, time: Duration) -> bool {
-        matches!(
-            self.receiver.recv_timeout(time),
-            Err(RecvTimeoutError::Timeout)
-        )
+        match sync::now().checked_add(time) {
+            Some(deadline) => self.pause_until(deadline),
+            None => self.receiver.recv().is_ok(),
+        }
     }
 
     /// Waits until `deadline`. Returns `false` if the stop ended the wait.
     pub(crate) fn pause_until(&self, deadline: Instant) -> bool {
         matches!(
-            self.receiver.recv_deadline(deadline),
+            sync::receive(&self.receiver, deadline),
             Err(RecvTimeoutError::Timeout)
         )
     }

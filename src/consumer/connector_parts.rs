@@ -7,7 +7,7 @@ use crossbeam_channel::{Receiver, Sender, bounded, select};
 use crate::context::Context;
 use crate::coordination::member_id;
 use crate::error::Error;
-use crate::fetch::{BufferPool, FetchContext, FetcherManager, LeaderlessPartitions};
+use crate::fetch::{BufferPool, FetchContext, FetcherManager, Fetchers, LeaderlessPartitions};
 use crate::group::{Delivery, ListenerCalls, Rebalancer, StateCell};
 use crate::net::ClusterMetadata;
 use crate::offsets::offset_store::OffsetStore;
@@ -22,7 +22,7 @@ pub(crate) struct ConnectorParts {
     pub(crate) session: Arc<dyn GroupSession>,
     pub(crate) committer: Arc<Committer>,
     pub(crate) listener: Arc<ListenerCalls>,
-    pub(crate) fetchers: Arc<FetcherManager>,
+    pub(crate) fetchers: Arc<dyn Fetchers>,
     pub(crate) metadata: Arc<ClusterMetadata>,
     pub(crate) state: Arc<StateCell>,
     /// Receives a message when fetchers have found positions that are not stored yet.
@@ -52,7 +52,7 @@ impl ConnectorParts {
         Self {
             member_id: member_id(config.group_id(), config.consumer_id()),
             metadata: Arc::clone(&fetching.metadata),
-            fetchers: FetcherManager::new(fetching),
+            fetchers: Arc::new(FetcherManager::new(fetching)),
             session,
             committer: Arc::new(committer),
             listener: Arc::new(ListenerCalls::new(

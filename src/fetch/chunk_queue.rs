@@ -5,16 +5,16 @@ mod turns;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crossbeam_channel::Sender;
-use parking_lot::{Condvar, Mutex};
 
 use crate::cluster::TopicPartition;
 use crate::fetch::chunk_queue::turns::Turns;
 use crate::fetch::in_flight::InFlight;
 use crate::fetch::queue_entry::QueueEntry;
+use crate::sync::{AtomicU64, Condvar, Mutex};
 
 pub(crate) use charge::Charge;
 pub(super) use turns::TURN_RENEWAL;

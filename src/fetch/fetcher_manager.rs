@@ -18,15 +18,34 @@ use crate::thread::ShutdownableThread;
 /// The fetcher of a partition: broker id, and number among the broker's fetchers.
 type FetcherKey = (i32, usize);
 
+/// Fetches the partitions of one generation at a time.
+pub(crate) trait Fetchers: Send + Sync {
+    /// Starts to fetch `infos`. Called by a rebalance, after [`stop`](Self::stop).
+    fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error>;
+
+    /// Stops all fetching. Afterwards no messages reach a queue.
+    fn stop(&self);
+}
+
+impl Fetchers for Arc<FetcherManager> {
+    fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
+        FetcherManager::start(self, infos)
+    }
+
+    fn stop(&self) {
+        FetcherManager::stop(self);
+    }
+}
+
 /// Starts and stops the fetchers of each generation.
 pub(crate) struct FetcherManager {
     context: FetchContext,
-    fetchers: Mutex<Fetchers>,
+    fetchers: Mutex<Threads>,
     leader_finder: Mutex<Option<ShutdownableThread>>,
 }
 
 #[derive(Default)]
-struct Fetchers {
+struct Threads {
     threads: HashMap<FetcherKey, FetcherThread>,
     /// The fetcher of each partition. Prevents two fetchers for one partition.
     places: HashMap<TopicPartition, FetcherKey>,
@@ -141,7 +160,7 @@ impl FetcherManager {
         let mut idle = Vec::new();
         {
             let mut fetchers = self.fetchers.lock();
-            let Fetchers { threads, places } = &mut *fetchers;
+            let Threads { threads, places } = &mut *fetchers;
             let keys: Vec<FetcherKey> = threads
                 .iter()
                 .filter(|(_, thread)| thread.is_idle() || thread.is_dead())

@@ -1,10 +1,10 @@
 //! The messages that a stream has returned and the application has not consumed.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::ThreadId;
+use std::sync::atomic::Ordering;
 
 use crossbeam_channel::Sender;
-use parking_lot::Mutex;
+
+use crate::sync::{AtomicBool, Mutex, ThreadId};
 
 /// The messages of one stream for which a rebalance or a shutdown waits.
 #[derive(Debug)]

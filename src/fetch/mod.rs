@@ -68,7 +68,7 @@ pub(crate) use fetch_plan::FetchPlan;
 #[cfg(test)]
 pub(crate) use fetch_position::FetchPosition;
 pub(crate) use fetch_position::{StoppedAt, Verdict};
-pub(crate) use fetcher_manager::FetcherManager;
+pub(crate) use fetcher_manager::{FetcherManager, Fetchers};
 pub(crate) use in_flight::Gate;
 pub(crate) use leaderless_partitions::LeaderlessPartitions;
 pub(crate) use partition_topic_info::{MessageId, PartitionTopicInfo, ReadingEnd, Successor};

@@ -13,11 +13,10 @@ mod size_estimate;
 mod skipped_entry;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
-use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::TopicPartition;
 use crate::config::AutoOffsetReset;
@@ -36,6 +35,7 @@ use crate::fetch::partition_topic_info::resets::Resets;
 use crate::fetch::partition_topic_info::size_estimate::SizeEstimate;
 use crate::fetch::queue_entry::{Chunk, QueueEntry};
 use crate::stats::PartitionStats;
+use crate::sync::{AtomicI64, AtomicU8, AtomicU64, Mutex, MutexGuard};
 
 pub(crate) use acks::MessageId;
 pub(crate) use commits::Successor;

@@ -3,8 +3,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::cluster::TopicPartition;
 use crate::error::StreamError;
 use crate::fetch::buffer_pool::PooledBuffer;
@@ -13,6 +11,7 @@ use crate::fetch::fetch_position::StoppedAt;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::queue_entry::Chunk;
 use crate::protocol::AbortedTransactions;
+use crate::sync::Mutex;
 
 /// The partitions of a fetch request that have no response yet, with their reserved room.
 ///

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::Event;
-use crate::fetch::{FetcherManager, PartitionTopicInfo};
+use crate::fetch::{Fetchers, PartitionTopicInfo};
 use crate::group::connector_state::ConnectorState;
 use crate::group::listener_calls::ListenerCalls;
 use crate::offsets::{Committer, GroupSession, OwnedPartitions, StartingPositions};
@@ -23,7 +23,7 @@ pub(crate) type ThreadPartition = (TopicPartition, ConsumerThreadId);
 pub(crate) struct Delivery {
     pub(crate) context: Context,
     pub(crate) queues: StreamQueues,
-    pub(crate) fetchers: Arc<FetcherManager>,
+    pub(crate) fetchers: Arc<dyn Fetchers>,
     pub(crate) committer: Arc<Committer>,
     pub(crate) listener: Arc<ListenerCalls>,
     pub(crate) drain: Arc<Drain>,

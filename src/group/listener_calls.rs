@@ -2,10 +2,6 @@
 
 use std::error::Error as StdError;
 use std::sync::Arc;
-use std::thread;
-use std::thread::ThreadId;
-
-use parking_lot::{Condvar, Mutex};
 
 use crate::cluster::TopicPartition;
 use crate::error::Error;
@@ -13,6 +9,7 @@ use crate::events::{Event, EventSender};
 use crate::group::application_code::guarded;
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::offsets::OwnedPartitions;
+use crate::sync::{self, Condvar, Mutex, ThreadId};
 use crate::thread::StopSignal;
 
 /// The result of a call to a [`RebalanceListener`](crate::RebalanceListener).
@@ -81,12 +78,12 @@ impl ListenerCalls {
     pub(crate) fn stop_of_caller(&self) -> Option<StopSignal> {
         let calling = self.calling.lock();
         let call = calling.as_ref()?;
-        (call.thread == thread::current().id()).then(|| call.stop.clone())
+        (call.thread == sync::thread_id()).then(|| call.stop.clone())
     }
 
     /// Waits for the end of a call in another thread.
     pub(crate) fn await_return(&self) {
-        let this = thread::current().id();
+        let this = sync::thread_id();
         let mut calling = self.calling.lock();
         while calling.as_ref().is_some_and(|call| call.thread != this) {
             self.returned.wait(&mut calling);
@@ -127,7 +124,7 @@ impl ListenerCalls {
         };
         let partitions: Vec<TopicPartition> = owned.partitions.keys().cloned().collect();
         *self.calling.lock() = Some(Call {
-            thread: thread::current().id(),
+            thread: sync::thread_id(),
             stop: stop.clone(),
         });
         // A panic in the application must not end the rebalances.

@@ -3,8 +3,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::error::Error;
@@ -12,6 +10,7 @@ use crate::events::Event;
 use crate::fetch::ChunkQueue;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 use crate::offsets::owned_partitions::OwnedPartitions;
+use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
 
 /// The next offset to read of each partition.

@@ -1,14 +1,12 @@
 //! Waits until the application has consumed what the streams returned.
 
 use std::sync::Arc;
-use std::thread;
-use std::thread::ThreadId;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use parking_lot::Mutex;
 
 use crate::fetch::ChunkQueue;
+use crate::sync::{self, Mutex, ThreadId};
 
 /// Maximum time between two checks of `is_over`.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -36,7 +34,7 @@ impl Drain {
 
     /// Ignores messages that the calling thread has received. Called at the start of a shutdown.
     pub(crate) fn ignore_caller(&self) {
-        self.ignored.lock().push(thread::current().id());
+        self.ignored.lock().push(sync::thread_id());
         let _ = self.bell.try_send(());
     }
 
@@ -48,7 +46,7 @@ impl Drain {
         queues: impl Iterator<Item = &'a Arc<ChunkQueue>>,
         is_over: impl Fn() -> bool,
     ) -> bool {
-        let deadline = Instant::now() + self.timeout;
+        let deadline = sync::now() + self.timeout;
         let mut busy: Vec<_> = queues.map(|queue| queue.in_flight()).collect();
         for in_flight in &busy {
             in_flight.notify(self.bell.clone());
@@ -56,12 +54,12 @@ impl Drain {
         loop {
             let ignored = self.ignored.lock().clone();
             busy.retain(|in_flight| in_flight.is_any(&ignored));
-            let now = Instant::now();
+            let now = sync::now();
             if busy.is_empty() || now >= deadline || is_over() {
                 // A timeout of 0 turns the wait off.
                 return !busy.is_empty() && now >= deadline && !self.timeout.is_zero();
             }
-            let _ = self.rung.recv_deadline(deadline.min(now + CHECK_INTERVAL));
+            let _ = sync::receive(&self.rung, deadline.min(now + CHECK_INTERVAL));
         }
     }
 }

@@ -20,6 +20,7 @@ use crate::stream::demand::{Demand, Wait};
 use crate::stream::handed_out::HandedOut;
 use crate::stream::message::Message;
 use crate::stream::message_stream::reporting::Deferred;
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// Minimum of [`MessageStream::unpacked_limit`].
@@ -245,7 +246,7 @@ impl MessageStream {
     fn pass_gate(&mut self, wait: Wait) -> Opened {
         while self.deferred.is_none() && self.queue.in_flight().is_gated() {
             let is_awaited = self.consumed_on != ConsumedOn::Return;
-            let reader = is_awaited.then(|| thread::current().id());
+            let reader = is_awaited.then(sync::thread_id);
             match self.queue.in_flight().enter(reader) {
                 Gate::Open => {}
                 Gate::AckDisabled => self.deferred = Some(Deferred::AckDisabled),

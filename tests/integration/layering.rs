@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Modules that any layer may use.
-const LEAVES: [&str; 8] = [
-    "cluster", "config", "context", "error", "events", "security", "stats", "thread",
+const LEAVES: [&str; 9] = [
+    "cluster", "config", "context", "error", "events", "security", "stats", "sync", "thread",
 ];
 
 /// Each layer and the layers it may use.

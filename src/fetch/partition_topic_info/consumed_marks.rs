@@ -1,6 +1,8 @@
 //! The position of the application in one partition, as marked by the stream.
 
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
+
+use crate::sync::{AtomicI64, AtomicU64};
 
 /// The epoch before the first mark.
 const NEVER: u64 = u64::MAX;

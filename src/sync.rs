@@ -1,0 +1,42 @@
+//! Locks, atomics and the clock of the code that the checker runs.
+//!
+//! Tests replace them by those of `tests::simulation`, where a seed chooses the order of threads.
+
+#[cfg(test)]
+pub(crate) use crate::tests::simulation::{
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, now, receive, thread_id,
+};
+#[cfg(not(test))]
+pub(crate) use {
+    parking_lot::{Condvar, Mutex, MutexGuard},
+    real::{now, receive, thread_id},
+    std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64},
+};
+
+/// Identifies a running thread. Unlike the id of the standard library, it is cheap enough for each message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ThreadId(pub(crate) usize);
+
+pub(crate) mod real {
+    use std::time::Instant;
+
+    use crossbeam_channel::{Receiver, RecvTimeoutError};
+
+    use crate::sync::ThreadId;
+
+    #[inline]
+    pub(crate) fn now() -> Instant {
+        Instant::now()
+    }
+
+    /// Waits for a message until `deadline`.
+    pub(crate) fn receive<T>(from: &Receiver<T>, deadline: Instant) -> Result<T, RecvTimeoutError> {
+        from.recv_deadline(deadline)
+    }
+
+    #[inline]
+    pub(crate) fn thread_id() -> ThreadId {
+        thread_local!(static PLACE: u8 = const { 0 });
+        PLACE.with(|place| ThreadId(std::ptr::from_ref(place).addr()))
+    }
+}

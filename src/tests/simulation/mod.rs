@@ -1,0 +1,16 @@
+//! Runs threads in an order that a seed chooses, on a clock that moves only while all of them wait.
+//!
+//! So a run needs no real time, a seed repeats it, and a lost wake-up shows as a timeout.
+//! Outside a simulation, everything here behaves like the real thing.
+//!
+//! - `scheduler`: the clock, the waits, and the choice of the next thread
+//! - `primitives`: the locks and atomics of `sync`, each a point where the thread can change
+
+mod primitives;
+mod scheduler;
+
+pub(crate) use primitives::{
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, receive,
+};
+pub(crate) use scheduler::{alone, explore, now, sleep, switch, thread_id, wait_for};
+pub(crate) use shuttle::thread::{JoinHandle, spawn};

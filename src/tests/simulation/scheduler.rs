@@ -1,0 +1,250 @@
+//! The clock, the waits, and the choice of the next thread.
+//!
+//! The crate shuttle runs all threads of a simulation within the calling one, so the state is thread-local.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use shuttle::scheduler::{Schedule, Scheduler, Task, TaskId};
+
+use crate::support::Random;
+use crate::sync::{ThreadId, real};
+
+/// More steps than this count as a busy loop.
+const MAX_STEPS: u64 = 5_000_000;
+
+thread_local! {
+    /// `None` outside a simulation.
+    static CLOCK: Cell<Option<Instant>> = const { Cell::new(None) };
+    /// `None` unless there are several threads.
+    static ORDER: RefCell<Option<Order>> = const { RefCell::new(None) };
+    /// Whether the thread checks the condition of a wait, which is no step.
+    static IS_POLLING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `body` on the simulated clock, without other threads. A wait moves the clock to its deadline.
+pub(crate) fn alone<T>(body: impl FnOnce() -> T) -> T {
+    struct Reset;
+    impl Drop for Reset {
+        fn drop(&mut self) {
+            CLOCK.set(None);
+            ORDER.set(None);
+            IS_POLLING.set(false);
+        }
+    }
+    let _reset = Reset;
+    CLOCK.set(Some(Instant::now()));
+    body()
+}
+
+/// Runs `body` and the threads that it [spawns](super::spawn), in the order that `seed` chooses.
+pub(crate) fn explore<T: Send + 'static>(
+    seed: u64,
+    body: impl Fn() -> T + Send + Sync + 'static,
+) -> T {
+    let mut config = shuttle::Config::new();
+    config.stack_size = 1 << 19;
+    config.failure_persistence = shuttle::FailurePersistence::None;
+    config.max_steps = shuttle::MaxSteps::None;
+    let result = Arc::new(parking_lot::Mutex::new(None));
+    let slot = Arc::clone(&result);
+    alone(|| {
+        ORDER.set(Some(Order::new(seed)));
+        let runner = shuttle::Runner::new(OneRun { is_started: false }, config);
+        runner.run(move || {
+            let value = body();
+            *slot.lock() = Some(value);
+        });
+    });
+    result.lock().take().unwrap()
+}
+
+pub(crate) fn now() -> Instant {
+    CLOCK.get().unwrap_or_else(real::now)
+}
+
+pub(super) fn is_simulated() -> bool {
+    CLOCK.get().is_some()
+}
+
+pub(crate) fn thread_id() -> ThreadId {
+    with_order(|order| ThreadId(order.current)).unwrap_or_else(real::thread_id)
+}
+
+/// Marks a point at which another thread may run.
+pub(crate) fn switch() {
+    if !IS_POLLING.get() && with_order(Order::step) == Some(true) && !std::thread::panicking() {
+        shuttle::thread::yield_now();
+    }
+}
+
+/// Lets simulated time pass.
+pub(crate) fn sleep(time: Duration) {
+    wait_for(Some(now() + time), || false);
+}
+
+/// Waits within a simulation until `is_ready`. Returns `false` at the deadline.
+pub(crate) fn wait_for(deadline: Option<Instant>, mut is_ready: impl FnMut() -> bool) -> bool {
+    switch();
+    let was_polling = IS_POLLING.replace(true);
+    let is_ready = loop {
+        if is_ready() {
+            break true;
+        }
+        if deadline.is_some_and(|deadline| deadline <= now()) {
+            break false;
+        }
+        IS_POLLING.set(false);
+        match with_order(|order| order.wait(deadline)) {
+            Some(()) => shuttle::thread::yield_now(),
+            None => CLOCK.set(Some(deadline.expect("the only thread waits forever"))),
+        }
+        IS_POLLING.set(true);
+    };
+    IS_POLLING.set(was_polling);
+    if !was_polling {
+        with_order(Order::count_step);
+    }
+    is_ready
+}
+
+fn with_order<T>(action: impl FnOnce(&mut Order) -> T) -> Option<T> {
+    ORDER.with_borrow_mut(|order| order.as_mut().map(action))
+}
+
+/// Runs the thread with the highest priority, and gives it another priority at random steps.
+///
+/// Unlike a random choice at each step, this can hold a thread back for long.
+struct Order {
+    random: Random,
+    /// The average number of steps between two changes of a priority.
+    steps_per_change: usize,
+    steps: u64,
+    current: usize,
+    priorities: BTreeMap<usize, u64>,
+    /// The threads whose condition was false after the last step, with their deadlines.
+    waiting: BTreeMap<usize, Option<Instant>>,
+}
+
+impl Order {
+    fn new(seed: u64) -> Self {
+        let mut random = Random::new(seed);
+        Self {
+            steps_per_change: [2, 4, 8, 20, 60][random.below(5)],
+            random,
+            steps: 0,
+            current: 0,
+            priorities: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+        }
+    }
+
+    /// Counts a step. Returns whether to choose the next thread.
+    fn step(&mut self) -> bool {
+        self.count_step();
+        let changes = self.random.is_one_in(self.steps_per_change);
+        if changes {
+            self.priorities.remove(&self.current);
+        }
+        changes
+    }
+
+    fn count_step(&mut self) {
+        self.steps += 1;
+        assert!(self.steps != MAX_STEPS, "a thread is in a busy loop");
+        self.waiting.clear();
+    }
+
+    fn wait(&mut self, deadline: Option<Instant>) {
+        self.waiting.insert(self.current, deadline);
+    }
+
+    fn choose(&mut self, runnable: &[usize]) -> usize {
+        if !runnable.contains(&self.current) {
+            self.count_step();
+        }
+        if runnable.iter().all(|it| self.waiting.contains_key(it)) {
+            let first = self.waiting.values().flatten().min();
+            CLOCK.set(Some(*first.expect("all threads wait forever")));
+            self.count_step();
+        }
+        let ready = runnable.iter().filter(|it| !self.waiting.contains_key(it));
+        let priority = |thread: &&usize| {
+            let priority = self.priorities.entry(**thread);
+            *priority.or_insert_with(|| self.random.number())
+        };
+        self.current = *ready.max_by_key(priority).unwrap();
+        self.current
+    }
+}
+
+/// Passes the decisions of shuttle to the [`Order`].
+struct OneRun {
+    is_started: bool,
+}
+
+impl Scheduler for OneRun {
+    fn new_execution(&mut self) -> Option<Schedule> {
+        (!std::mem::replace(&mut self.is_started, true)).then(|| Schedule::new(0))
+    }
+
+    fn next_task(&mut self, tasks: &[&Task], _: Option<TaskId>, _: bool) -> Option<TaskId> {
+        let runnable: Vec<usize> = tasks.iter().map(|task| task.id().into()).collect();
+        with_order(|order| order.choose(&runnable).into())
+    }
+
+    fn next_u64(&mut self) -> u64 {
+        with_order(|order| order.random.number()).unwrap()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::atomic::Ordering::SeqCst;
+
+    use crate::tests::simulation::{AtomicU64, Condvar, Mutex, spawn};
+
+    use super::*;
+
+    /// Returns the sum after two threads have added 1 without a lock.
+    fn racy_sum(seed: u64) -> u64 {
+        explore(seed, || {
+            let sum = Arc::new(AtomicU64::new(0));
+            let adders = [Arc::clone(&sum), Arc::clone(&sum)].map(|sum| {
+                spawn(move || {
+                    let before = sum.load(SeqCst);
+                    sum.store(before + 1, SeqCst);
+                })
+            });
+            adders.into_iter().for_each(|it| it.join().unwrap());
+            sum.load(SeqCst)
+        })
+    }
+
+    #[test]
+    fn seeds_find_a_race_and_repeat_it() {
+        let sums = || (0..200).map(racy_sum).collect::<Vec<_>>();
+        assert_eq!(BTreeSet::from_iter(sums()), BTreeSet::from([1, 2]));
+        assert_eq!(sums(), sums());
+    }
+
+    #[test]
+    fn the_clock_moves_to_the_first_deadline() {
+        let hour = Duration::from_secs(3600);
+        let waited = explore(0, move || {
+            let (began, shared) = (now(), Arc::new((Mutex::new(()), Condvar::new())));
+            let of_other = Arc::clone(&shared);
+            let other = spawn(move || {
+                sleep(hour);
+                of_other.1.notify_one();
+            });
+            let waited = shared.1.wait_until(&mut shared.0.lock(), began + hour * 2);
+            other.join().unwrap();
+            (waited.timed_out(), now() - began)
+        });
+        assert_eq!(waited, (false, hour));
+    }
+}
