@@ -1,16 +1,13 @@
 //! Reads partitions that the application chooses, without joining the group.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::consumer::connector_parts::ConnectorParts;
-use crate::consumer::group_backend::GroupBackend;
 use crate::coordination::{
     ConsumerThreadId, MAX_STREAMS, TopicPartitions, check_topic, unknown_topic,
 };
 use crate::error::Error;
-use crate::group::{Delivery, FixedAssignment, Rebalancer, ThreadPartition};
+use crate::group::ThreadPartition;
 use crate::offsets::GroupSession;
 use crate::thread::StopSignal;
 
@@ -59,28 +56,8 @@ impl ChosenPartitions {
         })
     }
 
-    /// Checks that the partitions exist, and returns their fixed assignment.
-    pub(crate) fn rebalancer(
-        &self,
-        parts: &ConnectorParts,
-        backend: &GroupBackend,
-        delivery: Arc<Delivery>,
-    ) -> Result<Box<dyn Rebalancer>, Error> {
-        let stop = parts.closing.signal();
-        let topics = self
-            .check_existence(&*parts.session, &stop)
-            .map_err(|error| parts.metadata.or_denied(error, &stop))?;
-        Ok(Box::new(FixedAssignment {
-            partitions: self.threads(&parts.member_id),
-            topics,
-            delivery,
-            state: Arc::clone(&parts.state),
-            zk_events: backend.zk_events(),
-        }))
-    }
-
     /// Fails if a partition does not exist, because that is usually a typing error.
-    fn check_existence(
+    pub(super) fn check_existence(
         &self,
         session: &dyn GroupSession,
         stop: &StopSignal,
@@ -115,7 +92,7 @@ impl ChosenPartitions {
     }
 
     /// Assigns the partitions to the streams in turn.
-    fn threads(&self, member: &str) -> Vec<ThreadPartition> {
+    pub(super) fn threads(&self, member: &str) -> Vec<ThreadPartition> {
         let in_turn = (0..self.streams).cycle();
         let partitions = self.partitions.iter().cloned().zip(in_turn);
         partitions

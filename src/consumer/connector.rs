@@ -1,25 +1,26 @@
 //! The public handle of a member.
 
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
 
-use crossbeam_channel::bounded;
-use parking_lot::Mutex;
-
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
-use crate::consumer::connector_parts::ConnectorParts;
-use crate::consumer::group_backend::GroupBackend;
+use crate::consumer::chosen_partitions::ChosenPartitions;
+use crate::consumer::connector_core::ConnectorCore;
 use crate::consumer::member_owner::MemberOwner;
-use crate::context::Context;
-use crate::coordination::{TopicCount, check_topic, invalid_filter, unknown_topic};
+use crate::consumer::rebalance_listener::{RebalanceListener, with_connector};
+use crate::consumer::topics::{Selection, Topics};
+use crate::coordination::{TopicCount, TopicFilter, check_topic};
 use crate::error::Error;
-use crate::events::{Events, event_channel};
-use crate::group::{ConnectorState, Delivery, Rebalancer};
+use crate::events::Events;
+use crate::fetch::PartitionTopicInfo;
+use crate::group::ConnectorState;
+use crate::net::SimpleConsumerOptions;
 use crate::offsets::Offsets;
+use crate::protocol::OffsetTime;
 use crate::stats::StatsSnapshot;
-use crate::stream::StreamQueues;
-use crate::thread::{ShutdownableThread, StopSignal};
+use crate::stream::{MessageStream, StreamParts, StreamQueues, queue};
 
 /// A member of a consumer group that is coordinated in ZooKeeper, or by a broker.
 ///
@@ -53,40 +54,7 @@ use crate::thread::{ShutdownableThread, StopSignal};
 pub struct ConsumerConnector {
     pub(super) core: Arc<ConnectorCore>,
     /// Keeps the member in the group. `None` in the handle that a listener receives, and in clones of it.
-    pub(super) owner: Option<Arc<MemberOwner>>,
-}
-
-/// The state that all handles of a member share. Its threads hold only parts of it, so that it can be dropped.
-pub(crate) struct ConnectorCore {
-    pub(super) parts: ConnectorParts,
-    events: Events,
-    /// Held during a shutdown, so that a second call waits for the first.
-    pub(super) shutting_down: Mutex<()>,
-    pub(super) group: Mutex<GroupMembership>,
-}
-
-/// The queues and threads of a member. Locked while streams are created and during the shutdown.
-pub(super) struct GroupMembership {
-    /// `None` once streams were created.
-    pub(super) backend: Option<GroupBackend>,
-    /// `None` until the streams exist, and after the shutdown.
-    pub(super) threads: Option<MemberThreads>,
-}
-
-/// The threads of a member that has streams.
-pub(crate) struct MemberThreads {
-    delivery: Arc<Delivery>,
-    rebalance: ShutdownableThread,
-    auto_commit: Option<ShutdownableThread>,
-}
-
-impl MemberThreads {
-    /// Stops the threads. Returns what is left to stop.
-    pub(super) fn join(self) -> Arc<Delivery> {
-        drop(self.rebalance);
-        drop(self.auto_commit);
-        self.delivery
-    }
+    owner: Option<Arc<MemberOwner>>,
 }
 
 impl ConsumerConnector {
@@ -99,28 +67,132 @@ impl ConsumerConnector {
     /// server can be reached. [`Error::Bootstrap`] if none of `bootstrap.servers` can be reached,
     /// [`Error::UnsupportedVersion`] if it is older than Kafka 2.4.
     pub fn connect(config: ConsumerConfig) -> Result<Self, Error> {
-        let (sender, events) = event_channel();
-        let (backend, parts) = GroupBackend::connect(Context {
-            config: Arc::new(config),
-            stats: Arc::default(),
-            events: sender,
-        })?;
-        let core = Arc::new(ConnectorCore {
-            parts,
-            events,
-            shutting_down: Mutex::default(),
-            group: Mutex::new(GroupMembership {
-                backend: Some(backend),
-                threads: None,
-            }),
-        });
+        let core = Arc::new(ConnectorCore::connect(config)?);
         let owner = Some(MemberOwner::of_handles(&core));
         Ok(Self { core, owner })
     }
 
-    /// Returns a handle that does not keep the member in the group.
-    pub(super) fn without_owner(core: Arc<ConnectorCore>) -> Self {
-        Self { core, owner: None }
+    /// Sets the listener for rebalances. Replaces an earlier one.
+    ///
+    /// # Errors
+    /// [`Error::MessageStreamsExist`] if the streams exist, because their partitions are assigned already.
+    pub fn set_rebalance_listener(
+        &self,
+        listener: impl RebalanceListener + 'static,
+    ) -> Result<(), Error> {
+        self.core.set_listener(with_connector(listener, &self.core))
+    }
+
+    /// Joins the group with one stream for one topic, several topics, or a filter.
+    ///
+    /// The partitions take turns. Use [`create_message_streams`](Self::create_message_streams) to read with several
+    /// threads.
+    ///
+    /// ```no_run
+    /// # use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let connector = ConsumerConnector::connect(ConsumerConfig::from_properties_file("consumer.properties")?)?;
+    /// for message in connector.create_message_stream(["orders", "payments"])? {
+    ///     let message = message?;
+    ///     println!("{} at {}", message.topic_partition(), message.offset());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`create_message_streams`](Self::create_message_streams), and [`Error::InvalidArgument`] without a topic.
+    pub fn create_message_stream(&self, topics: impl Into<Topics>) -> Result<MessageStream, Error> {
+        let topic_count = match topics.into().0 {
+            Selection::Names(names) if names.is_empty() => {
+                return Err(Error::InvalidArgument {
+                    name: "topics",
+                    reason: String::from("no topic is named; a stream needs at least one"),
+                });
+            }
+            Selection::Names(names) => TopicCount::fixed(names.into_iter().map(|name| (name, 1)))?,
+            Selection::Filter(filter) => TopicCount::by_filter(&filter, 1)?,
+        };
+        let queue = queue(1, self.core.config());
+        self.core
+            .join(topic_count, &StreamQueues::shared(Arc::clone(&queue)))?;
+        Ok(MessageStream::new(queue, self.stream_parts()))
+    }
+
+    /// Joins the group with a number of streams for each topic, and returns them by topic.
+    ///
+    /// Runs the first rebalance in the calling thread, and later ones in the background. Reads partitions as soon
+    /// as they have a leader, and topics as soon as they exist. Without any topic, the member owns nothing.
+    ///
+    /// # Errors
+    /// [`Error::MessageStreamsExist`] at the second call. [`Error::InvalidArgument`] for a topic without streams, with
+    /// an illegal name, or named twice. [`Error::RebalanceFailed`] after `rebalance.max.retries` failed attempts.
+    /// [`Error::MemberIdTaken`] if another live member has the same `consumer.id`. [`Error::UnknownTopic`] if a topic
+    /// does not exist and [`Error::TopicDenied`] if a broker denies access to it, both with `stop.at.end`.
+    /// After an error the member is not in the group, and the call may be repeated.
+    pub fn create_message_streams<T: Into<String>>(
+        &self,
+        topics: impl IntoIterator<Item = (T, usize)>,
+    ) -> Result<HashMap<String, Vec<MessageStream>>, Error> {
+        let topics = topics.into_iter();
+        let topics: Vec<_> = topics.map(|(topic, count)| (topic.into(), count)).collect();
+        let topic_count = TopicCount::fixed(topics.iter().cloned())?;
+        let queues = StreamQueues::new(&topics, self.core.config());
+        let streams = self.create(topic_count, &queues)?.into_iter();
+        Ok(streams
+            .filter_map(|(topic, streams)| Some((topic?, streams)))
+            .collect())
+    }
+
+    /// Joins the group with a number of streams for all topics that pass a filter.
+    ///
+    /// Each stream reads every topic: the first gets the partitions of thread 0 of each topic, and so on.
+    ///
+    /// New topics that pass the filter are read as soon as they are known, and deleted ones are released. With
+    /// `exclude.internal.topics`, Kafka's own topics do not pass. A connector creates streams only once.
+    ///
+    /// # Errors
+    /// As [`create_message_streams`](Self::create_message_streams). [`Error::InvalidArgument`] also without streams,
+    /// for a filter that needs too many steps to match a topic, and if there would be more than a million threads.
+    pub fn create_message_streams_by_filter(
+        &self,
+        filter: &TopicFilter,
+        streams: usize,
+    ) -> Result<Vec<MessageStream>, Error> {
+        let topic_count = TopicCount::by_filter(filter, streams)?;
+        let queues = StreamQueues::of_all_topics(streams, self.core.config());
+        let streams = self.create(topic_count, &queues)?;
+        Ok(streams.into_values().flatten().collect())
+    }
+
+    /// Reads these partitions with a number of streams, without joining the group.
+    ///
+    /// There are no rebalances, and the [`RebalanceListener`] is not called. The partitions are assigned to the
+    /// streams in turn. A stream may get none.
+    ///
+    /// Offsets are still stored for the group, where other consumers of the same partitions overwrite them. The
+    /// streams continue after a lost ZooKeeper session, but commits to ZooKeeper fail until it is back. A connector
+    /// creates streams only once, with this method or another.
+    ///
+    /// A broker rejects the commits while it coordinates members of the group, so use another `group.id` there.
+    ///
+    /// To start at another offset than the stored one, call [`seek`](Self::seek) before reading the streams.
+    ///
+    /// # Errors
+    /// [`Error::MessageStreamsExist`] at the second call. [`Error::InvalidArgument`] without partitions or streams, and
+    /// for a partition that does not exist or is named twice. [`Error::UnknownTopic`] if a topic does not exist.
+    /// [`Error::TopicDenied`] if a broker denies access to one.
+    /// [`Error::ZooKeeper`] if the topics or offsets cannot be read. The call may be repeated after an error.
+    pub fn create_message_streams_for(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        streams: usize,
+    ) -> Result<Vec<MessageStream>, Error> {
+        let chosen = ChosenPartitions::new(partitions, streams)?;
+        let queues = StreamQueues::of_all_topics(streams, self.core.config());
+        self.core.assign(&chosen, &queues)?;
+        let streams = queues.streams(&self.stream_parts());
+        Ok(streams.into_values().flatten().collect())
     }
 
     /// Commits the consumed offsets of all owned partitions, and returns them.
@@ -138,11 +210,9 @@ impl ConsumerConnector {
     /// it now. [`Error::SessionExpired`] if other members may own the partitions. [`Error::Coordinator`],
     /// [`Error::Broker`] or [`Error::ZooKeeper`] if the offsets cannot be sent. [`Error::Closed`] after the shutdown.
     pub fn commit_offsets(&self) -> Result<Offsets, Error> {
-        let stop = self.open()?;
-        let parts = &self.core.parts;
-        parts
-            .committer
-            .commit_owned(parts.context.config.commit_attempts(), &stop)
+        let stop = self.core.delivery.stop_of_caller()?;
+        let attempts = self.core.config().commit_attempts();
+        self.core.delivery.committer.commit_owned(attempts, &stop)
     }
 
     /// Commits these offsets of partitions that this member owns.
@@ -160,24 +230,134 @@ impl ConsumerConnector {
         &self,
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> Result<Offsets, Error> {
-        let stop = self.open()?;
+        let stop = self.core.delivery.stop_of_caller()?;
         let offsets: Offsets = offsets.into_iter().collect();
         offsets.iter().try_for_each(check_offset)?;
-        let parts = &self.core.parts;
-        parts
+        let attempts = self.core.config().commit_attempts();
+        self.core
+            .delivery
             .committer
-            .commit(&offsets, parts.context.config.commit_attempts(), &stop)
+            .commit(&offsets, attempts, &stop)
+    }
+
+    /// Pauses all of these partitions until [`resume`](Self::resume).
+    ///
+    /// They are not fetched, and the streams return none of their messages, except in calls that have already begun.
+    ///
+    /// Fetched messages are dropped, so that they do not take the room of other partitions, and fetched again after
+    /// the resume. Commits and seeks work as usual. A pause survives a change of leader. Any rebalance that changes
+    /// this member's partitions ends it, even for partitions that the member keeps.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if this member does not own one of the partitions. Then none is paused.
+    pub fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        for info in self.owned("pause", partitions)? {
+            info.pause();
+        }
+        Ok(())
+    }
+
+    /// Resumes all of these partitions. Has no effect on partitions that are not paused.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if this member does not own one of the partitions. Then none is resumed.
+    pub fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        for info in self.owned("resume", partitions)? {
+            info.resume();
+        }
+        Ok(())
+    }
+
+    /// Moves a partition to `offset`, forwards or backwards. Works from any thread.
+    ///
+    /// Drops fetched messages. Messages that a stream has already returned no longer count as consumed: the next
+    /// commit stores `offset`.
+    ///
+    /// An offset outside the log is corrected by `auto.offset.reset`. A paused partition stays paused. If the
+    /// partition is revoked, the last commit stores `offset`.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if this member does not own the partition or is releasing it, and for a negative
+    /// `offset`. Then nothing changes.
+    pub fn seek(&self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
+        let refused = |reason| Error::InvalidArgument {
+            name: "seek",
+            reason,
+        };
+        if offset < 0 {
+            return Err(refused(format!(
+                "offset {offset} of {topic_partition} is negative"
+            )));
+        }
+        let owned = self.core.delivery.owned();
+        if !owned
+            .info(topic_partition)
+            .is_some_and(|info| info.seek(offset))
+        {
+            return Err(refused(format!(
+                "{topic_partition} is not owned by this consumer"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Continues after the bad message that stops a partition. Works from any thread.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if this member does not own the partition, or if its stream has not reported a
+    /// bad message yet. The stream returns the messages before it first.
+    pub fn skip_bad_message(&self, topic_partition: &TopicPartition) -> Result<(), Error> {
+        let owned = self.owned("skip_bad_message", std::slice::from_ref(topic_partition))?;
+        let skipped = owned.first().and_then(|info| info.bad_messages().skip());
+        skipped.map(drop).ok_or_else(|| Error::InvalidArgument {
+            name: "skip_bad_message",
+            reason: format!("no bad message stops {topic_partition}"),
+        })
+    }
+
+    /// Finds the offsets for given times, also in partitions that this member does not own.
+    ///
+    /// The result is sorted. If a partition is named twice, the last time counts.
+    ///
+    /// A time is the beginning or the end of the log, or milliseconds since 1970. For the latter, brokers from
+    /// 0.10.1 on return the first message with that timestamp or a later one (KIP-79), or the end of the log.
+    ///
+    /// Brokers that register with version 1 or 2, and logs in message format 0, know only when each segment file was
+    /// last written. They return the start of the newest segment that was not written after the time, or of the log.
+    /// This is never after the first matching message, but may be days before it with the default `log.segment.bytes`
+    /// of 1 GiB. Copying a log to another broker makes the result earlier. The request is for one second earlier,
+    /// because many brokers know these times only to the second. Filter the messages by their own timestamps.
+    ///
+    /// Sends the requests from the calling thread, each within `socket.timeout.ms`. Repeats them once if a leader
+    /// has moved.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for an illegal topic, and for a negative partition or time. [`Error::NoLeader`]
+    /// if a partition has no leader or its topic does not exist. [`Error::Broker`] and [`Error::Partition`] if the
+    /// request fails. [`Error::Closed`] after the shutdown.
+    pub fn offsets_for_times(
+        &self,
+        times: impl IntoIterator<Item = (TopicPartition, OffsetTime)>,
+    ) -> Result<Offsets, Error> {
+        let stop = self.core.delivery.stop_of_caller()?;
+        let times: BTreeMap<TopicPartition, OffsetTime> = times.into_iter().collect();
+        times.iter().try_for_each(check_time)?;
+        let config = self.core.config();
+        let options = SimpleConsumerOptions::of(config);
+        let metadata = &self.core.metadata;
+        let found = metadata.offsets_for_times(&times, &options, &stop)?;
+        Ok(found.into_iter().collect())
     }
 
     /// Returns the partitions that this member owns, sorted.
     pub fn owned_partitions(&self) -> Vec<TopicPartition> {
-        let owned = self.core.parts.committer.owned();
+        let owned = self.core.delivery.owned();
         owned.partitions.keys().cloned().collect()
     }
 
     /// Returns the state of the connector.
     pub fn state(&self) -> ConnectorState {
-        self.core.parts.state.get()
+        self.core.delivery.state.get()
     }
 
     /// Returns the events of the background threads. All handles share one queue.
@@ -187,18 +367,18 @@ impl ConsumerConnector {
 
     /// Returns the counters of the connector, and its position in each owned partition.
     pub fn stats(&self) -> StatsSnapshot {
-        let mut stats = self.core.parts.context.stats.snapshot();
-        stats.events_dropped = self.core.parts.context.events.dropped();
+        let mut stats = self.core.delivery.context.stats.snapshot();
+        stats.events_dropped = self.core.delivery.context.events.dropped();
         stats.is_consuming = matches!(
             self.state(),
             ConnectorState::Consuming { .. } | ConnectorState::Disconnected
         );
-        stats.last_metadata_try = self.core.parts.metadata.last_try();
-        stats.last_metadata_success = self.core.parts.metadata.last_success();
-        let owned = self.core.parts.committer.owned();
+        stats.last_metadata_try = self.core.metadata.last_try();
+        stats.last_metadata_success = self.core.metadata.last_success();
+        let owned = self.core.delivery.owned();
         // After the shutdown, the partitions that were owned last.
         let former = owned.former.iter();
-        let former = former.filter(|_| self.core.parts.closing.signal().is_stopped());
+        let former = former.filter(|_| self.core.delivery.stop.is_stopped());
         stats.partitions = former
             .chain(owned.infos())
             .map(|info| info.stats())
@@ -206,90 +386,77 @@ impl ConsumerConnector {
         stats
     }
 
-    /// Registers the member, runs the first rebalance, and starts the background threads.
-    pub(super) fn join(&self, topic_count: TopicCount, queues: &StreamQueues) -> Result<(), Error> {
-        let parts = &self.core.parts;
-        self.start(queues, |backend, delivery| {
-            if parts.context.config.stop_at_end() {
-                self.check_topics(&topic_count, &parts.closed.signal())?;
-            }
-            Ok(backend.rebalancer(parts, topic_count, delivery))
-        })
-    }
-
-    /// Starts to fetch the partitions of a rebalancer into `queues`. Succeeds only once.
-    pub(super) fn start(
-        &self,
-        queues: &StreamQueues,
-        rebalancer: impl FnOnce(&GroupBackend, Arc<Delivery>) -> Result<Box<dyn Rebalancer>, Error>,
-    ) -> Result<(), Error> {
-        self.check_caller()?;
-        let mut group = self.core.group.lock();
-        self.open()?;
-        let parts = &self.core.parts;
-        let backend = group.backend.as_ref().ok_or(Error::MessageStreamsExist)?;
-        let delivery = parts.delivery(queues.clone());
-        let mut rebalancer = rebalancer(backend, Arc::clone(&delivery))?;
-        // Start the threads first, because nothing may fail after the member has joined.
-        let (hand_over, handed_over) = bounded(1);
-        let (rebalance, auto_commit) = parts.start_threads(handed_over)?;
-        rebalancer.first()?;
-        // Cannot fail, because the thread waits for it.
-        let _ = hand_over.send(rebalancer);
-        group.backend = None;
-        group.threads = Some(MemberThreads {
-            delivery,
-            rebalance,
-            auto_commit,
-        });
-        Ok(())
-    }
-
-    /// Fails if a topic does not exist, or if no topic passes the filter.
+    /// Leaves the group, then ends the streams.
     ///
-    /// Otherwise a job with a misspelt topic would end at once, without an error.
-    fn check_topics(&self, topic_count: &TopicCount, stop: &StopSignal) -> Result<(), Error> {
-        let parts = &self.core.parts;
-        let existing = parts.session.topics(stop)?;
-        let exclude_internal = parts.context.config.exclude_internal_topics();
-        let unknown = match topic_count.regex() {
-            None => topic_count
-                .topics()
-                .find(|topic| !existing.iter().any(|other| other == topic)),
-            Some(regex) => {
-                let passing = topic_count
-                    .resolve_filter(&existing, exclude_internal, &|| stop.is_stopped())
-                    .map_err(invalid_filter)?;
-                passing.topics().next().is_none().then_some(regex)
-            }
+    /// The streams return nothing more. The call waits up to `drain.timeout.ms` until the application has consumed
+    /// the messages that they returned before. Then it calls [`on_revoke`](crate::RebalanceListener::on_revoke),
+    /// commits if `auto.commit.enable`, and closes the session, which releases the member's partitions. The
+    /// next owner repeats messages that were not consumed in time.
+    ///
+    /// With `consumed.on=next`, it does not wait for messages of a reading thread that itself calls `shutdown`. If the
+    /// reading thread passes its messages to the thread that calls `shutdown`, it must first commit or drop the stream.
+    /// Otherwise the call waits the whole `drain.timeout.ms`.
+    ///
+    /// Each step runs even if an earlier one failed. [`Event::ShutdownIncomplete`] and [`Event::CommitFailed`]
+    /// report failures. The call takes two to four seconds longer if ZooKeeper does not respond. A second call
+    /// waits for the first. A call from a listener only sends [`Event::ShutdownIncomplete`].
+    ///
+    /// [`Event::ShutdownIncomplete`]: crate::Event::ShutdownIncomplete
+    /// [`Event::CommitFailed`]: crate::Event::CommitFailed
+    pub fn shutdown(&self) {
+        self.core.shut_down();
+    }
+
+    /// Returns a handle that does not keep the member in the group.
+    pub(super) fn without_owner(core: Arc<ConnectorCore>) -> Self {
+        Self { core, owner: None }
+    }
+
+    /// Joins the group and creates the streams, by topic. Streams of a filter have no topic.
+    fn create(
+        &self,
+        topic_count: TopicCount,
+        queues: &StreamQueues,
+    ) -> Result<HashMap<Option<String>, Vec<MessageStream>>, Error> {
+        self.core.join(topic_count, queues)?;
+        if queues.all().next().is_none() {
+            // Dropping a context without streams would shut the member down.
+            return Ok(HashMap::new());
+        }
+        Ok(queues.streams(&self.stream_parts()))
+    }
+
+    fn stream_parts(&self) -> StreamParts {
+        let owner = MemberOwner::of_streams(&self.core, self.owner.clone());
+        self.core.delivery.stream_parts(Some(owner))
+    }
+
+    /// Returns the positions of owned partitions. `call` names the method in the error.
+    fn owned(
+        &self,
+        call: &'static str,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<Arc<PartitionTopicInfo>>, Error> {
+        let owned = self.core.delivery.owned();
+        let info = |partition: &TopicPartition| {
+            let owned = owned.partitions.get(partition);
+            let owned = owned.filter(|owned| !owned.info.is_revoked());
+            let owned = owned.ok_or_else(|| Error::InvalidArgument {
+                name: call,
+                reason: format!("{partition} is not owned by this consumer"),
+            })?;
+            Ok(Arc::clone(&owned.info))
         };
-        match unknown.map(|topic| unknown_topic(topic, &existing)) {
-            Some(error) if topic_count.regex().is_some() => Err(error),
-            Some(error) => Err(parts.metadata.or_denied(error, stop)),
-            None => Ok(()),
-        }
+        partitions.iter().map(info).collect()
     }
+}
 
-    /// Fails in a call from the listener, which would wait for itself.
-    pub(super) fn check_caller(&self) -> Result<(), Error> {
-        if self.core.parts.listener.is_caller() {
-            return Err(Error::MessageStreamsExist);
-        }
-        Ok(())
-    }
-
-    /// Returns the signal that ends the waits of a call. After the shutdown, only the listener may call.
-    pub(super) fn open(&self) -> Result<StopSignal, Error> {
-        let parts = &self.core.parts;
-        if let Some(stop) = parts.listener.stop_of_caller() {
-            return Ok(stop);
-        }
-        let stop = parts.closed.signal();
-        if stop.is_stopped() {
-            Err(Error::Closed)
-        } else {
-            Ok(stop)
-        }
+impl fmt::Debug for ConsumerConnector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ConsumerConnector")
+            .field("member_id", &self.core.member_id)
+            .field("state", &self.core.delivery.state.get())
+            .finish_non_exhaustive()
     }
 }
 
@@ -305,11 +472,22 @@ fn check_offset((partition, offset): &(TopicPartition, i64)) -> Result<(), Error
     Ok(())
 }
 
-impl fmt::Debug for ConsumerConnector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ConsumerConnector")
-            .field("member_id", &self.core.parts.member_id)
-            .field("state", &self.core.parts.state.get())
-            .finish_non_exhaustive()
+/// Fails for a negative time, which has another meaning for a broker.
+fn check_time((partition, time): (&TopicPartition, &OffsetTime)) -> Result<(), Error> {
+    let refused = |reason| {
+        Err(Error::InvalidArgument {
+            name: "time",
+            reason,
+        })
+    };
+    check_topic(partition.topic())?;
+    match time {
+        _ if partition.partition() < 0 => {
+            refused(format!("{partition} has a negative partition number"))
+        }
+        OffsetTime::Timestamp(time) if *time < 0 => {
+            refused(format!("{time} ms for {partition} is negative"))
+        }
+        _ => Ok(()),
     }
 }

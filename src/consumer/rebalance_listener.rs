@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::consumer::connector::{ConnectorCore, ConsumerConnector};
+use crate::consumer::connector::ConsumerConnector;
+use crate::consumer::connector_core::ConnectorCore;
 use crate::group::{Listener, ListenerMethod, ListenerResult};
 
 /// Receives the partitions that a rebalance assigns to this member or revokes.

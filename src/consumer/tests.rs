@@ -27,7 +27,7 @@ fn unread_queues_are_freed_after_a_shutdown_or_drop() {
                 let chosen = [TopicPartition::new("t", 0)];
                 connector.create_message_streams_for(chosen, 1).unwrap()
             };
-            let owned = connector.core.parts.committer.owned();
+            let owned = connector.core.delivery.owned();
             let queue = Arc::clone(owned.infos().next().unwrap().queue());
             wait_until(Duration::from_secs(20), "a chunk", || queue.len() > 0);
             if shuts_down {

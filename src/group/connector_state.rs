@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use parking_lot::Mutex;
+use crate::sync::Mutex;
 
 /// The state of a connector.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,35 +10,206 @@ use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::{Fetchers, PartitionTopicInfo};
-use crate::group::connector_state::ConnectorState;
+use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::listener_calls::ListenerCalls;
-use crate::offsets::{Committer, GroupSession, OwnedPartitions, StartingPositions};
-use crate::stream::{Drain, StreamQueues};
-use crate::thread::StopSignal;
+use crate::offsets::offset_store::OffsetStore;
+use crate::offsets::{Committer, GroupSession, OwnedPartitions, Share, StartingPositions};
+use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
+use crate::sync::{self, Mutex};
+use crate::thread::{StopSignal, Stopper};
 
-/// A partition of this member, and the thread that reads it.
+/// Time limit for reaching ZooKeeper or the coordinator during a shutdown, for the last commit.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+
+/// A partition of this member, and the consumer thread that reads it. Each such thread has one stream.
 pub(crate) type ThreadPartition = (TopicPartition, ConsumerThreadId);
 
 /// Fetches the partitions of this member into the queues of its streams, and commits them at the end.
+///
+/// A connector has one. Only one thread at a time may start, revoke, lose or shut down.
 pub(crate) struct Delivery {
     pub(crate) context: Context,
-    pub(crate) queues: StreamQueues,
-    pub(crate) fetchers: Arc<dyn Fetchers>,
-    pub(crate) committer: Arc<Committer>,
-    pub(crate) listener: Arc<ListenerCalls>,
-    pub(crate) drain: Arc<Drain>,
     pub(crate) session: Arc<dyn GroupSession>,
-    /// Stopped when a shutdown begins.
+    pub(crate) committer: Arc<Committer>,
+    pub(crate) listener: ListenerCalls,
+    pub(crate) state: Arc<StateCell>,
+    /// Stopped when a shutdown begins. Ends the waits of a rebalance.
     pub(crate) stop: StopSignal,
+    fetchers: Arc<dyn Fetchers>,
+    /// Empty until the application creates streams.
+    queues: Mutex<Arc<StreamQueues>>,
+    drain: Drain,
+    /// Stops `stop`.
+    closing: Stopper,
+    /// Stopped when the shutdown has waited for messages in flight. Ends calls of the application.
+    closed: Stopper,
 }
 
 impl Delivery {
+    /// Starts to fetch the partitions that a rebalance has assigned to this member.
+    ///
+    /// Reads the offset that the group has stored for each partition, and creates a [`PartitionTopicInfo`] that
+    /// starts there. The fetchers then fill the queue of the partition's stream.
+    ///
+    /// The member owns the partitions as long as `session` lasts; `None` is for partitions outside a group.
+    /// `renewed_topics` were deleted and created again, so their stored offsets are invalid.
+    /// The member owns nothing before the call, and nothing after an error.
+    pub(crate) fn start(
+        &self,
+        assigned: &[ThreadPartition],
+        session: Option<i64>,
+        renewed_topics: &BTreeSet<String>,
+    ) -> Result<(), Error> {
+        let shares = self.find_queues(assigned)?;
+        let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
+        let stored_offsets = self.committer.fetch(&partitions, session, &self.stop)?;
+        let positions = StartingPositions {
+            context: &self.context,
+            before: &self.owned(),
+            session,
+            renewed_topics,
+        };
+        let owned = Arc::new(positions.create_partitions(shares, stored_offsets));
+        // From here on, commits cover the partitions, and the application can seek in them.
+        self.committer.publish(Arc::clone(&owned));
+        self.call_on_assign(&owned)
+            .and_then(|()| self.fetchers.start(owned.infos().cloned().collect()))
+            .inspect_err(|_| self.abandon())?;
+        self.wake_streams();
+        Ok(())
+    }
+
+    /// Stops the delivery, commits, and releases all partitions, before the next assignment.
+    ///
+    /// Fails if the session is lost, and at a shutdown, which then releases the partitions itself.
+    pub(crate) fn revoke(&self) -> Result<(), Error> {
+        self.stop_fetching(PartitionTopicInfo::drain);
+        self.committer.reset_recreated(&self.stop);
+        self.drain(|| self.stop.is_stopped());
+        if self.stop.is_stopped() {
+            return Err(Error::Closed);
+        }
+        self.commit_and_release(|| ())
+            .inspect_err(|_| self.context.events.send(Event::LeaseEnded))
+    }
+
+    /// Releases all partitions without a commit, because the session may have ended.
+    pub(crate) fn lose(&self) {
+        // The end of the lease and the end of its session count once.
+        if !self.owned().partitions.is_empty() {
+            self.context.stats.sessions_lost.increment();
+        }
+        self.abandon();
+        self.state.set(ConnectorState::SessionLost);
+    }
+
+    /// Ends the waits of a running rebalance. Returns `false` if a shutdown has begun before.
+    ///
+    /// The caller then joins the member's threads, and calls [`shut_down`](Self::shut_down).
+    pub(crate) fn begin_shutdown(&self) -> bool {
+        if !self.closing.stop() {
+            return false;
+        }
+        // Also wakes a rebalance that waits for messages in flight.
+        self.ignore_caller();
+        // A rebalance may be in `on_revoke`, which can still commit.
+        self.listener.await_return();
+        // Also ends calls that already wait for ZooKeeper.
+        self.limit_requests();
+        true
+    }
+
+    /// Revokes all partitions, closes the session, and ends the streams. No rebalance may be running.
+    pub(crate) fn shut_down(&self) {
+        self.stop_fetching(PartitionTopicInfo::drain);
+        // The application may commit during the wait.
+        self.session.cancel_later();
+        self.drain(|| false);
+        self.closed.stop();
+        self.limit_requests();
+        self.session.await_connection();
+        // The time limit must not cut the commits of a slow listener short.
+        self.session.cancel_later();
+        let owned = self.owned();
+        if let Err(error) = self.commit_and_release(|| self.limit_requests())
+            && self.context.config.auto_commit_enable()
+            && !owned.partitions.is_empty()
+        {
+            self.committer.report(&owned, Err(error));
+        }
+        self.close();
+    }
+
+    /// Creates a delivery without streams or partitions. Starts no thread.
+    pub(crate) fn new(
+        context: Context,
+        session: Arc<dyn GroupSession>,
+        store: Arc<dyn OffsetStore>,
+        fetchers: Arc<dyn Fetchers>,
+    ) -> Self {
+        let of_committer = Arc::clone(&session);
+        let session_id = Box::new(move || of_committer.id());
+        let (state, closing) = (Arc::new(StateCell::new()), Stopper::new());
+        Self {
+            session,
+            committer: Arc::new(Committer::new(context.clone(), store, session_id)),
+            listener: ListenerCalls::new(Arc::clone(&state), context.events.clone()),
+            state,
+            stop: closing.signal(),
+            fetchers,
+            queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
+            drain: Drain::new(context.config.drain_timeout()),
+            closing,
+            closed: Stopper::new(),
+            context,
+        }
+    }
+
+    /// Sets the queues of the streams, before their first rebalance.
+    pub(crate) fn set_queues(&self, queues: StreamQueues) {
+        *self.queues.lock() = Arc::new(queues);
+    }
+
+    pub(crate) fn queues(&self) -> Arc<StreamQueues> {
+        Arc::clone(&self.queues.lock())
+    }
+
+    /// Returns the handles that a stream needs. The streams keep `member` alive.
+    pub(crate) fn stream_parts(&self, member: Option<Arc<dyn StreamOwner>>) -> StreamParts {
+        let session = Arc::clone(&self.session);
+        StreamParts {
+            member,
+            context: self.context.clone(),
+            committer: Arc::clone(&self.committer),
+            is_leased: Arc::new(move |id| session.is_leased(id)),
+            closing: self.stop.clone(),
+            closed: self.closed.signal(),
+        }
+    }
+
     pub(crate) fn owned(&self) -> Arc<OwnedPartitions> {
         self.committer.owned()
     }
 
+    /// Returns the signal that ends the waits of a call. After the shutdown, only the listener may call.
+    pub(crate) fn stop_of_caller(&self) -> Result<StopSignal, Error> {
+        let open = || Some(self.closed.signal()).filter(|stop| !stop.is_stopped());
+        let stop = self.listener.stop_of_caller().or_else(open);
+        stop.ok_or(Error::Closed)
+    }
+
+    /// Excludes the messages of this thread from the drain, because it waits for the shutdown.
+    pub(crate) fn ignore_caller(&self) {
+        self.drain.ignore_caller();
+    }
+
+    /// Returns whether no other member can own the partitions.
+    pub(super) fn is_leased(&self, owned: &OwnedPartitions) -> bool {
+        owned.session.is_none_or(|it| self.session.is_leased(it))
+    }
+
     /// Returns the state of a connector that consumes the owned partitions.
-    pub(crate) fn consuming_state(&self) -> ConnectorState {
+    pub(super) fn consuming_state(&self) -> ConnectorState {
         let owned = self.owned();
         ConnectorState::Consuming {
             generation: owned.generation,
@@ -58,66 +229,63 @@ impl Delivery {
         });
     }
 
-    /// Starts to fetch partitions at their stored offsets, as a new generation.
-    ///
-    /// `session` is the claim to the partitions. Without one, the listener is not called.
-    ///
-    /// Stored offsets of `renewed_topics` are invalid. After an error, call [`lose`](Self::lose).
-    pub(crate) fn start(
-        &self,
-        partitions: &[ThreadPartition],
-        session: Option<i64>,
-        renewed_topics: &BTreeSet<String>,
-    ) -> Result<(), Error> {
-        let mut shares = Vec::with_capacity(partitions.len());
-        for (partition, thread) in partitions {
+    /// Adds the queue of its stream to each partition.
+    fn find_queues(&self, assigned: &[ThreadPartition]) -> Result<Vec<Share>, Error> {
+        let queues = self.queues();
+        let with_queue = |(partition, thread): &ThreadPartition| {
             // Without a queue, another process has changed our registration. The next attempt restores it.
-            let queue = self.queues.of(partition.topic(), thread).cloned();
+            let queue = queues.of(partition.topic(), thread);
             let queue = queue.ok_or(Error::GroupChanged)?;
-            shares.push((partition.clone(), thread.clone(), queue));
-        }
-        let starting = StartingPositions {
-            context: &self.context,
-            committer: &self.committer,
-            session,
-            renewed_topics,
-            stop: &self.stop,
+            Ok((partition.clone(), thread.clone(), Arc::clone(queue)))
         };
-        self.committer.publish(starting.read(shares)?);
-        let owned = self.owned();
-        self.listener.assign(&owned, &self.stop)?;
-        // The session may have ended during a slow call of the listener.
-        if !self.is_leased(&owned) {
+        assigned.iter().map(with_queue).collect()
+    }
+
+    /// Calls the listener. Also fails if the session may have ended during a slow call.
+    fn call_on_assign(&self, owned: &OwnedPartitions) -> Result<(), Error> {
+        self.listener.assign(owned, &self.stop)?;
+        if !self.is_leased(owned) {
             return Err(Error::SessionExpired);
         }
-        self.fetchers.start(owned.infos().cloned().collect())?;
-        // With `stop.at.end`, a stream without partitions ends.
-        self.queues.all().for_each(|queue| queue.nudge());
         Ok(())
     }
 
-    /// Stops the delivery, commits, and releases all partitions.
-    ///
-    /// Waits for messages in flight and calls the listener before the commit. No other member can own the
-    /// partitions yet, because the claim still holds. Fails at a shutdown, or if the session is lost.
-    pub(crate) fn revoke(&self) -> Result<(), Error> {
-        self.stop(PartitionTopicInfo::drain);
-        self.committer.reset_recreated(&self.stop);
-        self.await_consumption(|| self.stop.is_stopped());
-        if self.stop.is_stopped() {
-            return Err(Error::Closed);
+    /// Wakes the streams, so that one without partitions ends with `stop.at.end`.
+    fn wake_streams(&self) {
+        self.queues().all().for_each(|queue| queue.nudge());
+    }
+
+    /// Stops the fetchers and drops queued messages, after `stop` was called for each partition.
+    fn stop_fetching(&self, stop: impl Fn(&PartitionTopicInfo)) {
+        self.owned().infos().for_each(|info| stop(info));
+        self.fetchers.stop();
+        self.queues().all().for_each(|queue| queue.clear());
+    }
+
+    /// Waits until no message is in flight, `is_over`, or the session is lost.
+    fn drain(&self, is_over: impl Fn() -> bool) {
+        let owned = self.owned();
+        let is_over = || is_over() || !self.is_leased(&owned);
+        if self.drain.wait(self.queues().all(), is_over) {
+            self.context.events.send(Event::DrainTimedOut);
         }
+    }
+
+    /// Calls `on_revoke`, commits, and releases the partitions, in a rebalance and at the shutdown.
+    ///
+    /// Loses them instead, and fails, if other members may own them.
+    fn commit_and_release(&self, before_commit: impl FnOnce()) -> Result<(), Error> {
         let owned = self.owned();
         if !self.is_leased(&owned) {
-            self.context.stats.sessions_lost.increment();
-            self.context.events.send(Event::LeaseEnded);
             self.lose();
             return Err(Error::SessionExpired);
         }
+        // Seeks must fail from here on, because the last commit could miss them.
         owned.infos().for_each(|info| info.revoke());
-        // A shutdown must not cut these commits short, because it finds nothing left to commit.
+        // The start of a shutdown must not cut these commits short, because it finds nothing left to commit.
         let stop = self.session.cancel_signal();
         let is_ready = self.listener.revoke(&owned, &stop);
+        before_commit();
         if is_ready && self.context.config.auto_commit_enable() {
             let attempts = self.context.config.commit_attempts();
             self.committer.commit_and_withdraw(attempts, &stop);
@@ -127,32 +295,32 @@ impl Delivery {
         Ok(())
     }
 
-    /// Releases all partitions without a commit, because other members may own them.
-    pub(crate) fn lose(&self) {
-        self.stop(PartitionTopicInfo::revoke);
+    /// Releases all partitions without a commit, and calls `on_lost`.
+    fn abandon(&self) {
+        self.stop_fetching(PartitionTopicInfo::revoke);
         let lost = self.owned();
         self.committer.withdraw();
         self.listener.lose(&lost, &self.stop);
     }
 
-    /// Waits until no message is in flight, `is_over`, or the session is lost.
-    pub(crate) fn await_consumption(&self, is_over: impl Fn() -> bool) {
-        let owned = self.owned();
-        let is_over = || is_over() || !self.is_leased(&owned);
-        if self.drain.wait(self.queues.all(), is_over) {
-            self.context.events.send(Event::DrainTimedOut);
+    /// Cancels all requests to ZooKeeper or the coordinator after [`SHUTDOWN_GRACE`].
+    fn limit_requests(&self) {
+        self.session.cancel_at(sync::now() + SHUTDOWN_GRACE);
+    }
+
+    /// Closes the session, the events and the streams.
+    fn close(&self) {
+        if self.session.cancel_signal().is_stopped() {
+            let reason = self.session.cancel_reason().to_owned();
+            let event = Event::ShutdownIncomplete { reason };
+            self.context.events.send(event);
         }
-    }
-
-    /// Returns whether no other member can own the partitions.
-    pub(crate) fn is_leased(&self, owned: &OwnedPartitions) -> bool {
-        owned.session.is_none_or(|it| self.session.is_leased(it))
-    }
-
-    /// Stops the fetchers and drops queued messages, after `stop` was called for each partition.
-    pub(crate) fn stop(&self, stop: impl Fn(&PartitionTopicInfo)) {
-        self.owned().infos().for_each(|info| stop(info));
-        self.fetchers.stop();
-        self.queues.all().for_each(|queue| queue.clear());
+        self.session.close();
+        self.state.set(ConnectorState::ShutDown);
+        self.context.events.close();
+        // Last, because a program can exit when its streams have ended.
+        self.queues().all().for_each(|queue| queue.close());
+        // The listener may hold a clone of the connector, and neither would ever be freed.
+        self.listener.clear();
     }
 }

@@ -7,7 +7,7 @@ use crossbeam_channel::{Receiver, never, select, tick};
 
 use crate::coordination::TopicPartitions;
 use crate::error::Error;
-use crate::group::connector_state::{ConnectorState, StateCell};
+use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::pending_rebalance::SHORTEST_BACKOFF;
 use crate::group::rebalancer::Rebalancer;
@@ -19,7 +19,6 @@ pub(crate) struct FixedAssignment {
     /// The topics at the start. `missing` is from the last check.
     pub(crate) topics: TopicPartitions,
     pub(crate) delivery: Arc<Delivery>,
-    pub(crate) state: Arc<StateCell>,
     /// `None` without ZooKeeper.
     pub(crate) zk_events: Option<Receiver<ZkEvent>>,
 }
@@ -27,9 +26,8 @@ pub(crate) struct FixedAssignment {
 impl Rebalancer for FixedAssignment {
     fn first(&mut self) -> Result<(), Error> {
         self.delivery
-            .start(&self.partitions, None, &BTreeSet::new())
-            .inspect_err(|_| self.delivery.lose())?;
-        self.state.set(self.delivery.consuming_state());
+            .start(&self.partitions, None, &BTreeSet::new())?;
+        self.delivery.state.set(self.delivery.consuming_state());
         Ok(())
     }
 
@@ -83,10 +81,10 @@ impl FixedAssignment {
         match event {
             SessionEvent::Disconnected => {
                 context.stats.zookeeper_disconnects.increment();
-                self.state.set(ConnectorState::Disconnected);
+                self.delivery.state.set(ConnectorState::Disconnected);
             }
             SessionEvent::Reconnected | SessionEvent::Established { .. } => {
-                self.state.set(self.delivery.consuming_state());
+                self.delivery.state.set(self.delivery.consuming_state());
             }
             SessionEvent::Expired | SessionEvent::LoginFailed { .. } => {}
         }

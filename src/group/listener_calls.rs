@@ -65,10 +65,6 @@ impl ListenerCalls {
         drop(before);
     }
 
-    pub(crate) fn is_set(&self) -> bool {
-        self.listener.lock().is_some()
-    }
-
     /// Returns whether this thread is in a call of the listener, and must not wait for its end.
     pub(crate) fn is_caller(&self) -> bool {
         self.stop_of_caller().is_some()

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::cluster::TopicPartition;
+use crate::config::PartitionAssignmentStrategy;
 use crate::context::Context;
 use crate::coordination::{
-    Assignment, BrokerRegistry, Claim, GroupRegistry, PartitionAssignor, TopicCount, TopicRegistry,
-    epoch_millis,
+    Assignment, BrokerRegistry, Claim, GroupRegistry, PartitionAssignor, RangeAssignor,
+    RoundRobinAssignor, TopicCount, TopicRegistry, epoch_millis,
 };
 use crate::error::Error;
 use crate::events::Event;
@@ -71,6 +72,44 @@ pub(crate) enum Rebalanced {
 }
 
 impl Member {
+    /// Creates a member that is not registered yet. Sends no request.
+    pub(crate) fn new(
+        id: String,
+        topic_count: TopicCount,
+        zk: &ZkClient,
+        delivery: Arc<Delivery>,
+    ) -> Self {
+        let (context, stop) = (delivery.context.clone(), delivery.stop.clone());
+        let config = &context.config;
+        // A rebalance must stop the delivery when the lease ends, so it must not wait for longer.
+        let zk = zk.observing(&stop).within_lease();
+        Self {
+            id,
+            topic_count,
+            brokers: BrokerRegistry::new(Arc::clone(&zk)),
+            topics: TopicRegistry::new(Arc::clone(&zk)),
+            group: GroupRegistry::new(Arc::clone(&zk), config.group_id()),
+            zk,
+            assignor: match config.partition_assignment_strategy() {
+                PartitionAssignmentStrategy::Range => Box::new(RangeAssignor),
+                PartitionAssignmentStrategy::RoundRobin => {
+                    Box::new(RoundRobinAssignor::new(config.round_robin_version()))
+                }
+            },
+            context,
+            delivery,
+            stop,
+            claimed: BTreeSet::new(),
+            passing: Vec::new(),
+            created: BTreeMap::new(),
+            renewed: BTreeSet::new(),
+            found: Vec::new(),
+            earlier: None,
+            unclaimed: BTreeSet::new(),
+            claims_deadline: None,
+        }
+    }
+
     /// Makes one attempt to rebalance. Sets watches before it reads the state, so that no change is missed.
     pub(crate) fn rebalance(&mut self) -> Result<Rebalanced, Error> {
         let session = self.zk.session_id().ok_or(Error::SessionExpired)?;
@@ -111,9 +150,7 @@ impl Member {
         self.claim(mine)?;
         // Before the revocation, this could end a stream that is about to get more partitions.
         self.await_partitions(assignment, mine);
-        self.delivery
-            .start(mine, Some(session), &self.renewed)
-            .inspect_err(|_| self.delivery.lose())
+        self.delivery.start(mine, Some(session), &self.renewed)
     }
 
     /// Registers the member, unless its node exists and is unchanged.
@@ -135,7 +172,7 @@ impl Member {
         let is_renewed = |partition: &TopicPartition| self.renewed.contains(partition.topic());
         if owned.generation == 0
             || owned.session != Some(session)
-            || owned.claims() != mine
+            || owned.threads() != mine
             || owned.partitions.keys().any(is_renewed)
         {
             return Ok(false);
@@ -168,7 +205,7 @@ impl Member {
         let topics: BTreeSet<&str> = owned.partitions.keys().map(TopicPartition::topic).collect();
         let topics: Vec<String> = topics.into_iter().map(str::to_owned).collect();
         let owners = self.group.owners(&topics)?;
-        let lost = owned.claims().into_iter().find(|(partition, thread)| {
+        let lost = owned.threads().into_iter().find(|(partition, thread)| {
             !owners
                 .get(partition)
                 .is_some_and(|owner| owner.is_mine && owner.thread == thread.as_str())

@@ -33,13 +33,15 @@ mod pending_rebalance;
 mod rebalancer;
 mod zookeeper_rebalancer;
 
+#[cfg(test)]
+mod tests;
+
 pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
 pub use connector_state::ConnectorState;
-pub(crate) use connector_state::StateCell;
 pub(crate) use delivery::{Delivery, ThreadPartition};
 pub(crate) use fixed_assignment::FixedAssignment;
 pub use listener_calls::ListenerResult;
-pub(crate) use listener_calls::{Listener, ListenerCalls, ListenerMethod};
+pub(crate) use listener_calls::{Listener, ListenerMethod};
 pub(crate) use member::Member;
 pub(crate) use rebalancer::Rebalancer;
 pub(crate) use zookeeper_rebalancer::ZooKeeperRebalancer;

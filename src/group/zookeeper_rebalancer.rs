@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::coordination::{BrokerRegistry, TopicRegistry};
 use crate::error::Error;
 use crate::events::Event;
-use crate::group::connector_state::{ConnectorState, StateCell};
+use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
 use crate::group::member::{Member, Rebalanced};
 use crate::group::pending_rebalance::{Obstacle, PendingRebalance, SHORTEST_BACKOFF};
@@ -36,7 +36,6 @@ pub(crate) struct ZooKeeperRebalancer {
     zk: Arc<ZkClient>,
     stop: StopSignal,
     zk_events: Receiver<ZkEvent>,
-    state: Arc<StateCell>,
     pending: Option<PendingRebalance>,
     /// The list of topics has changed, which may not affect this member.
     topics_changed: bool,
@@ -82,7 +81,7 @@ impl Rebalancer for ZooKeeperRebalancer {
 }
 
 impl ZooKeeperRebalancer {
-    pub(crate) fn new(member: Member, zk_events: Receiver<ZkEvent>, state: Arc<StateCell>) -> Self {
+    pub(crate) fn new(member: Member, zk_events: Receiver<ZkEvent>) -> Self {
         Self {
             context: member.context.clone(),
             delivery: Arc::clone(&member.delivery),
@@ -90,7 +89,6 @@ impl ZooKeeperRebalancer {
             stop: member.stop.clone(),
             member,
             zk_events,
-            state,
             pending: None,
             topics_changed: false,
             topics_rest_ends: Instant::now(),
@@ -134,7 +132,6 @@ impl ZooKeeperRebalancer {
 
     /// Leaves the group after a failed start, so that other members get its partitions.
     fn leave(&mut self) {
-        self.delivery.lose();
         let left = self
             .member
             .release_claimed()
@@ -146,7 +143,7 @@ impl ZooKeeperRebalancer {
                 error.chain()
             );
         }
-        self.state.set(ConnectorState::Created);
+        self.delivery.state.set(ConnectorState::Created);
     }
 
     /// Waits for the next event or deadline, and handles it. Fails if an attempt to rebalance fails.
@@ -245,7 +242,7 @@ impl ZooKeeperRebalancer {
         match event {
             SessionEvent::Disconnected => {
                 if !self.delivery.owned().partitions.is_empty() {
-                    self.state.set(ConnectorState::Disconnected);
+                    self.delivery.state.set(ConnectorState::Disconnected);
                 }
                 self.context.stats.zookeeper_disconnects.increment();
                 self.context.events.send(event.into());
@@ -269,12 +266,7 @@ impl ZooKeeperRebalancer {
     }
 
     fn lose_partitions(&mut self, why: Event) {
-        // The end of the lease and the end of its session count once.
-        if !self.delivery.owned().partitions.is_empty() {
-            self.context.stats.sessions_lost.increment();
-        }
         self.delivery.lose();
-        self.state.set(ConnectorState::SessionLost);
         self.context.events.send(why);
     }
 
@@ -332,7 +324,7 @@ impl ZooKeeperRebalancer {
 
     fn show_pending(&self) {
         if let Some(pending) = &self.pending {
-            self.state.set(pending.state());
+            self.delivery.state.set(pending.state());
         }
     }
 
@@ -341,11 +333,11 @@ impl ZooKeeperRebalancer {
         self.schedule_check();
         match outcome {
             Rebalanced::NoBrokers => {
-                self.state.set(ConnectorState::WaitingForBrokers);
+                self.delivery.state.set(ConnectorState::WaitingForBrokers);
                 self.member.report(vec![Event::NoBrokers]);
             }
             Rebalanced::Changed | Rebalanced::Unchanged => {
-                self.state.set(self.delivery.consuming_state());
+                self.delivery.state.set(self.delivery.consuming_state());
                 let took = since.map(|since| since.elapsed()).unwrap_or_default();
                 self.delivery.report_rebalance(took);
             }

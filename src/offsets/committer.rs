@@ -110,10 +110,10 @@ impl Committer {
         Arc::clone(&self.owned.lock())
     }
 
-    /// Publishes the partitions that a rebalance has claimed.
-    pub(crate) fn publish(&self, owned: OwnedPartitions) {
+    /// Publishes the partitions that a rebalance has assigned.
+    pub(crate) fn publish(&self, owned: impl Into<Arc<OwnedPartitions>>) {
         let _writing = self.writing.lock();
-        *self.owned.lock() = Arc::new(owned);
+        *self.owned.lock() = owned.into();
     }
 
     /// Stores offset 0 for owned partitions whose topic was created again.

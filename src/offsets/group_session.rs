@@ -10,14 +10,14 @@ use crate::zk::ZkClient;
 
 /// The session of a member with the service that coordinates its group.
 pub(crate) trait GroupSession: Send + Sync {
-    /// Returns the id under which partitions are owned now. `None` between two sessions.
-    fn claim(&self) -> Option<i64>;
+    /// Returns the id of the session under which partitions are owned now. `None` between two sessions.
+    fn id(&self) -> Option<i64>;
 
-    /// Returns whether no other member can own the partitions of `claim`. Does not block.
-    fn is_leased(&self, claim: i64) -> bool;
+    /// Returns whether no other member can own the partitions of session `id`. Does not block.
+    fn is_leased(&self, id: i64) -> bool;
 
-    /// Returns the identity for commits under `claim`, if the broker checks one.
-    fn generation(&self, _claim: i64) -> Option<Generation> {
+    /// Returns the identity for commits under session `id`, if the broker checks one.
+    fn generation(&self, _id: i64) -> Option<Generation> {
         None
     }
 
@@ -46,12 +46,12 @@ pub(crate) trait GroupSession: Send + Sync {
 }
 
 impl GroupSession for ZkClient {
-    fn claim(&self) -> Option<i64> {
+    fn id(&self) -> Option<i64> {
         self.session_id()
     }
 
-    fn is_leased(&self, claim: i64) -> bool {
-        self.is_leased(claim)
+    fn is_leased(&self, id: i64) -> bool {
+        self.is_leased(id)
     }
 
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {

@@ -53,9 +53,9 @@ impl KafkaOffsets {
     }
 
     fn end(&self, call: &OffsetCall) -> CallEnd {
-        let (session, claim) = (Arc::clone(&self.session), call.session());
+        let (session, id) = (Arc::clone(&self.session), call.session());
         CallEnd::unless(call.stop(), move || {
-            claim.is_none_or(|claim| session.is_leased(claim))
+            id.is_none_or(|id| session.is_leased(id))
         })
     }
 
@@ -203,9 +203,7 @@ impl OffsetStore for KafkaOffsets {
         if offsets.is_empty() {
             return Ok(Vec::new());
         }
-        let generation = call
-            .session()
-            .and_then(|claim| self.session.generation(claim));
+        let generation = call.session().and_then(|id| self.session.generation(id));
         let results = self.channel.commit(offsets, generation, &self.end(call));
         let results = results.map_err(|error| Self::explain(error, call))?;
         let stored = results.iter().filter(|result| result.is_ok()).count();

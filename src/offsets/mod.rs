@@ -36,5 +36,5 @@ pub use committer::Offsets;
 pub(crate) use group_session::GroupSession;
 pub(crate) use kafka_offsets::KafkaOffsets;
 pub(crate) use owned_partitions::OwnedPartitions;
-pub(crate) use starting_positions::StartingPositions;
+pub(crate) use starting_positions::{Share, StartingPositions};
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;

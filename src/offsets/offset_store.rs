@@ -23,7 +23,7 @@ pub(crate) enum StartOffset {
 /// The committer makes one call at a time, and holds its lock. A call must end soon after
 /// [`OffsetCall::is_cancelled`] returns `true`.
 pub(crate) trait OffsetStore: Send + Sync {
-    /// Returns the stored offsets of `partitions`, which this member has just claimed.
+    /// Returns the stored offsets of `partitions`, which were just assigned to this member.
     ///
     /// Omits partitions without an offset. `auto.offset.reset` applies to these.
     fn fetch(

@@ -13,7 +13,7 @@ use crate::fetch::{ChunkQueue, PartitionTopicInfo};
 pub(crate) struct OwnedPartitions {
     /// Number of the assignment, from 1; 0 before the first.
     pub(crate) generation: u64,
-    /// The [claim](super::GroupSession::claim) to the partitions. `None` outside the group.
+    /// The [session](super::GroupSession::id) under which they are owned. `None` outside the group.
     pub(crate) session: Option<i64>,
     pub(crate) partitions: BTreeMap<TopicPartition, OwnedPartition>,
     /// The previous partitions, if nothing is owned. Otherwise only deleted ones that were not read to their end,
@@ -30,7 +30,7 @@ pub(crate) struct OwnedPartition {
 
 impl OwnedPartitions {
     /// Returns partition and thread id of everything owned, sorted.
-    pub(crate) fn claims(&self) -> Vec<(TopicPartition, ConsumerThreadId)> {
+    pub(crate) fn threads(&self) -> Vec<(TopicPartition, ConsumerThreadId)> {
         self.partitions
             .iter()
             .map(|(topic_partition, owned)| (topic_partition.clone(), owned.thread.clone()))

@@ -1,19 +1,16 @@
 //! Finds where newly assigned partitions start.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
-use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::{ChunkQueue, PartitionTopicInfo, ReadingEnd, Successor};
-use crate::offsets::committer::Committer;
 use crate::offsets::offset_store::StartOffset;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
-use crate::thread::StopSignal;
 
 /// A partition, the thread that it is for, and that thread's queue.
 pub(crate) type Share = (TopicPartition, ConsumerThreadId, Arc<ChunkQueue>);
@@ -21,27 +18,28 @@ pub(crate) type Share = (TopicPartition, ConsumerThreadId, Arc<ChunkQueue>);
 /// Creates assignments from stored offsets.
 pub(crate) struct StartingPositions<'a> {
     pub(crate) context: &'a Context,
-    pub(crate) committer: &'a Committer,
-    /// The session that has claimed the partitions, if they were claimed.
+    /// The previous assignment, after its release.
+    pub(crate) before: &'a OwnedPartitions,
+    /// The session under which the member owns the partitions. `None` outside the group.
     pub(crate) session: Option<i64>,
     /// Topics that were deleted and created again while the member was running. Their stored offsets are invalid.
     pub(crate) renewed_topics: &'a BTreeSet<String>,
-    pub(crate) stop: &'a StopSignal,
 }
 
 impl StartingPositions<'_> {
-    /// Creates the next assignment, which starts at the stored offsets.
-    pub(crate) fn read(&self, shares: Vec<Share>) -> Result<OwnedPartitions, Error> {
-        let partitions: Vec<TopicPartition> = shares.iter().map(|(of, ..)| of.clone()).collect();
-        let mut stored = self.committer.fetch(&partitions, self.session, self.stop)?;
-        let before = self.committer.owned();
-        let former = &before.former;
+    /// Creates the partitions of the next assignment, which start at the `stored` offsets.
+    pub(crate) fn create_partitions(
+        &self,
+        shares: Vec<Share>,
+        mut stored: HashMap<TopicPartition, StartOffset>,
+    ) -> OwnedPartitions {
+        let former = &self.before.former;
         let ends = self.kept_ends(former);
         let config = &self.context.config;
         // ZooKeeper shows whether an offset is older than its topic.
         let is_store_dated = config.offsets_storage() == OffsetsStorage::ZooKeeper;
         let mut owned = OwnedPartitions {
-            generation: before.generation.saturating_add(1),
+            generation: self.before.generation.saturating_add(1),
             session: self.session,
             partitions: BTreeMap::new(),
             former: self.deleted(former),
@@ -77,7 +75,7 @@ impl StartingPositions<'_> {
                 .events
                 .send(Event::TopicRecreated { partitions });
         }
-        Ok(owned)
+        owned
     }
 
     /// Returns the ends of partitions that the member had before.

@@ -20,6 +20,7 @@ use crate::group::delivery::Delivery;
 use crate::group::idle_threads::idle_threads;
 use crate::net::CallEnd;
 use crate::offsets::GroupSession;
+use crate::sync;
 
 /// Time that the coordinator may need to remove a member whose session has expired.
 const REMOVAL_TIME: Duration = Duration::from_secs(3);
@@ -79,25 +80,23 @@ impl BrokerMember {
         self.subscribed = self.resolve_filter(&end)?;
         let mut topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
         // Partitions for ended streams would stay unread. No stream can end before the next assignment.
-        topics.retain(|topic| self.delivery.queues.unfinished(topic).is_some());
+        topics.retain(|topic| self.delivery.queues().unfinished(topic).is_some());
         let joined = membership.join(&topics, &end.stop)?;
         // Only the leader receives subscriptions, so the others request and assign nothing.
         let subscriptions = Subscriptions::of(&joined.members);
         self.assigned = self.partitions(&subscriptions.topics(), &end)?;
         let assignments = subscriptions.assign(&*self.assignor, &self.assigned)?;
-        let (claim, partitions) = membership.sync(joined, assignments, &end.stop)?;
+        let (session_id, partitions) = membership.sync(joined, assignments, &end.stop)?;
         // SyncGroup may have waited for minutes, so it cannot start the lease.
-        membership.heartbeat(claim, &end.stop)?;
+        membership.heartbeat(session_id, &end.stop)?;
         let assignment = self.assign_to_streams(&partitions)?;
         self.report_problems(&assignment);
         self.await_followers(&partitions);
-        self.delivery
-            .start(
-                &assignment.of_member(&self.id),
-                Some(claim),
-                &BTreeSet::new(),
-            )
-            .inspect_err(|_| self.delivery.lose())
+        self.delivery.start(
+            &assignment.of_member(&self.id),
+            Some(session_id),
+            &BTreeSet::new(),
+        )
     }
 
     /// Checks whether other topics pass the filter, or the leader finds other partitions.
@@ -138,7 +137,7 @@ impl BrokerMember {
         let lease = self.delivery.context.config.heartbeat_lease();
         let has_passed = |expiry: &mut Instant| *expiry + lease <= lease_ends;
         if self.followers_expiry.take_if(has_passed).is_some() {
-            self.delivery.queues.set_awaited(&[]);
+            self.delivery.queues().set_awaited(&[]);
         }
     }
 
@@ -156,9 +155,9 @@ impl BrokerMember {
                 awaited.extend(all.filter(|partition| !mine.contains(partition)));
             }
         }
-        let expiry = Instant::now() + config.session_timeout() + REMOVAL_TIME;
+        let expiry = sync::now() + config.session_timeout() + REMOVAL_TIME;
         self.followers_expiry = (!awaited.is_empty()).then_some(expiry);
-        self.delivery.queues.set_awaited(&awaited);
+        self.delivery.queues().set_awaited(&awaited);
     }
 
     fn revoke(&self) -> Result<(), Error> {
@@ -185,9 +184,9 @@ impl BrokerMember {
             .map(|it| it.topic().to_owned())
             .collect();
         topics.dedup();
-        let (session, claim) = (Arc::clone(&self.session), owned.session);
+        let (session, session_id) = (Arc::clone(&self.session), owned.session);
         let end = CallEnd::unless(&self.delivery.stop, move || {
-            claim.is_some_and(|claim| session.is_leased(claim))
+            session_id.is_some_and(|session_id| session.is_leased(session_id))
         });
         let existing = self.partitions(&topics, &end).unwrap_or_default();
         for info in owned.infos() {

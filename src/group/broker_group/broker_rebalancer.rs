@@ -13,7 +13,7 @@ use crate::group::broker_group::broker_member::{BrokerMember, TopicChange};
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::{MemberStatus, Membership, code_of};
 use crate::group::broker_group::migration_guard::await_zookeeper_members;
-use crate::group::connector_state::{ConnectorState, StateCell};
+use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
 use crate::group::pending_rebalance::{PendingRebalance, SHORTEST_BACKOFF};
 use crate::group::rebalancer::Rebalancer;
@@ -24,7 +24,6 @@ pub(crate) struct BrokerRebalancer {
     membership: Arc<Membership>,
     context: Context,
     delivery: Arc<Delivery>,
-    state: Arc<StateCell>,
 }
 
 impl Rebalancer for BrokerRebalancer {
@@ -35,7 +34,7 @@ impl Rebalancer for BrokerRebalancer {
             return Ok(());
         };
         self.membership.leave();
-        self.state.set(ConnectorState::Created);
+        self.delivery.state.set(ConnectorState::Created);
         if !error.is_retriable() {
             return Err(error);
         }
@@ -65,14 +64,12 @@ impl BrokerRebalancer {
         topic_count: TopicCount,
         session: Arc<BrokerSession>,
         delivery: Arc<Delivery>,
-        state: Arc<StateCell>,
     ) -> Self {
         Self {
             membership: Arc::clone(&session.membership),
             context: delivery.context.clone(),
             member: BrokerMember::new(id, topic_count, session, Arc::clone(&delivery)),
             delivery,
-            state,
         }
     }
 
@@ -126,11 +123,7 @@ impl BrokerRebalancer {
 
     /// Stops the delivery without a commit. Returns the reason for the next rebalance.
     fn lose_partitions(&self, status: MemberStatus) -> &'static str {
-        if !self.delivery.owned().partitions.is_empty() {
-            self.context.stats.sessions_lost.increment();
-        }
         self.delivery.lose();
-        self.state.set(ConnectorState::SessionLost);
         if status != MemberStatus::LeaseEnded {
             return "the generation has ended";
         }
@@ -198,13 +191,15 @@ impl BrokerRebalancer {
     }
 
     fn show_pending(&self, pending: &PendingRebalance) {
-        if self.membership.is_connected() || self.state.get() != ConnectorState::SessionLost {
-            self.state.set(pending.state());
+        if self.membership.is_connected()
+            || self.delivery.state.get() != ConnectorState::SessionLost
+        {
+            self.delivery.state.set(pending.state());
         }
     }
 
     fn show_consuming(&self) {
-        self.state.set(if self.membership.is_connected() {
+        self.delivery.state.set(if self.membership.is_connected() {
             self.delivery.consuming_state()
         } else {
             ConnectorState::Disconnected

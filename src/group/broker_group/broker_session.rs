@@ -4,8 +4,6 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use crate::config::ConsumerConfig;
 use crate::context::Context;
 use crate::coordination::TopicPartitions;
@@ -13,6 +11,7 @@ use crate::error::Error;
 use crate::group::broker_group::membership::Membership;
 use crate::net::{BrokerDirectory, CallEnd, ClusterMetadata, Generation, GroupChannel};
 use crate::offsets::GroupSession;
+use crate::sync::Mutex;
 use crate::thread::{ShutdownableThread, StopSignal, Stopper};
 
 /// Owns the thread `heartbeat`, which must outlast `on_revoke` and the last commit of a shutdown.
@@ -47,16 +46,16 @@ impl BrokerSession {
 }
 
 impl GroupSession for BrokerSession {
-    fn claim(&self) -> Option<i64> {
-        self.membership.claim()
+    fn id(&self) -> Option<i64> {
+        self.membership.session_id()
     }
 
-    fn is_leased(&self, claim: i64) -> bool {
-        self.membership.is_leased(claim)
+    fn is_leased(&self, id: i64) -> bool {
+        self.membership.is_leased(id)
     }
 
-    fn generation(&self, claim: i64) -> Option<Generation> {
-        self.membership.generation(claim)
+    fn generation(&self, id: i64) -> Option<Generation> {
+        self.membership.generation(id)
     }
 
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {
@@ -115,8 +114,8 @@ fn send_heartbeats(membership: &Arc<Membership>, config: &ConsumerConfig, stop: 
     let mut pause = config.heartbeat_interval();
     while stop.pause(pause) {
         pause = config.heartbeat_interval();
-        if let Some(claim) = membership.claim()
-            && membership.heartbeat(claim, stop).is_err()
+        if let Some(id) = membership.session_id()
+            && membership.heartbeat(id, stop).is_err()
             && !membership.is_connected()
         {
             pause = pause.min(config.refresh_leader_backoff());

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
@@ -19,6 +18,7 @@ use crate::protocol::group::{
     GroupProtocol, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
     LeavingMember, MemberAssignment, SyncGroupRequest,
 };
+use crate::sync::{self, Mutex};
 use crate::thread::{StopSignal, Stopper};
 
 /// Time limit for leaving. After a failure, the other members wait for the session timeout.
@@ -38,8 +38,9 @@ pub(super) struct Membership {
 struct MemberState {
     /// Empty until the coordinator has assigned one.
     id: String,
-    /// Counts the assignments. Generation numbers can repeat, so they cannot identify one.
-    claim: i64,
+    /// Counts the assignments, each of which is a session of its own.
+    /// Generation numbers can repeat, so they cannot identify one.
+    session_id: i64,
     /// `None` while joining, and after the coordinator has rejected it.
     generation: Option<i32>,
     /// `None` before the first heartbeat of the generation.
@@ -80,24 +81,26 @@ impl Membership {
         self.channel.is_connected()
     }
 
-    pub(super) fn claim(&self) -> Option<i64> {
+    pub(super) fn session_id(&self) -> Option<i64> {
         let state = self.state.lock();
-        state.generation.map(|_| state.claim)
+        state.generation.map(|_| state.session_id)
     }
 
-    pub(super) fn is_leased(&self, claim: i64) -> bool {
+    pub(super) fn is_leased(&self, session_id: i64) -> bool {
         let state = self.state.lock();
-        state.claim == claim
+        state.session_id == session_id
             && matches!(
                 state.status(),
                 MemberStatus::Stable(_) | MemberStatus::Rebalancing
             )
     }
 
-    pub(super) fn generation(&self, claim: i64) -> Option<Generation> {
+    pub(super) fn generation(&self, session_id: i64) -> Option<Generation> {
         let state = self.state.lock();
         Some(Generation {
-            number: state.generation.filter(|_| state.claim == claim)?,
+            number: state
+                .generation
+                .filter(|_| state.session_id == session_id)?,
             member: state.id.clone(),
         })
     }
@@ -126,7 +129,7 @@ impl Membership {
         Err(Error::GroupChanged)
     }
 
-    /// Waits for the leader's assignment. Returns the new claim and its partitions.
+    /// Waits for the leader's assignment. Returns the new session id and its partitions.
     pub(super) fn sync(
         &self,
         joined: JoinGroupResponse,
@@ -145,16 +148,20 @@ impl Membership {
         let mut state = self.state.lock();
         *state = MemberState {
             id: request.member,
-            claim: state.claim.wrapping_add(1),
+            session_id: state.session_id.wrapping_add(1),
             generation: Some(request.generation),
             ..MemberState::default()
         };
-        Ok((state.claim, partitions))
+        Ok((state.session_id, partitions))
     }
 
-    /// Sends a heartbeat, which renews the lease of `claim` or ends its generation.
-    pub(super) fn heartbeat(self: &Arc<Self>, claim: i64, stop: &StopSignal) -> Result<(), Error> {
-        let generation = self.generation(claim).ok_or(Error::GroupChanged)?;
+    /// Sends a heartbeat, which renews the lease of `session_id` or ends its generation.
+    pub(super) fn heartbeat(
+        self: &Arc<Self>,
+        session_id: i64,
+        stop: &StopSignal,
+    ) -> Result<(), Error> {
+        let generation = self.generation(session_id).ok_or(Error::GroupChanged)?;
         let request = HeartbeatRequest {
             group: self.context.config.group_id().to_owned(),
             generation: generation.number,
@@ -164,11 +171,12 @@ impl Membership {
         // A heartbeat without a response must not block the channel for the next JoinGroup.
         let this = Arc::downgrade(self);
         let end = CallEnd::unless(stop, move || {
-            this.upgrade().is_some_and(|it| it.claim() == Some(claim))
+            this.upgrade()
+                .is_some_and(|it| it.session_id() == Some(session_id))
         });
-        let lease_ends = Instant::now() + self.context.config.heartbeat_lease();
+        let lease_ends = sync::now() + self.context.config.heartbeat_lease();
         let result = self.channel.heartbeat(&request, &end);
-        let event = self.state.lock().apply(claim, &result, lease_ends);
+        let event = self.state.lock().apply(session_id, &result, lease_ends);
         if let Some(event) = event {
             self.context.events.send(event);
         }
@@ -194,8 +202,8 @@ impl Membership {
                 instance: None,
             }],
         };
-        let (never, deadline) = (Stopper::new(), Instant::now() + LEAVE_TIMEOUT);
-        let end = CallEnd::unless(&never.signal(), move || Instant::now() < deadline);
+        let (never, deadline) = (Stopper::new(), sync::now() + LEAVE_TIMEOUT);
+        let end = CallEnd::unless(&never.signal(), move || sync::now() < deadline);
         let reason = loop {
             match self.channel.leave(&request, &end) {
                 Ok(()) => return,
@@ -234,7 +242,7 @@ impl Membership {
 
 impl MemberState {
     fn status(&self) -> MemberStatus {
-        match self.lease_ends.filter(|end| Instant::now() < *end) {
+        match self.lease_ends.filter(|end| sync::now() < *end) {
             _ if self.generation.is_none() => MemberStatus::Out,
             None => MemberStatus::LeaseEnded,
             Some(_) if self.is_rebalancing => MemberStatus::Rebalancing,
@@ -245,11 +253,11 @@ impl MemberState {
     /// Applies the result of a heartbeat, unless the generation has changed since it was sent.
     fn apply(
         &mut self,
-        claim: i64,
+        session_id: i64,
         result: &Result<(), Error>,
         lease_ends: Instant,
     ) -> Option<Event> {
-        if self.claim != claim || self.generation.is_none() {
+        if self.session_id != session_id || self.generation.is_none() {
             return None;
         }
         if let Err(error) = result {

@@ -8,6 +8,7 @@ use crate::coordination::{Assignment, TopicRegistry};
 use crate::error::Error;
 use crate::group::delivery::ThreadPartition;
 use crate::group::member::Member;
+use crate::sync;
 
 /// The members that were registered when this one joined. They may have crashed.
 pub(crate) struct EarlierMembers {
@@ -23,7 +24,7 @@ impl Member {
             let others = members.iter().filter(|id| **id != self.id);
             self.earlier = Some(EarlierMembers {
                 ids: others.cloned().collect(),
-                expiry: Instant::now() + self.group.crashed_member_lasts(),
+                expiry: sync::now() + self.group.crashed_member_lasts(),
             });
         }
     }
@@ -39,7 +40,7 @@ impl Member {
         for (topic, numbers) in self.topics.partitions(&topics)?.partitions {
             awaited.extend(numbers.iter().map(|it| TopicPartition::new(&*topic, *it)));
         }
-        self.delivery.queues.set_awaited(&awaited);
+        self.delivery.queues().set_awaited(&awaited);
         Ok(())
     }
 
@@ -54,7 +55,7 @@ impl Member {
             .map(|(partition, _)| partition)
             .filter(|partition| self.passing.iter().any(|topic| topic == partition.topic()))
             .collect();
-        self.delivery.queues.set_awaited(&awaited);
+        self.delivery.queues().set_awaited(&awaited);
     }
 
     /// Returns when the wait for earlier members ends. `None` if there are none.
@@ -66,12 +67,12 @@ impl Member {
     /// Lets the streams end once the earlier members have outlasted a crashed one.
     pub(crate) fn trust_earlier_members(&mut self) {
         if let Some(earlier) = &mut self.earlier
-            && earlier.expiry <= Instant::now()
+            && earlier.expiry <= sync::now()
         {
             earlier.ids.clear();
             // Without an assignment, the streams also await the partitions of this member.
             if self.delivery.owned().session.is_some() {
-                self.delivery.queues.set_awaited(&[]);
+                self.delivery.queues().set_awaited(&[]);
             }
         }
     }

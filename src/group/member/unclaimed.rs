@@ -3,11 +3,11 @@
 //! A member claims no new partition for ended streams. So a new owner node shows that the partition has a reader.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
 
 use crate::coordination::Assignment;
 use crate::group::delivery::ThreadPartition;
 use crate::group::member::Member;
+use crate::sync;
 
 impl Member {
     /// Returns the partitions to claim. Omits new ones that no stream would read.
@@ -17,7 +17,7 @@ impl Member {
             .with_former()
             .map(|info| info.topic_partition())
             .collect();
-        let queues = &self.delivery.queues;
+        let queues = self.delivery.queues();
         let mut mine = assignment.of_member(&self.id);
         mine.retain(|(it, _)| last.contains(it) || queues.unfinished(it.topic()).is_some());
         mine
@@ -33,7 +33,7 @@ impl Member {
         for (partition, _) in mine {
             self.unclaimed.remove(partition);
         }
-        self.claims_deadline = Some(Instant::now() + self.group.crashed_member_lasts());
+        self.claims_deadline = Some(sync::now() + self.group.crashed_member_lasts());
         self.publish_unclaimed();
     }
 
@@ -61,8 +61,8 @@ impl Member {
 
     fn publish_unclaimed(&mut self) {
         self.claims_deadline
-            .take_if(|deadline| self.unclaimed.is_empty() || *deadline <= Instant::now());
-        let queues = &self.delivery.queues;
+            .take_if(|deadline| self.unclaimed.is_empty() || *deadline <= sync::now());
+        let queues = self.delivery.queues();
         queues.set_unclaimed(&self.unclaimed, self.claims_deadline.is_some());
     }
 }
