@@ -27,6 +27,7 @@ main() {
     RUSTDOCFLAGS="-D warnings" step cargo doc --quiet --no-deps --all-features --document-private-items
     step without_security
     step examples
+    step cargo test --features real-brokers --test released -- --include-ignored --test-threads=4
     if [ -n "$quick" ]; then
         step cargo test
         return

@@ -35,5 +35,8 @@ mod run;
 mod session;
 mod settings;
 mod start_position;
+#[cfg(test)]
+#[cfg(all(feature = "embedded", feature = "security"))]
+mod tests;
 
 pub(crate) use run::run;

@@ -1,0 +1,58 @@
+//! Compiles and runs the examples of a release. Each must print the values "order 1" to "order 20" once.
+
+use std::process::ExitCode;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+/// Longest run of an example.
+const LIMIT: Duration = Duration::from_secs(90);
+
+/// Appends to the `OUTPUT` of the example's module, instead of the standard output that all tests share.
+macro_rules! println {
+    ($($arguments:tt)*) => {{
+        let line = format!($($arguments)*);
+        OUTPUT.lock().push(line);
+    }};
+}
+
+/// Makes a module with one test of each example. One program links faster than one for each example.
+macro_rules! examples {
+    ($release:ident: $($name:ident),+) => {
+        // A later lint or deprecation must not force a change of released code.
+        #[allow(warnings, clippy::all)]
+        mod $release {$(
+            mod $name {
+                static OUTPUT: parking_lot::Mutex<Vec<String>> = parking_lot::Mutex::new(Vec::new());
+
+                include!(concat!(stringify!($release), "/examples/", stringify!($name), ".rs"));
+
+                #[test]
+                fn prints_each_order_once() {
+                    crate::examples::run(|| std::process::Termination::report(main()));
+                    crate::examples::assert_each_order_once(&OUTPUT.lock().join("\n"));
+                }
+            }
+        )+}
+    };
+}
+
+examples!(fc53fac: batch_job, database, exactly_once, metrics, rebalance_listener, thread_pool, threads, tokio_tasks);
+
+fn run(main: fn() -> ExitCode) {
+    let (sender, status) = mpsc::channel();
+    thread::spawn(move || sender.send(main()));
+    assert_eq!(status.recv_timeout(LIMIT), Ok(ExitCode::SUCCESS));
+}
+
+fn assert_each_order_once(output: &str) {
+    let number = |text: &str| {
+        text.split(|c: char| !c.is_ascii_digit())
+            .next()?
+            .parse()
+            .ok()
+    };
+    let mut orders: Vec<u32> = output.split("order ").skip(1).filter_map(number).collect();
+    orders.sort_unstable();
+    assert_eq!(orders, Vec::from_iter(1..=20), "{output}");
+}

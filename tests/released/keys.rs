@@ -1,0 +1,40 @@
+//! The configuration keys of a release, and the words that are their values.
+
+use kafka_zk_consumer::{ConsumerConfig, Error};
+
+use crate::listing::{RELEASES, read};
+
+#[test]
+fn released_keys_and_values_are_known() {
+    for release in RELEASES {
+        let keys = read(release, "keys.txt");
+        let unknown: Vec<&str> = keys.lines().filter(|line| !is_known(line)).collect();
+        assert!(unknown.is_empty(), "{release} also knows {unknown:?}");
+    }
+}
+
+#[test]
+fn invented_keys_and_values_are_unknown() {
+    for line in ["no.such.key", "ssl.no.such.key", "consumed.on=never"] {
+        assert!(!is_known(line), "{line}");
+    }
+}
+
+/// Checks `KEY` or `KEY=VALUE`.
+fn is_known(line: &str) -> bool {
+    let (key, value) = line.split_once('=').unwrap_or((line, "1"));
+    let builder = ConsumerConfig::builder()
+        .zookeeper_connect("localhost:2181")
+        .bootstrap_servers("localhost:9092")
+        .group_id("readers");
+    match builder.set(key, value).build() {
+        Ok(config) => config.unrecognised_keys().is_empty(),
+        // Only a known key has a value that can be invalid, or needs other keys.
+        Err(Error::InvalidConfig { key: named, reason }) => {
+            let is_wrong_word =
+                line.contains('=') && named == key && reason.contains("is not supported");
+            !is_wrong_word && !reason.contains("is not a known security key")
+        }
+        Err(error) => panic!("{line}: {error}"),
+    }
+}
