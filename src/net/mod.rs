@@ -23,7 +23,6 @@
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
 //! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
 //! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
-//! - `fake_broker`: a broker for tests, with one handler per API
 //!
 //! Every call has a deadline for the whole response, and another thread can cancel it. No thread outlives a call,
 //! except one that resolves a host name.
@@ -36,8 +35,6 @@ mod cluster_metadata;
 mod cluster_view;
 mod connect;
 mod coordinator;
-#[cfg(test)]
-pub(crate) mod fake_broker;
 mod fetch_session;
 mod metadata_round;
 mod node_api_versions;
@@ -65,3 +62,5 @@ pub use sync_producer::{SyncProducer, SyncProducerOptions};
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+pub(crate) use tests::fake_broker;
