@@ -8,8 +8,12 @@
     clippy::unwrap_used
 )]
 
+mod conventions;
+mod documents;
+mod import_graph;
 mod layering;
 mod plain_english;
+mod source_tree;
 
 #[cfg(feature = "cli")]
 mod kzc;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::layering::{assert_none, files, markdown};
+use crate::source_tree::{assert_none, files, markdown};
 
 /// Each phrase with its replacement.
 const PHRASES: [(&str, &str); 22] = [

@@ -1,0 +1,220 @@
+//! Rules for the files of the source tree: names, sizes, and threads.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use crate::source_tree::{assert_none, files, sources, without_visibility};
+
+/// Maximum lines per function, without tests and tables.
+const LONGEST_FUNCTION: usize = 60;
+
+/// Maximum Rust files side by side, below `src` and `tests`.
+const MOST_FILES: usize = 20;
+
+#[test]
+fn no_two_types_have_the_same_name() {
+    let sources = sources();
+    let mut paths = BTreeMap::new();
+    let mut violations = Vec::new();
+    for source in sources.iter().filter(|it| !it.is_test() && !it.is_stub()) {
+        let path = source.path.display();
+        for name in source.declared(&["struct ", "enum ", "trait "]) {
+            if let Some(other) = paths.insert(name, &source.path) {
+                violations.push(format!("{name} is in {path} and {}", other.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn mod_files_describe_each_module() {
+    let mut violations = Vec::new();
+    for source in sources().iter().filter(|it| it.path.ends_with("mod.rs")) {
+        for name in source.declared(&["mod "]) {
+            if name != "tests" && !source.text.contains(&format!("`{name}`")) {
+                violations.push(format!("{} omits `{name}`", source.path.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn mod_files_contain_no_code() {
+    let mut violations = Vec::new();
+    let allowed = [
+        "//!",
+        "mod ",
+        "pub mod ",
+        "pub(crate) mod ",
+        "pub use ",
+        "pub(crate) use ",
+        "#[cfg(",
+        // The rest of a long `use`.
+        "    ",
+        "};",
+    ];
+    for source in sources()
+        .iter()
+        .filter(|source| source.path.ends_with("mod.rs"))
+    {
+        for line in source.text.lines().filter(|line| !line.is_empty()) {
+            if !allowed.iter().any(|start| line.starts_with(start)) {
+                violations.push(format!("{}: {line}", source.path.display()));
+            }
+        }
+        if !source.is_test() && !source.text.starts_with("//!") {
+            violations.push(format!("{} opens without a page", source.path.display()));
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn every_thread_has_an_owner_and_every_wait_a_limit() {
+    // Resolving a host name can be neither limited nor cancelled, so its thread may outlive its owner.
+    // The `sleep` of the ZooKeeper supervisor is a timer, which ends with its task.
+    let exceptions = [
+        ("thread.rs", "spawn("),
+        ("connect.rs", "spawn("),
+        ("supervisor.rs", "sleep("),
+    ];
+    let mut violations = Vec::new();
+    for source in sources().iter().filter(|source| !source.is_test()) {
+        if source.layer == "cli" || source.layer == "main" {
+            continue;
+        }
+        for word in [
+            "thread::spawn",
+            "Builder::new().spawn(",
+            "sleep(",
+            "unbounded(",
+        ] {
+            let is_exception = exceptions
+                .iter()
+                .any(|(file, part)| source.path.ends_with(file) && word.contains(part));
+            if source.code.contains(word) && !is_exception {
+                violations.push(format!("{} has {word}", source.path.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn sources_are_ascii_with_short_functions() {
+    let mut violations = Vec::new();
+    for source in sources() {
+        let path = source.path.display();
+        if let Some(line) = source.text.lines().position(|line| !line.is_ascii()) {
+            violations.push(format!("{path}, line {}: not ASCII", line + 1));
+        }
+        if !source.is_test() {
+            let long_functions = long_functions(&source.code);
+            violations.extend(long_functions.map(|line| format!("{path}: `{line}` is too long")));
+        }
+        let name = source
+            .path
+            .file_stem()
+            .unwrap()
+            .to_string_lossy()
+            .into_owned();
+        if ["utils", "common", "helpers", "types"].contains(&name.as_str()) {
+            violations.push(format!("{path}: name the file after its content"));
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn no_folder_has_too_many_files() {
+    // A folder with more files has two purposes.
+    let mut counts = BTreeMap::new();
+    for file in [files("src", "rs"), files("tests", "rs")].concat() {
+        let folder = file.parent().unwrap().display().to_string();
+        *counts.entry(folder).or_insert(0) += 1;
+    }
+    let full = counts.into_iter().filter(|(_, count)| *count > MOST_FILES);
+    let full: Vec<String> = full
+        .map(|(folder, count)| format!("{folder} has {count} files"))
+        .collect();
+    assert_none(&full);
+}
+
+#[test]
+fn top_level_has_only_known_files() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let allowed = [
+        "Cargo.toml",
+        "Cargo.lock",
+        "README.md",
+        "LICENSE-APACHE",
+        "LICENSE-MIT",
+        "src",
+        "tests",
+        "docs",
+        "target",
+    ];
+    let mut violations = Vec::new();
+    for entry in fs::read_dir(root).unwrap() {
+        let name = entry.unwrap().file_name().to_string_lossy().into_owned();
+        if !name.starts_with('.') && !allowed.contains(&name.as_str()) {
+            violations.push(format!("{name} at the top level"));
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn every_scenario_is_on_a_list() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+    let lists = fs::read_to_string(folder.join("mod.rs")).unwrap();
+    let mut violations = Vec::new();
+    let mut count = 0;
+    for entry in fs::read_dir(&folder).unwrap() {
+        let path = entry.unwrap().path();
+        let file = path.file_stem().unwrap().to_string_lossy().into_owned();
+        let source = fs::read_to_string(&path).unwrap();
+        for function in source.split("\npub(crate) fn ").skip(1) {
+            let (name, rest) = function.split_once('(').unwrap();
+            if !rest.trim_start().starts_with("version: impl Version,\n) {")
+                && !rest.starts_with("version: impl Version) {")
+            {
+                continue;
+            }
+            count += 1;
+            if !lists.contains(&format!("scenarios::{file}::{name},\n")) {
+                violations.push(format!("{file}::{name} is in no list of scenarios/mod.rs"));
+            }
+        }
+    }
+    assert!(count > 30, "only {count} scenarios found");
+    assert_none(&violations);
+}
+
+/// Counts lines, except for the rows of tables: documentation and `match` arms of one line.
+fn length<'a>(lines: impl Iterator<Item = &'a str>) -> usize {
+    let is_row =
+        |line: &str| line.starts_with("///") || (line.contains(" => ") && line.ends_with(','));
+    lines.filter(|line| !is_row(line.trim())).count()
+}
+
+/// First lines of functions that are too long. Finds the end by the indentation of the closing brace.
+fn long_functions(text: &str) -> impl Iterator<Item = &str> {
+    let lines: Vec<&str> = text.lines().collect();
+    let first_lines = text.lines().enumerate().filter(|(_, line)| {
+        let line = without_visibility(line);
+        ["fn ", "const fn ", "async fn "]
+            .iter()
+            .any(|it| line.starts_with(it))
+    });
+    first_lines.filter_map(move |(number, line)| {
+        let indent = &line[..line.len() - line.trim_start().len()];
+        let end = format!("{indent}}}");
+        let last = lines[number..].iter().position(|line| *line == end)?;
+        let body = lines[number..number + last].iter().copied();
+        (length(body) >= LONGEST_FUNCTION).then(|| line.trim())
+    })
+}

@@ -1,0 +1,65 @@
+//! Rules for the pages of the documentation.
+
+use std::fs;
+use std::path::Path;
+
+use crate::source_tree::{assert_none, markdown};
+
+#[test]
+fn markdown_has_one_sentence_per_line() {
+    let mut violations = Vec::new();
+    for file in markdown() {
+        let text = fs::read_to_string(&file).unwrap();
+        // A merge once removed the beginning of a page.
+        if !text.starts_with("# ") || !text.ends_with('\n') {
+            violations.push(format!(
+                "{} must start with a heading and end with a newline",
+                file.display()
+            ));
+        }
+        let mut is_code = false;
+        for (number, line) in text.lines().enumerate() {
+            if line.starts_with("```") {
+                is_code = !is_code;
+            }
+            let is_table = line.starts_with('|');
+            if !is_code && !is_table && has_two_sentences(line) {
+                violations.push(format!("{}, line {}: {line}", file.display(), number + 1));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn migration_page_lists_every_key_of_kafka() {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let keys = fs::read_to_string(docs.join("configuration.md")).unwrap();
+    let migration = fs::read_to_string(docs.join("migration.md")).unwrap();
+    let (_, keys) = keys.split_once("\n## Kafka's keys\n").unwrap();
+    let (keys, _) = keys.split_once("\n## ").unwrap();
+    let keys = keys.lines().filter_map(|line| line.strip_prefix("| `"));
+    let keys: Vec<&str> = keys.filter_map(|line| line.split('`').next()).collect();
+    assert_eq!(keys.len(), 30);
+    let is_named = |key: &str| {
+        let named = |rest| migration.contains(&format!("`{key}{rest}"));
+        named("`") || named("=")
+    };
+    let violations: Vec<String> = keys
+        .into_iter()
+        .filter(|key| !is_named(key))
+        .map(str::to_owned)
+        .collect();
+    assert_none(&violations);
+}
+
+/// Finds a full stop followed by a space and a capital letter.
+fn has_two_sentences(line: &str) -> bool {
+    let bytes = line.as_bytes();
+    bytes.windows(4).any(|window| {
+        window[0].is_ascii_lowercase()
+            && window[1] == b'.'
+            && window[2] == b' '
+            && window[3].is_ascii_uppercase()
+    })
+}
