@@ -89,9 +89,6 @@ mod documents {
 #[path = "../tests/support/mod.rs"]
 mod support;
 #[cfg(test)]
-#[cfg(any(feature = "embedded", feature = "real-brokers"))]
-mod test_zookeeper;
-#[cfg(test)]
 mod tests;
 
 pub use admin::{

@@ -4,12 +4,13 @@
 
 #[cfg(test)]
 pub(crate) use crate::tests::simulation::{
-    AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, now, receive, thread_id,
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, await_any, now,
+    receive, thread_id,
 };
 #[cfg(not(test))]
 pub(crate) use {
     parking_lot::{Condvar, Mutex, MutexGuard},
-    real::{now, receive, thread_id},
+    real::{await_any, now, receive, thread_id},
     std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64},
 };
 
@@ -20,7 +21,7 @@ pub(crate) struct ThreadId(pub(crate) usize);
 pub(crate) mod real {
     use std::time::Instant;
 
-    use crossbeam_channel::{Receiver, RecvTimeoutError};
+    use crossbeam_channel::{Receiver, RecvTimeoutError, Select};
 
     use crate::sync::ThreadId;
 
@@ -32,6 +33,11 @@ pub(crate) mod real {
     /// Waits for a message until `deadline`.
     pub(crate) fn receive<T>(from: &Receiver<T>, deadline: Instant) -> Result<T, RecvTimeoutError> {
         from.recv_deadline(deadline)
+    }
+
+    /// Waits until one of several channels is ready. Returns `false` at the deadline.
+    pub(crate) fn await_any(channels: &mut Select<'_>, deadline: Instant) -> bool {
+        channels.ready_deadline(deadline).is_ok()
     }
 
     #[inline]

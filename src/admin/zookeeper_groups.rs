@@ -121,9 +121,7 @@ impl ZooKeeperGroups {
         let is_deleted = match topic {
             Some(topic) => registry.delete_topic(topic)?,
             None => {
-                for id in &group.persistent_members {
-                    self.zk.delete(&registry.member_path(id), None)?;
-                }
+                registry.delete_persistent_members(&group.persistent_members)?;
                 registry.delete_group()?
             }
         };

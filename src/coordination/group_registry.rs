@@ -4,13 +4,14 @@ mod offsets;
 mod ownership;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::cluster::TopicPartition;
 use crate::coordination::consumer_id::utf16_order;
 use crate::coordination::redo::redo;
 use crate::coordination::topic_count::TopicCount;
 use crate::error::Error;
+use crate::sync;
 use crate::thread::StopSignal;
 use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
 
@@ -132,9 +133,9 @@ impl GroupRegistry {
                             "consumer.id is in use: session {session:#x} holds {path}; waiting up to {} s for its end",
                             limit.as_secs()
                         );
-                        Instant::now() + limit
+                        sync::now() + limit
                     });
-                    if Instant::now() >= end {
+                    if sync::now() >= end {
                         return Err(Error::MemberIdTaken { path, session });
                     }
                     stop.pause(REGISTRATION_STEP);
@@ -148,14 +149,9 @@ impl GroupRegistry {
 
     /// Deletes the registration, if this session has created it.
     pub(crate) fn unregister(&self, member: &str) -> Result<(), Error> {
-        let path = self.member_path(member);
-        match self.zk.get(&path)? {
-            Some(node) if self.is_ours(&node) => match self.zk.delete(&path, Some(node.version)) {
-                Ok(_) | Err(ZkError::BadVersion { .. }) => Ok(()),
-                Err(error) => Err(error.into()),
-            },
-            _ => Ok(()),
-        }
+        let mut deleted = self.zk.delete_own(&[self.member_path(member)]);
+        deleted.pop().transpose()?;
+        Ok(())
     }
 
     /// Returns whether this session has registered the member with these subscriptions.
@@ -215,10 +211,19 @@ impl GroupRegistry {
         self.delete_tree(&self.path, &self.members_path())
     }
 
+    /// Deletes the registrations among `members` that belong to no session.
+    pub(crate) fn delete_persistent_members(&self, members: &[String]) -> Result<(), Error> {
+        let paths: Vec<String> = members.iter().map(|id| self.member_path(id)).collect();
+        for deleted in self.zk.delete_if(&paths, |it| it.ephemeral_owner.is_none()) {
+            deleted?;
+        }
+        Ok(())
+    }
+
     /// Deletes the nodes of one topic. Returns `false`, without a change, if a partition has an owner.
     pub(crate) fn delete_topic(&self, topic: &str) -> Result<bool, Error> {
         let owners = format!("{}/owners/{topic}", self.path);
-        match self.zk.delete(&owners, None) {
+        match self.zk.delete(&owners) {
             Err(ZkError::NotEmpty { .. }) => Ok(false),
             Err(error) => Err(error.into()),
             Ok(_) => self.delete_tree(&format!("{}/offsets/{topic}", self.path), &owners),
@@ -265,19 +270,25 @@ impl GroupRegistry {
         if self.zk.create_with_parents(path, registration, mode)? == CreateOutcome::Created {
             return Ok(Registration::Registered);
         }
-        match self.zk.get(path)? {
-            None => Ok(Registration::Vanished),
-            Some(node) if !self.is_ours(&node) => Ok(Registration::HeldBy(
-                node.ephemeral_owner.unwrap_or_default(),
-            )),
-            Some(node) if node.data == registration => Ok(Registration::Registered),
-            Some(node) => match self.zk.set(path, registration, Some(node.version)) {
-                Ok(_) => Ok(Registration::Registered),
-                Err(ZkError::NoNode { .. } | ZkError::BadVersion { .. }) => {
-                    Ok(Registration::Vanished)
-                }
-                Err(error) => Err(error.into()),
-            },
+        let Some(node) = self.zk.get(path)? else {
+            return Ok(Registration::Vanished);
+        };
+        let session = node.ephemeral_owner.unwrap_or_default();
+        if !self.is_ours(&node) {
+            return Ok(Registration::HeldBy(session));
+        }
+        if node.data == registration {
+            return Ok(Registration::Registered);
+        }
+        // In a later session, a node with this version can belong to another process.
+        match self
+            .zk
+            .in_session(session)
+            .set(path, registration, Some(node.version))
+        {
+            Ok(_) => Ok(Registration::Registered),
+            Err(ZkError::NoNode { .. } | ZkError::BadVersion { .. }) => Ok(Registration::Vanished),
+            Err(error) => Err(error.into()),
         }
     }
 

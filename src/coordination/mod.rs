@@ -19,7 +19,6 @@
 //! - `assignment`, `range_assignor`, `round_robin_assignor`: which thread gets which partition
 //! - `consumer_id`: ids of members and their threads, and their order
 //! - `redo`: second attempts for some of many nodes
-//! - `znode_samples`: valid nodes for tests
 //!
 //! An operation takes a few round trips for any number of nodes.
 //! An unusable node of another member or a broker is reported and ignored, so it stops no other member.
@@ -44,11 +43,7 @@ mod topic_registry;
 mod redo;
 
 #[cfg(test)]
-pub(crate) mod znode_samples;
-
-#[cfg(test)]
-#[cfg(any(feature = "embedded", feature = "real-brokers"))]
-mod tests;
+pub(crate) mod tests;
 
 pub(crate) use assignment::{Assignment, AssignmentContext, PartitionAssignor};
 pub(crate) use broker_registration::ListenerChoice;

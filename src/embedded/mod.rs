@@ -31,7 +31,7 @@ mod faults;
 #[cfg(feature = "security")]
 mod listener_security;
 mod reserved_port;
-mod zookeeper;
+pub(crate) mod zookeeper;
 
 pub use zookeeper::{
     CreateMode, EmbeddedZooKeeper, EmbeddedZooKeeperOptions, LocalEvent, LocalSession, NodeError,

@@ -268,8 +268,8 @@ mod tests {
     use crate::events::Events;
     use crate::offsets::offset_store::OffsetCall;
     use crate::support::ZooKeeperShell;
-    use crate::test_zookeeper::{ServerKind, TestZooKeeper};
     use crate::thread::Stopper;
+    use crate::zk::tests::servers::{ServerKind, TestZooKeeper};
     use crate::zk::{NodeLifetime, ZkClient, ZkConfig};
 
     use super::*;

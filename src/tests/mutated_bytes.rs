@@ -44,7 +44,7 @@ fn decode_mutations() {
     let samples = [
         crate::protocol::tests::hostile::samples(),
         crate::protocol::tests::written_samples::samples(),
-        crate::coordination::znode_samples::samples(),
+        crate::coordination::tests::znode_samples::samples(),
     ];
     let samples: Vec<Sample> = samples.into_iter().flatten().collect();
     watch(first);

@@ -1,9 +1,8 @@
 //! The ACLs of new nodes, and the causes of denied requests.
 
-use zookeeper_client::{Acl, AuthId, Permission};
+use zookeeper_client::{Acl, AuthId, Client, Permission};
 
 use crate::zk::error::ZkError;
-use crate::zk::link::Link;
 
 /// The identity of a connection, and its effect on new nodes.
 #[derive(Default)]
@@ -26,48 +25,49 @@ impl Access {
             vec![Acl::new(Permission::ALL, AuthId::anyone())]
         }
     }
-}
 
-/// Returns the error for a request that an ACL denies, with the path of the node that has this ACL.
-pub(super) async fn denied(
-    link: &Link,
-    chroot: &str,
-    path: &str,
-    permission: &'static str,
-) -> ZkError {
-    let node = match (permission, path.rsplit_once('/')) {
-        ("CREATE" | "DELETE", Some(("", _))) => "/",
-        ("CREATE" | "DELETE", Some((parent, _))) => parent,
-        _ => path,
-    };
-    let reason = match (owners(link, node).await, &link.access.identity) {
-        (None, _) => String::from("grant it to this client with setAcl"),
-        (Some(owners), _) if node == "/consumers" && permission == "CREATE" => format!(
-            "only {owners} can write to /consumers, as created by Kafka 1.1.0 to 2.0.0 (KAFKA-7287); \
+    /// Returns the error for a request that an ACL denies, with the path of the node that has this ACL.
+    pub(super) async fn denied(
+        &self,
+        client: &Client,
+        chroot: &str,
+        path: &str,
+        permission: &'static str,
+    ) -> ZkError {
+        let node = match (permission, path.rsplit_once('/')) {
+            ("CREATE" | "DELETE", Some(("", _))) => "/",
+            ("CREATE" | "DELETE", Some((parent, _))) => parent,
+            _ => path,
+        };
+        let reason = match (owners(client, node).await, &self.identity) {
+            (None, _) => String::from("grant it to this client with setAcl"),
+            (Some(owners), _) if node == "/consumers" && permission == "CREATE" => format!(
+                "only {owners} can write to /consumers, as created by Kafka 1.1.0 to 2.0.0 (KAFKA-7287); \
              grant all permissions on /consumers to world:anyone"
-        ),
-        (Some(owners), Some(identity)) => format!(
-            "it belongs to {owners}, but this member is logged in as {identity}; \
+            ),
+            (Some(owners), Some(identity)) => format!(
+                "it belongs to {owners}, but this member is logged in as {identity}; \
              use the same identity in all members"
-        ),
-        (Some(owners), None) => format!(
-            "it belongs to {owners}, but this member is not logged in; set zookeeper.sasl.jaas.config"
-        ),
-    };
-    let path = match node {
-        "/" if !chroot.is_empty() => chroot.to_owned(),
-        _ => format!("{chroot}{node}"),
-    };
-    ZkError::NoAuth {
-        path,
-        permission,
-        reason,
+            ),
+            (Some(owners), None) => format!(
+                "it belongs to {owners}, but this member is not logged in; set zookeeper.sasl.jaas.config"
+            ),
+        };
+        let path = match node {
+            "/" if !chroot.is_empty() => chroot.to_owned(),
+            _ => format!("{chroot}{node}"),
+        };
+        ZkError::NoAuth {
+            path,
+            permission,
+            reason,
+        }
     }
 }
 
 /// Lists the identities that can write to a node. `None` if there are none, or the ACL is unreadable.
-async fn owners(link: &Link, path: &str) -> Option<String> {
-    let (acl, _) = link.client.get_acl(path).await.ok()?;
+async fn owners(client: &Client, path: &str) -> Option<String> {
+    let (acl, _) = client.get_acl(path).await.ok()?;
     let owners: Vec<String> = acl
         .iter()
         .filter(|entry| entry.scheme() != "world" && entry.permission().has(Permission::WRITE))

@@ -1,78 +1,172 @@
-use std::mem;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crossbeam_channel::{Receiver, bounded, select};
-use parking_lot::Mutex;
+use crossbeam_channel::{Select, TryRecvError};
 
-use crate::thread::Never;
-use crate::zk::access::denied;
+use crate::sync;
 use crate::zk::error::ZkError;
-use crate::zk::link::Link;
-use crate::zk::request::{Attempt, AttemptError, READ, ZkRequest};
+use crate::zk::link::{Link, PendingOutcomes, Pipeline};
+use crate::zk::request::{Outcome, Request, Response};
 use crate::zk::session::{AbortReason, Caller, ZkSession};
 
-/// Sends requests, each with its path, in a pipeline. Returns the results in the same order.
+/// Sends requests, each with its path, in a pipeline. Returns the outcomes in the same order.
 ///
-/// When a link breaks, the requests without a response are sent again over the next link.
-/// This ends at the deadline, or when `caller` stops.
-pub(super) fn call_all<R: ZkRequest>(
+/// When a link breaks, the call continues over the next link, until the deadline or until `caller` stops.
+/// It repeats a write only after a read has shown that the server did not apply it.
+pub(super) fn call_all(
     session: &Arc<ZkSession>,
     caller: &Caller,
-    requests: Vec<(String, R)>,
-) -> Vec<Result<R::Response, ZkError>> {
-    let writes = R::PERMISSION != READ;
-    let default = session.timeout().max(session.config.connection_timeout);
-    let deadline = Instant::now() + caller.timeout.unwrap_or(default);
-    let mut results: Vec<_> = requests.iter().map(|_| None).collect();
-    let requests = Arc::new(requests);
-    let mut todo: Vec<usize> = (0..requests.len()).collect();
-    // Whether an earlier attempt has sent the rest.
-    let mut uncertain = false;
-    let mut failed = None;
+    requests: Vec<(String, Request)>,
+) -> Vec<Outcome> {
+    if requests.is_empty() {
+        return Vec::new();
+    }
+    let default = || session.timeout().max(session.config.connection_timeout);
+    let deadline = sync::now() + caller.timeout.unwrap_or_else(default);
+    let writes = requests.iter().any(|(_, request)| request.is_write());
     // A write must not move to a later session, where its node may belong to another member.
-    let mut fence = if writes {
-        caller.session.or_else(|| session.id())
-    } else {
-        None
-    };
+    let mut fence = writes
+        .then(|| caller.session.or_else(|| session.id()))
+        .flatten();
+    let mut calls: Vec<Call> = requests.into_iter().map(Call::new).collect();
+    let mut failed = None;
     let stop = loop {
-        if todo.is_empty() {
+        // Settle all uncertain writes before others are sent, or the writes would change their order.
+        let is_settling = calls.iter().any(Call::is_uncertain);
+        let is_due = |call: &&mut Call| call.is_open() && call.is_uncertain() == is_settling;
+        let due: Vec<&mut Call> = calls.iter_mut().filter(is_due).collect();
+        if due.is_empty() {
             break AbortReason::Deadline;
         }
         let link = match session.link(failed, fence, deadline, caller) {
             Ok(link) => link,
             Err(stop) => break stop,
         };
-        failed = Some(link.generation);
-        if writes {
-            fence = Some(link.session);
+        let (generation, id) = (link.generation(), link.session());
+        fence = writes.then_some(id);
+        let pending = send(
+            session,
+            link,
+            due.iter().map(|it| it.next_request()).collect(),
+        );
+        let waited = wait(&pending, session, caller, deadline);
+        let outcomes = pending.take();
+        failed = outcomes.iter().any(Option::is_none).then_some(generation);
+        for (call, outcome) in due.into_iter().zip(outcomes) {
+            call.on_outcome(outcome, id);
         }
-        let (responses, done) = send(session, link, &requests, todo.clone(), uncertain);
-        let cancelled = session.cancel_signal();
-        let waited = select! {
-            recv(done) -> _ => Ok(()),
-            recv(cancelled.receiver()) -> _ => Err(AbortReason::Cancelled),
-            recv(caller.stop.receiver()) -> _ => Err(AbortReason::Cancelled),
-            recv(crossbeam_channel::at(deadline)) -> _ => Err(AbortReason::Deadline),
-        };
-        for (index, response) in mem::take(&mut *responses.lock()) {
-            if let Some(result) = results.get_mut(index) {
-                *result = Some(response);
-            }
-        }
-        todo.retain(|index| matches!(results.get(*index), Some(None)));
-        uncertain = true;
         if let Err(stop) = waited {
             break stop;
         }
     };
-    let results = results.into_iter().zip(requests.iter());
-    results
-        .map(|(result, (path, _))| {
-            result.unwrap_or_else(|| Err(stop_error(path, stop, writes && uncertain)))
-        })
-        .collect()
+    calls.into_iter().map(|call| call.finish(stop)).collect()
+}
+
+/// One request, over any number of links.
+struct Call {
+    path: String,
+    request: Request,
+    state: CallState,
+}
+
+enum CallState {
+    /// The request has had no effect.
+    Unsent,
+    /// The request is a write that got no response.
+    Uncertain,
+    Done(Outcome),
+}
+
+impl Call {
+    fn new((path, request): (String, Request)) -> Self {
+        Self {
+            path,
+            request,
+            state: CallState::Unsent,
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        !matches!(self.state, CallState::Done(_))
+    }
+
+    fn is_uncertain(&self) -> bool {
+        matches!(self.state, CallState::Uncertain)
+    }
+
+    fn next_request(&self) -> (String, Request) {
+        let request = match self.state {
+            CallState::Uncertain => Request::Get,
+            _ => self.request.clone(),
+        };
+        (self.path.clone(), request)
+    }
+
+    /// Applies the outcome of the [next request](Self::next_request). `None` means that no response arrived.
+    fn on_outcome(&mut self, outcome: Option<Outcome>, session: i64) {
+        self.state = match (outcome, self.is_uncertain()) {
+            (None, _) if self.request.is_write() => CallState::Uncertain,
+            (None, _) => CallState::Unsent,
+            (Some(outcome), false) => CallState::Done(outcome),
+            (Some(Ok(Response::Node(found))), true) => self
+                .request
+                .settle(&self.path, found.as_ref(), session)
+                .map_or(CallState::Unsent, CallState::Done),
+            (Some(_), true) => {
+                let path = self.path.clone();
+                CallState::Done(Err(ZkError::ConnectionLost { path }))
+            }
+        };
+    }
+
+    fn finish(self, stop: AbortReason) -> Outcome {
+        match self.state {
+            CallState::Done(outcome) => outcome,
+            CallState::Unsent => Err(stop_error(&self.path, stop, false)),
+            CallState::Uncertain => Err(stop_error(&self.path, stop, true)),
+        }
+    }
+}
+
+fn send(
+    session: &Arc<ZkSession>,
+    link: Arc<dyn Link>,
+    requests: Vec<(String, Request)>,
+) -> PendingOutcomes {
+    let (session, id, sent) = (Arc::clone(session), link.session(), sync::now());
+    let (pipeline, pending) = Pipeline::new(requests, move || session.contact(id, sent));
+    link.send(pipeline);
+    pending
+}
+
+/// Waits until all responses have arrived, or the link has broken.
+fn wait(
+    pending: &PendingOutcomes,
+    session: &ZkSession,
+    caller: &Caller,
+    deadline: Instant,
+) -> Result<(), AbortReason> {
+    let cancelled = session.cancel_signal();
+    loop {
+        if cancelled.is_stopped() || caller.stop.is_stopped() {
+            return Err(AbortReason::Cancelled);
+        }
+        if matches!(pending.ended.try_recv(), Err(TryRecvError::Disconnected)) {
+            // A link that fails each request at once must not extend the call.
+            return if sync::now() < deadline {
+                Ok(())
+            } else {
+                Err(AbortReason::Deadline)
+            };
+        }
+        let mut select = Select::new();
+        for signal in [&pending.ended, cancelled.receiver(), caller.stop.receiver()] {
+            select.recv(signal);
+        }
+        if !sync::await_any(&mut select, deadline) {
+            return Err(AbortReason::Deadline);
+        }
+    }
 }
 
 fn stop_error(path: &str, stop: AbortReason, uncertain: bool) -> ZkError {
@@ -83,56 +177,6 @@ fn stop_error(path: &str, stop: AbortReason, uncertain: bool) -> ZkError {
         AbortReason::Deadline if uncertain => ZkError::ConnectionLost { path },
         AbortReason::Deadline => ZkError::Timeout { path },
     }
-}
-
-/// Responses by the index of the request.
-type Responses<T> = Arc<Mutex<Vec<(usize, Result<T, ZkError>)>>>;
-
-/// Sends the requests `todo` over one link. The receiver disconnects when all responses have arrived or the link broke.
-///
-/// Their task runs to its end even if the caller stops waiting, because a server 3.4 closes the connection when the
-/// watcher in a late response is dropped.
-fn send<R: ZkRequest>(
-    session: &Arc<ZkSession>,
-    link: Arc<Link>,
-    requests: &Arc<Vec<(String, R)>>,
-    todo: Vec<usize>,
-    uncertain: bool,
-) -> (Responses<R::Response>, Receiver<Never>) {
-    let (finished, done) = bounded(0);
-    let responses: Responses<R::Response> = Arc::default();
-    let (received, supervised) = (Arc::clone(&responses), Arc::clone(session));
-    let requests = Arc::clone(requests);
-    let work = async move {
-        let sent_at = Instant::now();
-        let attempt = Attempt {
-            link: &link,
-            uncertain,
-        };
-        let mut sent = Vec::with_capacity(todo.len());
-        for index in todo {
-            if let Some((path, request)) = requests.get(index) {
-                sent.push((index, request.send(path, attempt)));
-            }
-        }
-        for (index, response) in sent {
-            let response = match response.await {
-                Ok(response) => Ok(response),
-                Err(AttemptError::Refused(error)) => Err(error),
-                Err(AttemptError::NoAuth { path }) => {
-                    Err(denied(&link, supervised.connect.chroot(), &path, R::PERMISSION).await)
-                }
-                Err(AttemptError::Lost) => continue,
-            };
-            if R::PERMISSION != READ && response.is_ok() {
-                supervised.contact(&link, sent_at);
-            }
-            received.lock().push((index, response));
-        }
-        drop(finished);
-    };
-    session.executor.spawn(work).detach();
-    (responses, done)
 }
 
 #[cfg(test)]

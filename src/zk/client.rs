@@ -1,85 +1,25 @@
-use std::iter;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use async_executor::{Executor, Task};
+use async_executor::Task;
 use async_io::Timer;
 use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
-use crate::config::{ConnectString, ConsumerConfig};
 use crate::error::Error;
-use crate::security::Security;
+use crate::sync;
 use crate::thread::{ShutdownableThread, StopSignal};
 use crate::zk::call::call_all;
+use crate::zk::config::ZkConfig;
 use crate::zk::error::ZkError;
 use crate::zk::event::ZkEvent;
-use crate::zk::event_queue::EventQueue;
-use crate::zk::request::{Children, Create, Creation, Delete, DeleteTogether, Get, Set, ZkRequest};
+use crate::zk::request::{Request, Response};
 use crate::zk::session::{Caller, ZkSession};
 use crate::zk::supervisor;
-use crate::zk::watch_request::{WatchChildren, WatchData};
+use crate::zk::znode::{CreateOutcome, NodeLifetime, Znode};
 
 /// Attempts to create a node whose parents other clients keep deleting.
 const PARENT_ATTEMPTS: usize = 8;
-
-/// Addresses, timeouts and credentials of ZooKeeper.
-#[derive(Clone, Debug)]
-pub(crate) struct ZkConfig {
-    /// `host:port[,host:port][/chroot]`.
-    pub(crate) connect: String,
-    /// The requested timeout; the servers may grant another.
-    pub(crate) session_timeout: Duration,
-    /// The limit for the first connection.
-    pub(crate) connection_timeout: Duration,
-    #[cfg_attr(not(feature = "security"), expect(dead_code))]
-    pub(crate) security: Security,
-}
-
-impl ZkConfig {
-    pub(crate) fn of(config: &ConsumerConfig) -> Self {
-        Self {
-            connect: config.zookeeper_connect().unwrap_or_default().to_owned(),
-            session_timeout: config.zookeeper_session_timeout(),
-            connection_timeout: config.zookeeper_connection_timeout(),
-            security: config.security().clone(),
-        }
-    }
-}
-
-/// The content and metadata of a node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Znode {
-    pub(crate) data: Vec<u8>,
-    /// Number of changes of the data.
-    pub(crate) version: i32,
-    /// Transaction that created the node.
-    pub(crate) created: i64,
-    /// Transaction that last wrote the data.
-    pub(crate) modified: i64,
-    /// Time of that transaction, in milliseconds since 1970.
-    pub(crate) modified_at: i64,
-    /// Session of an ephemeral node; `None` for a persistent node.
-    pub(crate) ephemeral_owner: Option<i64>,
-}
-
-/// How long a node lives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NodeLifetime {
-    Persistent,
-    /// Deleted when the session ends.
-    Ephemeral,
-}
-
-/// The result of a successful create request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CreateOutcome {
-    Created,
-    /// A node exists already.
-    ///
-    /// A persistent node may come from this call, if the connection broke. An ephemeral one does not.
-    Exists,
-}
 
 /// A client that replaces its ZooKeeper session when it expires.
 ///
@@ -103,11 +43,7 @@ impl ZkClient {
     /// [`Error::MissingChroot`]: the chroot is never created (KAFKA-2088).
     /// [`Error::ZooKeeper`]: no server can be reached.
     pub(crate) fn connect(config: ZkConfig) -> Result<(Arc<Self>, Receiver<ZkEvent>), Error> {
-        let connect = ConnectString::parse(&config.connect)?;
-        check_timeouts(&config)?;
-        let executor = Arc::new(Executor::new());
-        let (events, receiver) = EventQueue::new(Arc::clone(&executor));
-        let session = Arc::new(ZkSession::new(config, connect, executor, events));
+        let (session, receiver) = ZkSession::new(config)?;
         let (report, connected) = bounded(1);
         let supervised = Arc::clone(&session);
         let thread = ShutdownableThread::start("zk-session", move |_| {
@@ -115,19 +51,23 @@ impl ZkClient {
         })?;
         // Fails only if the supervisor dies; it observes the connection timeout itself.
         connected.recv().unwrap_or(Err(Error::Closed))?;
+        Ok((Self::new(session, Some(thread)), receiver))
+    }
+
+    /// Creates the first handle of a session, which `thread` supervises.
+    pub(super) fn new(session: Arc<ZkSession>, thread: Option<ShutdownableThread>) -> Arc<Self> {
         let caller = Caller {
             stop: session.cancel_signal(),
             within_lease: false,
             session: None,
             timeout: None,
         };
-        let client = Self {
+        Arc::new(Self {
             caller,
             session,
-            thread: Mutex::new(Some(thread)),
+            thread: Mutex::new(thread),
             cancelling: Mutex::default(),
-        };
-        Ok((Arc::new(client), receiver))
+        })
     }
 
     /// Returns a handle whose calls also end at `stop`. It cannot close the session.
@@ -189,12 +129,12 @@ impl ZkClient {
     ///
     /// Then no other member can own its nodes. Does not block.
     pub(crate) fn is_leased(&self, session: i64) -> bool {
-        self.session_id() == Some(session) && Instant::now() < self.lease_ends()
+        self.session_id() == Some(session) && sync::now() < self.lease_ends()
     }
 
     /// Reads a node. Returns `None` if it does not exist.
     pub(crate) fn get(&self, path: &str) -> Result<Option<Znode>, ZkError> {
-        self.call(path, Get)
+        self.call(path, Request::Get, Response::node)
     }
 
     #[cfg(all(test, any(feature = "embedded", feature = "real-brokers")))]
@@ -204,7 +144,7 @@ impl ZkClient {
 
     /// Returns the sorted names of the children, or `None` if the node does not exist.
     pub(crate) fn children(&self, path: &str) -> Result<Option<Vec<String>>, ZkError> {
-        self.call(path, Children)
+        self.call(path, Request::Children, Response::children)
     }
 
     /// Creates one node. Fails with [`ZkError::NoNode`] if its parent is missing.
@@ -212,10 +152,10 @@ impl ZkClient {
         &self,
         path: &str,
         data: &[u8],
-        mode: NodeLifetime,
+        lifetime: NodeLifetime,
     ) -> Result<CreateOutcome, ZkError> {
         let data = data.into();
-        self.call(path, Create { data, mode })
+        self.call(path, Request::Create { data, lifetime }, Response::created)
     }
 
     /// Creates a node, and its missing parents as empty persistent nodes.
@@ -225,10 +165,10 @@ impl ZkClient {
         &self,
         path: &str,
         data: &[u8],
-        mode: NodeLifetime,
+        lifetime: NodeLifetime,
     ) -> Result<CreateOutcome, ZkError> {
         for _ in 0..PARENT_ATTEMPTS {
-            match self.create(path, data, mode) {
+            match self.create(path, data, lifetime) {
                 Err(ZkError::NoNode { .. }) => {}
                 result => return result,
             }
@@ -246,6 +186,7 @@ impl ZkClient {
     /// Replaces the data of a node and returns the new version.
     ///
     /// Fails with [`ZkError::NoNode`], or with [`ZkError::BadVersion`] if `version` is not the current one.
+    /// Without a version, a lost request fails with [`ZkError::ConnectionLost`]: a repeat could undo a later write.
     pub(crate) fn set(
         &self,
         path: &str,
@@ -253,18 +194,63 @@ impl ZkClient {
         version: Option<i32>,
     ) -> Result<i32, ZkError> {
         let data = data.into();
-        self.call(path, Set { data, version })
+        self.call(path, Request::Set { data, version }, Response::version)
     }
 
-    /// Deletes a node, if `version` is `None` or current. Returns `false` if it did not exist.
-    pub(crate) fn delete(&self, path: &str, version: Option<i32>) -> Result<bool, ZkError> {
-        self.call(path, Delete { version })
+    /// Deletes a node. Returns `false` if it did not exist, or another client changed it in between.
+    pub(crate) fn delete(&self, path: &str) -> Result<bool, ZkError> {
+        only(self.delete_if(&[path.to_owned()], |_| true))
+    }
+
+    /// Deletes the nodes of the current session among `paths`. Returns for each path whether it was deleted.
+    pub(crate) fn delete_own(&self, paths: &[String]) -> Vec<Result<bool, ZkError>> {
+        match self.session_id() {
+            // In a later session, the same path and version can be the node of another client.
+            Some(session) => self
+                .in_session(session)
+                .delete_if(paths, |node| node.ephemeral_owner == Some(session)),
+            None => paths.iter().map(|_| Ok(false)).collect(),
+        }
+    }
+
+    /// Reads nodes without their data, and deletes the selected ones. Takes two round trips.
+    ///
+    /// Returns for each path whether it was deleted.
+    pub(crate) fn delete_if(
+        &self,
+        paths: &[String],
+        is_selected: impl Fn(&Znode) -> bool,
+    ) -> Vec<Result<bool, ZkError>> {
+        let nodes = self
+            .read_all(paths, Request::Stat, Response::node)
+            .into_iter();
+        let selected: Vec<_> = nodes.map(|node| Ok(node?.filter(&is_selected))).collect();
+        let deletes = paths.iter().zip(&selected).filter_map(|(path, node)| {
+            let &Znode {
+                version, created, ..
+            } = node.as_ref().ok()?.as_ref()?;
+            Some((path.clone(), Request::Delete { version, created }))
+        });
+        let mut deleted = self.call_all(deletes, Response::deleted).into_iter();
+        let results = selected.into_iter().map(|node: Result<_, ZkError>| {
+            match node?.and_then(|_| deleted.next()) {
+                None | Some(Err(ZkError::BadVersion { .. })) => Ok(false),
+                Some(result) => result,
+            }
+        });
+        results.collect()
     }
 
     /// Deletes all of the nodes in this order, or none. The error names the failed node.
-    pub(crate) fn delete_together(&self, paths: Vec<String>) -> Result<(), ZkError> {
-        let first = paths.first().cloned().unwrap_or_default();
-        self.call(&first, DeleteTogether(paths))
+    pub(crate) fn delete_together(&self, mut before: Vec<String>) -> Result<(), ZkError> {
+        let Some(path) = before.pop() else {
+            return Ok(());
+        };
+        let Some(Znode { created, .. }) = self.call(&path, Request::Stat, Response::node)? else {
+            return Err(ZkError::NoNode { path });
+        };
+        let request = Request::DeleteTogether { before, created };
+        self.call(&path, request, Response::deleted).map(drop)
     }
 
     /// Lists a node and all its descendants, parents first. Empty if the node does not exist.
@@ -287,12 +273,15 @@ impl ZkClient {
 
     /// [`get`](Self::get) of many nodes in one pipeline.
     pub(crate) fn get_all(&self, paths: &[String]) -> Vec<Result<Option<Znode>, ZkError>> {
-        self.call_all(paths.iter().map(|path| (path.clone(), Get)))
+        self.read_all(paths, Request::Get, Response::node)
     }
 
     /// Returns [`Znode::created`] of many nodes in one pipeline. `None` for a missing node.
     pub(crate) fn created_all(&self, paths: &[String]) -> Vec<Result<Option<i64>, ZkError>> {
-        self.call_all(paths.iter().map(|path| (path.clone(), Creation)))
+        let nodes = self
+            .read_all(paths, Request::Stat, Response::node)
+            .into_iter();
+        nodes.map(|node| Ok(node?.map(|it| it.created))).collect()
     }
 
     /// [`children`](Self::children) of many nodes in one pipeline.
@@ -300,17 +289,18 @@ impl ZkClient {
         &self,
         paths: &[String],
     ) -> Vec<Result<Option<Vec<String>>, ZkError>> {
-        self.call_all(paths.iter().map(|path| (path.clone(), Children)))
+        self.read_all(paths, Request::Children, Response::children)
     }
 
     /// [`create`](Self::create) of many nodes (path, data) in one pipeline.
     pub(crate) fn create_all(
         &self,
         nodes: &[(String, Vec<u8>)],
-        mode: NodeLifetime,
+        lifetime: NodeLifetime,
     ) -> Vec<Result<CreateOutcome, ZkError>> {
         let nodes = nodes.iter().cloned();
-        self.call_all(nodes.map(|(path, data)| (path, Create { data, mode })))
+        let creates = nodes.map(|(path, data)| (path, Request::Create { data, lifetime }));
+        self.call_all(creates, Response::created)
     }
 
     /// [`set`](Self::set) of many nodes (path, data, version) in one pipeline.
@@ -319,13 +309,8 @@ impl ZkClient {
         nodes: &[(String, Vec<u8>, Option<i32>)],
     ) -> Vec<Result<i32, ZkError>> {
         let nodes = nodes.iter().cloned();
-        self.call_all(nodes.map(|(path, data, version)| (path, Set { data, version })))
-    }
-
-    /// [`delete`](Self::delete) of many nodes (path, version) in one pipeline, in this order.
-    pub(crate) fn delete_all(&self, nodes: &[(String, Option<i32>)]) -> Vec<Result<bool, ZkError>> {
-        let nodes = nodes.iter().cloned();
-        self.call_all(nodes.map(|(path, version)| (path, Delete { version })))
+        let sets = nodes.map(|(path, data, version)| (path, Request::Set { data, version }));
+        self.call_all(sets, Response::version)
     }
 
     /// Lists the children of a node and reports their next change once.
@@ -334,7 +319,7 @@ impl ZkClient {
     /// If the node does not exist, returns `None` and reports [`ZkEvent::NodeCreated`].
     /// Call this again after each event. The watch survives reconnects, but not the end of the session.
     pub(crate) fn watch_children(&self, path: &str) -> Result<Option<Vec<String>>, ZkError> {
-        self.call(path, WatchChildren)
+        self.call(path, Request::WatchChildren, Response::children)
     }
 
     /// Reads a node and reports its next change once.
@@ -342,12 +327,12 @@ impl ZkClient {
     /// The event is [`ZkEvent::DataChanged`], [`ZkEvent::NodeDeleted`] or [`ZkEvent::NodeCreated`].
     /// Otherwise like [`watch_children`](Self::watch_children).
     pub(crate) fn watch_data(&self, path: &str) -> Result<Option<Znode>, ZkError> {
-        self.call(path, WatchData)
+        self.call(path, Request::WatchData, Response::node)
     }
 
     /// [`watch_data`](Self::watch_data) of many nodes in one pipeline.
     pub(crate) fn watch_data_all(&self, paths: &[String]) -> Vec<Result<Option<Znode>, ZkError>> {
-        self.call_all(paths.iter().map(|path| (path.clone(), WatchData)))
+        self.read_all(paths, Request::WatchData, Response::node)
     }
 
     /// Ends all current and future calls with [`ZkError::Cancelled`].
@@ -392,16 +377,35 @@ impl ZkClient {
         }
     }
 
-    fn call<R: ZkRequest>(&self, path: &str, request: R) -> Result<R::Response, ZkError> {
-        let mut results = self.call_all(iter::once((path.to_owned(), request)));
-        results.pop().unwrap_or(Err(ZkError::Cancelled))
+    fn call<T>(
+        &self,
+        path: &str,
+        request: Request,
+        value: fn(Response) -> Option<T>,
+    ) -> Result<T, ZkError> {
+        only(self.call_all([(path.to_owned(), request)], value))
     }
 
-    fn call_all<R: ZkRequest>(
+    fn read_all<T>(
         &self,
-        requests: impl Iterator<Item = (String, R)>,
-    ) -> Vec<Result<R::Response, ZkError>> {
-        call_all(&self.session, &self.caller, requests.collect())
+        paths: &[String],
+        request: Request,
+        value: fn(Response) -> Option<T>,
+    ) -> Vec<Result<T, ZkError>> {
+        self.call_all(paths.iter().map(|it| (it.clone(), request.clone())), value)
+    }
+
+    /// Sends a pipeline, and takes the `value` out of each response.
+    fn call_all<T>(
+        &self,
+        requests: impl IntoIterator<Item = (String, Request)>,
+        value: fn(Response) -> Option<T>,
+    ) -> Vec<Result<T, ZkError>> {
+        let outcomes = call_all(&self.session, &self.caller, Vec::from_iter(requests)).into_iter();
+        // A link always responds in the kind of the request.
+        outcomes
+            .map(|it| value(it?).ok_or(ZkError::Cancelled))
+            .collect()
     }
 
     /// Another handle of the same session.
@@ -421,19 +425,7 @@ impl Drop for ZkClient {
     }
 }
 
-fn check_timeouts(config: &ZkConfig) -> Result<(), Error> {
-    let timeouts = [
-        ("zookeeper.session.timeout.ms", config.session_timeout),
-        ("zookeeper.connection.timeout.ms", config.connection_timeout),
-    ];
-    for (key, timeout) in timeouts {
-        let millis = timeout.as_millis();
-        if millis == 0 || i32::try_from(millis).is_err() {
-            return Err(Error::InvalidConfig {
-                key: key.into(),
-                reason: format!("{millis} is not between 1 and {}", i32::MAX),
-            });
-        }
-    }
-    Ok(())
+/// Returns the result of a pipeline with one request.
+fn only<T>(mut results: Vec<Result<T, ZkError>>) -> Result<T, ZkError> {
+    results.pop().unwrap_or(Err(ZkError::Cancelled))
 }

@@ -23,7 +23,7 @@ pub(crate) enum ZkError {
         reason: String,
     },
 
-    /// The connection broke during a write, and no response arrived in time.
+    /// The connection broke during a write, and its result is unknown.
     #[error("connection lost while writing {path}; the write may have succeeded")]
     ConnectionLost { path: String },
 

@@ -1,162 +1,79 @@
-use std::future::poll_fn;
-use std::pin::pin;
+use std::mem;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use async_executor::{Executor, Task};
-use async_io::Timer;
-use futures_lite::future;
+use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
-use zookeeper_client::{Client, Error, SessionInfo};
 
-use crate::cluster::BrokerAddress;
-use crate::zk::access::Access;
-#[cfg(feature = "security")]
-use crate::zk::login::{connect, uses_tls};
-use crate::zk::session::ZkSession;
-use crate::zk::watches::Watches;
+use crate::thread::Never;
+use crate::zk::request::{Outcome, Request};
 
-/// One connection to a server. A new link replaces a broken one.
-pub(super) struct Link {
-    pub(super) client: Client,
-    /// Number of the link, from 1.
-    pub(super) generation: u64,
-    /// The session that this link belongs to.
-    pub(super) session: i64,
-    pub(super) watches: Arc<Watches>,
-    pub(super) access: Access,
+/// One connection to a server, as the calls use it. A new link replaces a broken one.
+pub(super) trait Link: Send + Sync {
+    /// Returns the number of the link, from 1.
+    fn generation(&self) -> u64;
+
+    /// Returns the session that this link belongs to.
+    fn session(&self) -> i64;
+
+    /// Sends the requests in order. Drops `pipeline` after the last response, or when the link breaks.
+    fn send(self: Arc<Self>, pipeline: Pipeline);
 }
 
-/// A link with the parts that only the supervisor owns.
-pub(super) struct OwnedLink {
-    pub(super) link: Arc<Link>,
-    /// The task that serves the socket.
-    ///
-    /// Dropping it closes the socket and keeps the session. If it ends after the last [`Link`] is
-    /// dropped, it closes the session.
-    pub(super) service: Task<()>,
-    /// A time at which the session was alive.
-    pub(super) opened: Instant,
+/// Requests on their way to a server.
+pub(super) struct Pipeline {
+    /// Each request with its path.
+    pub(super) requests: Vec<(String, Request)>,
+    outcomes: Outcomes,
+    on_write: Box<dyn Fn() + Send + Sync>,
+    _open: Sender<Never>,
 }
 
-/// Why a link could not be opened.
-#[cfg_attr(not(feature = "security"), expect(dead_code))]
-pub(super) enum OpenError {
-    /// The server does not know the session.
-    SessionRefused,
-    /// An old server closed the connection at a request that the next attempt omits.
-    Interrupted,
-    /// The cause needs a diagnosis.
-    Failed(String),
-    /// The cause is known, and a retry may succeed.
-    Diagnosed(String),
-    /// The TLS handshake or the login failed, so retries need a pause.
-    Rejected(String),
+/// The caller's end of a [`Pipeline`].
+pub(super) struct PendingOutcomes {
+    outcomes: Outcomes,
+    /// Disconnects when no more responses can arrive.
+    pub(super) ended: Receiver<Never>,
 }
 
-impl From<Error> for OpenError {
-    fn from(error: Error) -> Self {
-        match error {
-            Error::SessionExpired => Self::SessionRefused,
-            error => Self::Failed(error.to_string()),
+/// The outcome of each request. `None` without a response.
+type Outcomes = Arc<Mutex<Vec<Option<Outcome>>>>;
+
+impl Pipeline {
+    /// Creates a pipeline that calls `on_write` for each successful write, even if the caller has left.
+    pub(super) fn new(
+        requests: Vec<(String, Request)>,
+        on_write: impl Fn() + Send + Sync + 'static,
+    ) -> (Self, PendingOutcomes) {
+        let (open, ended) = bounded(0);
+        let outcomes = Arc::new(Mutex::new(requests.iter().map(|_| None).collect()));
+        let pipeline = Self {
+            requests,
+            outcomes: Arc::clone(&outcomes),
+            on_write: Box::new(on_write),
+            _open: open,
+        };
+        (pipeline, PendingOutcomes { outcomes, ended })
+    }
+
+    /// Records the response to the request at `index`.
+    pub(super) fn respond(&self, index: usize, outcome: Outcome) {
+        if outcome.is_ok()
+            && self
+                .requests
+                .get(index)
+                .is_some_and(|(_, it)| it.is_write())
+        {
+            (self.on_write)();
+        }
+        if let Some(place) = self.outcomes.lock().get_mut(index) {
+            *place = Some(outcome);
         }
     }
 }
 
-/// Connects to one server, to resume the session `info` or to open a new one.
-///
-/// `connect_timeout` limits the connection and the server's response together.
-pub(super) async fn open(
-    server: &BrokerAddress,
-    session: &ZkSession,
-    info: Option<SessionInfo>,
-    generation: u64,
-    connect_timeout: Duration,
-) -> Result<OwnedLink, OpenError> {
-    let opened = Instant::now();
-    // Servers 3.4 close the connection at any request of a later version.
-    let mut connector = Client::connector()
-        .with_server_version(3, 4, 6)
-        .with_session_timeout(session.config.session_timeout)
-        .with_fail_eagerly();
-    if let Some(info) = info {
-        connector = connector.with_session(info);
-    }
-    let spawner = Spawner::new(&session.executor);
-    let late = async {
-        Timer::after(connect_timeout).await;
-        Err(OpenError::Failed("no response".into()))
-    };
-    let connected = future::or(spawner.scope(connect(connector, server, session)), late).await;
-    // The diagnosis uses clear text, and would report that the server requires TLS.
-    #[cfg(feature = "security")]
-    if let Err(OpenError::Failed(reason)) = &connected
-        && uses_tls(session)
-    {
-        return Err(OpenError::Diagnosed(reason.clone()));
-    }
-    let (client, access) = connected?;
-    let Some(service) = spawner.into_spawned() else {
-        return Err(OpenError::Failed("no service task".into()));
-    };
-    let link = Link {
-        generation,
-        session: client.session_id().0,
-        watches: Arc::clone(&session.watches),
-        client,
-        access,
-    };
-    Ok(OwnedLink {
-        link: Arc::new(link),
-        service,
-        opened,
-    })
-}
-
-#[cfg(not(feature = "security"))]
-async fn connect(
-    connector: zookeeper_client::Connector,
-    server: &BrokerAddress,
-    session: &ZkSession,
-) -> Result<(Client, Access), OpenError> {
-    let cluster = format!("{server}{}", session.connect.chroot());
-    Ok((connector.connect(&cluster).await?, Access::default()))
-}
-
-/// Keeps the task that the crate spawns for each client, so that the supervisor can end it.
-struct Spawner {
-    executor: Arc<Executor<'static>>,
-    spawned: Mutex<Option<Task<()>>>,
-}
-
-impl Spawner {
-    fn new(executor: &Arc<Executor<'static>>) -> Self {
-        Self {
-            executor: Arc::clone(executor),
-            spawned: Mutex::new(None),
-        }
-    }
-
-    /// Polls `inner` with this spawner in scope.
-    ///
-    /// The scope ends with each poll, because it applies to all tasks of the thread.
-    async fn scope<T>(&self, inner: impl Future<Output = T>) -> T {
-        let mut inner = pin!(inner);
-        poll_fn(|context| {
-            let _scope = spawns_core::enter(self);
-            inner.as_mut().poll(context)
-        })
-        .await
-    }
-
-    fn into_spawned(self) -> Option<Task<()>> {
-        self.spawned.into_inner()
-    }
-}
-
-impl spawns_core::Spawn for Spawner {
-    fn spawn(&self, task: spawns_core::Task) {
-        let task = self.executor.spawn(Box::into_pin(task.future));
-        *self.spawned.lock() = Some(task);
+impl PendingOutcomes {
+    /// Returns the outcome of each request. `None` if no response has arrived.
+    pub(super) fn take(self) -> Vec<Option<Outcome>> {
+        mem::take(&mut *self.outcomes.lock())
     }
 }

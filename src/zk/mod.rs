@@ -11,13 +11,15 @@
 //!                             +-----------+-- Supervisor: one session after the other
 //! ```
 //!
-//! - `client`: the calls, and handles with limits of their own
-//! - `call`: sends requests again until each has a response
-//! - `request`, `watch_request`: one request, and what an uncertain first attempt means for it
+//! - `client`, `config`, `znode`: the calls, their settings, and the nodes that they return
+//! - `call`: continues a call over the next link, and reads before it repeats a write
+//! - `request`: requests and responses as plain values, and the outcome of a write without a response
 //! - `session`: what the calls and the supervisor share: the link, the session and its lease
-//! - `supervisor`, `link`, `diagnosis`: keeps a session, one connection, and why none could be opened
+//! - `link`: the trait of a connection, which tests replace by a server in memory
+//! - `supervisor`, `connection`: keeps a session, and sends requests over one socket
+//! - `connection_error`, `diagnosis`: why a connection failed, or could not be opened
 //! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests
-//! - `watches`: the watches of a session, over any number of links
+//! - `watches`, `watch_request`: the watches of a session, over any number of links
 //! - `event`, `event_queue`: changes of nodes and sessions, and their delivery without blocking
 //! - `bell`: wakes the supervisor
 //! - `error`: why a call failed
@@ -32,6 +34,9 @@ mod access;
 mod bell;
 mod call;
 mod client;
+mod config;
+mod connection;
+mod connection_error;
 mod diagnosis;
 mod error;
 mod event;
@@ -44,11 +49,14 @@ mod session;
 mod supervisor;
 mod watch_request;
 mod watches;
+mod znode;
 
-pub(crate) use client::{CreateOutcome, NodeLifetime, ZkClient, ZkConfig, Znode};
+pub(crate) use client::ZkClient;
+pub(crate) use config::ZkConfig;
 pub(crate) use error::ZkError;
 pub(crate) use event::{SessionEvent, ZkEvent};
+pub(crate) use znode::{CreateOutcome, NodeLifetime, Znode};
 
 #[cfg(test)]
 #[cfg(any(feature = "embedded", feature = "real-brokers"))]
-mod tests;
+pub(crate) mod tests;

@@ -2,14 +2,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_executor::Executor;
-use parking_lot::{Condvar, Mutex};
+use crossbeam_channel::Receiver;
 
 use crate::config::ConnectString;
+use crate::error::Error;
+use crate::sync::{self, Condvar, Mutex};
 use crate::thread::{StopSignal, Stopper};
 use crate::zk::bell::Bell;
-use crate::zk::client::ZkConfig;
+use crate::zk::config::ZkConfig;
+use crate::zk::event::ZkEvent;
 use crate::zk::event_queue::EventQueue;
-use crate::zk::link::{Link, OwnedLink};
+use crate::zk::link::Link;
 use crate::zk::watches::Watches;
 
 /// How long a failed call waits for another link before it uses the same one again.
@@ -35,7 +38,7 @@ pub(super) struct ZkSession {
 
 struct LinkState {
     /// `None` while disconnected.
-    link: Option<Arc<Link>>,
+    link: Option<Arc<dyn Link>>,
     /// `None` until the first session, and after a session expired until the next one.
     session: Option<i64>,
     session_timeout: Duration,
@@ -81,21 +84,21 @@ pub(super) enum AbortReason {
 }
 
 impl ZkSession {
-    pub(super) fn new(
-        config: ZkConfig,
-        connect: ConnectString,
-        executor: Arc<Executor<'static>>,
-        events: Arc<EventQueue>,
-    ) -> Self {
+    /// Creates the state before the first link. Also returns the receiver of the events.
+    pub(super) fn new(config: ZkConfig) -> Result<(Arc<Self>, Receiver<ZkEvent>), Error> {
+        let connect = ConnectString::parse(&config.connect)?;
+        config.check_timeouts()?;
+        let executor = Arc::new(Executor::new());
+        let (events, receiver) = EventQueue::new(Arc::clone(&executor));
         let state = LinkState {
             link: None,
             session: None,
             session_timeout: config.session_timeout,
-            last_contact: Instant::now(),
-            last_response: Instant::now(),
+            last_contact: sync::now(),
+            last_response: sync::now(),
             cancelled: false,
         };
-        Self {
+        let session = Self {
             config,
             connect,
             watches: Watches::new(Arc::clone(&executor), Arc::clone(&events)),
@@ -107,7 +110,8 @@ impl ZkSession {
             cancelled: Stopper::new(),
             state: Mutex::new(state),
             changed: Condvar::new(),
-        }
+        };
+        Ok((Arc::new(session), receiver))
     }
 
     pub(super) fn id(&self) -> Option<i64> {
@@ -149,8 +153,8 @@ impl ZkSession {
         session: Option<i64>,
         deadline: Instant,
         caller: &Caller,
-    ) -> Result<Arc<Link>, AbortReason> {
-        let reuse_at = deadline.min(Instant::now() + SAME_LINK_AFTER);
+    ) -> Result<Arc<dyn Link>, AbortReason> {
+        let reuse_at = deadline.min(sync::now() + SAME_LINK_AFTER);
         let mut state = self.state.lock();
         loop {
             if state.cancelled || caller.stop.is_stopped() {
@@ -159,10 +163,10 @@ impl ZkSession {
             if session.is_some() && session != state.session {
                 return Err(AbortReason::Expired);
             }
-            let now = Instant::now();
+            let now = sync::now();
             let mut until = deadline;
             if let Some(link) = &state.link {
-                if Some(link.generation) != failed || now >= reuse_at {
+                if Some(link.generation()) != failed || now >= reuse_at {
                     return Ok(Arc::clone(link));
                 }
                 until = reuse_at;
@@ -187,22 +191,21 @@ impl ZkSession {
     /// Renews the lease after a successful write or sync, which was sent at `sent`.
     ///
     /// Reads do not count, because a follower without a leader serves them too.
-    pub(super) fn contact(&self, link: &Link, sent: Instant) {
+    pub(super) fn contact(&self, session: i64, sent: Instant) {
         let mut state = self.state.lock();
-        if state.session == Some(link.session) {
+        if state.session == Some(session) {
             state.last_contact = state.last_contact.max(sent);
-            state.last_response = Instant::now();
+            state.last_response = sync::now();
         }
     }
 
-    /// Makes a new link available to calls.
-    pub(super) fn publish(&self, owned: &OwnedLink) {
-        let link = Arc::clone(&owned.link);
+    /// Makes a new link available to calls. Its session has this `timeout`, and was alive at `opened`.
+    pub(super) fn publish(&self, link: Arc<dyn Link>, timeout: Duration, opened: Instant) {
         let mut state = self.state.lock();
-        state.session_timeout = link.client.session_timeout();
-        state.session = Some(link.session);
-        state.last_contact = state.last_contact.max(owned.opened);
-        state.last_response = Instant::now();
+        state.session_timeout = timeout;
+        state.session = Some(link.session());
+        state.last_contact = state.last_contact.max(opened);
+        state.last_response = sync::now();
         state.link = Some(link);
         drop(state);
         self.changed.notify_all();
@@ -219,7 +222,7 @@ impl ZkSession {
     pub(super) fn expire(&self) {
         let mut state = self.state.lock();
         state.session = None;
-        let ended = Instant::now().checked_sub(state.session_timeout);
+        let ended = sync::now().checked_sub(state.session_timeout);
         state.last_contact =
             ended.map_or(state.last_contact, |ended| state.last_contact.min(ended));
         drop(state);

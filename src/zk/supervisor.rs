@@ -8,11 +8,12 @@ use zookeeper_client::{SessionInfo, SessionState};
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
+use crate::zk::connection::{OwnedConnection, open};
+use crate::zk::connection_error::OpenError;
 use crate::zk::diagnosis::ConnectFailures;
 use crate::zk::event::{SessionEvent, ZkEvent};
-use crate::zk::link::{OpenError, OwnedLink, open};
+use crate::zk::link::Link;
 use crate::zk::session::ZkSession;
-use crate::zk::watch_request::restore;
 
 /// Pause between attempts to connect, until the lease ends.
 const PACE: Duration = Duration::from_millis(100);
@@ -71,7 +72,7 @@ struct Supervisor {
 
 impl Supervisor {
     /// Opens the first session within the connection timeout. Logs a warning when all servers have failed once.
-    async fn begin(&mut self) -> Result<OwnedLink, Error> {
+    async fn begin(&mut self) -> Result<OwnedConnection, Error> {
         let limit = self.session.config.connection_timeout;
         let deadline = Instant::now() + limit;
         let servers = self.session.connect.len();
@@ -129,7 +130,7 @@ impl Supervisor {
     }
 
     /// Replaces broken links and expired sessions until the client is closed.
-    async fn keep(&mut self, mut owned: OwnedLink) {
+    async fn keep(&mut self, mut owned: OwnedConnection) {
         loop {
             let info = owned.link.client.session().clone();
             let session = Arc::clone(&self.session);
@@ -153,7 +154,7 @@ impl Supervisor {
     }
 
     /// Renews the lease until the link breaks or its server has lost the leader.
-    async fn watch_over(&self, owned: &mut OwnedLink) {
+    async fn watch_over(&self, owned: &mut OwnedConnection) {
         let link = Arc::clone(&owned.link);
         let mut states = link.client.state_watcher();
         if link.client.state() != SessionState::SyncConnected {
@@ -174,7 +175,7 @@ impl Supervisor {
                 }
                 let sent = Instant::now();
                 match link.client.sync("/").await {
-                    Ok(()) => self.session.contact(&link, sent),
+                    Ok(()) => self.session.contact(link.session(), sent),
                     Err(_) => pause(interval).await,
                 }
             }
@@ -185,7 +186,7 @@ impl Supervisor {
                 let limit = self.session.last_response() + timeout * 2 / 5;
                 let left = remaining(limit.min(self.session.lease_ends()));
                 if left.is_zero() {
-                    let session = link.session;
+                    let session = link.session();
                     log::info!("zookeeper session {session:#x}: no response to writes and syncs");
                     return;
                 }
@@ -197,7 +198,7 @@ impl Supervisor {
     }
 
     /// Resumes the session over another connection. Opens a new session only if the servers refuse.
-    async fn next_link(&mut self, info: &SessionInfo) -> OwnedLink {
+    async fn next_link(&mut self, info: &SessionInfo) -> OwnedConnection {
         if let Some(owned) = self.connect(Some(info)).await {
             log::debug!("zookeeper session {}: connected again", info.id());
             self.adopt(&owned);
@@ -213,7 +214,7 @@ impl Supervisor {
                 break owned;
             }
         };
-        let session = owned.link.session;
+        let session = owned.link.session();
         log::debug!("zookeeper session {session:#x}: established");
         self.adopt(&owned);
         self.emit(SessionEvent::Established { session });
@@ -221,7 +222,7 @@ impl Supervisor {
     }
 
     /// Tries one host after the other. Returns `None` if a server does not know the session `info`.
-    async fn connect(&mut self, info: Option<&SessionInfo>) -> Option<OwnedLink> {
+    async fn connect(&mut self, info: Option<&SessionInfo>) -> Option<OwnedConnection> {
         let mut pace = PACE;
         let mut login_pace = SLOW_PACE;
         loop {
@@ -252,7 +253,7 @@ impl Supervisor {
         server: &BrokerAddress,
         info: Option<SessionInfo>,
         limit: Duration,
-    ) -> Result<OwnedLink, OpenError> {
+    ) -> Result<OwnedConnection, OpenError> {
         self.generation += 1;
         let timeout = self.session.timeout();
         // Every host gets its turn before the session expires, even if all of them hang.
@@ -267,7 +268,7 @@ impl Supervisor {
     }
 
     /// Returns `None` if the connection broke.
-    async fn has_chroot(&self, owned: &OwnedLink, max_wait: Duration) -> Option<bool> {
+    async fn has_chroot(&self, owned: &OwnedConnection, max_wait: Duration) -> Option<bool> {
         let check = async {
             match owned.link.client.check_stat("/").await {
                 Ok(stat) => Some(stat.is_some()),
@@ -284,18 +285,20 @@ impl Supervisor {
     }
 
     /// Restores the watches of the session on the link, then makes the link available to calls.
-    fn adopt(&self, owned: &OwnedLink) {
+    fn adopt(&self, owned: &OwnedConnection) {
         let link = Arc::clone(&owned.link);
         // Without a sync, a lagging server could return older data than the session has read before.
         // Requests over one link stay in order, so nothing needs to wait for the response.
         drop(link.client.sync("/"));
-        self.session.watches.attach(link.generation);
-        self.session.executor.spawn(restore(link)).detach();
-        self.session.publish(owned);
+        self.session.watches.attach(link.generation());
+        let restore = Arc::clone(&link).restore_watches();
+        self.session.executor.spawn(restore).detach();
+        let timeout = link.client.session_timeout();
+        self.session.publish(link, timeout, owned.opened);
     }
 
     /// Drops a broken link and keeps the session.
-    fn abandon(&self, owned: OwnedLink) {
+    fn abandon(&self, owned: OwnedConnection) {
         self.session.withdraw();
         // The watchers come first, because they panic if the service ends before them.
         self.session.watches.detach();
@@ -305,11 +308,11 @@ impl Supervisor {
     }
 
     /// Closes the session over its link. All calls are cancelled before.
-    async fn close(&self, owned: OwnedLink) {
-        let OwnedLink {
+    async fn close(&self, owned: OwnedConnection) {
+        let OwnedConnection {
             link, mut service, ..
         } = owned;
-        log::info!("zookeeper session {:#x}: closing", link.session);
+        log::info!("zookeeper session {:#x}: closing", link.session());
         self.session.withdraw();
         // The service sends the remaining requests, then closes the session.
         // Keep the watchers until then: a server 3.4 closes the connection when they are dropped, and

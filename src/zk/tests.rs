@@ -2,6 +2,8 @@
 
 mod calls;
 mod closing;
+pub(crate) mod in_memory;
+pub(crate) mod servers;
 mod sessions;
 mod watching;
 
@@ -10,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::Receiver;
 
-use crate::test_zookeeper::TestZooKeeper;
+use crate::zk::tests::servers::TestZooKeeper;
 use crate::zk::{SessionEvent, ZkClient, ZkConfig, ZkEvent};
 
 /// Limit of each wait, never reached by a correct client.

@@ -1,133 +1,134 @@
 use std::sync::Arc;
 
-use zookeeper_client::{Error, OneshotWatcher, Stat};
+use zookeeper_client::{Client, Error, OneshotWatcher, Stat};
 
-use crate::zk::client::Znode;
-use crate::zk::link::Link;
-use crate::zk::request::{Attempt, AttemptError, Children, Get, Sent, ZkRequest, optional, sorted};
-use crate::zk::watches::{Seen, WatchKey, WatchedAspect};
+use crate::zk::connection_error::{AttemptError, optional};
+use crate::zk::watches::{Seen, WatchKey, WatchedAspect, Watches};
 
 /// Attempts to watch the children of a node that is created and deleted all the time.
 const CHILDREN_ATTEMPTS: usize = 16;
 
-/// Watches a node's data and existence and reads it, in one round trip.
-pub(super) struct WatchData;
+/// Sets the watches of a session over one connection.
+#[derive(Clone, Copy)]
+pub(super) struct WatchRequests<'a> {
+    pub(super) client: &'a Client,
+    pub(super) watches: &'a Arc<Watches>,
+    pub(super) generation: u64,
+}
 
-impl ZkRequest for WatchData {
-    type Response = Option<Znode>;
-
-    fn send<'a>(&'a self, path: &'a str, attempt: Attempt<'a>) -> Sent<'a, Self::Response> {
-        let link = attempt.link;
+impl<'a> WatchRequests<'a> {
+    /// Watches a node's data and existence. Sends the request before it returns.
+    pub(super) fn watch_data(
+        self,
+        path: &'a str,
+    ) -> impl Future<Output = Result<(), AttemptError>> + Send + 'a {
         let key = (WatchedAspect::Data, path.to_owned());
         // An exists-watch works for missing nodes too.
-        let claimed = link.watches.claim(link, &key);
-        let watch = claimed.then(|| link.client.check_and_watch_stat(path));
-        let read = Get.send(path, attempt);
-        Box::pin(async move {
+        let is_new = self.watches.reserve(self.generation, &key);
+        let watch = is_new.then(|| self.client.check_and_watch_stat(path));
+        async move {
             if let Some(watch) = watch {
-                settle_data_watch(link, key, watch.await)?;
+                self.settle_data_watch(key, watch.await)?;
             }
-            read.await
-        })
+            Ok(())
+        }
     }
-}
 
-/// Watches a node's children and lists them. Watches for the creation of a missing node.
-pub(super) struct WatchChildren;
-
-impl ZkRequest for WatchChildren {
-    type Response = Option<Vec<String>>;
-
-    fn send<'a>(&'a self, path: &'a str, attempt: Attempt<'a>) -> Sent<'a, Self::Response> {
-        let link = attempt.link;
-        Box::pin(async move {
-            for _ in 0..CHILDREN_ATTEMPTS {
-                let key = (WatchedAspect::Children, path.to_owned());
-                let listed = if link.watches.claim(link, &key) {
-                    let listed = link.client.get_and_watch_children(path).await;
-                    optional(settle_children_watch(link, key, listed))?.map(sorted)
-                } else {
-                    Children.send(path, attempt).await?
-                };
-                if listed.is_some() {
-                    return Ok(listed);
-                }
-                let key = (WatchedAspect::Data, path.to_owned());
-                if !link.watches.claim(link, &key) {
-                    // The existing watch reports the creation.
-                    return Ok(None);
-                }
-                let watch = link.client.check_and_watch_stat(path).await;
-                if settle_data_watch(link, key, watch)? == Seen::Missing {
-                    return Ok(None);
-                }
+    /// Watches a node's children and lists them. Watches for the creation of a missing node.
+    pub(super) async fn watch_children(
+        self,
+        path: &str,
+    ) -> Result<Option<Vec<String>>, AttemptError> {
+        for _ in 0..CHILDREN_ATTEMPTS {
+            let key = (WatchedAspect::Children, path.to_owned());
+            let listed = if self.watches.reserve(self.generation, &key) {
+                let listed = self.client.get_and_watch_children(path).await;
+                self.settle_children_watch(key, listed)
+            } else {
+                let listed = self.client.list_children(path).await;
+                listed.map_err(|error| AttemptError::new(path, error))
+            };
+            if let Some(names) = optional(listed)? {
+                return Ok(Some(names));
             }
-            Err(AttemptError::Lost)
-        })
-    }
-}
-
-/// Restores the watches of the session on a new link and reports changes in between.
-///
-/// Sends one request per path, because a single request would limit the number of watches.
-pub(super) async fn restore(link: Arc<Link>) {
-    let mut data = Vec::new();
-    let mut children = Vec::new();
-    let keys = link.watches.claim_unset(&link);
-    for key in &keys {
-        match key.0 {
-            WatchedAspect::Data => data.push((key, link.client.check_and_watch_stat(&key.1))),
-            WatchedAspect::Children => {
-                children.push((key, link.client.get_and_watch_children(&key.1)));
+            let key = (WatchedAspect::Data, path.to_owned());
+            if !self.watches.reserve(self.generation, &key) {
+                // The existing watch reports the creation.
+                return Ok(None);
+            }
+            let watch = self.client.check_and_watch_stat(path).await;
+            if self.settle_data_watch(key, watch)? == Seen::Missing {
+                return Ok(None);
             }
         }
+        Err(AttemptError::Lost)
     }
-    for (key, sent) in data {
-        let watch = sent.await;
-        if let Err(AttemptError::Refused(error)) = settle_data_watch(&link, key.clone(), watch) {
-            log::warn!("cannot restore the watch of {}: {error}", key.1);
+
+    /// Restores the watches of the session on a new link and reports changes in between.
+    ///
+    /// Sends one request per path, because a single request would limit the number of watches.
+    pub(super) async fn restore(self) {
+        let mut data = Vec::new();
+        let mut children = Vec::new();
+        let keys = self.watches.reserve_unset(self.generation);
+        for key in &keys {
+            match key.0 {
+                WatchedAspect::Data => data.push((key, self.client.check_and_watch_stat(&key.1))),
+                WatchedAspect::Children => {
+                    children.push((key, self.client.get_and_watch_children(&key.1)));
+                }
+            }
+        }
+        for (key, sent) in data {
+            let watch = sent.await;
+            if let Err(AttemptError::Refused(error)) = self.settle_data_watch(key.clone(), watch) {
+                log::warn!("cannot restore the watch of {}: {error}", key.1);
+            }
+        }
+        for (key, sent) in children {
+            // Errors are handled: the node is gone, or the next link tries again.
+            let _ = self.settle_children_watch(key.clone(), sent.await);
         }
     }
-    for (key, sent) in children {
-        // Errors are handled: the node is gone, or the next link tries again.
-        let _ = settle_children_watch(&link, key.clone(), sent.await);
-    }
-}
 
-fn settle_data_watch(
-    link: &Link,
-    key: WatchKey,
-    watch: Result<(Option<Stat>, OneshotWatcher), Error>,
-) -> Result<Seen, AttemptError> {
-    match watch {
-        Ok((stat, watcher)) => {
-            let seen = Seen::data(stat.as_ref());
-            link.watches.set(link, key, seen, watcher);
-            Ok(seen)
+    fn settle_data_watch(
+        self,
+        key: WatchKey,
+        watch: Result<(Option<Stat>, OneshotWatcher), Error>,
+    ) -> Result<Seen, AttemptError> {
+        match watch {
+            Ok((stat, watcher)) => {
+                let seen = Seen::data(stat.as_ref());
+                self.watches.set(self.generation, key, seen, watcher);
+                Ok(seen)
+            }
+            Err(error) => Err(self.not_set(key, error)),
         }
-        Err(error) => Err(not_set(link, key, error)),
     }
-}
 
-fn settle_children_watch(
-    link: &Link,
-    key: WatchKey,
-    listed: Result<(Vec<String>, Stat, OneshotWatcher), Error>,
-) -> Result<Vec<String>, AttemptError> {
-    match listed {
-        Ok((children, stat, watcher)) => {
-            link.watches.set(link, key, Seen::children(&stat), watcher);
-            Ok(children)
+    fn settle_children_watch(
+        self,
+        key: WatchKey,
+        listed: Result<(Vec<String>, Stat, OneshotWatcher), Error>,
+    ) -> Result<Vec<String>, AttemptError> {
+        match listed {
+            Ok((children, stat, watcher)) => {
+                self.watches
+                    .set(self.generation, key, Seen::children(&stat), watcher);
+                Ok(children)
+            }
+            Err(error) => Err(self.not_set(key, error)),
         }
-        Err(error) => Err(not_set(link, key, error)),
     }
-}
 
-fn not_set(link: &Link, key: WatchKey, error: Error) -> AttemptError {
-    let failure = AttemptError::new(&key.1, error);
-    match &failure {
-        AttemptError::Lost => link.watches.postpone(link, &key),
-        AttemptError::NoAuth { .. } | AttemptError::Refused(_) => link.watches.forget(link, key),
+    fn not_set(self, key: WatchKey, error: Error) -> AttemptError {
+        let failure = AttemptError::new(&key.1, error);
+        match &failure {
+            AttemptError::Lost => self.watches.postpone(self.generation, &key),
+            AttemptError::NoAuth { .. } | AttemptError::Refused(_) => {
+                self.watches.forget(self.generation, key)
+            }
+        }
+        failure
     }
-    failure
 }

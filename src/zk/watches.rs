@@ -9,7 +9,6 @@ use zookeeper_client::{EventType, OneshotWatcher, Stat};
 
 use crate::zk::event::ZkEvent;
 use crate::zk::event_queue::EventQueue;
-use crate::zk::link::Link;
 
 /// The aspect of a node that a watch covers. A node may have one watch of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -99,10 +98,10 @@ impl Watches {
     }
 
     /// Returns `true` if the caller must set the watch now, `false` if it is set or being set.
-    pub(super) fn claim(&self, link: &Link, key: &WatchKey) -> bool {
+    pub(super) fn reserve(&self, generation: u64, key: &WatchKey) -> bool {
         let mut table = self.table.lock();
-        if table.generation != link.generation {
-            // The link is dead, so the request fails and its next attempt claims the watch.
+        if table.generation != generation {
+            // The link is dead, so the request fails and its next attempt reserves the watch.
             return false;
         }
         let watch = table.watches.entry(key.clone()).or_default();
@@ -113,20 +112,20 @@ impl Watches {
         unset
     }
 
-    /// Stores a watch that a request over `link` has set.
+    /// Stores a watch that a request over the link `generation` has set.
     pub(super) fn set(
         self: &Arc<Self>,
-        link: &Link,
+        generation: u64,
         key: WatchKey,
         seen: Seen,
         watcher: OneshotWatcher,
     ) {
         let mut table = self.table.lock();
-        if table.generation != link.generation {
+        if table.generation != generation {
             // The link is dead, and its watchers too.
             return;
         }
-        let hold = hold(Arc::clone(self), link.generation, key.clone(), watcher);
+        let hold = hold(Arc::clone(self), generation, key.clone(), watcher);
         let watch = table.watches.entry(key.clone()).or_default();
         watch.state = WatchState::Set(self.executor.spawn(hold));
         let known = watch.seen.replace(seen);
@@ -138,10 +137,10 @@ impl Watches {
         }
     }
 
-    /// Leaves the watch to the next link after the request over `link` failed.
-    pub(super) fn postpone(&self, link: &Link, key: &WatchKey) {
+    /// Leaves the watch to the next link after the request over the link `generation` failed.
+    pub(super) fn postpone(&self, generation: u64, key: &WatchKey) {
         let mut table = self.table.lock();
-        if table.generation == link.generation
+        if table.generation == generation
             && let Some(watch) = table.watches.get_mut(key)
         {
             watch.state = WatchState::Unset;
@@ -152,9 +151,9 @@ impl Watches {
     /// Removes a watch that cannot be set, because the node is missing or access is denied.
     ///
     /// Reports the node as deleted if an earlier call relies on the watch.
-    pub(super) fn forget(&self, link: &Link, key: WatchKey) {
+    pub(super) fn forget(&self, generation: u64, key: WatchKey) {
         let mut table = self.table.lock();
-        if table.generation != link.generation {
+        if table.generation != generation {
             return;
         }
         let watch = table.watches.remove(&key);
@@ -190,11 +189,11 @@ impl Watches {
         self.table.lock().watches.clear();
     }
 
-    /// Claims all watches that are not set. The caller must set them.
-    pub(super) fn claim_unset(&self, link: &Link) -> Vec<WatchKey> {
+    /// Reserves all watches that are not set. The caller must set them.
+    pub(super) fn reserve_unset(&self, generation: u64) -> Vec<WatchKey> {
         let mut table = self.table.lock();
         let mut keys = Vec::new();
-        if table.generation != link.generation {
+        if table.generation != generation {
             return keys;
         }
         for (key, watch) in &mut table.watches {

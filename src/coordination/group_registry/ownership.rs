@@ -54,10 +54,20 @@ impl GroupRegistry {
             .iter()
             .map(|(partition, thread)| (self.owner_path(partition), thread.as_str().into()))
             .collect();
-        let mut states = self.try_claim(&nodes);
+        let Some(session) = self.zk.session_id() else {
+            return claims
+                .iter()
+                .map(|_| Claim::Failed(Error::SessionExpired))
+                .collect();
+        };
+        // In a later session, a node that was read as this member's can belong to another one.
+        let owner = self.in_session(session);
+        let mut states = owner.try_claim(&nodes);
         for _ in 0..VANISHED_LIMIT {
             let vanished = |state: &ClaimState| matches!(state, ClaimState::Vanished);
-            redo(&nodes, &mut states, vanished, |again| self.try_claim(again));
+            redo(&nodes, &mut states, vanished, |again| {
+                owner.try_claim(again)
+            });
         }
         states
             .into_iter()
@@ -74,33 +84,8 @@ impl GroupRegistry {
     ///
     /// Returns for each partition whether its node was deleted.
     pub(crate) fn release(&self, partitions: &[TopicPartition]) -> Vec<Result<bool, Error>> {
-        let paths = self.owner_paths(partitions);
-        let mut ours = Vec::new();
-        let mut results = Vec::with_capacity(partitions.len());
-        for (path, node) in paths.iter().zip(self.zk.get_all(&paths)) {
-            results.push(match node {
-                Ok(Some(node)) if self.is_ours(&node) => {
-                    ours.push((path.clone(), Some(node.version)));
-                    Ok(true)
-                }
-                Ok(_) => Ok(false),
-                Err(error) => Err(error.into()),
-            });
-        }
-        let deleted = self
-            .zk
-            .delete_all(&ours)
-            .into_iter()
-            .map(|result| match result {
-                Err(ZkError::BadVersion { .. }) => Ok(false),
-                result => Ok(result?),
-            });
-        replace(
-            &mut results,
-            |result| matches!(result, Ok(true)),
-            deleted.collect(),
-        );
-        results
+        let deleted = self.zk.delete_own(&self.owner_paths(partitions));
+        deleted.into_iter().map(|it| Ok(it?)).collect()
     }
 
     /// Returns the owners of the partitions of `topics`, in two round trips.

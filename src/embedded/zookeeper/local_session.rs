@@ -134,7 +134,7 @@ impl LocalSession {
 
     /// Removes and returns all events, in order.
     pub fn take_events(&self) -> Vec<LocalEvent> {
-        mem::take(&mut *self.events.events.lock()).into()
+        self.events.take()
     }
 
     /// Waits for the next event. Returns `None` after the time `limit`.
@@ -251,6 +251,10 @@ impl LocalEvents {
             notify,
             ready,
         }
+    }
+
+    pub(crate) fn take(&self) -> Vec<LocalEvent> {
+        mem::take(&mut *self.events.lock()).into()
     }
 
     pub(crate) fn push(&self, event: LocalEvent) {

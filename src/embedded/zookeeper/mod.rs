@@ -38,4 +38,13 @@ pub use embedded_zookeeper::{EmbeddedZooKeeper, EmbeddedZooKeeperOptions};
 pub use local_session::{LocalEvent, LocalSession};
 
 #[cfg(test)]
+pub(crate) use {
+    data::database::Database,
+    data::session::EventSink,
+    data::transaction::{Operation, WriteOutcome},
+    data::watch_manager::WatchType,
+    local_session::LocalEvents,
+};
+
+#[cfg(test)]
 mod tests;

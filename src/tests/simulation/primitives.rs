@@ -5,7 +5,7 @@ use std::sync::atomic;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Select, TryRecvError};
 
 use crate::sync::real;
 use crate::tests::simulation::scheduler::{is_simulated, switch, wait_for};
@@ -110,6 +110,15 @@ impl Condvar {
     pub(crate) fn notify_all(&self) {
         self.notifications.fetch_add(1, Relaxed);
         self.real.notify_all();
+    }
+}
+
+/// Waits until one of several channels is ready. Returns `false` at the deadline.
+pub(crate) fn await_any(channels: &mut Select<'_>, deadline: Instant) -> bool {
+    if is_simulated() {
+        wait_for(Some(deadline), || channels.try_ready().is_ok())
+    } else {
+        real::await_any(channels, deadline)
     }
 }
 

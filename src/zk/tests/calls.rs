@@ -7,13 +7,13 @@ use socket2::{Domain, Socket, Type};
 
 use crate::error::Error;
 use crate::support::ZooKeeperShell;
-use crate::test_zookeeper::{TestZooKeeper, scenarios};
 use crate::zk::NodeLifetime::{Ephemeral, Persistent};
+use crate::zk::tests::servers::{TestZooKeeper, scenarios};
 use crate::zk::tests::{LIMIT, SOON, await_session, connect, connect_to};
 use crate::zk::{CreateOutcome, SessionEvent, ZkClient, ZkConfig, ZkError};
 
 scenarios! {
-    crate::test_zookeeper::ServerKind::start;
+    crate::zk::tests::servers::ServerKind::start;
     calls_create_read_write_and_delete_nodes,
     each_failure_has_its_own_error,
     missing_parents_are_created_but_not_the_chroot,
@@ -70,8 +70,8 @@ fn calls_create_read_write_and_delete_nodes(server: Box<dyn TestZooKeeper>) {
     let session = client.session_id();
     assert!(session.is_some());
     assert_eq!(get("/a/z"), node("", 0, session));
-    assert!(client.delete("/a/z", Some(0)).unwrap());
-    assert!(!client.delete("/a/z", None).unwrap());
+    assert!(client.delete("/a/z").unwrap());
+    assert!(!client.delete("/a/z").unwrap());
     assert_eq!(client.session_timeout(), Duration::from_secs(6));
     assert!(client.is_connected());
     assert!(client.lease_ends() > Instant::now());
@@ -87,8 +87,7 @@ fn each_failure_has_its_own_error(server: Box<dyn TestZooKeeper>) {
     assert!(no_node(client.create("/x/y", b"", Persistent).unwrap_err()));
     let bad_version = |error| matches!(error, ZkError::BadVersion { path } if path == "/a");
     assert!(bad_version(client.set("/a", b"", Some(7)).unwrap_err()));
-    assert!(bad_version(client.delete("/a", Some(7)).unwrap_err()));
-    let not_empty = client.delete("/a", None).unwrap_err();
+    let not_empty = client.delete("/a").unwrap_err();
     assert!(matches!(not_empty, ZkError::NotEmpty { path } if path == "/a"));
     for path in ["", "a", "/a/", "//a", "/a/../b", "/a\u{0}"] {
         let error = client.get(path).unwrap_err();
@@ -134,7 +133,7 @@ fn missing_parents_are_created_but_not_the_chroot(server: Box<dyn TestZooKeeper>
     assert_eq!(outcome, CreateOutcome::Exists);
 
     for path in ["/a/b/c", "/a/b", "/a"] {
-        client.delete(path, None).unwrap();
+        client.delete(path).unwrap();
     }
     other.delete("/kafka/eu").unwrap();
     let error = client
@@ -200,15 +199,12 @@ fn pipeline_results_are_in_request_order(server: Box<dyn TestZooKeeper>) {
     ));
     let listed = client.children_all(&["/x", "/a"].map(String::from));
     assert!(matches!(listed.as_slice(), [Ok(None), Ok(Some(names))] if names.is_empty()));
-    let delete = |path: &str, version| (String::from(path), version);
-    let gone = client.delete_all(&[
-        delete("/a", None),
-        delete("/a", None),
-        delete("/b", Some(0)),
-    ]);
+    let gone = client.delete_if(&["/a", "/x", "/old", "/a"].map(String::from), |it| {
+        it.version == 1
+    });
     assert!(matches!(
         gone.as_slice(),
-        [Ok(true), Ok(false), Err(ZkError::BadVersion { .. })]
+        [Ok(true), Ok(false), Ok(false), Ok(false)]
     ));
     assert!(client.get_all(&[]).is_empty());
 }
@@ -283,7 +279,7 @@ fn calls_wait_while_the_server_restarts(mut server: Box<dyn TestZooKeeper>) {
                 let created = client.create("/b", b"", Ephemeral).unwrap();
                 assert_eq!(created, CreateOutcome::Created);
             }),
-            scope.spawn(|| assert!(!client.delete("/c", None).unwrap())),
+            scope.spawn(|| assert!(!client.delete("/c").unwrap())),
             scope.spawn(|| assert_eq!(client.watch_children("/c").unwrap(), None)),
         ];
         server.restart();

@@ -3,13 +3,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::support::{Relay, ZooKeeperShell, wait_until};
-use crate::test_zookeeper::{TestZooKeeper, scenarios};
 use crate::zk::NodeLifetime::Ephemeral;
+use crate::zk::tests::servers::{TestZooKeeper, scenarios};
 use crate::zk::tests::{LIMIT, SOON, await_session, connect, connect_to};
 use crate::zk::{SessionEvent, ZkClient, ZkConfig, ZkError};
 
 scenarios! {
-    crate::test_zookeeper::ServerKind::start;
+    crate::zk::tests::servers::ServerKind::start;
     close_deletes_ephemeral_nodes_at_once,
     close_works_after_cancel_and_twice,
     close_reconnects_to_end_the_session,

@@ -3,15 +3,15 @@ use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use crate::support::{Relay, ZooKeeperShell, wait_until};
-use crate::test_zookeeper::{TestZooKeeper, scenarios};
 use crate::zk::NodeLifetime::{Ephemeral, Persistent};
+use crate::zk::tests::servers::{TestZooKeeper, scenarios};
 use crate::zk::tests::{
     LIMIT, SOON, await_event, await_new_session, await_session, changed, connect, connect_to,
 };
 use crate::zk::{CreateOutcome, SessionEvent, ZkError, ZkEvent};
 
 scenarios! {
-    crate::test_zookeeper::ServerKind::start;
+    crate::zk::tests::servers::ServerKind::start;
     a_session_survives_an_outage_shorter_than_its_lease,
     a_new_session_follows_an_outage_beyond_the_timeout,
     a_hanging_server_ends_the_session,
@@ -220,7 +220,7 @@ fn a_repeated_write_finds_out_whether_the_first_succeeded(mut server: Box<dyn Te
     std::thread::scope(|scope| {
         let create = scope.spawn(|| client.create("/create", b"", Ephemeral));
         let set = scope.spawn(|| client.set("/set", b"x", Some(0)));
-        let delete = scope.spawn(|| client.delete("/delete", None));
+        let delete = scope.spawn(|| client.delete("/delete"));
         let (_never, nothing) = crossbeam_channel::bounded::<()>(0);
         assert!(nothing.recv_timeout(Duration::from_millis(200)).is_err());
         relay.cut();
@@ -241,7 +241,7 @@ fn a_repeated_write_finds_out_whether_the_first_succeeded(mut server: Box<dyn Te
 fn short_disconnects_only_delay_calls(server: Box<dyn TestZooKeeper>) {
     let relay = Relay::start(server.port());
     let (client, events) = connect_to(&relay.connect_string(), 20_000);
-    client.create("/a", b"", Persistent).unwrap();
+    client.create("/a", b"x", Persistent).unwrap();
     client.watch_data("/quiet").unwrap();
     std::thread::scope(|scope| {
         let (stop, stopped) = crossbeam_channel::bounded::<()>(0);

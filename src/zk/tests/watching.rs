@@ -5,8 +5,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::support::{Relay, ZooKeeperShell, wait_until};
-use crate::test_zookeeper::{TestZooKeeper, scenarios};
 use crate::zk::NodeLifetime::{Ephemeral, Persistent};
+use crate::zk::tests::servers::{TestZooKeeper, scenarios};
 use crate::zk::tests::{
     LIMIT, await_event, await_session, changed, children_changed, connect, connect_to, created,
     deleted, settle,
@@ -14,7 +14,7 @@ use crate::zk::tests::{
 use crate::zk::{SessionEvent, ZkEvent};
 
 scenarios! {
-    crate::test_zookeeper::ServerKind::start;
+    crate::zk::tests::servers::ServerKind::start;
     a_watch_fires_once,
     a_watch_on_a_missing_node_reports_its_creation,
     a_watch_reports_the_deletion_of_its_node,
@@ -41,7 +41,7 @@ fn a_watch_fires_once(server: Box<dyn TestZooKeeper>) {
     assert!(events.is_empty());
     let names = client.watch_children("/a").unwrap();
     assert_eq!(names, Some(vec!["b".into(), "c".into()]));
-    client.delete("/a/b", None).unwrap();
+    client.delete("/a/b").unwrap();
     await_event(&events, &children_changed("/a"));
     assert_eq!(client.watch_data("/a").unwrap().unwrap().data, b"three");
     client.set("/a", b"four", None).unwrap();
@@ -81,7 +81,7 @@ fn a_watch_reports_the_deletion_of_its_node(server: Box<dyn TestZooKeeper>) {
     client.watch_data("/a").unwrap();
     client.watch_children("/b").unwrap();
     for path in ["/a", "/b"] {
-        client.delete(path, None).unwrap();
+        client.delete(path).unwrap();
         await_event(&events, &deleted(path));
     }
     assert_eq!(client.watch_children("/b").unwrap(), None);
@@ -151,10 +151,10 @@ fn watches_report_changes_during_a_restart(mut server: Box<dyn TestZooKeeper>) {
 
     relay.cut();
     other.set("/set", b"", None).unwrap();
-    other.delete("/gone", None).unwrap();
+    other.delete("/gone").unwrap();
     other.create("/new", b"", Persistent).unwrap();
     other.create("/parent/child", b"", Persistent).unwrap();
-    other.delete("/recreated", None).unwrap();
+    other.delete("/recreated").unwrap();
     other.create("/recreated", b"", Persistent).unwrap();
     server.restart();
     await_session(&other_events, SessionEvent::Reconnected);
@@ -319,7 +319,7 @@ fn frequent_disconnects_lose_no_change(server: Box<dyn TestZooKeeper>) {
                 let path = &paths[usize::try_from(random >> 33).unwrap() % paths.len()];
                 let data = number.to_string();
                 if (random >> 20).is_multiple_of(3) {
-                    other.delete(path, None).unwrap();
+                    other.delete(path).unwrap();
                 } else if other.set(path, data.as_bytes(), None).is_err() {
                     other.create(path, data.as_bytes(), Persistent).unwrap();
                 }

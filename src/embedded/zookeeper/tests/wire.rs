@@ -9,10 +9,10 @@ use crate::embedded::zookeeper::tests::wire_client::{
 };
 use crate::embedded::zookeeper::wire::jute::{RecordReader, RecordWriter};
 use crate::embedded::zookeeper::wire::request::op_code;
-use crate::test_zookeeper::{TestZooKeeper, scenarios_of_3_4};
+use crate::zk::tests::servers::{TestZooKeeper, scenarios_of_3_4};
 
 scenarios_of_3_4! {
-    crate::test_zookeeper::ServerKind::start;
+    crate::zk::tests::servers::ServerKind::start;
     each_error_has_its_code,
     an_unknown_request_closes_the_connection,
     a_truncated_request_returns_an_error,

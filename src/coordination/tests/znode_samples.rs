@@ -39,8 +39,8 @@ pub(crate) fn samples() -> Vec<Sample> {
         });
     };
     let recorded = [
-        include_str!("../../tests/fixtures/zookeeper/k082-zk-broker-ids.json"),
-        include_str!("../../tests/fixtures/zookeeper/k090-zk-broker-ids.json"),
+        include_str!("../../../tests/fixtures/zookeeper/k082-zk-broker-ids.json"),
+        include_str!("../../../tests/fixtures/zookeeper/k090-zk-broker-ids.json"),
     ];
     for file in recorded {
         let brokers: Value = serde_json::from_str(file).unwrap();
@@ -63,7 +63,7 @@ fn broker(bytes: &[u8]) {
     for listener in [None, Some("CLIENT")] {
         let _ = BrokerRegistration::parse(
             bytes,
-            super::ListenerChoice {
+            crate::coordination::ListenerChoice {
                 name: listener,
                 ..Default::default()
             },

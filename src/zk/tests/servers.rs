@@ -1,4 +1,4 @@
-//! ZooKeeper servers for the tests of higher layers.
+//! ZooKeeper servers with sockets, for the tests of this layer and of higher ones.
 
 #[cfg(feature = "real-brokers")]
 use crate::support;
@@ -65,11 +65,11 @@ fn start_embedded() -> crate::embedded::EmbeddedZooKeeper {
 /// A scenario is a function of the surrounding module. It takes the result of `$prepare` for a [`ServerKind`].
 macro_rules! scenarios {
     ($prepare:expr; $($name:ident),* $(,)?) => {
-        crate::test_zookeeper::scenarios_of_3_4! { $prepare; $($name),* }
+        crate::zk::tests::servers::scenarios_of_3_4! { $prepare; $($name),* }
         #[cfg(feature = "real-brokers")]
         mod on_3_8 {
             use crate::support::ZooKeeperVersion;
-            use crate::test_zookeeper::ServerKind;
+            use crate::zk::tests::servers::ServerKind;
             const KIND: ServerKind = ServerKind::Real(ZooKeeperVersion::Debian);
             $(#[test] fn $name() { super::$name($prepare(KIND)); })*
         }
@@ -82,13 +82,13 @@ macro_rules! scenarios_of_3_4 {
     ($prepare:expr; $($name:ident),* $(,)?) => {
         #[cfg(feature = "embedded")]
         mod on_embedded {
-            use crate::test_zookeeper::ServerKind;
+            use crate::zk::tests::servers::ServerKind;
             $(#[test] fn $name() { super::$name($prepare(ServerKind::Embedded)); })*
         }
         #[cfg(feature = "real-brokers")]
         mod on_3_4_6 {
             use crate::support::ZooKeeperVersion;
-            use crate::test_zookeeper::ServerKind;
+            use crate::zk::tests::servers::ServerKind;
             const KIND: ServerKind = ServerKind::Real(ZooKeeperVersion::V3_4_6);
             $(#[test] fn $name() { super::$name($prepare(KIND)); })*
         }
