@@ -1,63 +1,43 @@
 //! A member of a group, and one attempt to rebalance.
 
-mod assigning;
-mod ending;
+mod earlier_members;
+mod group_view;
 mod unclaimed;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
 use crate::cluster::TopicPartition;
-use crate::config::PartitionAssignmentStrategy;
-use crate::context::Context;
 use crate::coordination::{
-    Assignment, BrokerRegistry, Claim, GroupRegistry, PartitionAssignor, RangeAssignor,
-    RoundRobinAssignor, TopicCount, TopicRegistry, epoch_millis,
+    Assignment, BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, epoch_millis,
 };
 use crate::error::Error;
 use crate::events::Event;
-use crate::fetch::Successor;
 use crate::group::delivery::{Delivery, ThreadPartition};
-use crate::group::member::ending::EarlierMembers;
-use crate::thread::StopSignal;
+use crate::group::member::earlier_members::EarlierMembers;
+use crate::group::member::group_view::GroupView;
+use crate::group::member::unclaimed::Unclaimed;
 use crate::zk::ZkClient;
-
-/// Maximum number of deleted topics to remember. Any number of them can pass a filter over time.
-const MAX_MISSING_TOPICS: usize = 10_000;
 
 /// A member of a group, with everything that a rebalance needs.
 ///
 /// Used by the thread that creates the streams, and then by the thread `rebalance`.
 pub(crate) struct Member {
     pub(crate) id: String,
-    pub(crate) context: Context,
-    pub(crate) topic_count: TopicCount,
-    /// Its calls also end at `stop`.
+    /// Its calls also end when a shutdown begins.
     pub(crate) zk: Arc<ZkClient>,
-    pub(crate) brokers: BrokerRegistry,
-    pub(crate) topics: TopicRegistry,
     pub(crate) group: GroupRegistry,
-    pub(crate) assignor: Box<dyn PartitionAssignor>,
+    pub(crate) view: GroupView,
     pub(crate) delivery: Arc<Delivery>,
-    pub(crate) stop: StopSignal,
+    brokers: BrokerRegistry,
     /// Partitions whose owner nodes this member may hold, including those of failed attempts. The release skips
     /// nodes of other sessions.
-    pub(crate) claimed: BTreeSet<TopicPartition>,
-    /// The topics of this member at the last assignment, in order. With a filter, the topics that passed it.
-    pub(crate) passing: Vec<String>,
-    /// The ZooKeeper transactions that created the topics, as of the last assignment.
-    pub(crate) created: BTreeMap<String, i64>,
-    /// Topics that were deleted since the last assignment, and may exist again. Their stored offsets are invalid.
-    pub(crate) renewed: BTreeSet<String>,
-    /// Problems that the last assignment found. Each is reported once, not by every rebalance.
-    pub(crate) found: Vec<Event>,
+    claimed: BTreeSet<TopicPartition>,
     /// `None` before the first attempt, and without `stop.at.end`.
-    pub(crate) earlier: Option<EarlierMembers>,
-    /// Unread partitions that this member has released and no other one has claimed, with `stop.at.end`.
-    pub(crate) unclaimed: BTreeSet<TopicPartition>,
-    /// When the streams stop waiting for `unclaimed`. `None` if they do not wait.
-    pub(crate) claims_deadline: Option<Instant>,
+    earlier: Option<EarlierMembers>,
+    /// Empty without `stop.at.end`.
+    unclaimed: Unclaimed,
 }
 
 /// The result of a successful attempt to rebalance.
@@ -80,33 +60,19 @@ impl Member {
         delivery: Arc<Delivery>,
     ) -> Self {
         let (context, stop) = (delivery.context.clone(), delivery.stop.clone());
-        let config = &context.config;
         // A rebalance must stop the delivery when the lease ends, so it must not wait for longer.
         let zk = zk.observing(&stop).within_lease();
+        let topics = TopicRegistry::new(Arc::clone(&zk));
         Self {
-            id,
-            topic_count,
+            group: GroupRegistry::new(Arc::clone(&zk), context.config.group_id()),
+            view: GroupView::new(id.clone(), topic_count, topics, context, stop),
             brokers: BrokerRegistry::new(Arc::clone(&zk)),
-            topics: TopicRegistry::new(Arc::clone(&zk)),
-            group: GroupRegistry::new(Arc::clone(&zk), config.group_id()),
+            id,
             zk,
-            assignor: match config.partition_assignment_strategy() {
-                PartitionAssignmentStrategy::Range => Box::new(RangeAssignor),
-                PartitionAssignmentStrategy::RoundRobin => {
-                    Box::new(RoundRobinAssignor::new(config.round_robin_version()))
-                }
-            },
-            context,
             delivery,
-            stop,
             claimed: BTreeSet::new(),
-            passing: Vec::new(),
-            created: BTreeMap::new(),
-            renewed: BTreeSet::new(),
-            found: Vec::new(),
             earlier: None,
-            unclaimed: BTreeSet::new(),
-            claims_deadline: None,
+            unclaimed: Unclaimed::default(),
         }
     }
 
@@ -120,23 +86,24 @@ impl Member {
             self.await_first_assignment()?;
             return Ok(Rebalanced::NoBrokers);
         }
-        let assignment = self.assign(&members)?;
+        let assignment = self.view.assign(&self.group, &members)?;
         self.end_renewed_topics();
-        self.check_partitions(&assignment)?;
+        self.view.check_partitions(&assignment)?;
         if self.owns_already(&self.share(&assignment), session)? {
             self.await_partitions(&assignment, &[]);
-            self.settle_renewed();
+            self.view.settle_renewed();
             return Ok(Rebalanced::Unchanged);
         }
         self.delivery.revoke()?;
         self.release_claimed()?;
         // A stream may have ended before the revocation. None can end from here to the start.
         let mine = self.share(&assignment);
-        self.await_claims(&mine);
+        let timeout = self.group.crashed_member_lasts();
+        self.unclaimed.await_claims(&mine, timeout, &self.delivery);
         self.start(&assignment, &mine, session)
-            .inspect_err(|_| self.record_unstarted(&mine))?;
+            .inspect_err(|_| self.unclaimed.add_unstarted(&mine, &self.delivery))?;
         self.await_partitions(&assignment, &[]);
-        self.settle_renewed();
+        self.view.settle_renewed();
         Ok(Rebalanced::Changed)
     }
 
@@ -150,17 +117,22 @@ impl Member {
         self.claim(mine)?;
         // Before the revocation, this could end a stream that is about to get more partitions.
         self.await_partitions(assignment, mine);
-        self.delivery.start(mine, Some(session), &self.renewed)
+        self.delivery
+            .start(mine, Some(session), self.view.renewed())
     }
 
     /// Registers the member, unless its node exists and is unchanged.
     fn ensure_registered(&self) -> Result<(), Error> {
-        if self.group.is_registered(&self.id, &self.topic_count)? {
+        if self
+            .group
+            .is_registered(&self.id, self.view.topic_count())?
+        {
             return Ok(());
         }
-        let registration = self.topic_count.registration(epoch_millis());
-        self.group.register(&self.id, &registration, &self.stop)?;
-        self.context.events.send(Event::Registered {
+        let registration = self.view.topic_count().registration(epoch_millis());
+        self.group
+            .register(&self.id, &registration, &self.delivery.stop)?;
+        self.delivery.context.events.send(Event::Registered {
             member: self.id.clone(),
         });
         Ok(())
@@ -169,7 +141,8 @@ impl Member {
     /// Returns whether the member owns exactly these partitions in this session, including the owner nodes.
     fn owns_already(&self, mine: &[ThreadPartition], session: i64) -> Result<bool, Error> {
         let owned = self.delivery.owned();
-        let is_renewed = |partition: &TopicPartition| self.renewed.contains(partition.topic());
+        let is_renewed =
+            |partition: &TopicPartition| self.view.renewed().contains(partition.topic());
         if owned.generation == 0
             || owned.session != Some(session)
             || owned.threads() != mine
@@ -180,15 +153,17 @@ impl Member {
         Ok(self.first_lost_node()?.is_none())
     }
 
-    /// Forgets the renewed topics after an assignment.
-    ///
-    /// Keeps missing topics, because they may be created again.
-    fn settle_renewed(&mut self) {
-        self.renewed
-            .retain(|topic| !self.created.contains_key(topic));
-        while self.renewed.len() > MAX_MISSING_TOPICS {
-            self.renewed.pop_first();
-        }
+    /// Returns the partitions to claim. Omits new ones that no stream would read.
+    fn share(&self, assignment: &Assignment) -> Vec<ThreadPartition> {
+        let owned = self.delivery.owned();
+        let last: BTreeSet<_> = owned
+            .with_former()
+            .map(|info| info.topic_partition())
+            .collect();
+        let queues = self.delivery.queues();
+        let mut mine = assignment.of_member(&self.id);
+        mine.retain(|(it, _)| last.contains(it) || queues.unfinished(it.topic()).is_some());
+        mine
     }
 
     /// Returns the first owner node of this member that is missing or names another thread.
@@ -215,8 +190,11 @@ impl Member {
 
     /// Returns the first missing node of this member. Called between rebalances.
     pub(crate) fn first_missing_node(&self) -> Result<Option<String>, Error> {
-        if !self.group.is_registered(&self.id, &self.topic_count)? {
-            return Ok(Some(format!("{}/{}", self.group.members_path(), self.id)));
+        if !self
+            .group
+            .is_registered(&self.id, self.view.topic_count())?
+        {
+            return Ok(Some(self.group.member_path(&self.id)));
         }
         self.first_lost_node()
     }
@@ -224,14 +202,8 @@ impl Member {
     /// Marks partitions of deleted topics, whose offsets must not be committed for the next topic of that name.
     fn end_renewed_topics(&self) {
         for info in self.delivery.owned().infos() {
-            let topic = info.topic_partition().topic();
-            if self.renewed.contains(topic) {
-                info.commits()
-                    .end_topic(if self.created.contains_key(topic) {
-                        Successor::Exists
-                    } else {
-                        Successor::Missing
-                    });
+            if let Some(successor) = self.view.successor(info.topic_partition().topic()) {
+                info.commits().end_topic(successor);
             }
         }
     }
@@ -275,5 +247,61 @@ impl Member {
             let _ = self.release_claimed();
         }
         outcome
+    }
+
+    /// Records the other members at the first attempt to rebalance, with `stop.at.end`.
+    fn record_earlier_members(&mut self, members: &[String]) {
+        if self.earlier.is_none() && self.delivery.context.config.stop_at_end() {
+            let others = members.iter().filter(|id| **id != self.id).cloned();
+            let timeout = self.group.crashed_member_lasts();
+            self.earlier = Some(EarlierMembers::new(others.collect(), timeout));
+        }
+    }
+
+    /// Awaits all partitions, so that a shutdown before the first assignment reports them as incomplete.
+    fn await_first_assignment(&self) -> Result<(), Error> {
+        if self.delivery.context.config.stop_at_end() && self.delivery.owned().generation == 0 {
+            let awaited = self.view.all_partitions()?;
+            self.delivery.queues().set_awaited(&awaited);
+        }
+        Ok(())
+    }
+
+    /// Keeps the streams open for partitions that are `starting` or belong to earlier members.
+    fn await_partitions(&self, assignment: &Assignment, starting: &[ThreadPartition]) {
+        let Some(earlier) = &self.earlier else {
+            return;
+        };
+        let awaited: Vec<TopicPartition> = earlier
+            .partitions(assignment)
+            .chain(starting.iter().map(|(partition, _)| partition.clone()))
+            .filter(|it| self.view.passing().iter().any(|topic| topic == it.topic()))
+            .collect();
+        self.delivery.queues().set_awaited(&awaited);
+    }
+
+    /// Returns when the wait for earlier members ends. `None` if there are none.
+    pub(crate) fn earlier_members_expiry(&self) -> Option<Instant> {
+        self.earlier.as_ref()?.expiry()
+    }
+
+    /// Lets the streams end once the earlier members have outlasted a crashed one.
+    pub(crate) fn trust_earlier_members(&mut self) {
+        let has_expired = self.earlier.as_mut().is_some_and(EarlierMembers::expire);
+        // Without an assignment, the streams also await the partitions of this member.
+        if has_expired && self.delivery.owned().session.is_some() {
+            self.delivery.queues().set_awaited(&[]);
+        }
+    }
+
+    /// Returns whether the streams wait for other members to claim partitions.
+    pub(crate) fn awaits_claims(&self) -> bool {
+        self.unclaimed.is_awaited()
+    }
+
+    /// Stops waiting for partitions that other members have claimed.
+    pub(crate) fn check_claims(&mut self) {
+        let topics = self.view.passing();
+        self.unclaimed.check(&self.group, topics, &self.delivery);
     }
 }

@@ -18,6 +18,7 @@
 //! - `application_code`: catches panics of the application
 //! - `connector_state`: the state that the application sees
 //! - `idle_threads`: finds streams without partitions
+//! - `reported_problems`: reports each problem of an assignment once
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
 //! - `fixed_assignment`: replaces them for partitions that the application chooses
 
@@ -31,6 +32,7 @@ mod listener_calls;
 mod member;
 mod pending_rebalance;
 mod rebalancer;
+mod reported_problems;
 mod zookeeper_rebalancer;
 
 #[cfg(test)]

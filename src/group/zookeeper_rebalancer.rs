@@ -83,10 +83,10 @@ impl Rebalancer for ZooKeeperRebalancer {
 impl ZooKeeperRebalancer {
     pub(crate) fn new(member: Member, zk_events: Receiver<ZkEvent>) -> Self {
         Self {
-            context: member.context.clone(),
+            context: member.delivery.context.clone(),
             delivery: Arc::clone(&member.delivery),
             zk: Arc::clone(&member.zk),
-            stop: member.stop.clone(),
+            stop: member.delivery.stop.clone(),
             member,
             zk_events,
             pending: None,
@@ -225,9 +225,10 @@ impl ZooKeeperRebalancer {
         } else if path == TopicRegistry::PATH {
             self.topics_changed = true;
         } else if let Some(topic) = TopicRegistry::topic_of(path) {
-            let pause = match self.member.topic_count.regex() {
-                Some(_) => self.topics_pause(),
-                None => Duration::ZERO,
+            let pause = if self.member.view.has_filter() {
+                self.topics_pause()
+            } else {
+                Duration::ZERO
             };
             self.trigger_after(&format!("topic {topic} changed"), pause);
         } else if let Some(member) = self.member.group.member_of(path) {
@@ -272,7 +273,8 @@ impl ZooKeeperRebalancer {
 
     /// Triggers a rebalance if the topics of this member may have changed. A pending one reads them anyway.
     fn check_topics(&mut self) {
-        if self.pending.is_none() && !matches!(self.member.is_concerned_by_topics(), Ok(false)) {
+        if self.pending.is_none() && !matches!(self.member.view.is_concerned_by_topics(), Ok(false))
+        {
             self.trigger_after("topics came or went", self.topics_pause());
         }
     }
@@ -334,7 +336,7 @@ impl ZooKeeperRebalancer {
         match outcome {
             Rebalanced::NoBrokers => {
                 self.delivery.state.set(ConnectorState::WaitingForBrokers);
-                self.member.report(vec![Event::NoBrokers]);
+                self.member.view.report_no_brokers();
             }
             Rebalanced::Changed | Rebalanced::Unchanged => {
                 self.delivery.state.set(self.delivery.consuming_state());
@@ -370,10 +372,10 @@ impl ZooKeeperRebalancer {
 
     fn schedule_check(&mut self) {
         let mut pause = self.zk.session_timeout();
-        if self.member.unusable_topics().next().is_some() {
+        if self.member.view.has_unusable_topics() {
             pause = pause.min(self.context.config.rebalance_backoff());
         }
-        if self.member.claims_deadline.is_some() {
+        if self.member.awaits_claims() {
             pause = pause.min(CLAIMS_PAUSE);
         }
         let next = Instant::now() + pause;
@@ -395,7 +397,7 @@ impl ZooKeeperRebalancer {
             }
             Err(error) => log::debug!("nodes not checked: {}", error.chain()),
         }
-        if let Ok(true) = self.member.is_topic_usable_again() {
+        if let Ok(true) = self.member.view.is_topic_usable_again() {
             self.trigger("the node of a topic is usable again");
         }
     }

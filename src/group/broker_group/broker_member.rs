@@ -18,6 +18,7 @@ use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
 use crate::group::delivery::Delivery;
 use crate::group::idle_threads::idle_threads;
+use crate::group::reported_problems::ReportedProblems;
 use crate::net::CallEnd;
 use crate::offsets::GroupSession;
 use crate::sync;
@@ -37,8 +38,7 @@ pub(super) struct BrokerMember {
     subscribed: TopicCount,
     /// The partitions of the whole group. Empty unless this member is the leader.
     assigned: Partitions,
-    /// Problems that the last assignment found. Each is reported once, not by every rebalance.
-    reported: Vec<Event>,
+    problems: ReportedProblems,
     /// When the coordinator has removed crashed followers. `None` unless the streams wait for that.
     followers_expiry: Option<Instant>,
 }
@@ -67,7 +67,7 @@ impl BrokerMember {
             delivery,
             subscribed: TopicCount::empty(),
             assigned: Partitions::new(),
-            reported: Vec::new(),
+            problems: ReportedProblems::default(),
             followers_expiry: None,
         }
     }
@@ -261,10 +261,7 @@ impl BrokerMember {
             let regex = regex.to_owned();
             found.push(Event::NoTopics { regex });
         }
-        for event in found.iter().filter(|event| !self.reported.contains(event)) {
-            self.delivery.context.events.send(event.clone());
-        }
-        self.reported = found;
+        self.problems.update(found, &self.delivery.context);
     }
 }
 

@@ -3,66 +3,73 @@
 //! A member claims no new partition for ended streams. So a new owner node shows that the partition has a reader.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
-use crate::coordination::Assignment;
-use crate::group::delivery::ThreadPartition;
-use crate::group::member::Member;
+use crate::cluster::TopicPartition;
+use crate::coordination::GroupRegistry;
+use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::sync;
 
-impl Member {
-    /// Returns the partitions to claim. Omits new ones that no stream would read.
-    pub(super) fn share(&self, assignment: &Assignment) -> Vec<ThreadPartition> {
-        let owned = self.delivery.owned();
-        let last: BTreeSet<_> = owned
-            .with_former()
-            .map(|info| info.topic_partition())
-            .collect();
-        let queues = self.delivery.queues();
-        let mut mine = assignment.of_member(&self.id);
-        mine.retain(|(it, _)| last.contains(it) || queues.unfinished(it.topic()).is_some());
-        mine
-    }
+/// Unread partitions that this member has released and no other one has claimed.
+#[derive(Default)]
+pub(super) struct Unclaimed {
+    partitions: BTreeSet<TopicPartition>,
+    /// When the streams stop waiting for them. `None` if they do not wait.
+    deadline: Option<Instant>,
+}
 
-    /// Keeps the streams open for the unread partitions that move to other members.
-    pub(super) fn await_claims(&mut self, mine: &[ThreadPartition]) {
-        for info in &self.delivery.owned().former {
+impl Unclaimed {
+    /// Keeps the streams open for the unread partitions that move to other members, up to `timeout`.
+    pub(super) fn await_claims(
+        &mut self,
+        mine: &[ThreadPartition],
+        timeout: Duration,
+        delivery: &Delivery,
+    ) {
+        for info in &delivery.owned().former {
             if info.ending().unread_reason().is_some() && !info.commits().is_deleted() {
-                self.unclaimed.insert(info.topic_partition().clone());
+                self.partitions.insert(info.topic_partition().clone());
             }
         }
         for (partition, _) in mine {
-            self.unclaimed.remove(partition);
+            self.partitions.remove(partition);
         }
-        self.claims_deadline = Some(sync::now() + self.group.crashed_member_lasts());
-        self.publish_unclaimed();
+        self.deadline = Some(sync::now() + timeout);
+        self.publish(delivery);
     }
 
     /// Records the partitions of a failed attempt. Their former owners may have seen its owner nodes.
-    pub(super) fn record_unstarted(&mut self, mine: &[ThreadPartition]) {
-        if self.context.config.stop_at_end() {
-            self.unclaimed.extend(mine.iter().map(|(it, _)| it.clone()));
-            self.publish_unclaimed();
+    pub(super) fn add_unstarted(&mut self, mine: &[ThreadPartition], delivery: &Delivery) {
+        if delivery.context.config.stop_at_end() {
+            self.partitions
+                .extend(mine.iter().map(|(it, _)| it.clone()));
+            self.publish(delivery);
         }
     }
 
     /// Stops waiting for partitions that other members have claimed, and for all after the deadline.
-    pub(crate) fn check_claims(&mut self) {
-        if self.unclaimed.is_empty() {
+    pub(super) fn check(&mut self, group: &GroupRegistry, topics: &[String], delivery: &Delivery) {
+        if self.partitions.is_empty() {
             return;
         }
-        match self.group.owners(&self.passing) {
+        match group.owners(topics) {
             Ok(owners) => self
-                .unclaimed
+                .partitions
                 .retain(|it| owners.get(it).is_none_or(|owner| owner.is_mine)),
             Err(error) => log::debug!("owners not checked: {}", error.chain()),
         }
-        self.publish_unclaimed();
+        self.publish(delivery);
     }
 
-    fn publish_unclaimed(&mut self) {
-        self.claims_deadline
-            .take_if(|deadline| self.unclaimed.is_empty() || *deadline <= sync::now());
-        let queues = self.delivery.queues();
-        queues.set_unclaimed(&self.unclaimed, self.claims_deadline.is_some());
+    /// Returns whether the streams wait for other members to claim partitions.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.deadline.is_some()
+    }
+
+    fn publish(&mut self, delivery: &Delivery) {
+        self.deadline
+            .take_if(|deadline| self.partitions.is_empty() || *deadline <= sync::now());
+        let queues = delivery.queues();
+        queues.set_unclaimed(&self.partitions, self.is_awaited());
     }
 }
