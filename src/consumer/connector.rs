@@ -14,7 +14,6 @@ use crate::consumer::topics::{Selection, Topics};
 use crate::coordination::{TopicCount, TopicFilter, check_topic};
 use crate::error::Error;
 use crate::events::Events;
-use crate::fetch::PartitionTopicInfo;
 use crate::group::ConnectorState;
 use crate::net::SimpleConsumerOptions;
 use crate::offsets::Offsets;
@@ -245,27 +244,27 @@ impl ConsumerConnector {
     /// They are not fetched, and the streams return none of their messages, except in calls that have already begun.
     ///
     /// Fetched messages are dropped, so that they do not take the room of other partitions, and fetched again after
-    /// the resume. Commits and seeks work as usual. A pause survives a change of leader. Any rebalance that changes
-    /// this member's partitions ends it, even for partitions that the member keeps.
+    /// the resume. Commits and seeks work as usual.
+    ///
+    /// A pause survives a change of leader, and every rebalance in which the member keeps the partition, also a
+    /// repeated one. The partition is paused before [`on_assign`](RebalanceListener::on_assign) runs. The pause ends
+    /// when the partition goes to another member, when the session is lost, and when the topic is deleted.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if this member does not own one of the partitions. Then none is paused.
+    /// [`Error::InvalidArgument`] if this member does not own one of the partitions, or a rebalance has revoked it.
+    /// Then none is paused.
     pub fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
-        for info in self.owned("pause", partitions)? {
-            info.pause();
-        }
-        Ok(())
+        self.core.delivery.pause(partitions)
     }
 
     /// Resumes all of these partitions. Has no effect on partitions that are not paused.
     ///
+    /// A paused partition can also be resumed during a rebalance, while the member owns nothing.
+    ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if this member does not own one of the partitions. Then none is resumed.
+    /// [`Error::InvalidArgument`] if one of the partitions is neither paused nor owned. Then none is resumed.
     pub fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
-        for info in self.owned("resume", partitions)? {
-            info.resume();
-        }
-        Ok(())
+        self.core.delivery.resume(partitions)
     }
 
     /// Moves a partition to `offset`, forwards or backwards. Works from any thread.
@@ -307,8 +306,9 @@ impl ConsumerConnector {
     /// [`Error::InvalidArgument`] if this member does not own the partition, or if its stream has not reported a
     /// bad message yet. The stream returns the messages before it first.
     pub fn skip_bad_message(&self, topic_partition: &TopicPartition) -> Result<(), Error> {
-        let owned = self.owned("skip_bad_message", std::slice::from_ref(topic_partition))?;
-        let skipped = owned.first().and_then(|info| info.bad_messages().skip());
+        let owned = self.core.delivery.owned();
+        let info = owned.unrevoked(topic_partition, "skip_bad_message")?;
+        let skipped = info.bad_messages().skip();
         skipped.map(drop).ok_or_else(|| Error::InvalidArgument {
             name: "skip_bad_message",
             reason: format!("no bad message stops {topic_partition}"),
@@ -429,25 +429,6 @@ impl ConsumerConnector {
     fn stream_parts(&self) -> StreamParts {
         let owner = MemberOwner::of_streams(&self.core, self.owner.clone());
         self.core.delivery.stream_parts(Some(owner))
-    }
-
-    /// Returns the positions of owned partitions. `call` names the method in the error.
-    fn owned(
-        &self,
-        call: &'static str,
-        partitions: &[TopicPartition],
-    ) -> Result<Vec<Arc<PartitionTopicInfo>>, Error> {
-        let owned = self.core.delivery.owned();
-        let info = |partition: &TopicPartition| {
-            let owned = owned.partitions.get(partition);
-            let owned = owned.filter(|owned| !owned.info.is_revoked());
-            let owned = owned.ok_or_else(|| Error::InvalidArgument {
-                name: call,
-                reason: format!("{partition} is not owned by this consumer"),
-            })?;
-            Ok(Arc::clone(&owned.info))
-        };
-        partitions.iter().map(info).collect()
     }
 }
 

@@ -12,6 +12,7 @@ use crate::events::Event;
 use crate::fetch::{Fetchers, PartitionTopicInfo};
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::listener_calls::ListenerCalls;
+use crate::group::pauses::Pauses;
 use crate::offsets::offset_store::OffsetStore;
 use crate::offsets::{Committer, GroupSession, OwnedPartitions, Share, StartingPositions};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
@@ -35,6 +36,7 @@ pub(crate) struct Delivery {
     pub(crate) state: Arc<StateCell>,
     /// Stopped when a shutdown begins. Ends the waits of a rebalance.
     pub(crate) stop: StopSignal,
+    pub(super) pauses: Pauses,
     fetchers: Arc<dyn Fetchers>,
     /// Empty until the application creates streams.
     queues: Mutex<Arc<StreamQueues>>,
@@ -70,6 +72,7 @@ impl Delivery {
             renewed_topics,
         };
         let owned = Arc::new(positions.create_partitions(shares, stored_offsets));
+        self.pauses.restore(&owned, renewed_topics);
         // From here on, commits cover the partitions, and the application can seek in them.
         self.committer.publish(Arc::clone(&owned));
         self.call_on_assign(&owned)
@@ -100,6 +103,7 @@ impl Delivery {
             self.context.stats.sessions_lost.increment();
         }
         self.abandon();
+        self.pauses.clear();
         self.state.set(ConnectorState::SessionLost);
     }
 
@@ -156,6 +160,7 @@ impl Delivery {
             listener: ListenerCalls::new(Arc::clone(&state), context.events.clone()),
             state,
             stop: closing.signal(),
+            pauses: Pauses::default(),
             fetchers,
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
             drain: Drain::new(context.config.drain_timeout()),
@@ -167,6 +172,8 @@ impl Delivery {
 
     /// Sets the queues of the streams, before their first rebalance.
     pub(crate) fn set_queues(&self, queues: StreamQueues) {
+        // An earlier call may have failed, and left the group.
+        self.pauses.clear();
         *self.queues.lock() = Arc::new(queues);
     }
 
@@ -189,6 +196,14 @@ impl Delivery {
 
     pub(crate) fn owned(&self) -> Arc<OwnedPartitions> {
         self.committer.owned()
+    }
+
+    pub(crate) fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        self.pauses.pause(partitions, &self.committer)
+    }
+
+    pub(crate) fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        self.pauses.resume(partitions, &self.committer)
     }
 
     /// Returns the signal that ends the waits of a call. After the shutdown, only the listener may call.
@@ -316,6 +331,7 @@ impl Delivery {
             self.context.events.send(event);
         }
         self.session.close();
+        self.pauses.clear();
         self.state.set(ConnectorState::ShutDown);
         self.context.events.close();
         // Last, because a program can exit when its streams have ended.

@@ -95,9 +95,13 @@ impl Member {
             return Ok(Rebalanced::Unchanged);
         }
         self.delivery.revoke()?;
-        self.release_claimed()?;
         // A stream may have ended before the revocation. None can end from here to the start.
         let mine = self.share(&assignment);
+        // Other members get the other partitions even if this attempt fails.
+        self.delivery
+            .pauses
+            .keep_only(mine.iter().map(|(it, _)| it));
+        self.release_claimed()?;
         let timeout = self.group.crashed_member_lasts();
         self.unclaimed.await_claims(&mine, timeout, &self.delivery);
         self.start(&assignment, &mine, session)
@@ -235,7 +239,9 @@ impl Member {
                 }),
                 Claim::Failed(error) => Some(error),
             };
-            if !matches!(refused, Some(Error::OwnershipConflict { .. })) {
+            if matches!(refused, Some(Error::OwnershipConflict { .. })) {
+                self.delivery.pauses.forget(partition);
+            } else {
                 self.claimed.insert(partition.clone());
             }
             if let (Ok(()), Some(error)) = (&outcome, refused) {

@@ -14,6 +14,7 @@
 //! - `pending_rebalance`: when the next attempt is due
 //! - `member`: the steps of one attempt
 //! - `delivery`: starts and stops the delivery of partitions, and commits
+//! - `pauses`: keeps partitions paused across rebalances
 //! - `listener_calls`: calls the application's listener
 //! - `application_code`: catches panics of the application
 //! - `connector_state`: the state that the application sees
@@ -30,6 +31,7 @@ mod fixed_assignment;
 mod idle_threads;
 mod listener_calls;
 mod member;
+mod pauses;
 mod pending_rebalance;
 mod rebalancer;
 mod reported_problems;

@@ -44,6 +44,19 @@ impl OwnedPartitions {
         Some(&self.partitions.get(topic_partition)?.info)
     }
 
+    /// Returns a partition that the application may still change. `call` names the method in the error.
+    pub(crate) fn unrevoked(
+        &self,
+        topic_partition: &TopicPartition,
+        call: &'static str,
+    ) -> Result<&Arc<PartitionTopicInfo>, Error> {
+        let info = self.info(topic_partition).filter(|it| !it.is_revoked());
+        info.ok_or_else(|| Error::InvalidArgument {
+            name: call,
+            reason: format!("{topic_partition} is not owned by this consumer"),
+        })
+    }
+
     pub(crate) fn infos(&self) -> impl Iterator<Item = &Arc<PartitionTopicInfo>> {
         self.partitions.values().map(|owned| &owned.info)
     }

@@ -1,6 +1,7 @@
 //! A member of a broker-coordinated group, and one attempt to rebalance.
 
 use std::collections::BTreeSet;
+use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -34,6 +35,8 @@ pub(super) struct BrokerMember {
     session: Arc<BrokerSession>,
     delivery: Arc<Delivery>,
     assignor: Box<dyn PartitionAssignor>,
+    /// The coordinator's id for this member in the last JoinGroup.
+    joined_as: String,
     /// The topics of the last JoinGroup, by name.
     subscribed: TopicCount,
     /// The partitions of the whole group. Empty unless this member is the leader.
@@ -65,6 +68,7 @@ impl BrokerMember {
             topic_count,
             session,
             delivery,
+            joined_as: String::new(),
             subscribed: TopicCount::empty(),
             assigned: Partitions::new(),
             problems: ReportedProblems::default(),
@@ -82,11 +86,17 @@ impl BrokerMember {
         // Partitions for ended streams would stay unread. No stream can end before the next assignment.
         topics.retain(|topic| self.delivery.queues().unfinished(topic).is_some());
         let joined = membership.join(&topics, &end.stop)?;
+        if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {
+            // The coordinator has removed this member, so others may have had its partitions.
+            self.delivery.pauses.clear();
+        }
         // Only the leader receives subscriptions, so the others request and assign nothing.
         let subscriptions = Subscriptions::of(&joined.members);
         self.assigned = self.partitions(&subscriptions.topics(), &end)?;
         let assignments = subscriptions.assign(&*self.assignor, &self.assigned)?;
         let (session_id, partitions) = membership.sync(joined, assignments, &end.stop)?;
+        // Other members get the other partitions even if this attempt fails.
+        self.delivery.pauses.keep_only(&partitions);
         // SyncGroup may have waited for minutes, so it cannot start the lease.
         membership.heartbeat(session_id, &end.stop)?;
         let assignment = self.assign_to_streams(&partitions)?;
@@ -170,6 +180,7 @@ impl BrokerMember {
         // The coordinator does not wait for `on_revoke` beyond the rebalance timeout.
         if !owned.partitions.is_empty() && !delivery.is_leased(&owned) {
             delivery.context.stats.sessions_lost.increment();
+            delivery.pauses.clear();
             delivery.listener.lose(&owned, &delivery.stop);
         }
         Ok(())

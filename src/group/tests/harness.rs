@@ -55,6 +55,20 @@ impl DeliveryHarness {
         Arc::clone(self.delivery.owned().info(&orders(number)).unwrap())
     }
 
+    pub(super) fn pause(&self, number: i32) -> Result<(), Error> {
+        self.delivery.pause(&[orders(number)])
+    }
+
+    pub(super) fn resume(&self, number: i32) -> Result<(), Error> {
+        self.delivery.resume(&[orders(number)])
+    }
+
+    pub(super) fn paused(&self) -> Vec<TopicPartition> {
+        let owned = self.delivery.owned();
+        let paused = owned.infos().filter(|info| info.is_paused());
+        paused.map(|info| info.topic_partition().clone()).collect()
+    }
+
     pub(super) fn shut_down(&self) {
         assert!(self.delivery.begin_shutdown());
         self.delivery.shut_down();
@@ -70,7 +84,7 @@ pub(super) fn orders(number: i32) -> TopicPartition {
     TopicPartition::new("orders", number)
 }
 
-fn assigned(numbers: &[i32]) -> Vec<ThreadPartition> {
+pub(super) fn assigned(numbers: &[i32]) -> Vec<ThreadPartition> {
     let with_thread = |number: &i32| (orders(*number), ConsumerThreadId::new("g_m", 0));
     numbers.iter().map(with_thread).collect()
 }

@@ -7,6 +7,7 @@ mod in_flight;
 mod isolated_server;
 mod killed_pools;
 mod listener;
+mod pauses;
 mod recreated_topics;
 mod sessions;
 mod shutdowns;

@@ -158,7 +158,7 @@ impl Group {
         }
     }
 
-    /// Pauses a partition until its member resumes, or until a rebalance.
+    /// Pauses a partition until its member resumes, or it goes to another one.
     pub(super) fn pause(&mut self) {
         let Some(member) = self.choose() else {
             return;
@@ -166,10 +166,7 @@ impl Group {
         let owned = member.connector.owned_partitions();
         if let Some(partition) = self.random.choice(&owned).cloned() {
             let name = format!("{} pauses {partition}", member.id);
-            self.world.jobs.call(name, move || {
-                // Fails if a rebalance has revoked the partition.
-                let _ = member.connector.pause(&[partition]);
-            });
+            self.world.jobs.call(name, move || member.pause(partition));
         }
     }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{
     BatchLimits, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, Message,
-    MessageStream,
+    MessageStream, TopicPartition,
 };
 use parking_lot::Mutex;
 
@@ -40,6 +40,7 @@ pub(super) struct RandomMember {
     pub(super) id: String,
     pub(super) connector: ConsumerConnector,
     orders: Arc<Orders>,
+    paused: Mutex<Vec<TopicPartition>>,
     readers: Mutex<Vec<JoinHandle<()>>>,
     record: Arc<Record>,
 }
@@ -99,6 +100,7 @@ impl RandomMember {
             id,
             connector,
             orders,
+            paused: Mutex::default(),
             readers: Mutex::new(readers),
             record: Arc::clone(record),
         })
@@ -112,12 +114,18 @@ impl RandomMember {
         self.orders.is_stalled[stream].store(is_stalled, Ordering::Relaxed);
     }
 
+    pub(super) fn pause(&self, partition: TopicPartition) {
+        self.paused.lock().push(partition.clone());
+        // Fails if a rebalance has revoked the partition.
+        let _ = self.connector.pause(&[partition]);
+    }
+
     pub(super) fn resume(&self) {
         for stream in 0..self.streams() {
             self.stall(stream, false);
         }
-        for partition in self.connector.owned_partitions() {
-            // Fails if a rebalance has revoked the partition.
+        for partition in self.paused.lock().clone() {
+            // Fails if the partition has gone to another member.
             let _ = self.connector.resume(&[partition]);
         }
     }
