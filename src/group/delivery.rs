@@ -232,18 +232,6 @@ impl Delivery {
         }
     }
 
-    /// Counts and reports a successful rebalance.
-    pub(super) fn report_rebalance(&self, took: Duration) {
-        let owned = self.owned();
-        self.context.stats.rebalance_micros.add_micros(took);
-        self.context.stats.rebalances.increment();
-        self.context.events.send(Event::RebalanceFinished {
-            generation: owned.generation,
-            owned: owned.partitions.keys().cloned().collect(),
-            took,
-        });
-    }
-
     /// Adds the queue of its stream to each partition.
     fn find_queues(&self, assigned: &[ThreadPartition]) -> Result<Vec<Share>, Error> {
         let queues = self.queues();

@@ -9,7 +9,7 @@ use crate::coordination::TopicPartitions;
 use crate::error::Error;
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::{Delivery, ThreadPartition};
-use crate::group::pending_rebalance::SHORTEST_BACKOFF;
+use crate::group::rebalance_schedule::SHORTEST_BACKOFF;
 use crate::group::rebalancer::Rebalancer;
 use crate::zk::{SessionEvent, ZkEvent};
 

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! - `zookeeper_rebalancer`: decides when to rebalance, and retries; `rebalancer` is its interface
-//! - `pending_rebalance`: when the next attempt is due
+//! - `rebalance_schedule`: when the next attempt is due, as a plain state; `attempts` reports the results
 //! - `member`: the steps of one attempt
 //! - `delivery`: starts and stops the delivery of partitions, and commits
 //! - `pauses`: keeps partitions paused across rebalances
@@ -24,6 +24,7 @@
 //! - `fixed_assignment`: replaces them for partitions that the application chooses
 
 mod application_code;
+mod attempts;
 mod broker_group;
 mod connector_state;
 mod delivery;
@@ -32,7 +33,7 @@ mod idle_threads;
 mod listener_calls;
 mod member;
 mod pauses;
-mod pending_rebalance;
+mod rebalance_schedule;
 mod rebalancer;
 mod reported_problems;
 mod zookeeper_rebalancer;

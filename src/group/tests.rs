@@ -1,3 +1,4 @@
 mod harness;
 mod pauses;
 mod revocations;
+mod schedule;

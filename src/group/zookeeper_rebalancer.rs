@@ -9,11 +9,13 @@ use crate::context::Context;
 use crate::coordination::{BrokerRegistry, TopicRegistry};
 use crate::error::Error;
 use crate::events::Event;
+use crate::group::attempts::Attempts;
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
 use crate::group::member::{Member, Rebalanced};
-use crate::group::pending_rebalance::{Obstacle, PendingRebalance, SHORTEST_BACKOFF};
+use crate::group::rebalance_schedule::{Retry, SHORTEST_BACKOFF};
 use crate::group::rebalancer::Rebalancer;
+use crate::sync;
 use crate::thread::StopSignal;
 use crate::zk::{SessionEvent, ZkClient, ZkEvent};
 
@@ -36,7 +38,7 @@ pub(crate) struct ZooKeeperRebalancer {
     zk: Arc<ZkClient>,
     stop: StopSignal,
     zk_events: Receiver<ZkEvent>,
-    pending: Option<PendingRebalance>,
+    attempts: Attempts,
     /// The list of topics has changed, which may not affect this member.
     topics_changed: bool,
     /// Earliest time for a rebalance that only changed topics have caused.
@@ -48,23 +50,20 @@ impl Rebalancer for ZooKeeperRebalancer {
     /// Fails after `rebalance.max.retries` attempts that took at least as many times `rebalance.backoff.ms`, and leaves
     /// the group. If an owner node blocks it, it also waits until the nodes of a crashed member would be deleted.
     fn first(&mut self) -> Result<(), Error> {
-        let started = Instant::now();
-        let config = &self.context.config;
-        let retries = config.rebalance_max_retries();
-        let mut patience = config.rebalance_backoff().saturating_mul(retries);
+        let mut at_least = Duration::ZERO;
         self.trigger("streams were created");
         loop {
             let outcome = self.turn();
-            if self.pending.is_none() {
+            if !self.is_pending() {
                 return Ok(());
             }
             if self.stop.is_stopped() {
                 return Err(Error::Closed);
             }
             if matches!(outcome, Err(Error::OwnershipConflict { .. })) {
-                patience = patience.max(self.member.group.crashed_member_lasts());
+                at_least = at_least.max(self.member.group.crashed_member_lasts());
             }
-            if let Some(error) = self.final_error(outcome, started.elapsed() < patience) {
+            if let Some(error) = self.final_error(outcome, at_least) {
                 self.leave();
                 return Err(error);
             }
@@ -74,7 +73,7 @@ impl Rebalancer for ZooKeeperRebalancer {
     fn run(mut self: Box<Self>) {
         while !self.stop.is_stopped() {
             if self.turn().is_err() {
-                self.report_failed();
+                self.attempts.report_repeated_failure();
             }
         }
     }
@@ -87,46 +86,33 @@ impl ZooKeeperRebalancer {
             delivery: Arc::clone(&member.delivery),
             zk: Arc::clone(&member.zk),
             stop: member.delivery.stop.clone(),
+            attempts: Attempts::new(Arc::clone(&member.delivery)),
             member,
             zk_events,
-            pending: None,
             topics_changed: false,
-            topics_rest_ends: Instant::now(),
-            next_check: Instant::now(),
+            topics_rest_ends: sync::now(),
+            next_check: sync::now(),
         }
     }
 
-    /// Returns the error that ends the first rebalance. `None` to continue.
-    fn final_error(&self, outcome: Result<(), Error>, is_patient: bool) -> Option<Error> {
-        let attempts = self
-            .pending
-            .as_ref()
-            .map_or(0, |pending| pending.failed_attempts);
+    fn is_pending(&self) -> bool {
+        self.attempts.schedule.next_attempt().is_some()
+    }
+
+    /// Returns the error that ends the first rebalance, once it has taken `at_least`. `None` to continue.
+    fn final_error(&self, outcome: Result<(), Error>, at_least: Duration) -> Option<Error> {
+        let (schedule, now) = (&self.attempts.schedule, sync::now());
         match outcome {
-            Err(error) if !error.is_retriable() => Some(error),
-            Err(error)
-                if !is_patient && attempts >= self.context.config.rebalance_max_retries() =>
-            {
-                Some(Error::RebalanceFailed {
-                    member: self.member.id.clone(),
-                    attempts,
-                    source: Box::new(error),
+            Err(error) if !error.is_retriable() || schedule.is_exhausted(now, at_least) => {
+                Some(self.attempts.final_error(&self.member.id, error))
+            }
+            Ok(()) if schedule.is_overdue(now, at_least) && !self.zk.is_connected() => {
+                Some(Error::ZooKeeper {
+                    doing: String::from("the first rebalance"),
+                    source: "disconnected".into(),
                 })
             }
-            Ok(()) if !is_patient && !self.zk.is_connected() => Some(Error::ZooKeeper {
-                doing: String::from("the first rebalance"),
-                source: "disconnected".into(),
-            }),
             Ok(()) | Err(_) => None,
-        }
-    }
-
-    /// Reports a rebalance that has failed `rebalance.max.retries` times or more, once for each reason.
-    fn report_failed(&mut self) {
-        let retries = self.context.config.rebalance_max_retries();
-        let pending = self.pending.as_mut();
-        if let Some(event) = pending.and_then(|pending| pending.failure_to_report(retries)) {
-            self.context.events.send(event);
         }
     }
 
@@ -152,7 +138,7 @@ impl ZooKeeperRebalancer {
         if self.stop.is_stopped() {
             return Ok(());
         }
-        let now = Instant::now();
+        let now = sync::now();
         if !self.zk.is_connected() {
             self.lose_partitions_after_lease(now);
             return Ok(());
@@ -160,15 +146,10 @@ impl ZooKeeperRebalancer {
         if std::mem::take(&mut self.topics_changed) {
             self.check_topics();
         }
-        if self
-            .pending
-            .as_ref()
-            .is_some_and(|pending| pending.next_attempt <= now)
-        {
-            return self.attempt();
-        }
-        if self.pending.is_none() && self.next_check <= now {
-            self.check();
+        match self.attempts.schedule.next_attempt() {
+            Some(due) if due <= now => return self.attempt(),
+            None if self.next_check <= now => self.check(),
+            Some(_) | None => {}
         }
         Ok(())
     }
@@ -176,13 +157,11 @@ impl ZooKeeperRebalancer {
     /// Waits until an attempt or a check is due, the lease ends, or an event arrives.
     fn wait(&mut self) {
         let zk = &self.zk;
-        let mut until = self.next_check;
-        if let Some(pending) = &self.pending {
-            until = pending.next_attempt;
-        }
+        let next_attempt = self.attempts.schedule.next_attempt();
+        let mut until = next_attempt.unwrap_or(self.next_check);
         if !zk.is_connected() {
             until = until
-                .max(Instant::now() + SHORTEST_BACKOFF)
+                .max(sync::now() + SHORTEST_BACKOFF)
                 .min(self.lease_end());
         }
         let timer = crossbeam_channel::at(until);
@@ -200,7 +179,7 @@ impl ZooKeeperRebalancer {
     /// Returns when the delivery must stop. Without partitions, returns a later time.
     fn lease_end(&self) -> Instant {
         if self.delivery.owned().partitions.is_empty() {
-            return Instant::now() + self.zk.session_timeout();
+            return sync::now() + self.zk.session_timeout();
         }
         self.zk.lease_ends()
     }
@@ -216,7 +195,6 @@ impl ZooKeeperRebalancer {
     }
 
     fn handle_node(&mut self, path: &str) {
-        let is_obstacle = |pending: &PendingRebalance| pending.is_blocked_by(path);
         if path == self.member.group.members_path() {
             self.trigger("members changed");
         } else if path == BrokerRegistry::PATH {
@@ -230,10 +208,11 @@ impl ZooKeeperRebalancer {
             } else {
                 Duration::ZERO
             };
-            self.trigger_after(&format!("topic {topic} changed"), pause);
+            self.attempts
+                .trigger(&format!("topic {topic} changed"), pause);
         } else if let Some(member) = self.member.group.member_of(path) {
             self.trigger(&format!("the registration of {member} changed"));
-        } else if self.pending.as_ref().is_some_and(is_obstacle) {
+        } else if self.attempts.schedule.is_blocked_by(path) {
             self.trigger("the owner of a partition changed");
         }
     }
@@ -249,7 +228,10 @@ impl ZooKeeperRebalancer {
                 self.context.events.send(event.into());
             }
             // Keep `claimed`: a running attempt may have created nodes in the next session.
-            SessionEvent::Expired => self.lose_partitions(event.into()),
+            SessionEvent::Expired => {
+                self.delivery.lose();
+                self.context.events.send(event.into());
+            }
             SessionEvent::LoginFailed { .. } => self.context.events.send(event.into()),
             SessionEvent::Reconnected | SessionEvent::Established { .. } => {
                 self.context.events.send(event.into());
@@ -261,112 +243,79 @@ impl ZooKeeperRebalancer {
     fn lose_partitions_after_lease(&mut self, now: Instant) {
         let owns = !self.delivery.owned().partitions.is_empty();
         if owns && self.zk.lease_ends() <= now {
-            self.lose_partitions(Event::LeaseEnded);
+            self.delivery.lose();
+            self.context.events.send(Event::LeaseEnded);
             self.trigger("zookeeper was out of reach");
         }
     }
 
-    fn lose_partitions(&mut self, why: Event) {
-        self.delivery.lose();
-        self.context.events.send(why);
-    }
-
     /// Triggers a rebalance if the topics of this member may have changed. A pending one reads them anyway.
     fn check_topics(&mut self) {
-        if self.pending.is_none() && !matches!(self.member.view.is_concerned_by_topics(), Ok(false))
-        {
-            self.trigger_after("topics came or went", self.topics_pause());
+        if !self.is_pending() && !matches!(self.member.view.is_concerned_by_topics(), Ok(false)) {
+            self.attempts
+                .trigger("topics came or went", self.topics_pause());
         }
     }
 
     /// Returns the pause before a rebalance that only changed topics have caused.
     fn topics_pause(&self) -> Duration {
         let rest = self.topics_rest_ends;
-        rest.saturating_duration_since(Instant::now())
+        rest.saturating_duration_since(sync::now())
             .max(TOPICS_PAUSE)
     }
 
     /// Requests a rebalance, or an earlier retry of a failed one.
     fn trigger(&mut self, reason: &str) {
-        self.trigger_after(reason, Duration::ZERO);
-    }
-
-    /// As [`trigger`](Self::trigger), after a pause.
-    fn trigger_after(&mut self, reason: &str, pause: Duration) {
-        match &mut self.pending {
-            Some(pending) => pending.hurry(pause, self.context.config.rebalance_backoff()),
-            None => {
-                let trigger = reason.to_owned();
-                self.context
-                    .events
-                    .send(Event::RebalanceStarted { trigger });
-                self.pending = Some(PendingRebalance::after(pause));
-            }
-        }
+        self.attempts.trigger(reason, Duration::ZERO);
     }
 
     fn attempt(&mut self) -> Result<(), Error> {
-        self.show_pending();
-        let started = Instant::now();
+        self.attempts.show_pending(self.zk.is_connected());
+        let started = sync::now();
         match self.member.rebalance() {
             Ok(outcome) => {
                 let (times, longest) = TOPICS_REST;
-                let rest = started.elapsed().saturating_mul(times).min(longest);
-                self.topics_rest_ends = Instant::now() + rest;
+                let rest = sync::now()
+                    .duration_since(started)
+                    .saturating_mul(times)
+                    .min(longest);
+                self.topics_rest_ends = sync::now() + rest;
                 self.succeeded(outcome);
                 Ok(())
             }
             Err(_) if self.stop.is_stopped() => Err(Error::Closed),
             Err(error) => {
-                self.failed(&error);
+                let retry = self.prepare_retry(&error);
+                self.attempts.failed(&error, retry, self.zk.is_connected());
                 Err(error)
             }
         }
     }
 
-    fn show_pending(&self) {
-        if let Some(pending) = &self.pending {
-            self.delivery.state.set(pending.state());
-        }
-    }
-
     fn succeeded(&mut self, outcome: Rebalanced) {
-        let since = self.pending.take().map(|pending| pending.since);
         self.schedule_check();
         match outcome {
             Rebalanced::NoBrokers => {
+                self.attempts.schedule.on_success(sync::now());
                 self.delivery.state.set(ConnectorState::WaitingForBrokers);
                 self.member.view.report_no_brokers();
             }
             Rebalanced::Changed | Rebalanced::Unchanged => {
                 self.delivery.state.set(self.delivery.consuming_state());
-                let took = since.map(|since| since.elapsed()).unwrap_or_default();
-                self.delivery.report_rebalance(took);
+                self.attempts.succeeded();
             }
         }
     }
 
-    fn failed(&mut self, error: &Error) {
-        self.context.stats.rebalance_failures.increment();
-        let obstacle = self.watch_obstacle(error);
-        let backoff = self.context.config.rebalance_backoff();
-        let pending = self.pending.as_mut();
-        let event = pending.and_then(|pending| pending.retry_after(error, obstacle, backoff));
-        self.show_pending();
-        if let Some(event) = event {
-            self.context.events.send(event);
-        }
-    }
-
-    /// Watches the owner node that blocks the rebalance, so that its deletion triggers a retry.
-    fn watch_obstacle(&self, error: &Error) -> Option<Obstacle> {
+    /// Chooses when to retry. Watches an owner node that blocks the rebalance, so that its deletion triggers a retry.
+    fn prepare_retry(&self, error: &Error) -> Retry {
         let Error::OwnershipConflict { path, .. } = error else {
-            return None;
+            return Retry::AfterBackoff;
         };
         match self.member.group.watch_owner(path) {
-            Ok(true) => Some(Obstacle::At(path.clone())),
-            Ok(false) => Some(Obstacle::Gone),
-            Err(_) => None,
+            Ok(true) => Retry::AfterChangeOf(path.clone()),
+            Ok(false) => Retry::AtOnce,
+            Err(_) => Retry::AfterBackoff,
         }
     }
 
@@ -378,7 +327,7 @@ impl ZooKeeperRebalancer {
         if self.member.awaits_claims() {
             pause = pause.min(CLAIMS_PAUSE);
         }
-        let next = Instant::now() + pause;
+        let next = sync::now() + pause;
         let expiry = self.member.earlier_members_expiry();
         self.next_check = expiry.map_or(next, |expiry| expiry.min(next));
     }

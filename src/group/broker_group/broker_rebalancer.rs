@@ -1,7 +1,7 @@
 //! Decides when a member of a broker-coordinated group rebalances, and retries until it succeeds.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crossbeam_channel::select;
 
@@ -9,19 +9,22 @@ use crate::context::Context;
 use crate::coordination::TopicCount;
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
+use crate::group::attempts::Attempts;
 use crate::group::broker_group::broker_member::{BrokerMember, TopicChange};
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::{MemberStatus, Membership, code_of};
 use crate::group::broker_group::migration_guard::await_zookeeper_members;
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
-use crate::group::pending_rebalance::{PendingRebalance, SHORTEST_BACKOFF};
+use crate::group::rebalance_schedule::{Retry, SHORTEST_BACKOFF};
 use crate::group::rebalancer::Rebalancer;
+use crate::sync;
 
 /// Turns the results of heartbeats and changes of topics into rebalances.
 pub(crate) struct BrokerRebalancer {
     member: BrokerMember,
     membership: Arc<Membership>,
+    attempts: Attempts,
     context: Context,
     delivery: Arc<Delivery>,
 }
@@ -29,30 +32,20 @@ pub(crate) struct BrokerRebalancer {
 impl Rebalancer for BrokerRebalancer {
     fn first(&mut self) -> Result<(), Error> {
         await_zookeeper_members(&self.context, &self.delivery.stop)?;
-        let mut pending = self.begin("streams were created");
-        let Err(error) = self.retry(&mut pending) else {
+        self.begin("streams were created");
+        let Err(error) = self.retry() else {
             return Ok(());
         };
         self.membership.leave();
         self.delivery.state.set(ConnectorState::Created);
-        if !error.is_retriable() {
-            return Err(error);
-        }
-        Err(Error::RebalanceFailed {
-            member: self.member.id.clone(),
-            attempts: pending.failed_attempts,
-            source: Box::new(error),
-        })
+        Err(self.attempts.final_error(&self.member.id, error))
     }
 
     fn run(mut self: Box<Self>) {
         while let Some(trigger) = self.await_trigger() {
-            let mut pending = self.begin(trigger);
-            while self.retry(&mut pending).is_err() && !self.delivery.stop.is_stopped() {
-                let retries = self.context.config.rebalance_max_retries();
-                if let Some(event) = pending.failure_to_report(retries) {
-                    self.context.events.send(event);
-                }
+            self.begin(trigger);
+            while self.retry().is_err() && !self.delivery.stop.is_stopped() {
+                self.attempts.report_repeated_failure();
             }
         }
     }
@@ -67,6 +60,7 @@ impl BrokerRebalancer {
     ) -> Self {
         Self {
             membership: Arc::clone(&session.membership),
+            attempts: Attempts::new(Arc::clone(&delivery)),
             context: delivery.context.clone(),
             member: BrokerMember::new(id, topic_count, session, Arc::clone(&delivery)),
             delivery,
@@ -80,12 +74,20 @@ impl BrokerRebalancer {
             .metadata_max_age()
             .max(config.refresh_leader_backoff());
         // A starting broker omits topics for a moment, so rebalances and deletions need a second check.
-        let (mut checked, mut is_settled, mut deleted_since) = (Instant::now(), false, None);
+        let (mut checked, mut is_settled, mut deleted_since) = (sync::now(), false, None);
         while !stop.is_stopped() {
             let lease_ends = match self.membership.status() {
                 MemberStatus::Stable(lease_ends) => lease_ends,
                 MemberStatus::Rebalancing => return Some("the group is rebalancing"),
-                status => return Some(self.lose_partitions(status)),
+                MemberStatus::Out => {
+                    self.delivery.lose();
+                    return Some("the generation has ended");
+                }
+                MemberStatus::LeaseEnded => {
+                    self.delivery.lose();
+                    self.context.events.send(Event::LeaseEnded);
+                    return Some("the coordinator did not respond");
+                }
             };
             self.member.trust_followers(lease_ends);
             self.show_consuming();
@@ -95,14 +97,14 @@ impl BrokerRebalancer {
             }
             // A backoff of 0 must not flood the brokers with requests.
             next_check = next_check.max(checked + SHORTEST_BACKOFF);
-            if next_check <= Instant::now() {
+            if next_check <= sync::now() {
                 let change = self.member.check_topics();
-                checked = Instant::now();
+                checked = sync::now();
                 is_settled = matches!(change, Ok(None));
                 match change {
                     Ok(Some(TopicChange::Added)) => return Some("topics or partitions were added"),
                     Ok(Some(TopicChange::Deleted)) => {
-                        if deleted_since.get_or_insert(checked).elapsed()
+                        if checked.duration_since(*deleted_since.get_or_insert(checked))
                             >= config.rebalance_backoff()
                         {
                             self.member.mark_deleted_topics();
@@ -121,42 +123,31 @@ impl BrokerRebalancer {
         None
     }
 
-    /// Stops the delivery without a commit. Returns the reason for the next rebalance.
-    fn lose_partitions(&self, status: MemberStatus) -> &'static str {
-        self.delivery.lose();
-        if status != MemberStatus::LeaseEnded {
-            return "the generation has ended";
-        }
-        self.context.events.send(Event::LeaseEnded);
-        "the coordinator did not respond"
-    }
-
-    fn begin(&self, trigger: &str) -> PendingRebalance {
-        let pending = PendingRebalance::after(Duration::ZERO);
-        self.show_pending(&pending);
-        let trigger = trigger.to_owned();
-        self.context
-            .events
-            .send(Event::RebalanceStarted { trigger });
-        pending
+    fn begin(&mut self, trigger: &str) {
+        self.attempts.show_pending(self.membership.is_connected());
+        self.attempts.trigger(trigger, Duration::ZERO);
     }
 
     /// Repeats attempts until one succeeds, or the application needs to know of the failure.
-    fn retry(&mut self, pending: &mut PendingRebalance) -> Result<(), Error> {
-        while self.delivery.stop.pause_until(pending.next_attempt) {
+    fn retry(&mut self) -> Result<(), Error> {
+        while let Some(due) = self.attempts.schedule.next_attempt()
+            && self.delivery.stop.pause_until(due)
+        {
             match self.member.rebalance() {
                 Ok(()) => {
                     self.show_consuming();
-                    self.delivery.report_rebalance(pending.since.elapsed());
+                    self.attempts.succeeded();
                     return Ok(());
                 }
                 Err(_) if self.delivery.stop.is_stopped() => break,
                 Err(error) if is_superseded(&error) => {
-                    pending.next_attempt = Instant::now() + SHORTEST_BACKOFF;
+                    self.attempts.schedule.on_superseded(sync::now())
                 }
                 Err(error) => {
-                    self.failed(pending, &error);
-                    if !error.is_retriable() || self.is_overdue(pending, &error) {
+                    let is_connected = self.membership.is_connected();
+                    self.attempts
+                        .failed(&error, retry_after(&error), is_connected);
+                    if !error.is_retriable() || self.is_exhausted(&error) {
                         return Err(error);
                     }
                 }
@@ -165,37 +156,13 @@ impl BrokerRebalancer {
         Err(Error::Closed)
     }
 
-    fn is_overdue(&self, pending: &PendingRebalance, error: &Error) -> bool {
-        let config = &self.context.config;
-        let retries = config.rebalance_max_retries();
-        let mut limit = config.rebalance_backoff().saturating_mul(retries);
+    fn is_exhausted(&self, error: &Error) -> bool {
         // Brokers that respond with a code are creating or loading the offsets topic, which can take longer.
-        if code_of(error).is_some() {
-            limit = limit.max(config.session_timeout());
-        }
-        pending.failed_attempts >= retries && pending.since.elapsed() >= limit
-    }
-
-    fn failed(&self, pending: &mut PendingRebalance, error: &Error) {
-        self.context.stats.rebalance_failures.increment();
-        let backoff = self.context.config.rebalance_backoff();
-        let event = pending.retry_after(error, None, backoff);
-        // The whole group waits for this member, and the next coordinator is usually ready soon.
-        if error.is_retriable() && !matches!(error, Error::Listener { .. }) {
-            pending.hurry(Duration::ZERO, backoff);
-        }
-        self.show_pending(pending);
-        if let Some(event) = event {
-            self.context.events.send(event);
-        }
-    }
-
-    fn show_pending(&self, pending: &PendingRebalance) {
-        if self.membership.is_connected()
-            || self.delivery.state.get() != ConnectorState::SessionLost
-        {
-            self.delivery.state.set(pending.state());
-        }
+        let at_least = match code_of(error) {
+            Some(_) => self.context.config.session_timeout(),
+            None => Duration::ZERO,
+        };
+        self.attempts.schedule.is_exhausted(sync::now(), at_least)
     }
 
     fn show_consuming(&self) {
@@ -204,6 +171,15 @@ impl BrokerRebalancer {
         } else {
             ConnectorState::Disconnected
         });
+    }
+}
+
+fn retry_after(error: &Error) -> Retry {
+    // The whole group waits for this member, and the next coordinator is usually ready soon.
+    if error.is_retriable() && !matches!(error, Error::Listener { .. }) {
+        Retry::Early
+    } else {
+        Retry::AfterBackoff
     }
 }
 

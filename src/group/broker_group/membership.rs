@@ -10,7 +10,7 @@ use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
-use crate::group::pending_rebalance::SHORTEST_BACKOFF;
+use crate::group::rebalance_schedule::SHORTEST_BACKOFF;
 use crate::net::{CallEnd, Generation, GroupChannel};
 use crate::protocol::Request;
 use crate::protocol::group::consumer_protocol::{PROTOCOL_TYPE, encode_subscription};
@@ -38,7 +38,7 @@ pub(super) struct Membership {
 struct MemberState {
     /// Empty until the coordinator has assigned one.
     id: String,
-    /// Counts the assignments, each of which is a session of its own.
+    /// Counts the assignments. Each one is a session.
     /// Generation numbers can repeat, so they cannot identify one.
     session_id: i64,
     /// `None` while joining, and after the coordinator has rejected it.

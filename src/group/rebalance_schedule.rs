@@ -1,0 +1,180 @@
+//! When a rebalance is retried, and when its failures are reported. Reads no clock.
+
+use std::time::{Duration, Instant};
+
+use crate::error::{Error, SAME_STRATEGY};
+use crate::events::{Event, ReportedReasons};
+use crate::group::connector_state::ConnectorState;
+
+/// Minimum pause before a retry that an event triggers early. Doubles with each failure.
+pub(super) const SHORTEST_BACKOFF: Duration = Duration::from_millis(50);
+
+/// Schedules the attempts of one rebalance at a time, with and without ZooKeeper.
+pub(super) struct RebalanceSchedule {
+    /// `rebalance.backoff.ms`.
+    backoff: Duration,
+    /// `rebalance.max.retries`.
+    max_retries: u32,
+    pending: Option<PendingRebalance>,
+}
+
+/// A rebalance that has not succeeded yet.
+struct PendingRebalance {
+    since: Instant,
+    next_attempt: Instant,
+    failed_attempts: u32,
+    /// The owner node of another member that blocks the rebalance.
+    obstacle: Option<String>,
+    last_failure: Option<String>,
+    /// The reasons of failed attempts, to report each once.
+    reported: ReportedReasons,
+    /// The same for [`Event::RebalanceFailed`].
+    reported_failed: ReportedReasons,
+}
+
+/// When to repeat a failed attempt.
+pub(super) enum Retry {
+    /// After `rebalance.backoff.ms`.
+    AfterBackoff,
+    /// The same, or earlier if the owner node at this path changes.
+    AfterChangeOf(String),
+    /// After [`SHORTEST_BACKOFF`], doubled with each failure up to `rebalance.backoff.ms`.
+    Early,
+    /// After [`SHORTEST_BACKOFF`], because the cause is gone.
+    AtOnce,
+}
+
+impl RebalanceSchedule {
+    pub(super) fn new(backoff: Duration, max_retries: u32) -> Self {
+        Self {
+            backoff,
+            max_retries,
+            pending: None,
+        }
+    }
+
+    /// Requests a rebalance after `pause`, or an early retry of a failed one. Returns whether it is a new one.
+    pub(super) fn trigger(&mut self, now: Instant, pause: Duration) -> bool {
+        let Some(pending) = &mut self.pending else {
+            self.pending = Some(PendingRebalance::new(now, pause));
+            return true;
+        };
+        let pause = match pending.failed_attempts {
+            0 => pause,
+            _ => pending.early_pause().min(self.backoff),
+        };
+        pending.next_attempt = pending.next_attempt.min(now + pause);
+        false
+    }
+
+    /// Returns when the next attempt is due. `None` between two rebalances.
+    pub(super) fn next_attempt(&self) -> Option<Instant> {
+        Some(self.pending.as_ref()?.next_attempt)
+    }
+
+    /// Ends the rebalance. Returns the time since its trigger.
+    pub(super) fn on_success(&mut self, now: Instant) -> Duration {
+        let since = self.pending.take().map_or(now, |pending| pending.since);
+        now.saturating_duration_since(since)
+    }
+
+    /// Schedules the next attempt after a failed one. Returns an event if the reason is new.
+    pub(super) fn on_failure(
+        &mut self,
+        now: Instant,
+        error: &Error,
+        retry: Retry,
+    ) -> Option<Event> {
+        let pending = self.pending.as_mut()?;
+        let reason = error.chain();
+        pending.failed_attempts = pending.failed_attempts.saturating_add(1);
+        pending.last_failure = Some(reason.clone());
+        let (pause, obstacle) = match retry {
+            // The state has changed since the failed attempt, so there is no reason to wait.
+            _ if matches!(error, Error::GroupChanged) => (SHORTEST_BACKOFF, None),
+            Retry::AtOnce => (SHORTEST_BACKOFF, None),
+            Retry::Early => (pending.early_pause(), None),
+            Retry::AfterBackoff => (self.backoff, None),
+            Retry::AfterChangeOf(path) => (self.backoff, Some(path)),
+        };
+        pending.next_attempt = now + pause.min(self.backoff);
+        pending.obstacle = obstacle;
+        let attempt = pending.failed_attempts;
+        let is_new = pending.reported.is_new(&reason);
+        is_new.then_some(Event::RebalanceAttemptFailed { attempt, reason })
+    }
+
+    /// Repeats an attempt that a newer generation has interrupted. This is no failure.
+    pub(super) fn on_superseded(&mut self, now: Instant) {
+        if let Some(pending) = &mut self.pending {
+            pending.next_attempt = now + SHORTEST_BACKOFF;
+        }
+    }
+
+    pub(super) fn failed_attempts(&self) -> u32 {
+        self.pending.as_ref().map_or(0, |it| it.failed_attempts)
+    }
+
+    /// Returns whether the rebalance has taken as long as all its retries would, and `at_least`.
+    pub(super) fn is_overdue(&self, now: Instant, at_least: Duration) -> bool {
+        let limit = self.backoff.saturating_mul(self.max_retries).max(at_least);
+        let pending = self.pending.as_ref();
+        pending.is_some_and(|it| now.saturating_duration_since(it.since) >= limit)
+    }
+
+    /// Returns whether the rebalance [is overdue](Self::is_overdue) and has used all its retries.
+    ///
+    /// Early retries use them up faster, so their number is not enough.
+    pub(super) fn is_exhausted(&self, now: Instant, at_least: Duration) -> bool {
+        self.failed_attempts() >= self.max_retries && self.is_overdue(now, at_least)
+    }
+
+    /// Returns an event after `rebalance.max.retries` failed attempts, once for each reason.
+    pub(super) fn failure_to_report(&mut self) -> Option<Event> {
+        let pending = self.pending.as_mut()?;
+        let reason = pending.last_failure.as_ref()?;
+        if pending.failed_attempts < self.max_retries || !pending.reported_failed.is_new(reason) {
+            return None;
+        }
+        Some(Event::RebalanceFailed {
+            attempts: pending.failed_attempts,
+            reason: match pending.obstacle {
+                Some(_) => format!("{reason} ({SAME_STRATEGY})"),
+                None => reason.clone(),
+            },
+        })
+    }
+
+    /// Returns whether the node at `path` blocks the rebalance.
+    pub(super) fn is_blocked_by(&self, path: &str) -> bool {
+        let pending = self.pending.as_ref();
+        pending.is_some_and(|it| it.obstacle.as_deref() == Some(path))
+    }
+
+    /// Returns the state of a connector during the rebalance.
+    pub(super) fn state(&self) -> ConnectorState {
+        ConnectorState::Rebalancing {
+            failed_attempts: self.failed_attempts(),
+            last_failure: self.pending.as_ref().and_then(|it| it.last_failure.clone()),
+        }
+    }
+}
+
+impl PendingRebalance {
+    fn new(now: Instant, pause: Duration) -> Self {
+        Self {
+            since: now,
+            next_attempt: now + pause,
+            failed_attempts: 0,
+            obstacle: None,
+            last_failure: None,
+            reported: ReportedReasons::default(),
+            reported_failed: ReportedReasons::default(),
+        }
+    }
+
+    fn early_pause(&self) -> Duration {
+        let doubled = 2_u32.saturating_pow(self.failed_attempts.saturating_sub(1));
+        SHORTEST_BACKOFF.saturating_mul(doubled)
+    }
+}

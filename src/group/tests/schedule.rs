@@ -1,0 +1,109 @@
+//! When a rebalance is retried, and when its failures are reported.
+
+use std::time::{Duration, Instant};
+
+use crate::error::{Error, SAME_STRATEGY};
+use crate::events::Event;
+use crate::group::rebalance_schedule::{RebalanceSchedule, Retry};
+
+const FAILURE: Error = Error::SessionExpired;
+
+#[test]
+fn triggers_share_one_rebalance_at_the_earliest_time() {
+    let (now, mut schedule) = (Instant::now(), RebalanceSchedule::new(ms(300), 3));
+    assert!(schedule.trigger(now, ms(200)));
+    assert!(!schedule.trigger(now + ms(100), ms(200)));
+    assert_eq!(schedule.next_attempt(), Some(now + ms(200)));
+    assert!(!schedule.trigger(now + ms(150), ms(0)));
+    assert_eq!(schedule.next_attempt(), Some(now + ms(150)));
+    assert_eq!(schedule.on_success(now + ms(170)), ms(170));
+    assert_eq!(schedule.next_attempt(), None);
+}
+
+#[test]
+fn pause_after_a_failure_depends_on_its_cause() {
+    for (error, retry, pause) in [
+        (FAILURE, Retry::AfterBackoff, 300),
+        (FAILURE, Retry::AfterChangeOf("/owner".into()), 300),
+        (FAILURE, Retry::Early, 100),
+        (FAILURE, Retry::AtOnce, 50),
+        (Error::GroupChanged, Retry::AfterBackoff, 50),
+    ] {
+        let (now, mut schedule) = triggered();
+        schedule.on_failure(now, &FAILURE, Retry::AtOnce);
+        schedule.on_failure(now, &error, retry);
+        assert_eq!(schedule.next_attempt(), Some(now + ms(pause)));
+    }
+}
+
+#[test]
+fn early_retries_slow_down_to_the_backoff() {
+    let (now, mut schedule) = triggered();
+    for pause in [50, 100, 200].into_iter().chain([300; 70]) {
+        schedule.on_failure(now, &FAILURE, Retry::AfterBackoff);
+        schedule.trigger(now, ms(0));
+        assert_eq!(schedule.next_attempt(), Some(now + ms(pause)));
+    }
+}
+
+#[test]
+fn superseded_attempt_is_no_failure() {
+    let (now, mut schedule) = triggered();
+    schedule.on_superseded(now);
+    assert_eq!(schedule.next_attempt(), Some(now + ms(50)));
+    assert_eq!(schedule.state().to_string(), "rebalancing");
+}
+
+#[test]
+fn gives_up_only_after_all_retries_and_their_time() {
+    let (now, mut schedule) = triggered();
+    for _ in 0..3 {
+        assert!(!schedule.is_exhausted(now + ms(9000), ms(0)));
+        schedule.on_failure(now, &FAILURE, Retry::AtOnce);
+    }
+    assert!(!schedule.is_exhausted(now + ms(899), ms(0)));
+    assert!(schedule.is_exhausted(now + ms(900), ms(0)));
+    assert!(!schedule.is_exhausted(now + ms(900), ms(901)));
+}
+
+#[test]
+fn each_reason_is_reported_once_in_a_rebalance() {
+    let (now, mut schedule) = triggered();
+    for _ in 0..2 {
+        let errors = [FAILURE, FAILURE, FAILURE, FAILURE, Error::GroupChanged];
+        let reports = errors.map(|error| {
+            let of_attempt = schedule.on_failure(now, &error, Retry::AtOnce);
+            (of_attempt.is_some(), schedule.failure_to_report().is_some())
+        });
+        assert_eq!(reports.map(|it| it.0), [true, false, false, false, true]);
+        assert_eq!(reports.map(|it| it.1), [false, false, true, false, true]);
+        schedule.on_success(now);
+        schedule.trigger(now, ms(0));
+    }
+}
+
+#[test]
+fn owner_node_blocks_until_another_failure() {
+    let (now, mut schedule) = triggered();
+    for _ in 0..3 {
+        schedule.on_failure(now, &FAILURE, Retry::AfterChangeOf("/owner".into()));
+    }
+    assert!(schedule.is_blocked_by("/owner") && !schedule.is_blocked_by("/other"));
+    let Some(Event::RebalanceFailed { reason, .. }) = schedule.failure_to_report() else {
+        panic!("three attempts have failed");
+    };
+    assert!(reason.contains(SAME_STRATEGY), "{reason}");
+    schedule.on_failure(now, &FAILURE, Retry::AfterBackoff);
+    assert!(!schedule.is_blocked_by("/owner"));
+}
+
+/// Returns a schedule with three retries and a backoff of 300 ms, and the time of its trigger.
+fn triggered() -> (Instant, RebalanceSchedule) {
+    let (now, mut schedule) = (Instant::now(), RebalanceSchedule::new(ms(300), 3));
+    schedule.trigger(now, ms(0));
+    (now, schedule)
+}
+
+fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
