@@ -13,7 +13,7 @@ use crate::protocol::fetch_metadata::FetchMetadata;
 use crate::protocol::fetch_stream;
 use crate::protocol::fetch_stream::{ArrivingSet, FetchSink};
 use crate::protocol::field::{Field, fields};
-use crate::protocol::message_set::MessageSet;
+use crate::protocol::message_set::{AbortedTransaction, MessageSet};
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
 use crate::protocol::request::{Request, Response};
@@ -86,15 +86,6 @@ fields! {
         pub aborted_transactions: Option<Vec<AbortedTransaction>> where version >= 4,
         /// The id of a follower to fetch from instead (KIP-392). From version 11 on.
         pub preferred_read_replica: Option<i32> where version >= 11,
-    }
-
-    /// An aborted transaction.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-    pub struct AbortedTransaction {
-        /// The id of its producer.
-        pub producer_id: i64,
-        /// The offset of its first message.
-        pub first_offset: i64,
     }
 }
 

@@ -22,11 +22,7 @@ use crate::config::IsolationLevel;
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
-use crate::protocol::list_offsets::OffsetTime;
-use crate::protocol::message_set::MessageSet;
-use crate::protocol::produce::RequiredAcks;
 use crate::protocol::reader::Reader;
-use crate::protocol::replica::Replica;
 use crate::protocol::writer::Writer;
 
 macro_rules! fields {
@@ -137,19 +133,28 @@ pub(super) use fields;
 /// Implements [`Field`] for types that are a number on the wire. Sentinels such as -1 end here.
 macro_rules! numbers {
     ($($type:ty as $number:ident: $encode:expr, $decode:expr;)+) => {$(
-        impl Field for $type {
-            fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        impl $crate::protocol::field::Field for $type {
+            fn write(
+                &self,
+                _: &'static str,
+                body: &mut $crate::protocol::writer::Writer,
+            ) -> Result<(), $crate::protocol::encode_error::EncodeError> {
                 let encode: fn(Self) -> $number = $encode;
                 body.$number(encode(*self));
                 Ok(())
             }
 
-            fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+            fn read<R: std::io::Read>(
+                name: &'static str,
+                body: &mut $crate::protocol::reader::Reader<R>,
+            ) -> Result<Self, $crate::protocol::decode_error::DecodeError> {
                 body.$number(name).map($decode)
             }
         }
     )+};
 }
+
+pub(super) use numbers;
 
 numbers! {
     i16 as i16: |it| it, |it| it;
@@ -159,9 +164,6 @@ numbers! {
     Option<i32> as i32: |it| it.unwrap_or(-1), |it| Some(it).filter(|it| *it >= 0);
     Option<i64> as i64: |it| it.unwrap_or(-1), |it| Some(it).filter(|it| *it >= 0);
     Option<ErrorCode> as i16: |it| it.map_or(0, ErrorCode::code), ErrorCode::from_wire;
-    OffsetTime as i64: OffsetTime::to_wire, OffsetTime::from_wire;
-    Replica as i32: Replica::to_wire, Replica::from_wire;
-    RequiredAcks as i16: RequiredAcks::to_wire, RequiredAcks::from_wire;
     // As in Kafka: every value except 1 means read uncommitted.
     IsolationLevel as i8: |it| i8::from(it == IsolationLevel::ReadCommitted), |it| match it {
         1 => IsolationLevel::ReadCommitted,
@@ -189,7 +191,6 @@ values! {
     String: string, |it| it, |it| it;
     Option<String>: nullable_string, |it| it.as_deref(), |it| it;
     Bytes: bytes, |it| it, Bytes::from;
-    MessageSet: bytes, |it| it.as_bytes(), MessageSet::from;
     Duration: milliseconds, |it| *it, |it| it;
     Option<Duration>: milliseconds, |it| it.unwrap_or_default(), Some;
 }

@@ -9,7 +9,7 @@ use crate::config::IsolationLevel;
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
-use crate::protocol::field::{Field, Item, fields, read_groups, write_groups};
+use crate::protocol::field::{Field, Item, fields, numbers, read_groups, write_groups};
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
 use crate::protocol::request::{Request, Response};
@@ -60,6 +60,10 @@ pub enum OffsetTime {
     Latest,
     /// Milliseconds since 1970. Version 0 searches by the time of segment files.
     Timestamp(i64),
+}
+
+numbers! {
+    OffsetTime as i64: OffsetTime::to_wire, OffsetTime::from_wire;
 }
 
 /// The offsets of one partition.
@@ -162,7 +166,7 @@ impl Item for PartitionOffsets {
 }
 
 impl OffsetTime {
-    pub(super) fn from_wire(time: i64) -> Self {
+    fn from_wire(time: i64) -> Self {
         match time {
             -1 => Self::Latest,
             -2 => Self::Earliest,
@@ -170,7 +174,7 @@ impl OffsetTime {
         }
     }
 
-    pub(super) fn to_wire(self) -> i64 {
+    fn to_wire(self) -> i64 {
         match self {
             Self::Latest => -1,
             Self::Earliest => -2,

@@ -65,10 +65,7 @@ pub(crate) use request::{Request, Response, request_frame};
 
 pub use crate::config::IsolationLevel;
 pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
-pub use fetch::{
-    AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchedPartition,
-    PartitionHeader,
-};
+pub use fetch::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition, PartitionHeader};
 pub use fetch_metadata::FetchMetadata;
 pub(crate) use fetch_stream::{
     ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchResponseHeader, FetchSink, read_fetch_response,
@@ -98,11 +95,11 @@ pub(crate) use message_set::down_convert;
 pub(crate) use message_set::rebuild;
 #[cfg(feature = "embedded")]
 pub(crate) use message_set::set_log_append_time;
+pub use message_set::{
+    AbortedTransaction, Codec, CorruptMessage, CorruptReason, Header, Headers, MessageAndOffset,
+    MessageFormat, MessageSet, MessageSetBuilder, Messages, NewMessage, Timestamp, TimestampType,
+};
 pub(crate) use message_set::{
     AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead, Marks,
     OuterEntries, RawMessage, RawWrapper, SetEnd, Visitor, convert,
-};
-pub use message_set::{
-    Codec, CorruptMessage, CorruptReason, Header, Headers, MessageAndOffset, MessageFormat,
-    MessageSet, MessageSetBuilder, Messages, NewMessage, Timestamp, TimestampType,
 };

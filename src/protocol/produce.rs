@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::error::ErrorCode;
-use crate::protocol::field::fields;
+use crate::protocol::field::{fields, numbers};
 use crate::protocol::message_set::MessageSet;
 use crate::protocol::request::{Request, Response};
 
@@ -68,6 +68,10 @@ pub enum RequiredAcks {
     Replicas(i16),
 }
 
+numbers! {
+    RequiredAcks as i16: RequiredAcks::to_wire, RequiredAcks::from_wire;
+}
+
 impl Request for ProduceRequest {
     const API: &'static str = "Produce";
     const KEY: i16 = 0;
@@ -84,7 +88,7 @@ impl Response for ProduceResponse {
 }
 
 impl RequiredAcks {
-    pub(super) fn from_wire(acks: i16) -> Self {
+    fn from_wire(acks: i16) -> Self {
         match acks {
             0 => Self::None,
             1 => Self::Leader,
@@ -93,7 +97,7 @@ impl RequiredAcks {
         }
     }
 
-    pub(super) fn to_wire(self) -> i16 {
+    fn to_wire(self) -> i16 {
         match self {
             Self::None => 0,
             Self::Leader => 1,

@@ -1,5 +1,7 @@
 //! The kind of client that requests data.
 
+use crate::protocol::field::numbers;
+
 /// The kind of client, which decides how much of the log it can read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Replica {
@@ -12,8 +14,12 @@ pub enum Replica {
     Broker(i32),
 }
 
+numbers! {
+    Replica as i32: Replica::to_wire, Replica::from_wire;
+}
+
 impl Replica {
-    pub(super) fn from_wire(id: i32) -> Self {
+    fn from_wire(id: i32) -> Self {
         match id {
             -1 => Self::Consumer,
             -2 => Self::Debugging,
@@ -21,7 +27,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn to_wire(self) -> i32 {
+    fn to_wire(self) -> i32 {
         match self {
             Self::Consumer => -1,
             Self::Debugging => -2,

@@ -2,7 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::protocol::fetch::AbortedTransaction;
+use crate::protocol::field::fields;
+
+fields! {
+    /// An aborted transaction.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub struct AbortedTransaction {
+        /// The id of its producer.
+        pub producer_id: i64,
+        /// The offset of its first message.
+        pub first_offset: i64,
+    }
+}
 
 /// Finds the batches of aborted transactions while a set is read in order.
 ///

@@ -2,9 +2,9 @@
 
 use crate::protocol::message_set::checked::{Checked, Marks};
 use crate::protocol::message_set::corrupt_message::CorruptReason;
-use crate::protocol::message_set::entry_cursor::magic_at;
+use crate::protocol::message_set::framing::magic_at;
+use crate::protocol::message_set::legacy_record;
 use crate::protocol::message_set::outline::{BATCH, OuterEntries, OuterEntry, Outline};
-use crate::protocol::message_set::raw_message;
 use crate::protocol::message_set::record_batch::BatchHeader;
 
 /// The state of the checks of a message set of which a part has arrived.
@@ -130,7 +130,7 @@ impl Arrival {
     fn mark<const FORMAT: u8>(&mut self, set: &[u8]) {
         // Local variables, because the compiler would reload the fields after each mark.
         let (mut position, mut next, mut last) = (self.position, self.next, self.last);
-        while let Some((message, end)) = raw_message::uncompressed::<FORMAT>(set, position, false)
+        while let Some((message, end)) = legacy_record::uncompressed::<FORMAT>(set, position, false)
             && end - position <= self.largest_entry
             && (message.offset == next || (next..self.log_end).contains(&message.offset))
             && let Some(after) = message.offset.checked_add(1)
@@ -194,12 +194,12 @@ impl Arrival {
 
 #[cfg(test)]
 mod tests {
-    use crate::protocol::message_set::builder::MessageSetBuilder;
     use crate::protocol::message_set::codec::Codec;
     use crate::protocol::message_set::corrupt_message::CorruptMessage;
-    use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor};
+    use crate::protocol::message_set::encoding::builder::MessageSetBuilder;
     use crate::protocol::message_set::format::MessageFormat;
     use crate::protocol::message_set::messages::First;
+    use crate::protocol::message_set::{Entry, EntryCursor};
 
     use super::*;
 

@@ -3,9 +3,10 @@
 use std::mem;
 use std::ops::ControlFlow;
 
-use crate::protocol::message_set::entry_cursor::{FRAMING, Visitor};
+use crate::protocol::message_set::framing::FRAMING;
+use crate::protocol::message_set::legacy_record::header_size;
 use crate::protocol::message_set::outline::OuterEntry;
-use crate::protocol::message_set::raw_message::{RawMessage, Span, header_size};
+use crate::protocol::message_set::raw_message::{RawMessage, Span, Visitor};
 use crate::protocol::message_set::timestamp::Timestamp;
 
 /// The minimum average size of marked entries. Marks take up at most half as much memory as their entries.

@@ -4,12 +4,14 @@ mod gzip;
 #[cfg(feature = "libdeflate")]
 mod libdeflate;
 mod lz4;
+mod output;
 mod snappy;
 #[cfg(feature = "zstd")]
 mod zstandard;
 
 use std::fmt;
 
+use crate::protocol::message_set::codec::output::CodecError;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::format::MessageFormat;
 
@@ -128,30 +130,5 @@ impl fmt::Display for Codec {
             Self::Lz4 => "lz4",
             Self::Zstd => "zstd",
         })
-    }
-}
-
-/// Extends `out` by `more` bytes. The capacity doubles when it grows, up to `limit`.
-pub(super) fn lengthen(out: &mut Vec<u8>, more: usize, limit: usize) {
-    let length = out.len().saturating_add(more);
-    if length > out.capacity() {
-        let ample = out.capacity().saturating_mul(2).min(limit).max(length);
-        out.reserve_exact(ample.saturating_sub(out.len()));
-    }
-    out.resize(length, 0);
-}
-
-/// Why a payload cannot be decompressed.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum CodecError {
-    /// Its content exceeds the limit.
-    OverLimit,
-    /// It is invalid.
-    Malformed(String),
-}
-
-impl CodecError {
-    pub(super) fn malformed(reason: impl fmt::Display) -> Self {
-        Self::Malformed(reason.to_string())
     }
 }

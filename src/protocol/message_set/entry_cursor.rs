@@ -2,41 +2,20 @@
 
 use std::ops::ControlFlow;
 
-use byteorder::{BigEndian, ReadBytesExt};
-
 use crate::protocol::message_set::aborted_transactions::AbortedTransactions;
 use crate::protocol::message_set::checked::{Checked, Marks};
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::{CorruptMessage, CorruptReason};
+use crate::protocol::message_set::entry::{Content, Entry, RawWrapper};
 use crate::protocol::message_set::format::MessageFormat;
+use crate::protocol::message_set::framing::{
+    FRAMING, MAGIC, claimed_last_offset, framing, magic_at,
+};
 use crate::protocol::message_set::outline::OuterEntries;
-use crate::protocol::message_set::raw_message::{Content, RawMessage, RawWrapper, Span};
+use crate::protocol::message_set::raw_message::{Span, Visitor};
 use crate::protocol::message_set::record_batch::{BatchHeader, RecordBatch};
 use crate::protocol::message_set::timestamp::Timestamp;
-use crate::protocol::message_set::{raw_message, record_batch};
-
-/// The size of an entry's offset and size fields.
-pub(crate) const FRAMING: usize = 12;
-
-/// The position of the magic byte after the framing, in all formats.
-pub(super) const MAGIC: usize = 4;
-
-/// An entry that the cursor has read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Entry {
-    /// A message.
-    Message(RawMessage),
-    /// Compressed messages, which [`EntryCursor::open`] decompresses.
-    Wrapper(RawWrapper),
-}
-
-/// Receives the messages of [`EntryCursor::visit`].
-pub(crate) trait Visitor {
-    /// The reason to end the visit.
-    type Break;
-
-    fn visit(&mut self, message: RawMessage) -> ControlFlow<Self::Break>;
-}
+use crate::protocol::message_set::{legacy_record, record_batch};
 
 /// Reads and checks the entries of an outer set or of a decompressed wrapper.
 ///
@@ -197,7 +176,7 @@ impl EntryCursor {
         };
         let mut position = self.position;
         while let Some((mut message, end)) =
-            raw_message::uncompressed::<FORMAT>(set, position, self.checked.covers(position))
+            legacy_record::uncompressed::<FORMAT>(set, position, self.checked.covers(position))
         {
             if FORMAT > 0 {
                 message.offset = base.saturating_add(message.offset);
@@ -242,13 +221,13 @@ impl EntryCursor {
                     return Some(Err(foreign(parent, magic)));
                 }
             };
-            let check = || self.check(raw_message::check, message);
+            let check = || self.check(legacy_record::check, message);
             let entry = match magic {
-                0 => check().and_then(|()| raw_message::v0(offset, start, message)),
+                0 => check().and_then(|()| legacy_record::v0(offset, start, message)),
                 1 if size < MessageFormat::V1.least_size() => {
                     return Some(Err(self.too_short(set, offset, size, MessageFormat::V1)));
                 }
-                1 => check().and_then(|()| raw_message::v1(offset, start, message, inherited)),
+                1 => check().and_then(|()| legacy_record::v1(offset, start, message, inherited)),
                 2 if size < MessageFormat::V2.least_size() => {
                     return Some(Err(self.too_short(set, offset, size, MessageFormat::V2)));
                 }
@@ -483,35 +462,4 @@ fn last_of_damaged(base_offset: i64, batch: &[u8], following: &[u8]) -> i64 {
         Some(next) => claimed.min(next.saturating_sub(1)),
         None => claimed,
     }
-}
-
-/// The last offset of a batch according to its header.
-#[inline]
-pub(super) fn claimed_last_offset(base_offset: i64, batch: &[u8]) -> i64 {
-    let delta = batch.get(11..).unwrap_or_default().read_i32::<BigEndian>();
-    let delta = delta.unwrap_or_default();
-    base_offset.saturating_add(i64::from(delta.max(0)))
-}
-
-/// Whether a set of `size` bytes that starts with `bytes` is a single entry.
-pub(crate) fn is_one_entry(bytes: &[u8], size: usize) -> bool {
-    let entry = framing(bytes).and_then(|(_, entry, _)| usize::try_from(entry).ok());
-    entry.is_some_and(|entry| entry.saturating_add(FRAMING) == size)
-}
-
-/// The format of the entry at `position`. `None` if it is cut.
-#[inline]
-pub(super) fn magic_at(set: &[u8], position: usize) -> Option<u8> {
-    set.get(position + FRAMING + MAGIC).copied()
-}
-
-/// Splits the offset and size from the front of `bytes`.
-#[inline]
-pub(super) fn framing(bytes: &[u8]) -> Option<(i64, i32, &[u8])> {
-    let (&[offset @ .., s0, s1, s2, s3], rest) = bytes.split_first_chunk::<FRAMING>()?;
-    Some((
-        i64::from_be_bytes(offset),
-        i32::from_be_bytes([s0, s1, s2, s3]),
-        rest,
-    ))
 }

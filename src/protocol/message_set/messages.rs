@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use crate::protocol::message_set::corrupt_message::CorruptMessage;
-use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor, Visitor};
+use crate::protocol::message_set::entry::Entry;
+use crate::protocol::message_set::entry_cursor::EntryCursor;
 use crate::protocol::message_set::headers::Headers;
-use crate::protocol::message_set::raw_message::{RawMessage, Span};
+use crate::protocol::message_set::raw_message::{RawMessage, Span, Visitor};
 use crate::protocol::message_set::timestamp::Timestamp;
 
 /// A message and its offset.

@@ -24,16 +24,16 @@
 //! - `format`, `timestamp`, `headers`: the three formats, and the fields that the later ones added
 //! - `codec`: gzip, snappy, LZ4 and zstd
 //! - `corrupt_message`: the kinds of damage
-//! - `outline`: the framing of the outer entries
+//! - `framing`, `outline`: the offset and size of an entry, and of all outer entries
 //! - `arrival`: the fetcher's checks
 //! - `checked`: their result, for the stream
-//! - `entry_cursor`: the reader of entries
-//! - `raw_message`: messages of formats 0 and 1, and the positions of their fields
+//! - `entry_cursor`, `entry`: the reader of entries, and its result
+//! - `raw_message`: the positions of a message's fields
+//! - `legacy_record`: messages of formats 0 and 1
 //! - `record_batch`, `varint`: batches of format 2, and their numbers
 //! - `aborted_transactions`: the batches that `read_committed` skips
 //! - `set`, `messages`: the public message set and its iterator
-//! - `builder`: new message sets
-//! - `rebuild`, `conversion`: sets with other offsets, or in another format
+//! - `encoding`: new sets, and sets with other offsets or in another format
 
 mod format;
 mod timestamp;
@@ -44,35 +44,41 @@ mod corrupt_message;
 mod aborted_transactions;
 mod arrival;
 mod checked;
+mod entry;
 mod entry_cursor;
+mod framing;
 mod headers;
+mod legacy_record;
 mod outline;
 mod raw_message;
 mod record_batch;
 mod varint;
 
-mod builder;
-#[cfg(feature = "embedded")]
-mod conversion;
+mod encoding;
 mod messages;
-mod rebuild;
 mod set;
 
 #[cfg(test)]
 mod tests;
 
+pub use aborted_transactions::AbortedTransaction;
 pub(crate) use aborted_transactions::AbortedTransactions;
 pub(crate) use arrival::Arrival;
-pub use builder::{MessageSetBuilder, NewMessage};
 pub(crate) use checked::{Checked, Marks};
 pub use codec::Codec;
-#[cfg(feature = "embedded")]
-pub(crate) use conversion::down_convert;
-#[cfg(feature = "embedded")]
-pub(crate) use conversion::set_log_append_time;
 pub use corrupt_message::{CorruptMessage, CorruptReason};
-pub(crate) use entry_cursor::{Entry, EntryCursor, FRAMING, Visitor, is_one_entry};
+pub use encoding::builder::{MessageSetBuilder, NewMessage};
+#[cfg(feature = "embedded")]
+pub(crate) use encoding::conversion::down_convert;
+#[cfg(feature = "embedded")]
+pub(crate) use encoding::conversion::set_log_append_time;
+#[cfg(feature = "embedded")]
+pub(crate) use encoding::rebuild::rebuild;
+pub(crate) use encoding::rebuild::{ConversionError, convert};
+pub(crate) use entry::{Entry, RawWrapper};
+pub(crate) use entry_cursor::EntryCursor;
 pub use format::MessageFormat;
+pub(crate) use framing::{FRAMING, is_one_entry};
 pub use headers::{Header, Headers};
 pub use messages::{MessageAndOffset, Messages};
 #[cfg(test)]
@@ -80,9 +86,6 @@ pub(crate) use outline::OuterEntry;
 #[cfg(test)]
 pub(crate) use outline::Outline;
 pub(crate) use outline::{EntryHead, OuterEntries, SetEnd};
-pub(crate) use raw_message::{RawMessage, RawWrapper};
-#[cfg(feature = "embedded")]
-pub(crate) use rebuild::rebuild;
-pub(crate) use rebuild::{ConversionError, convert};
+pub(crate) use raw_message::{RawMessage, Visitor};
 pub use set::MessageSet;
 pub use timestamp::{Timestamp, TimestampType};

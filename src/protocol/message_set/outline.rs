@@ -2,11 +2,10 @@
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
-use crate::protocol::message_set::entry_cursor::{
-    Entry, FRAMING, MAGIC, claimed_last_offset, framing,
-};
+use crate::protocol::message_set::entry::Entry;
 use crate::protocol::message_set::format::MessageFormat;
-use crate::protocol::message_set::{raw_message, record_batch};
+use crate::protocol::message_set::framing::{FRAMING, MAGIC, claimed_last_offset, framing};
+use crate::protocol::message_set::{legacy_record, record_batch};
 
 /// The magic of a record batch. The offset of a batch is that of its first record.
 pub(super) const BATCH: u8 = 2;
@@ -160,8 +159,8 @@ impl OuterEntry<'_> {
         }
         self.check().ok()?;
         let entry = match self.magic() {
-            0 => raw_message::v0(self.offset, 0, self.message),
-            _ => raw_message::v1(self.offset, 0, self.message, None),
+            0 => legacy_record::v0(self.offset, 0, self.message),
+            _ => legacy_record::v1(self.offset, 0, self.message, None),
         };
         let Ok(Entry::Wrapper(wrapper)) = entry else {
             return None;
@@ -190,7 +189,7 @@ impl OuterEntry<'_> {
     pub(crate) fn check(&self) -> Result<(), CorruptReason> {
         match self.magic() {
             BATCH => record_batch::check(self.message),
-            _ => raw_message::check(self.message),
+            _ => legacy_record::check(self.message),
         }
     }
 

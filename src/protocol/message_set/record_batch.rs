@@ -7,9 +7,8 @@ use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
-use crate::protocol::message_set::entry_cursor::Visitor;
 use crate::protocol::message_set::headers;
-use crate::protocol::message_set::raw_message::{RawMessage, Span};
+use crate::protocol::message_set::raw_message::{RawMessage, Span, Visitor};
 use crate::protocol::message_set::timestamp::Timestamp;
 use crate::protocol::message_set::varint::{short, varint, varlong};
 

@@ -1,11 +1,17 @@
 //! The bytes of a message set.
 
+use std::io::Read;
+
 use bytes::Bytes;
 
-use crate::protocol::fetch::AbortedTransaction;
-use crate::protocol::message_set::aborted_transactions::AbortedTransactions;
+use crate::protocol::decode_error::DecodeError;
+use crate::protocol::encode_error::EncodeError;
+use crate::protocol::field::Field;
+use crate::protocol::message_set::aborted_transactions::{AbortedTransaction, AbortedTransactions};
 use crate::protocol::message_set::entry_cursor::EntryCursor;
 use crate::protocol::message_set::messages::Messages;
+use crate::protocol::reader::Reader;
+use crate::protocol::writer::Writer;
 
 /// The unchecked bytes of a message set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,5 +67,15 @@ impl From<Vec<u8>> for MessageSet {
         Self {
             bytes: Bytes::from(bytes),
         }
+    }
+}
+
+impl Field for MessageSet {
+    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        self.bytes.write(name, body)
+    }
+
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        Bytes::read(name, body).map(Self::from)
     }
 }

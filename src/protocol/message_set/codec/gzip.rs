@@ -10,9 +10,9 @@ use std::io::Write;
 use flate2::write::GzEncoder;
 use flate2::{Compression, Decompress, FlushDecompress, Status};
 
-use crate::protocol::message_set::codec::CodecError;
 #[cfg(feature = "libdeflate")]
 use crate::protocol::message_set::codec::libdeflate;
+use crate::protocol::message_set::codec::output::CodecError;
 
 /// Flags for the optional fields of a member header.
 const HEADER_CHECKSUM: u8 = 2;

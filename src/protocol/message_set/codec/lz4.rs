@@ -7,7 +7,7 @@
 use lz4_flex::block;
 use lz4_flex::block::DecompressError;
 
-use crate::protocol::message_set::codec::{CodecError, lengthen};
+use crate::protocol::message_set::codec::output::{CodecError, lengthen};
 use crate::protocol::message_set::format::MessageFormat;
 
 const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];

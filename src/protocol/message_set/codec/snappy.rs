@@ -5,7 +5,7 @@ use std::io;
 use byteorder::{BigEndian, ReadBytesExt, WriteBytesExt};
 use snap::raw;
 
-use crate::protocol::message_set::codec::{CodecError, lengthen};
+use crate::protocol::message_set::codec::output::{CodecError, lengthen};
 
 /// The start of the framing. No valid block starts with these bytes.
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];

@@ -9,7 +9,7 @@ use std::io;
 use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode;
 use zstd::zstd_safe::{DCtx, get_error_name, is_error_kind};
 
-use crate::protocol::message_set::codec::CodecError;
+use crate::protocol::message_set::codec::output::CodecError;
 
 /// The smallest output buffer.
 const LEAST_ROOM: usize = 4 * 1024;

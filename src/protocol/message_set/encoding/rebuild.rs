@@ -1,10 +1,11 @@
 //! Rebuilds message sets in another format or with other offsets.
 
 use crate::error::Error;
-use crate::protocol::message_set::builder::{MessageSetBuilder, NewMessage};
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptMessage;
-use crate::protocol::message_set::entry_cursor::{Entry, EntryCursor};
+use crate::protocol::message_set::encoding::builder::{MessageSetBuilder, NewMessage};
+use crate::protocol::message_set::entry::Entry;
+use crate::protocol::message_set::entry_cursor::EntryCursor;
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::messages::MessageAndOffset;
 use crate::protocol::message_set::outline::OuterEntries;

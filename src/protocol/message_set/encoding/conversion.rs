@@ -1,8 +1,8 @@
 //! Converts message sets like a broker: to an older format, or with the log append time.
 
+use crate::protocol::message_set::encoding::rebuild::{ConversionError, codec_of, rebuild};
 use crate::protocol::message_set::format::MessageFormat;
 use crate::protocol::message_set::outline::OuterEntries;
-use crate::protocol::message_set::rebuild::{ConversionError, codec_of, rebuild};
 use crate::protocol::message_set::record_batch;
 use crate::protocol::message_set::set::MessageSet;
 
