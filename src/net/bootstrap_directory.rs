@@ -12,7 +12,7 @@ use crate::net::canceller::Canceller;
 use crate::net::cluster_metadata::FIRST_TIMEOUT;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
-use crate::net::simple_consumer::SimpleConsumerOptions;
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };

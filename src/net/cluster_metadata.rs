@@ -1,6 +1,7 @@
 //! Caches the metadata of the cluster and refreshes it.
 
 mod elected_leaders;
+mod options;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,8 +11,8 @@ use std::{mem, slice};
 use crossbeam_channel::select;
 use parking_lot::Mutex;
 
-use crate::cluster::TopicPartition;
-use crate::config::{BrokerAddressMap, ConsumerConfig, SecurityProtocol};
+use crate::cluster::{Broker, TopicPartition};
+use crate::config::{IsolationLevel, SecurityProtocol};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::broker_order::BrokerOrder;
@@ -22,58 +23,18 @@ use crate::net::metadata_round::MetadataRound;
 use crate::net::probe::probe;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
-use crate::net::simple_consumer::SimpleConsumerOptions;
-use crate::protocol::MetadataResponse;
-use crate::security::Security;
+use crate::net::simple_consumer::{OffsetLookup, OffsetMap, SimpleConsumer, Times};
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
+use crate::protocol::{MetadataResponse, OffsetTime};
 use crate::thread::{StopSignal, Stopper};
+
+pub(crate) use options::ClusterMetadataOptions;
+
+/// Attempts to find offsets. The second one finds a leader that has just moved.
+const LOOKUP_ROUNDS: usize = 2;
 
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The options of [`ClusterMetadata`].
-#[derive(Clone, Debug)]
-pub(crate) struct ClusterMetadataOptions {
-    /// `client.id`.
-    pub(crate) client_id: String,
-    /// `socket.timeout.ms`: for connecting to one broker, and again for its response.
-    pub(crate) socket_timeout: Duration,
-    /// `refresh.leader.backoff.ms`: the minimum time between the starts of two refreshes.
-    pub(crate) backoff: Duration,
-    /// `metadata.max.age.ms`: the age at which [`ClusterMetadata::view_of`] refreshes the view.
-    pub(crate) max_age: Duration,
-    /// `broker.address.map`.
-    pub(crate) address_map: BrokerAddressMap,
-    /// TLS and login.
-    pub(crate) security: Security,
-}
-
-impl ClusterMetadataOptions {
-    pub(crate) fn of(config: &ConsumerConfig) -> Self {
-        Self {
-            client_id: config.client_id().to_owned(),
-            socket_timeout: config.socket_timeout(),
-            backoff: config.refresh_leader_backoff(),
-            max_age: config.metadata_max_age(),
-            address_map: config.broker_address_map().clone(),
-            security: config.security().clone(),
-        }
-    }
-
-    pub(super) fn for_channel(
-        &self,
-        broker_version: ProtocolVersion,
-        socket_timeout: Duration,
-    ) -> SimpleConsumerOptions {
-        SimpleConsumerOptions {
-            socket_timeout,
-            receive_buffer_bytes: 0,
-            client_id: self.client_id.clone(),
-            broker_version,
-            address_map: self.address_map.clone(),
-            security: self.security.clone(),
-        }
-    }
-}
 
 /// Brokers, partitions and leaders, as immutable [`ClusterView`]s with increasing versions.
 ///
@@ -443,6 +404,75 @@ impl ClusterMetadata {
                 }
             }
         }
+    }
+
+    /// Returns an offset per partition that misses no message of its time or later.
+    ///
+    /// This is the offset of the first such message, or a lower one if only the log's files have times. If there is no
+    /// such message, it is at most the end of the log. Sends each leader one request for all its partitions, in the
+    /// calling thread.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NoLeader`], [`Error::Broker`] or [`Error::Partition`] if the offset of any partition cannot be found.
+    pub(crate) fn offsets_for_times(
+        &self,
+        times: &BTreeMap<TopicPartition, OffsetTime>,
+        options: &SimpleConsumerOptions,
+        stop: &StopSignal,
+    ) -> Result<OffsetMap, Error> {
+        let mut found = OffsetMap::new();
+        let mut outcome = Ok(());
+        for _ in 0..LOOKUP_ROUNDS {
+            let missing = times.iter().filter(|(of, _)| !found.contains_key(*of));
+            let missing: Times = missing.map(|(of, time)| (of.clone(), *time)).collect();
+            if missing.is_empty() {
+                break;
+            }
+            outcome = self.find_offsets(missing, options, stop, &mut found);
+            let can_have_moved = match &outcome {
+                Err(Error::Partition { code, .. }) => means_stale(*code),
+                Err(Error::Broker { .. } | Error::Response { .. } | Error::NoLeader { .. }) => true,
+                _ => false,
+            };
+            if can_have_moved {
+                self.request_refresh();
+            }
+            if outcome.is_err() && (!can_have_moved || stop.is_stopped()) {
+                break;
+            }
+        }
+        outcome.map(|()| found)
+    }
+
+    fn find_offsets(
+        &self,
+        times: Times,
+        options: &SimpleConsumerOptions,
+        stop: &StopSignal,
+        found: &mut OffsetMap,
+    ) -> Result<(), Error> {
+        let partitions: Vec<TopicPartition> = times.iter().map(|(of, _)| of.clone()).collect();
+        let view = self.view_of(&partitions, stop)?;
+        let mut by_leader: BTreeMap<&Broker, Times> = BTreeMap::new();
+        for (topic_partition, time) in times {
+            match view.leader(&topic_partition) {
+                Some(leader) => {
+                    let wanted = by_leader.entry(leader).or_default();
+                    wanted.push((topic_partition, time));
+                }
+                None => return Err(Error::NoLeader { topic_partition }),
+            }
+        }
+        for (leader, wanted) in by_leader {
+            let options = SimpleConsumerOptions {
+                broker_version: view.broker_version(leader.id),
+                ..options.clone()
+            };
+            let leader = SimpleConsumer::observing(leader.address.clone(), options, stop)?;
+            OffsetLookup::new(&leader, IsolationLevel::default()).find(wanted, found)?;
+        }
+        Ok(())
     }
 }
 

@@ -12,6 +12,7 @@
 //! ```
 //!
 //! - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
+//! - `simple_consumer_options`: the timeout, client id and security of a connection
 //! - `simple_consumer/offset_lookup`: finds the start, the end or the offset of a time in a log
 //! - `sync_producer`: produces messages, without retries
 //! - `cluster_metadata`, `metadata_round`, `cluster_view`: leaders of partitions, their refresh, and its result
@@ -43,6 +44,7 @@ mod protocol_version;
 mod request_channel;
 mod silence_timer;
 mod simple_consumer;
+mod simple_consumer_options;
 mod sync_producer;
 mod transport;
 
@@ -56,8 +58,9 @@ pub(crate) use cluster_view::ClusterView;
 pub(crate) use coordinator::{CoordinatorOptions, Generation, GroupChannel, OffsetChannel};
 pub(crate) use fetch_session::FetchSession;
 pub use protocol_version::ProtocolVersion;
+pub use simple_consumer::SimpleConsumer;
 pub(crate) use simple_consumer::{Absence, OffsetLookup};
-pub use simple_consumer::{SimpleConsumer, SimpleConsumerOptions};
+pub use simple_consumer_options::SimpleConsumerOptions;
 pub use sync_producer::{SyncProducer, SyncProducerOptions};
 
 #[cfg(test)]

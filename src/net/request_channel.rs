@@ -15,7 +15,7 @@ use crate::net::node_api_versions::NodeApiVersions;
 use crate::net::probe::probe;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::silence_timer::SilenceTimer;
-use crate::net::simple_consumer::SimpleConsumerOptions;
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::transport::{
     DeadlineSocket, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
 };

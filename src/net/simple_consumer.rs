@@ -1,27 +1,29 @@
 //! Requests messages, offsets and metadata from one broker.
 
 use std::cell::Cell;
-use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
+use std::{fmt, iter};
 
 use parking_lot::Mutex;
 
-use crate::cluster::BrokerAddress;
-use crate::config::{BrokerAddressMap, ConsumerConfig};
+use crate::cluster::{BrokerAddress, TopicPartition};
+use crate::config::{IsolationLevel, OffsetsStorage};
 use crate::error::Error;
 use crate::net::canceller::Canceller;
 use crate::net::fetch_session;
 use crate::net::fetch_session::FetchSession;
-use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::silence_timer::SilenceTimer;
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
+use crate::protocol::group::list_groups::{ListGroupsRequest, ListedGroup};
 use crate::protocol::{
     ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchRequest, FetchResponse, FetchResponseHeader,
-    FetchSink, MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse, PartitionHeader, Request, read_fetch_response,
+    FetchSink, FindCoordinatorRequest, FindCoordinatorResponse, ListOffsetsRequest,
+    ListOffsetsResponse, MetadataRequest, MetadataResponse, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, OffsetTime, PartitionHeader, Request, read_fetch_response,
 };
-use crate::security::Security;
 use crate::thread::StopSignal;
 
 /// The size of a Fetch response without its partitions, with a large reserve.
@@ -39,88 +41,11 @@ const ONE_MESSAGE: usize = 256 * 1024 * 1024;
 /// The shortest time in which a broker can restart.
 const SHORTEST_RESTART: Duration = Duration::from_secs(1);
 
-/// The options of a [`SimpleConsumer`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SimpleConsumerOptions {
-    /// Limits connecting, and each request with its whole response. Default 30 s.
-    pub socket_timeout: Duration,
-    /// `SO_RCVBUF` in bytes. With 0, the kernel adapts it to the connection. Default 0.
-    pub receive_buffer_bytes: usize,
-    /// Names this client in the broker's logs, quotas and metrics. Default empty.
-    ///
-    /// Allowed are ASCII letters, digits, `.`, `_` and `-`.
-    pub client_id: String,
-    /// The Kafka version of the broker. Default [`ProtocolVersion::Probe`], which detects it.
-    pub broker_version: ProtocolVersion,
-    /// Replaces addresses that brokers advertise. Default empty.
-    pub address_map: BrokerAddressMap,
-    /// TLS and login. Default clear text.
-    pub security: Security,
-}
+/// The version of OffsetCommit and OffsetFetch that uses ZooKeeper.
+const IN_ZOOKEEPER: RangeInclusive<i16> = 0..=0;
 
-impl Default for SimpleConsumerOptions {
-    fn default() -> Self {
-        Self {
-            socket_timeout: Duration::from_secs(30),
-            receive_buffer_bytes: 0,
-            client_id: String::new(),
-            broker_version: ProtocolVersion::default(),
-            address_map: BrokerAddressMap::default(),
-            security: Security::default(),
-        }
-    }
-}
-
-impl SimpleConsumerOptions {
-    pub(crate) fn of(config: &ConsumerConfig) -> Self {
-        Self {
-            socket_timeout: config.socket_timeout(),
-            client_id: config.client_id().to_owned(),
-            address_map: config.broker_address_map().clone(),
-            security: config.security().clone(),
-            receive_buffer_bytes: 0,
-            broker_version: ProtocolVersion::Probe,
-        }
-    }
-
-    /// Rejects characters that are invalid in the name of a broker's metric, and timeouts out of range.
-    pub(super) fn check(&self) -> Result<(), Error> {
-        let is_allowed = |it: char| it.is_ascii_alphanumeric() || matches!(it, '.' | '_' | '-');
-        if !self.client_id.chars().all(is_allowed) {
-            return Err(Error::InvalidArgument {
-                name: "client id",
-                reason: format!(
-                    "{:?} contains other characters than ASCII letters, digits, `.`, `_` and `-`",
-                    self.client_id
-                ),
-            });
-        }
-        let milliseconds = self.socket_timeout.as_millis();
-        if milliseconds == 0 || i32::try_from(milliseconds).is_err() {
-            return Err(Error::InvalidArgument {
-                name: "socket timeout",
-                reason: format!(
-                    "{:?} is not within 1 to {} ms",
-                    self.socket_timeout,
-                    i32::MAX
-                ),
-            });
-        }
-        Ok(())
-    }
-
-    /// Rejects a time that a broker may wait if it is longer than the socket timeout.
-    pub(super) fn check_wait(&self, name: &'static str, wait: Duration) -> Result<(), Error> {
-        if wait <= self.socket_timeout {
-            return Ok(());
-        }
-        let (wait, timeout) = (wait.as_millis(), self.socket_timeout.as_millis());
-        Err(Error::InvalidArgument {
-            name,
-            reason: format!("{wait} ms is longer than the socket timeout of {timeout} ms"),
-        })
-    }
-}
+/// The versions that use Kafka's offsets topic.
+const IN_KAFKA: RangeInclusive<i16> = 1..=3;
 
 /// A client of one broker, without a consumer group or leader discovery.
 ///
@@ -287,6 +212,88 @@ impl SimpleConsumer {
         self.call(request, OffsetForLeaderEpochRequest::VERSIONS)
     }
 
+    /// Requests offsets before a time.
+    ///
+    /// # Errors
+    ///
+    /// The response contains the error of each partition.
+    pub fn offsets_before(
+        &self,
+        request: &ListOffsetsRequest,
+    ) -> Result<ListOffsetsResponse, Error> {
+        self.call(request, ListOffsetsRequest::VERSIONS)
+    }
+
+    /// Requests the offset at `time` in a partition that this broker leads.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Partition`] with the broker's code. [`Error::Incomplete`] if the response contains neither offset nor
+    /// code, as for a time before the log's first segment.
+    pub fn earliest_or_latest_offset(
+        &self,
+        topic_partition: &TopicPartition,
+        time: OffsetTime,
+    ) -> Result<i64, Error> {
+        let lookup = OffsetLookup::new(self, IsolationLevel::default());
+        let offset = lookup.ends(iter::once(topic_partition), time)?.pop();
+        offset.unwrap_or(Err(Error::Closed))
+    }
+
+    /// Finds the broker that stores the offsets of `group` in Kafka. Works with any broker from 0.8.2 on.
+    ///
+    /// On a new cluster, the first request returns an error code and creates the offsets topic.
+    ///
+    /// # Errors
+    ///
+    /// The response contains the broker's error code.
+    pub fn find_coordinator(&self, group: &str) -> Result<FindCoordinatorResponse, Error> {
+        let request = FindCoordinatorRequest {
+            group: group.to_owned(),
+        };
+        self.call(&request, FindCoordinatorRequest::VERSIONS)
+    }
+
+    /// Requests the groups that this broker coordinates.
+    pub(crate) fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
+        let response = self.call(&ListGroupsRequest, ListGroupsRequest::VERSIONS)?;
+        match response.error {
+            Some(code) => Err(self.channel.lock().refused(ListGroupsRequest::API, code)),
+            None => Ok(response.groups),
+        }
+    }
+
+    /// Stores offsets of a group, without checking which member owns the partitions.
+    ///
+    /// Any broker can store them in ZooKeeper, but only the [coordinator](Self::find_coordinator) in Kafka.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::UnsupportedVersion`] if the broker does not support this storage. The response contains the errors of
+    /// single partitions.
+    pub fn commit_offsets(
+        &self,
+        request: &OffsetCommitRequest,
+        storage: OffsetsStorage,
+    ) -> Result<OffsetCommitResponse, Error> {
+        self.call(request, versions_of(storage))
+    }
+
+    /// Fetches the stored offsets of a group.
+    ///
+    /// Any broker can read them from ZooKeeper, but only the [coordinator](Self::find_coordinator) from Kafka.
+    ///
+    /// # Errors
+    ///
+    /// As [`commit_offsets`](Self::commit_offsets).
+    pub fn fetch_offsets(
+        &self,
+        request: &OffsetFetchRequest,
+        storage: OffsetsStorage,
+    ) -> Result<OffsetFetchResponse, Error> {
+        self.call(request, versions_of(storage))
+    }
+
     /// Whether the next request needs a new connection. Disconnects if the broker has closed the present one.
     pub(crate) fn needs_connection(&self) -> bool {
         let mut channel = self.channel.lock();
@@ -344,6 +351,13 @@ impl fmt::Debug for SimpleConsumer {
         f.debug_struct("SimpleConsumer")
             .field("address", &self.address)
             .finish_non_exhaustive()
+    }
+}
+
+fn versions_of(storage: OffsetsStorage) -> RangeInclusive<i16> {
+    match storage {
+        OffsetsStorage::ZooKeeper => IN_ZOOKEEPER,
+        OffsetsStorage::Kafka => IN_KAFKA,
     }
 }
 
@@ -458,10 +472,9 @@ impl FetchSink for ObservedSink<'_> {
     }
 }
 
-mod group_offsets;
 mod offset_lookup;
 
-pub(crate) use offset_lookup::OffsetLookup;
+pub(crate) use offset_lookup::{OffsetLookup, OffsetMap, Times};
 
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::net::canceller::Canceller;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
-use crate::net::simple_consumer::SimpleConsumerOptions;
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{
     ConversionError, MessageFormat, ProduceRequest, ProduceResponse, Request, convert,
 };

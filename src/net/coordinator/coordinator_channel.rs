@@ -15,7 +15,7 @@ use crate::net::broker_order::BrokerOrder;
 use crate::net::canceller::{CallEnd, Canceller};
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
-use crate::net::simple_consumer::SimpleConsumerOptions;
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{FindCoordinatorRequest, Request};
 use crate::security::Security;
 

@@ -1,23 +1,15 @@
-//! Finds offsets in the logs of brokers. Nothing else sends ListOffsets requests.
+//! Finds offsets in the logs of brokers.
 
 use std::collections::{BTreeMap, HashMap};
-use std::iter;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::cluster::{Broker, TopicPartition};
+use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
 use crate::error::{Error, ErrorCode};
-use crate::net::cluster_metadata::{ClusterMetadata, means_stale};
 use crate::net::request_channel::RequestChannel;
-use crate::net::simple_consumer::{SimpleConsumer, SimpleConsumerOptions};
-use crate::protocol::{
-    ListOffsetsRequest, ListOffsetsResponse, OffsetTime, PartitionOffsets, Request,
-};
-use crate::thread::StopSignal;
-
-/// Attempts before an error is returned. The second one finds a leader that has just moved.
-const ROUNDS: usize = 2;
+use crate::net::simple_consumer::SimpleConsumer;
+use crate::protocol::{ListOffsetsRequest, OffsetTime, PartitionOffsets, Request};
 
 /// Maximum error of a file's time on a broker. Java before 10 truncates it to seconds (JDK-8177809).
 const FILE_TIME_ERROR_MS: i64 = 1000;
@@ -29,10 +21,10 @@ const VERSION_OF_FILES: i16 = 0;
 const ANY_VERSION: RangeInclusive<i16> = ListOffsetsRequest::VERSIONS;
 
 /// Offsets by partition.
-type OffsetMap = BTreeMap<TopicPartition, i64>;
+pub(crate) type OffsetMap = BTreeMap<TopicPartition, i64>;
 
 /// A time for each partition.
-type Times = Vec<(TopicPartition, OffsetTime)>;
+pub(crate) type Times = Vec<(TopicPartition, OffsetTime)>;
 
 /// The result for a time in a partition.
 type Found = (TopicPartition, OffsetTime, Result<LogPosition, Error>);
@@ -52,107 +44,6 @@ enum LogPosition {
     AfterAll,
     /// The messages have no timestamps. Only the log's files have times.
     FilesOnly,
-}
-
-impl SimpleConsumer {
-    /// Requests offsets before a time.
-    ///
-    /// # Errors
-    ///
-    /// The response contains the error of each partition.
-    pub fn offsets_before(
-        &self,
-        request: &ListOffsetsRequest,
-    ) -> Result<ListOffsetsResponse, Error> {
-        self.call(request, ANY_VERSION)
-    }
-
-    /// Requests the offset at `time` in a partition that this broker leads.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Partition`] with the broker's code. [`Error::Incomplete`] if the response contains neither offset nor
-    /// code, as for a time before the log's first segment.
-    pub fn earliest_or_latest_offset(
-        &self,
-        topic_partition: &TopicPartition,
-        time: OffsetTime,
-    ) -> Result<i64, Error> {
-        let lookup = OffsetLookup::new(self, IsolationLevel::default());
-        let offset = lookup.ends(iter::once(topic_partition), time)?.pop();
-        offset.unwrap_or(Err(Error::Closed))
-    }
-}
-
-impl ClusterMetadata {
-    /// Returns an offset per partition that misses no message of its time or later.
-    ///
-    /// This is the offset of the first such message, or a lower one if only the log's files have times. If there is no
-    /// such message, it is at most the end of the log. Sends each leader one request for all its partitions, in the
-    /// calling thread.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::NoLeader`], [`Error::Broker`] or [`Error::Partition`] if the offset of any partition cannot be found.
-    pub(crate) fn offsets_for_times(
-        &self,
-        times: &BTreeMap<TopicPartition, OffsetTime>,
-        options: &SimpleConsumerOptions,
-        stop: &StopSignal,
-    ) -> Result<OffsetMap, Error> {
-        let mut found = OffsetMap::new();
-        let mut outcome = Ok(());
-        for _ in 0..ROUNDS {
-            let missing = times.iter().filter(|(of, _)| !found.contains_key(*of));
-            let missing: Times = missing.map(|(of, time)| (of.clone(), *time)).collect();
-            if missing.is_empty() {
-                break;
-            }
-            outcome = self.find_offsets(missing, options, stop, &mut found);
-            let can_have_moved = match &outcome {
-                Err(Error::Partition { code, .. }) => means_stale(*code),
-                Err(Error::Broker { .. } | Error::Response { .. } | Error::NoLeader { .. }) => true,
-                _ => false,
-            };
-            if can_have_moved {
-                self.request_refresh();
-            }
-            if outcome.is_err() && (!can_have_moved || stop.is_stopped()) {
-                break;
-            }
-        }
-        outcome.map(|()| found)
-    }
-
-    fn find_offsets(
-        &self,
-        times: Times,
-        options: &SimpleConsumerOptions,
-        stop: &StopSignal,
-        found: &mut OffsetMap,
-    ) -> Result<(), Error> {
-        let partitions: Vec<TopicPartition> = times.iter().map(|(of, _)| of.clone()).collect();
-        let view = self.view_of(&partitions, stop)?;
-        let mut by_leader: BTreeMap<&Broker, Times> = BTreeMap::new();
-        for (topic_partition, time) in times {
-            match view.leader(&topic_partition) {
-                Some(leader) => {
-                    let wanted = by_leader.entry(leader).or_default();
-                    wanted.push((topic_partition, time));
-                }
-                None => return Err(Error::NoLeader { topic_partition }),
-            }
-        }
-        for (leader, wanted) in by_leader {
-            let options = SimpleConsumerOptions {
-                broker_version: view.broker_version(leader.id),
-                ..options.clone()
-            };
-            let leader = SimpleConsumer::observing(leader.address.clone(), options, stop)?;
-            OffsetLookup::new(&leader, IsolationLevel::default()).find(wanted, found)?;
-        }
-        Ok(())
-    }
 }
 
 impl<'a> OffsetLookup<'a> {
@@ -190,7 +81,7 @@ impl<'a> OffsetLookup<'a> {
     }
 
     /// Adds the offset of each partition to `found`.
-    fn find(&self, wanted: Times, found: &mut OffsetMap) -> Result<(), Error> {
+    pub(in crate::net) fn find(&self, wanted: Times, found: &mut OffsetMap) -> Result<(), Error> {
         let (mut starts, mut after_all, mut by_files) = (Vec::new(), Vec::new(), Vec::new());
         for (of, time, position) in self.request(wanted, ANY_VERSION)? {
             match position? {

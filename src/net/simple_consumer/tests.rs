@@ -9,6 +9,7 @@ use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use super::*;
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
+use crate::net::ProtocolVersion;
 use crate::net::fake_broker::{
     FakeBroker, FakeBrokerBuilder, FullPort, Received, Then, await_hang_up, closed_port,
 };

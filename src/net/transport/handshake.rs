@@ -4,7 +4,7 @@ use std::io;
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
-use crate::net::simple_consumer::SimpleConsumerOptions;
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::transport::sasl_login::{SaslSession, log_in};
 use crate::net::transport::tls_socket::TlsSocket;
 use crate::net::transport::{DeadlineSocket, Transport, is_closed};
