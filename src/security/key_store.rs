@@ -6,12 +6,14 @@ mod jks;
 mod pbes2;
 mod pem;
 mod pkcs12;
+mod store_format;
 
 use rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
 
 pub(crate) use identity::Identity;
 pub(crate) use pem::to_pem;
+pub(super) use store_format::StoreFormat;
 
 type SecretBytes = Zeroizing<Vec<u8>>;
 
@@ -30,13 +32,6 @@ enum StoredKey {
     Jks(Vec<u8>),
 }
 
-#[derive(Clone, Copy)]
-pub(super) enum StoreFormat {
-    Jks,
-    Pkcs12,
-    Pem,
-}
-
 #[derive(Debug)]
 pub(super) enum StoreError {
     Malformed,
@@ -46,34 +41,6 @@ pub(super) enum StoreError {
     NoKey,
     UnsupportedKey,
     NoCertificate,
-}
-
-impl KeyStore {
-    pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<Self, StoreError> {
-        match StoreFormat::of(bytes) {
-            StoreFormat::Jks => jks::read(bytes, password),
-            StoreFormat::Pkcs12 => pkcs12::read(bytes, password.unwrap_or_default()),
-            StoreFormat::Pem => pem::read(&String::from_utf8_lossy(bytes)),
-        }
-    }
-}
-
-impl StoreFormat {
-    pub(super) fn of(bytes: &[u8]) -> Self {
-        match bytes {
-            [0xfe, 0xed, 0xfe, 0xed, ..] => Self::Jks,
-            [der::SEQUENCE, ..] => Self::Pkcs12,
-            _ => Self::Pem,
-        }
-    }
-
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Jks => "JKS",
-            Self::Pkcs12 => "PKCS12",
-            Self::Pem => "PEM",
-        }
-    }
 }
 
 impl StoreError {

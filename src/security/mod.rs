@@ -11,7 +11,8 @@
 //! - `handle`, `login_pauses`: the state that all connections of a client share
 //! - `disabled`: the replacement for `handle` without the feature `security`
 //! - `credentials`, `zookeeper_credentials`: the checked settings, with the contents of their files
-//! - `tls_settings`, `any_name_verifier`, `tls_failure`: the configuration of rustls, and the causes of its errors
+//! - `tls_settings`, `crypto_provider`, `any_name_verifier`: the configuration of rustls
+//! - `tls_failure`: the causes of its errors
 //! - `key_store`: the formats of certificates and keys
 //! - `login`, `jaas`, `scram`: user names and passwords, Java's syntax for them, and their proof
 //! - `secret`: a text that is never printed
@@ -20,6 +21,8 @@
 mod any_name_verifier;
 #[cfg(feature = "security")]
 mod credentials;
+#[cfg(feature = "security")]
+mod crypto_provider;
 #[cfg(not(feature = "security"))]
 mod disabled;
 #[cfg(feature = "security")]
@@ -52,12 +55,13 @@ pub use disabled::Security;
 pub use handle::Security;
 #[cfg(feature = "security")]
 pub(crate) use {
+    crypto_provider::provider,
     key_store::to_pem,
     login::{Login, Mechanism},
     login_pauses::Rejection,
     secret::Secret,
     tls_failure::printable,
-    tls_settings::{TlsSettings, provider},
+    tls_settings::TlsSettings,
     zookeeper_credentials::ZooKeeperCredentials,
 };
 

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
 use super::credentials::Credentials;
-use super::key_store::{Identity, KeyStore};
+use super::key_store::{Identity, StoreFormat};
 use super::properties::Properties;
 use super::scram::{ScramClient, ScramHash};
 use super::{Login, Mechanism, Secret, Security, keys};
@@ -219,7 +219,7 @@ fn a_pkcs12_store_with_too_many_safes_is_rejected() {
             0x30,
             &[der(2, &[3]), data(&data(&[]).repeat(safes))].concat(),
         );
-        assert_eq!(KeyStore::read(&store, None).is_ok(), is_valid);
+        assert_eq!(StoreFormat::read(&store, None).is_ok(), is_valid);
     }
 }
 
@@ -233,7 +233,7 @@ proptest! {
         let mut bytes = fs::read(security_fixture(&format!("test-client{suffix}"))).unwrap();
         damage(&mut bytes, changes, end);
         let password = suffix.ends_with("p12").then_some("changeit");
-        if let Ok(store) = KeyStore::read(&bytes, password) {
+        if let Ok(store) = StoreFormat::read(&bytes, password) {
             let _ = Identity::new(&store, password.unwrap_or("key-secret"));
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
@@ -12,6 +12,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, SupportedProtocolVer
 use crate::config::{invalid, mode_warning};
 use crate::error::Error;
 use crate::security::any_name_verifier::AnyNameVerifier;
+use crate::security::crypto_provider::provider;
 use crate::security::key_store::{Identity, KeyStore, StoreFormat};
 use crate::security::properties::Properties;
 use crate::security::tls_failure;
@@ -74,13 +75,6 @@ impl TlsSettings {
     pub(crate) fn explain(&self, error: &rustls::Error, is_negotiated: bool) -> String {
         tls_failure::explain(self, error, is_negotiated)
     }
-}
-
-/// Returns the provider of the process, or aws-lc-rs. The default of rustls panics if there are two.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    CryptoProvider::get_default()
-        .cloned()
-        .unwrap_or_else(|| Arc::new(aws_lc_rs::default_provider()))
 }
 
 pub(super) fn server_name(host: &str) -> Result<ServerName<'static>, String> {
@@ -191,7 +185,7 @@ impl<'a> TlsKeys<'a> {
             ));
         }
         let password = format!("{kind}.password");
-        KeyStore::read(&bytes, self.get(&password))
+        StoreFormat::read(&bytes, self.get(&password))
             .map_err(|error| invalid(key, error.describe(self.name_of(key), &self.key(&password))))
     }
 

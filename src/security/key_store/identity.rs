@@ -3,10 +3,10 @@
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
+use crate::security::crypto_provider::provider;
 use crate::security::key_store::der::{Der, EXPLICIT, INTEGER, SEQUENCE};
 use crate::security::key_store::{KeyStore, StoreError, StoredKey, jks, pbes2, to_pem};
 use crate::security::secret::Secret;
-use crate::security::tls_settings::provider;
 
 /// The first key of a store, with its certificate and the issuers of that.
 pub(crate) struct Identity {

@@ -1,0 +1,39 @@
+//! Recognises the format of a store, and selects its reader.
+
+use crate::security::key_store::{KeyStore, StoreError, der, jks, pem, pkcs12};
+
+#[derive(Clone, Copy)]
+pub(crate) enum StoreFormat {
+    Jks,
+    Pkcs12,
+    Pem,
+}
+
+impl StoreFormat {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        match bytes {
+            [0xfe, 0xed, 0xfe, 0xed, ..] => Self::Jks,
+            [der::SEQUENCE, ..] => Self::Pkcs12,
+            _ => Self::Pem,
+        }
+    }
+
+    pub(in crate::security) fn read(
+        bytes: &[u8],
+        password: Option<&str>,
+    ) -> Result<KeyStore, StoreError> {
+        match Self::of(bytes) {
+            Self::Jks => jks::read(bytes, password),
+            Self::Pkcs12 => pkcs12::read(bytes, password.unwrap_or_default()),
+            Self::Pem => pem::read(&String::from_utf8_lossy(bytes)),
+        }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Jks => "JKS",
+            Self::Pkcs12 => "PKCS12",
+            Self::Pem => "PEM",
+        }
+    }
+}
