@@ -9,7 +9,7 @@ use clap::Args;
 use kafka_zk_consumer::SecurityProtocol;
 use kafka_zk_consumer::embedded::BrokerVersion;
 
-use crate::cli::arguments::within;
+use crate::cli::value_parsers::within;
 
 pub(crate) const DEMO_EXAMPLE: &str = "\
 Examples:

@@ -12,17 +12,19 @@
 //! The tool uses only what `lib.rs` exports. Threads wait at most 100 ms at a time, so each notices the end of the run.
 //!
 //! - `run`: starts the log and the command, and returns the exit status
-//! - `arguments`, `produce_arguments`, `embedded_arguments`: the command line
+//! - `arguments`, `consume_arguments`, `produce_arguments`, `embedded_arguments`: the command line
+//! - `value_parsers`: numbers, times, offsets and properties in options
 //! - `exit_error`, `ending`: why a run ends, with its exit status
 //! - `settings`, `start_position`: the configuration of `consume` and `perf`
 //! - `session`: joins the group, and leaves it at the end
 //! - `limits`: the maximum number of messages, and the maximum time without one
-//! - `message_progress`: the progress bar
+//! - `message_progress`, `status_line`: the progress bar, and other lines on standard error
 //! - `printable`: encodes control characters for the terminal
 //! - `commands`: what each command does
 
 mod arguments;
 mod commands;
+mod consume_arguments;
 #[cfg(feature = "embedded")]
 mod embedded_arguments;
 mod ending;
@@ -35,8 +37,10 @@ mod run;
 mod session;
 mod settings;
 mod start_position;
+mod status_line;
 #[cfg(test)]
 #[cfg(all(feature = "embedded", feature = "security"))]
 mod tests;
+mod value_parsers;
 
 pub(crate) use run::run;

@@ -21,7 +21,8 @@ use crate::cli::commands::produce::produce;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::suspend_bar;
-use crate::cli::printable::{printable, printable_lines};
+use crate::cli::printable::printable;
+use crate::cli::status_line::print_status;
 
 /// Runs the tool with these arguments. The first one is the name of the program.
 pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
@@ -41,11 +42,6 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
             failure.exit_code()
         }
     }
-}
-
-/// Prints a line on standard error. Unlike `eprintln`, it does not panic if that is closed.
-pub(crate) fn print_status(line: &str) {
-    let _ = suspend_bar(|| writeln!(io::stderr(), "{}", printable_lines(line)));
 }
 
 fn dispatch(command: &Command) -> Result<(), ExitError> {

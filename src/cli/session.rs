@@ -13,8 +13,8 @@ use kafka_zk_consumer::{
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
-use crate::cli::run::print_status;
 use crate::cli::settings::Settings;
+use crate::cli::status_line::print_status;
 
 /// Longest wait for an event before the watching thread checks everything else.
 const SLICE: Duration = Duration::from_millis(50);

@@ -7,9 +7,9 @@ use kafka_zk_consumer::{
     AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder, GroupCoordination,
 };
 
-use crate::cli::arguments::{CommonArguments, ConsumeArguments, PerfArguments};
+use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::exit_error::ExitError;
-use crate::cli::start_position::OffsetArgument;
+use crate::cli::value_parsers::OffsetArgument;
 
 const ZOOKEEPER: &str = "zookeeper.connect";
 const BOOTSTRAP: &str = "bootstrap.servers";

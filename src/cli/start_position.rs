@@ -1,43 +1,9 @@
 //! Start positions of `kzc consume` other than the offsets of the group.
 
-use std::str::FromStr;
-
-use jiff::Timestamp;
 use kafka_zk_consumer::{ConsumerConnector, Error, OffsetTime, TopicPartition};
 
-use crate::cli::arguments::ConsumeArguments;
-
-/// The value of `--offset`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OffsetArgument {
-    Earliest,
-    Latest,
-    Number(i64),
-}
-
-impl FromStr for OffsetArgument {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "earliest" => Ok(Self::Earliest),
-            "latest" => Ok(Self::Latest),
-            number => match number.parse() {
-                Ok(offset @ 0..) => Ok(Self::Number(offset)),
-                _ => Err(String::from("not earliest, latest or a number from 0")),
-            },
-        }
-    }
-}
-
-/// Parses `--from-time` into milliseconds since 1970.
-pub(crate) fn time(text: &str) -> Result<i64, String> {
-    let millis = text.parse().ok();
-    let millis = millis.or_else(|| text.parse().ok().map(Timestamp::as_millisecond));
-    millis.filter(|millis| *millis >= 0).ok_or_else(|| {
-        String::from("not a time such as 2026-12-17T08:30:00Z, nor milliseconds since 1970")
-    })
-}
+use crate::cli::consume_arguments::ConsumeArguments;
+use crate::cli::value_parsers::OffsetArgument;
 
 /// Moves the partitions of `connector` to `--offset` or `--from-time`, before their streams are read.
 pub(crate) fn seek(
@@ -84,42 +50,4 @@ fn check_range(
         name: "--offset",
         reason: format!("{offset} is outside the log of {partition}, which is {start} to {end}"),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_offsets_by_name_and_by_number() {
-        assert_eq!("earliest".parse(), Ok(OffsetArgument::Earliest));
-        assert_eq!("latest".parse(), Ok(OffsetArgument::Latest));
-        assert_eq!("0".parse(), Ok(OffsetArgument::Number(0)));
-        for text in ["", "-1", "end", "9223372036854775808"] {
-            let error = text.parse::<OffsetArgument>().unwrap_err();
-            assert!(error.contains("earliest, latest"), "{text}: {error}");
-        }
-    }
-
-    #[test]
-    fn parses_times_of_rfc_3339_and_milliseconds() {
-        for (text, millis) in [
-            ("1766000000123", 1_766_000_000_123),
-            ("2025-12-17T19:33:20.123Z", 1_766_000_000_123),
-            ("2025-12-17T20:33:20+01:00", 1_766_000_000_000),
-            ("0", 0),
-        ] {
-            assert_eq!(time(text), Ok(millis), "{text}");
-        }
-        for text in [
-            "",
-            "-1",
-            "yesterday",
-            "2025-12-17",
-            "2025-12-17T19:33:20",
-            "1969-12-31T23:59:59Z",
-        ] {
-            assert!(time(text).unwrap_err().contains("T08:30:00Z"), "{text}");
-        }
-    }
 }

@@ -11,16 +11,16 @@ use kafka_zk_consumer::{
 };
 use parking_lot::Mutex;
 
-use crate::cli::arguments::ConsumeArguments;
 use crate::cli::commands::output::Output;
 use crate::cli::commands::output_format::{OutputField, OutputFormat, Record};
+use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::limits::{IdleTimeout, MessageLimit};
 use crate::cli::message_progress::MessageProgress;
-use crate::cli::run::print_status;
 use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
+use crate::cli::status_line::print_status;
 use crate::cli::{session, start_position};
 
 /// Maximum number of messages in a batch.

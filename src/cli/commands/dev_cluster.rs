@@ -10,7 +10,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKee
 use crate::cli::embedded_arguments::DevClusterArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::run::print_status;
+use crate::cli::status_line::print_status;
 
 /// Default number of replicas, if there are enough brokers.
 const REPLICAS: i32 = 3;

@@ -9,10 +9,10 @@ use kafka_zk_consumer::{
     BatchLimits, ConsumerConnector, GroupAdmin, Message, MessageStream, OnBadMessage, StreamError,
 };
 
-use crate::cli::arguments::PerfArguments;
 use crate::cli::commands::perf_report::{
     DETAILED_HEADER, PerfCounters, SUMMARY_HEADER, Volume, row,
 };
+use crate::cli::consume_arguments::PerfArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::limits::IdleTimeout;

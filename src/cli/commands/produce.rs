@@ -17,7 +17,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::produce_arguments::ProduceArguments;
-use crate::cli::run::print_status;
+use crate::cli::status_line::print_status;
 
 /// Maximum number of attempts to send a batch. They outlast the session of a killed broker.
 const ATTEMPTS: usize = 60;

@@ -7,9 +7,10 @@ use clap::{ArgGroup, Args, Subcommand};
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use kafka_zk_consumer::{ConsumerConfig, OffsetsStorage, TopicSelection};
 
-use crate::cli::arguments::{CommonArguments, property, within};
+use crate::cli::consume_arguments::CommonArguments;
 use crate::cli::exit_error::ExitError;
 use crate::cli::settings::Settings;
+use crate::cli::value_parsers::{property, within};
 
 pub(crate) const GROUPS_EXAMPLE: &str = "\
 Examples:

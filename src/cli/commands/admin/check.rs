@@ -9,11 +9,11 @@ use kafka_zk_consumer::{
 use serde_json::json;
 
 use crate::cli::commands::admin::arguments::CheckArguments;
-use crate::cli::commands::admin::groups::print_notes;
+use crate::cli::commands::admin::changes::print_notes;
 use crate::cli::commands::admin::table::{print_table, word};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::run::print_status;
+use crate::cli::status_line::print_status;
 
 const PAUSE: Duration = Duration::from_secs(1);
 

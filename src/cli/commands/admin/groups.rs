@@ -9,13 +9,13 @@ use kafka_zk_consumer::{
 use serde_json::{Value, json};
 
 use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsCommand};
+use crate::cli::commands::admin::changes::{print_changes, print_notes, result};
 use crate::cli::commands::admin::check::check;
 use crate::cli::commands::admin::reset_offsets::reset_offsets;
 use crate::cli::commands::admin::table::{print_lines, print_table, word};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::printable::printable;
-use crate::cli::run::print_status;
+use crate::cli::status_line::print_status;
 
 const LIST: &str = "group members partitions unowned lag last_commit";
 const DESCRIBE: &str =
@@ -54,38 +54,6 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             execute,
             format,
         } => delete(groups, topic.as_deref(), *execute, *format),
-    }
-}
-
-pub(super) fn print_notes(group: &str, notes: &[String]) {
-    for note in notes {
-        print_status(&printable(&format!("{group}: {note}")));
-    }
-}
-
-/// Prints planned or applied changes. Fails with the first `error` of a row.
-pub(super) fn print_changes(
-    columns: &str,
-    rows: &[Value],
-    execute: bool,
-    format: Format,
-) -> Result<(), ExitError> {
-    if let Some(error) = rows.iter().find_map(|row| row.get("error")?.as_str()) {
-        print_table(&format!("{columns} result"), rows, format)?;
-        return Err(ExitError::Runtime(printable(error)));
-    }
-    print_table(columns, rows, format)?;
-    if !execute {
-        print_status("dry run, nothing changed; pass --execute to apply");
-    }
-    Ok(())
-}
-
-pub(super) fn result(execute: bool, has_failed: bool) -> &'static str {
-    match (execute, has_failed) {
-        (false, _) => "planned",
-        (true, false) => "done",
-        (true, true) => "failed",
     }
 }
 

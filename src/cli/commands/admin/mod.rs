@@ -4,9 +4,11 @@
 //! - `groups`: `list`, `describe`, `export-offsets` and `delete`
 //! - `reset_offsets`, `offsets_file`: `reset-offsets` and the files that it reads
 //! - `check`, `top`, `topics`: the command of that name
+//! - `changes`: planned and applied changes, and notes
 //! - `table`, `live_table`: aligned columns or JSON, and a table that is redrawn
 
 pub(crate) mod arguments;
+mod changes;
 mod check;
 mod groups;
 mod live_table;

@@ -5,7 +5,7 @@ use kafka_zk_consumer::{Error, ErrorCode, GroupAdmin, ResetPlan, ResetTarget, To
 use serde_json::json;
 
 use crate::cli::commands::admin::arguments::ResetArguments;
-use crate::cli::commands::admin::groups::{print_changes, print_notes, result};
+use crate::cli::commands::admin::changes::{print_changes, print_notes, result};
 use crate::cli::commands::admin::offsets_file::read_offsets;
 use crate::cli::commands::admin::table::word;
 use crate::cli::exit_error::ExitError;

@@ -11,9 +11,9 @@ use kafka_zk_consumer::net::BrokerAddress;
 use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, ConsumerConnector, Event, MessageStream};
 
 use crate::cli::commands::demo::ledger::Ledger;
+use crate::cli::commands::demo::partition_list::numbers;
 use crate::cli::commands::demo::report::Rebalance;
 use crate::cli::commands::demo::screen::Screen;
-use crate::cli::commands::demo::status::numbers;
 use crate::cli::exit_error::ExitError;
 
 const GROUP: &str = "demo";

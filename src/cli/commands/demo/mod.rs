@@ -13,13 +13,14 @@
 //! - `message_writer`, `demo_member`: write and read numbered messages
 //! - `ledger`: records which messages were written and read
 //! - `report`: the counts at the end
-//! - `screen`, `status`: the display
+//! - `screen`, `status`, `partition_list`: the display
 
 mod demo_cluster;
 mod demo_member;
 mod demonstration;
 mod ledger;
 mod message_writer;
+mod partition_list;
 mod report;
 mod screen;
 mod status;

@@ -4,15 +4,12 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use console::style;
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::{BrokerDescription, ClusterDescription};
 
 use crate::cli::commands::demo::demo_cluster::{DemoCluster, TOPIC};
 use crate::cli::commands::demo::demo_member::DemoMember;
 use crate::cli::commands::demo::ledger::MessageCounts;
-
-/// Maximum number of ranges in a list. A count replaces longer lists.
-const MOST_RANGES: usize = 6;
+use crate::cli::commands::demo::partition_list::{numbers, ranges};
 
 /// Shortest time over which a rate is measured.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -78,37 +75,6 @@ fn member_line(member: &DemoMember, rate: u64, cluster: &ClusterDescription) -> 
     )
 }
 
-/// Lists the numbers of partitions, such as `0-2 5`.
-pub(super) fn numbers<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> String {
-    ranges(
-        partitions
-            .into_iter()
-            .map(TopicPartition::partition)
-            .collect(),
-    )
-}
-
-fn ranges(numbers: BTreeSet<i32>) -> String {
-    let mut ranges: Vec<(i32, i32)> = Vec::new();
-    for &number in &numbers {
-        match ranges.last_mut() {
-            Some((_, last)) if *last == number.saturating_sub(1) => *last = number,
-            _ => ranges.push((number, number)),
-        }
-    }
-    if ranges.len() > MOST_RANGES {
-        return format!("{} partitions", numbers.len());
-    }
-    let texts = ranges.iter().map(|range| match range {
-        (first, last) if first == last => first.to_string(),
-        (first, last) => format!("{first}-{last}"),
-    });
-    match texts.collect::<Vec<_>>().join(" ") {
-        text if text.is_empty() => String::from("none"),
-        text => text,
-    }
-}
-
 #[derive(Clone, Copy, Debug)]
 struct Rate {
     since: Instant,
@@ -154,17 +120,5 @@ mod tests {
         assert_eq!(rate.update(after(2000), 1100), 500);
         assert_eq!(rate.update(after(2500), 9999), 500);
         assert_eq!(rate.update(after(3000), 1100), 0);
-    }
-
-    #[test]
-    fn partitions_are_listed_as_ranges() {
-        let listed = |partitions: &[i32]| {
-            let partitions = partitions.iter().map(|it| TopicPartition::new("t", *it));
-            numbers(&partitions.collect::<Vec<_>>())
-        };
-        assert_eq!(listed(&[5, 0, 1, 2]), "0-2 5");
-        assert_eq!(listed(&[]), "none");
-        let even: Vec<i32> = (0..20).map(|number| number * 2).collect();
-        assert_eq!(listed(&even), "20 partitions");
     }
 }

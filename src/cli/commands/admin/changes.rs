@@ -1,0 +1,41 @@
+//! Prints the changes that a command plans or applies, and the notes on a group.
+
+use serde_json::Value;
+
+use crate::cli::commands::admin::arguments::Format;
+use crate::cli::commands::admin::table::print_table;
+use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
+use crate::cli::status_line::print_status;
+
+/// Prints planned or applied changes. Fails with the first `error` of a row.
+pub(super) fn print_changes(
+    columns: &str,
+    rows: &[Value],
+    execute: bool,
+    format: Format,
+) -> Result<(), ExitError> {
+    if let Some(error) = rows.iter().find_map(|row| row.get("error")?.as_str()) {
+        print_table(&format!("{columns} result"), rows, format)?;
+        return Err(ExitError::Runtime(printable(error)));
+    }
+    print_table(columns, rows, format)?;
+    if !execute {
+        print_status("dry run, nothing changed; pass --execute to apply");
+    }
+    Ok(())
+}
+
+pub(super) fn result(execute: bool, has_failed: bool) -> &'static str {
+    match (execute, has_failed) {
+        (false, _) => "planned",
+        (true, false) => "done",
+        (true, true) => "failed",
+    }
+}
+
+pub(super) fn print_notes(group: &str, notes: &[String]) {
+    for note in notes {
+        print_status(&printable(&format!("{group}: {note}")));
+    }
+}

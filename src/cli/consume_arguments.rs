@@ -1,0 +1,224 @@
+//! Arguments of `kzc consume` and `kzc perf`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::commands::output_format::OutputField;
+use crate::cli::value_parsers::{OffsetArgument, millis_from, property, time, within};
+
+// The generated usage would omit ZooKeeper, because --config can replace --zookeeper.
+pub(crate) const CONSUME_USAGE: &str = "\
+kzc consume --zookeeper <HOST:PORT> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]
+       kzc consume --bootstrap-server <HOST:PORT> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]
+       kzc consume --config <FILE> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]";
+
+pub(crate) const PERF_USAGE: &str = "\
+kzc perf --zookeeper <HOST:PORT> --topic <TOPIC> [OPTIONS]
+       kzc perf --bootstrap-server <HOST:PORT> --topic <TOPIC> [OPTIONS]
+       kzc perf --config <FILE> --topic <TOPIC> [OPTIONS]";
+
+pub(crate) const CONSUME_EXAMPLE: &str = "\
+Examples:
+  kzc consume --zookeeper localhost:2181 --topic orders --from-beginning
+  kzc consume --zookeeper zk1:2181,zk2:2181/kafka --topic orders --json
+  kzc consume --bootstrap-server localhost:9092 --topic orders
+  kzc consume --config consumer.properties --topic orders
+
+  export ZOOKEEPER=localhost:2181
+  kzc consume --topic orders --from-beginning --exit-at-end > orders.txt
+  kzc consume --topic orders --group billing --print partition,offset,value
+  kzc consume --topic orders --from-time 2026-12-17T08:30:00Z
+  kzc consume --topic orders --partition 3 --offset 1200 --max-messages 1
+  kzc consume --whitelist 'orders-.*' --streams 2 --print topic,value
+
+A run prints new messages until Ctrl-C.
+With --from-beginning it prints the old ones first.
+
+`kzc --help` lists the exit statuses.";
+
+pub(crate) const PERF_EXAMPLE: &str = "\
+Examples:
+  kzc perf --zookeeper localhost:2181 --topic orders --messages 1000000
+  kzc perf --zookeeper localhost:2181 --topic orders --streams 4 --json
+  kzc perf --zookeeper localhost:2181 --topic orders --show-detailed-stats
+
+`kzc --help` lists the exit statuses.";
+
+/// Options of the commands that read.
+#[derive(Args, Debug)]
+pub(crate) struct CommonArguments {
+    /// ZooKeeper servers [env: ZOOKEEPER]
+    ///
+    /// A chroot may follow the last server, as in zk1:2181,zk2:2181/kafka. This option overrides zookeeper.connect of
+    /// --property and --config; the environment variable is used if none of them is given.
+    #[arg(long, value_name = "HOST:PORT,...")]
+    pub(crate) zookeeper: Option<String>,
+
+    /// HOST:PORT,... of brokers, for a group without ZooKeeper
+    ///
+    /// Requires Kafka 2.4 or later. This option sets bootstrap.servers and group.coordination=kafka.
+    #[arg(long, aliases = ["broker", "broker-list"], value_name = "BROKERS", conflicts_with = "zookeeper")]
+    pub(crate) bootstrap_server: Option<String>,
+
+    /// Group to join; by default a temporary one
+    ///
+    /// The group continues after the last message of kzc consume; kzc perf commits nothing. Without this option and
+    /// without group.id the run makes up a group, and deletes it from ZooKeeper at the end.
+    #[arg(long)]
+    pub(crate) group: Option<String>,
+
+    /// Number of streams, each read by its own thread
+    ///
+    /// More streams than partitions have no effect.
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "1", value_parser = within(1..=1000_usize))]
+    pub(crate) streams: usize,
+
+    /// Java properties file of Kafka's 0.8-style consumer
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+
+    /// Consumer property, such as auto.commit.interval.ms=1000
+    ///
+    /// It overrides the file. May be repeated.
+    #[arg(long = "property", value_name = "KEY=VALUE", value_parser = property)]
+    pub(crate) properties: Vec<(String, String)>,
+}
+
+/// Topics to read. Exactly one option is required.
+#[derive(Args, Debug)]
+#[group(required = true, multiple = false)]
+pub(crate) struct TopicArguments {
+    /// Topic to read, by its exact name
+    #[arg(long)]
+    pub(crate) topic: Option<String>,
+
+    /// Read all topics whose name matches
+    ///
+    /// A Java regular expression for the whole name; a comma separates alternatives. Topics that are created later are
+    /// read as well.
+    #[arg(long, value_name = "REGEX")]
+    pub(crate) whitelist: Option<String>,
+
+    /// Read all topics whose name does not match
+    ///
+    /// Kafka's internal topics are left out.
+    #[arg(long, value_name = "REGEX")]
+    pub(crate) blacklist: Option<String>,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ConsumeArguments {
+    #[command(flatten)]
+    pub(crate) common: CommonArguments,
+
+    #[command(flatten)]
+    pub(crate) topics: TopicArguments,
+
+    /// Begin at the oldest message, not after the newest
+    ///
+    /// Has no effect where the group has an offset.
+    #[arg(long)]
+    pub(crate) from_beginning: bool,
+
+    /// Begin at the first message of this time
+    ///
+    /// A time as in RFC 3339, such as 2026-12-17T08:30:00Z, or milliseconds since 1970. The run does not use the group:
+    /// its offsets are neither read nor changed.
+    #[arg(long, value_name = "TIME", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning"], value_parser = time)]
+    pub(crate) from_time: Option<i64>,
+
+    /// Read this partition of --topic only
+    ///
+    /// The run does not use the group: its offsets are neither read nor changed. Reading begins after the newest
+    /// message, unless --from-beginning, --offset or --from-time is given.
+    #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "topic", conflicts_with = "group", value_parser = within(0..=i32::MAX))]
+    pub(crate) partition: Option<i32>,
+
+    /// Begin at this offset of --partition: a number, earliest or latest
+    #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, requires = "partition", conflicts_with_all = ["from_beginning", "from_time"])]
+    pub(crate) offset: Option<OffsetArgument>,
+
+    /// End after N messages, over all streams
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = within(0..=u64::MAX))]
+    pub(crate) max_messages: Option<u64>,
+
+    /// End after N milliseconds without a message
+    ///
+    /// By default consumer.timeout.ms, which is never unless configured.
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = millis_from(0))]
+    pub(crate) timeout_ms: Option<Duration>,
+
+    /// End where the partitions ended at the start
+    ///
+    /// -v reports how far each partition was read. A topic that does not exist is an error, and so is a timeout or a
+    /// signal before the end.
+    #[arg(long)]
+    pub(crate) exit_at_end: bool,
+
+    /// Print each message as a JSON object
+    #[arg(long, conflicts_with = "print")]
+    pub(crate) json: bool,
+
+    /// Fields to print, in this order; by default the value
+    ///
+    /// A tab separates them.
+    #[arg(long, value_name = "FIELD,...", value_delimiter = ',', value_enum)]
+    pub(crate) print: Vec<OutputField>,
+
+    /// Do not commit offsets
+    ///
+    /// The next run of the group reads the same messages again. Has no effect on a temporary group.
+    #[arg(long)]
+    pub(crate) no_commit: bool,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct PerfArguments {
+    #[command(flatten)]
+    pub(crate) common: CommonArguments,
+
+    /// Topic to read, by its exact name
+    #[arg(long)]
+    pub(crate) topic: String,
+
+    /// End after N messages, over all streams
+    ///
+    /// By default the run stops at the end of the topic, or after consumer.timeout.ms (here 1000) without a message.
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = within(0..=u64::MAX))]
+    pub(crate) messages: Option<u64>,
+
+    /// Bytes to request of each partition at once
+    ///
+    /// Sets fetch.message.max.bytes. Without it, fetches start at 1 MiB and grow during a backlog. Brokers before
+    /// 0.10.1 cannot send a larger message.
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = within(1..=i32::MAX))]
+    pub(crate) fetch_size: Option<i32>,
+
+    /// Begin after the newest message, not at the oldest
+    ///
+    /// Has no effect where the group has an offset.
+    #[arg(long)]
+    pub(crate) from_latest: bool,
+
+    /// Print a row for each stream and interval, no summary
+    ///
+    /// Times are in UTC.
+    #[arg(long)]
+    pub(crate) show_detailed_stats: bool,
+
+    /// Milliseconds between two detailed rows of a stream
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "5000", value_parser = millis_from(1))]
+    pub(crate) reporting_interval: Duration,
+
+    /// Do not print the names of the columns
+    #[arg(long)]
+    pub(crate) hide_header: bool,
+
+    /// Print one JSON object
+    ///
+    /// It also has the CPU time and the memory of the run.
+    #[arg(long, conflicts_with_all = ["show_detailed_stats", "hide_header"])]
+    pub(crate) json: bool,
+}
