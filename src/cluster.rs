@@ -1,48 +1,20 @@
 //! Basic types of a Kafka cluster, shared by all layers.
 
+mod topic_partition;
+
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
 
 use crate::error::Error;
 
-/// A partition of a topic, with the text form `topic/partition`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct TopicPartition {
-    topic: Arc<str>,
-    partition: i32,
-}
+pub use topic_partition::TopicPartition;
 
-impl TopicPartition {
-    /// Creates the name of a partition.
-    pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> Self {
-        Self {
-            topic: topic.into(),
-            partition,
-        }
-    }
+/// The topic in which brokers store the offsets of groups.
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-    /// Returns the name of the topic.
-    pub fn topic(&self) -> &str {
-        &self.topic
-    }
-
-    /// Returns the name of the topic without copying it.
-    pub(crate) fn shared_topic(&self) -> Arc<str> {
-        Arc::clone(&self.topic)
-    }
-
-    /// Returns the number of the partition, from 0.
-    pub fn partition(&self) -> i32 {
-        self.partition
-    }
-}
-
-impl fmt::Display for TopicPartition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.topic, self.partition)
-    }
-}
+/// Internal topics of Kafka. The second one exists since Kafka 0.11, the third since 4.0.
+pub(crate) const INTERNAL_TOPICS: [&str; 3] =
+    [OFFSETS_TOPIC, "__transaction_state", "__share_group_state"];
 
 /// The address of a broker, with the text form `host:port`, or `[host]:port` for IPv6.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -376,6 +376,12 @@ pub enum Error {
     Stream(Source),
 }
 
+impl From<StreamError> for Error {
+    fn from(error: StreamError) -> Self {
+        Self::Stream(Box::new(error))
+    }
+}
+
 impl Error {
     /// Returns whether the same call may succeed later without a change by the caller.
     pub fn is_retriable(&self) -> bool {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::admin::brokers::{Brokers, OFFSETS_TOPIC, Topology};
+use crate::admin::brokers::{Brokers, Topology};
 use crate::admin::group_description::{GroupDescription, GroupMember};
+use crate::cluster::OFFSETS_TOPIC;
 use crate::error::Error;
 use crate::protocol::OffsetFetchRequest;
 use crate::protocol::group::consumer_protocol::{

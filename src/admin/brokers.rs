@@ -13,8 +13,6 @@ use crate::net::{
 use crate::protocol::OffsetTime;
 use crate::thread::Stopper;
 
-pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
 /// The brokers and the offset range of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

@@ -5,11 +5,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::admin::broker_groups::BrokerGroups;
-use crate::admin::brokers::{Brokers, OFFSETS_TOPIC, PartitionLog, Topology};
+use crate::admin::brokers::{Brokers, PartitionLog, Topology};
 use crate::admin::group_description::GroupDescription;
+use crate::admin::reset_plan::{ResetPlan, ResetTarget, invalid, select, topics_of};
+use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
-use crate::cluster::TopicPartition;
-use crate::config::{ConsumerConfig, GroupCoordination, nearest};
+use crate::cluster::{INTERNAL_TOPICS, TopicPartition};
+use crate::config::{ConsumerConfig, GroupCoordination, OffsetsStorage, nearest};
 use crate::context::Context;
 use crate::coordination::{check_topic, unknown_topic};
 use crate::error::Error;
@@ -17,8 +19,6 @@ use crate::events::event_channel;
 use crate::net::BootstrapDirectory;
 use crate::offsets::ZooKeeperDirectory;
 use crate::zk::{ZkClient, ZkConfig};
-
-const INTERNAL_TOPICS: [&str; 3] = [OFFSETS_TOPIC, "__transaction_state", "__share_group_state"];
 
 /// Lists, describes, resets and deletes groups without joining them.
 ///
@@ -35,9 +35,9 @@ const INTERNAL_TOPICS: [&str; 3] = [OFFSETS_TOPIC, "__transaction_state", "__sha
 /// # Ok::<(), kafka_zk_consumer::Error>(())
 /// ```
 pub struct GroupAdmin {
-    pub(super) brokers: Brokers,
+    brokers: Brokers,
     /// `None` if brokers coordinate the groups.
-    pub(super) zookeeper: Option<ZooKeeperGroups>,
+    zookeeper: Option<ZooKeeperGroups>,
 }
 
 impl GroupAdmin {
@@ -187,10 +187,126 @@ impl GroupAdmin {
         Ok(topology.logs)
     }
 
+    /// Finds and checks new offsets, and changes nothing.
+    ///
+    /// Without `topics`, selects all topics of the group. `force` accepts running members in ZooKeeper.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::GroupRunning`], [`Error::UnknownGroup`], [`Error::UnknownTopic`], [`Error::TopicDenied`],
+    /// [`Error::NoLeader`], and [`Error::InvalidArgument`] if a partition does not exist or has no offset to start from.
+    pub fn plan_reset(
+        &self,
+        group: &str,
+        topics: &[TopicSelection],
+        target: &ResetTarget,
+        force: bool,
+    ) -> Result<ResetPlan, Error> {
+        let is_copy = matches!(target, ResetTarget::Stored(_));
+        if is_copy && self.zookeeper.is_none() {
+            return Err(invalid("a group without ZooKeeper has only one storage"));
+        }
+        let mut topology = self.brokers.topology()?;
+        let mut selected =
+            select(topics, target, &topology).map_err(|it| self.brokers.or_denied(it))?;
+        let group = self.read_for_reset(group, &selected, target, &topology)?;
+        if topics.is_empty() && !matches!(target, ResetTarget::Offsets(_)) {
+            selected.extend(
+                topics_of(group.partitions.keys())
+                    .iter()
+                    .flat_map(|it| topology.partitions(it)),
+            );
+        }
+        // Members with dual commit would ignore a rewind in only one storage.
+        let writes_to_kafka = is_copy
+            || self.zookeeper.is_none()
+            || self.brokers.config.offsets_storage() == OffsetsStorage::Kafka
+            || group
+                .partitions
+                .values()
+                .any(|it| it.kafka_offset.is_some());
+        let mut plan = ResetPlan::new(&group, writes_to_kafka, force);
+        match self.zookeeper {
+            Some(_) => plan.check_stopped(&group, selected.iter())?,
+            None => group.check_stopped(None)?,
+        }
+        if !force {
+            self.check_migration(&group.name)?;
+        }
+        topology.logs.retain(|name, _| selected.contains(name));
+        let mut at_time = BTreeMap::new();
+        if let ResetTarget::Time(time) = *target {
+            at_time = self.brokers.offsets_at(time.max(0), &topology)?;
+            if topology.lacks_timestamps() {
+                plan.notes.push(
+                    "the log has no timestamps, so offsets can be a whole segment too early".into(),
+                );
+            }
+        }
+        topology.request_ends().pop().map_or(Ok(()), Err)?;
+        plan.add_changes(&group, &topology, target, &at_time)?;
+        Ok(plan)
+    }
+
+    /// Writes the offsets of a plan. A failed call can be repeated.
+    ///
+    /// A group in ZooKeeper also gets them in Kafka if it has offsets there, or with `offsets.storage=kafka`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::CommitFailed`] with the result of each partition. [`Error::GroupRunning`] if a member has joined
+    /// since the plan, because it may have read the old offsets.
+    pub fn reset(&self, plan: &ResetPlan) -> Result<(), Error> {
+        self.check_members(plan)?;
+        plan.write(&self.brokers, self.zookeeper.as_ref())?;
+        self.check_members(plan)
+    }
+
+    /// Checks the members in ZooKeeper. A coordinator checks its own members with each commit.
+    fn check_members(&self, plan: &ResetPlan) -> Result<(), Error> {
+        match &self.zookeeper {
+            Some(it) => plan.check_stopped(&it.members(&plan.group)?, plan.changes.keys()),
+            None if plan.is_forced() => Ok(()),
+            None => self.check_migration(&plan.group),
+        }
+    }
+
+    fn read_for_reset(
+        &self,
+        name: &str,
+        selected: &BTreeSet<TopicPartition>,
+        target: &ResetTarget,
+        topology: &Topology,
+    ) -> Result<GroupDescription, Error> {
+        let may_create = matches!(target, ResetTarget::Offsets(_));
+        let group = match &self.zookeeper {
+            Some(zookeeper) if !may_create && !zookeeper.exists(name)? => None,
+            Some(zookeeper) => {
+                Some(zookeeper.read(name, topics_of(selected.iter()), &self.brokers)?)
+            }
+            None => BrokerGroups(&self.brokers).read(name, topology)?,
+        };
+        match group {
+            Some(GroupDescription {
+                name: group,
+                kafka_failure: Some(reason),
+                ..
+            }) => Err(Error::Coordinator {
+                group,
+                reason,
+                code: None,
+                source: None,
+            }),
+            Some(group) => Ok(group),
+            None if may_create => Ok(GroupDescription::new(name)),
+            None => Err(self.unknown_group(name)),
+        }
+    }
+
     /// Rejects a group of the brokers that still has members in ZooKeeper.
     ///
     /// These members commit to the coordinator, which reports the group as empty.
-    pub(super) fn check_migration(&self, group: &str) -> Result<(), Error> {
+    fn check_migration(&self, group: &str) -> Result<(), Error> {
         let config = &self.brokers.config;
         if self.zookeeper.is_some() || config.zookeeper_connect().is_none() {
             return Ok(());
@@ -203,7 +319,7 @@ impl GroupAdmin {
         groups.members(group)?.check_stopped(None)
     }
 
-    pub(super) fn unknown_group(&self, group: &str) -> Error {
+    fn unknown_group(&self, group: &str) -> Error {
         let names = self.groups().unwrap_or_default();
         Error::UnknownGroup {
             group: group.to_owned(),

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::admin::broker_groups::BrokerGroups;
-use crate::admin::brokers::Topology;
-use crate::admin::group_admin::GroupAdmin;
+use crate::admin::brokers::{Brokers, Topology};
 use crate::admin::group_description::{GroupDescription, GroupPartition};
 use crate::admin::topic_selection::TopicSelection;
+use crate::admin::zookeeper_groups::ZooKeeperGroups;
 use crate::cluster::TopicPartition;
 use crate::config::OffsetsStorage;
 use crate::coordination::unknown_topic;
@@ -36,7 +35,7 @@ pub enum ResetTarget {
     Offsets(BTreeMap<TopicPartition, i64>),
 }
 
-/// Checked offsets that [`GroupAdmin::reset`] can write.
+/// Checked offsets that [`GroupAdmin::reset`](crate::GroupAdmin::reset) can write.
 #[derive(Clone, Debug)]
 pub struct ResetPlan {
     /// The name of the group.
@@ -58,92 +57,37 @@ pub struct OffsetChange {
     pub new: i64,
 }
 
-impl GroupAdmin {
-    /// Finds and checks new offsets, and changes nothing.
-    ///
-    /// Without `topics`, selects all topics of the group. `force` accepts running members in ZooKeeper.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::GroupRunning`], [`Error::UnknownGroup`], [`Error::UnknownTopic`], [`Error::TopicDenied`],
-    /// [`Error::NoLeader`], and [`Error::InvalidArgument`] if a partition does not exist or has no offset to start from.
-    pub fn plan_reset(
-        &self,
-        group: &str,
-        topics: &[TopicSelection],
-        target: &ResetTarget,
-        force: bool,
-    ) -> Result<ResetPlan, Error> {
-        let is_copy = matches!(target, ResetTarget::Stored(_));
-        if is_copy && self.zookeeper.is_none() {
-            return Err(invalid("a group without ZooKeeper has only one storage"));
-        }
-        let mut topology = self.brokers.topology()?;
-        let mut selected =
-            select(topics, target, &topology).map_err(|it| self.brokers.or_denied(it))?;
-        let group = self.read_for_reset(group, &selected, target, &topology)?;
-        if topics.is_empty() && !matches!(target, ResetTarget::Offsets(_)) {
-            selected.extend(
-                topics_of(group.partitions.keys())
-                    .iter()
-                    .flat_map(|it| topology.partitions(it)),
-            );
-        }
-        let mut plan = ResetPlan {
+impl ResetPlan {
+    /// Creates a plan without changes.
+    pub(super) fn new(group: &GroupDescription, writes_to_kafka: bool, is_forced: bool) -> Self {
+        Self {
             group: group.name.clone(),
             changes: BTreeMap::new(),
             notes: Vec::from_iter(group.hides_members.then(|| UNKNOWN_MEMBERS.into())),
-            // Members with dual commit would ignore a rewind in only one storage.
-            writes_to_kafka: is_copy
-                || self.zookeeper.is_none()
-                || self.brokers.config.offsets_storage() == OffsetsStorage::Kafka
-                || group
-                    .partitions
-                    .values()
-                    .any(|it| it.kafka_offset.is_some()),
-            is_forced: force,
-        };
-        match self.zookeeper {
-            Some(_) => plan.check_stopped(&group, selected.iter())?,
-            None => group.check_stopped(None)?,
+            writes_to_kafka,
+            is_forced,
         }
-        if !force {
-            self.check_migration(&group.name)?;
-        }
-        topology.logs.retain(|name, _| selected.contains(name));
-        let mut at_time = BTreeMap::new();
-        if let ResetTarget::Time(time) = *target {
-            at_time = self.brokers.offsets_at(time.max(0), &topology)?;
-            if topology.lacks_timestamps() {
-                plan.notes.push(
-                    "the log has no timestamps, so offsets can be a whole segment too early".into(),
-                );
-            }
-        }
-        topology.request_ends().pop().map_or(Ok(()), Err)?;
-        plan.add_changes(&group, &topology, target, &at_time)?;
-        Ok(plan)
     }
 
-    /// Writes the offsets of a plan. A failed call can be repeated.
-    ///
-    /// A group in ZooKeeper also gets them in Kafka if it has offsets there, or with `offsets.storage=kafka`.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::CommitFailed`] with the result of each partition. [`Error::GroupRunning`] if a member has joined
-    /// since the plan, because it may have read the old offsets.
-    pub fn reset(&self, plan: &ResetPlan) -> Result<(), Error> {
-        let mut committed: Offsets = plan
+    pub(super) fn is_forced(&self) -> bool {
+        self.is_forced
+    }
+
+    /// Stores the new offsets. `zookeeper` is `None` if brokers coordinate the group.
+    pub(super) fn write(
+        &self,
+        brokers: &Brokers,
+        zookeeper: Option<&ZooKeeperGroups>,
+    ) -> Result<(), Error> {
+        let mut committed: Offsets = self
             .changes
             .iter()
             .map(|(name, it)| (name.clone(), it.new))
             .collect();
         let mut failed = Vec::new();
-        self.check_members(plan)?;
         // Write to Kafka first, so that a rejection by the coordinator changes nothing.
-        if plan.writes_to_kafka {
-            let result = self.brokers.with_coordinator(&plan.group, |channel, end| {
+        if self.writes_to_kafka {
+            let result = brokers.with_coordinator(&self.group, |channel, end| {
                 let mut failed = Vec::new();
                 let committed = succeeded(
                     &committed,
@@ -160,58 +104,14 @@ impl GroupAdmin {
                 result => result?,
             }
         }
-        if let Some(zookeeper) = &self.zookeeper {
-            let results = zookeeper.registry(&plan.group)?.store_offsets(&committed);
+        if let Some(zookeeper) = zookeeper {
+            let results = zookeeper.registry(&self.group)?.store_offsets(&committed);
             committed = succeeded(&committed, results, &mut failed);
         }
-        outcome(committed, failed)?;
-        self.check_members(plan)
+        outcome(committed, failed)
     }
 
-    /// Checks the members in ZooKeeper. A coordinator checks its own members with each commit.
-    fn check_members(&self, plan: &ResetPlan) -> Result<(), Error> {
-        match &self.zookeeper {
-            Some(it) => plan.check_stopped(&it.members(&plan.group)?, plan.changes.keys()),
-            None if plan.is_forced => Ok(()),
-            None => self.check_migration(&plan.group),
-        }
-    }
-
-    fn read_for_reset(
-        &self,
-        name: &str,
-        selected: &BTreeSet<TopicPartition>,
-        target: &ResetTarget,
-        topology: &Topology,
-    ) -> Result<GroupDescription, Error> {
-        let may_create = matches!(target, ResetTarget::Offsets(_));
-        let group = match &self.zookeeper {
-            Some(zookeeper) if !may_create && !zookeeper.exists(name)? => None,
-            Some(zookeeper) => {
-                Some(zookeeper.read(name, topics_of(selected.iter()), &self.brokers)?)
-            }
-            None => BrokerGroups(&self.brokers).read(name, topology)?,
-        };
-        match group {
-            Some(GroupDescription {
-                name: group,
-                kafka_failure: Some(reason),
-                ..
-            }) => Err(Error::Coordinator {
-                group,
-                reason,
-                code: None,
-                source: None,
-            }),
-            Some(group) => Ok(group),
-            None if may_create => Ok(GroupDescription::new(name)),
-            None => Err(self.unknown_group(name)),
-        }
-    }
-}
-
-impl ResetPlan {
-    fn check_stopped<'a>(
+    pub(super) fn check_stopped<'a>(
         &self,
         group: &GroupDescription,
         partitions: impl Iterator<Item = &'a TopicPartition>,
@@ -224,7 +124,7 @@ impl ResetPlan {
             .try_for_each(|topic| group.check_stopped(Some(topic)))
     }
 
-    fn add_changes(
+    pub(super) fn add_changes(
         &mut self,
         group: &GroupDescription,
         topology: &Topology,
@@ -271,7 +171,7 @@ impl ResetPlan {
 }
 
 /// Returns the partitions that the caller has named. All of them must exist.
-fn select(
+pub(super) fn select(
     topics: &[TopicSelection],
     target: &ResetTarget,
     topology: &Topology,
@@ -307,7 +207,9 @@ fn select(
     }
 }
 
-fn topics_of<'a>(partitions: impl Iterator<Item = &'a TopicPartition>) -> BTreeSet<String> {
+pub(super) fn topics_of<'a>(
+    partitions: impl Iterator<Item = &'a TopicPartition>,
+) -> BTreeSet<String> {
     partitions.map(|it| it.topic().to_owned()).collect()
 }
 
@@ -334,7 +236,7 @@ fn outcome(committed: Offsets, failed: Vec<(TopicPartition, Error)>) -> Result<(
         .ok_or(Error::CommitFailed { committed, failed })
 }
 
-fn invalid(reason: &str) -> Error {
+pub(super) fn invalid(reason: &str) -> Error {
     Error::InvalidArgument {
         name: "reset",
         reason: reason.to_owned(),

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::admin::brokers::{Brokers, OFFSETS_TOPIC};
+use crate::admin::brokers::Brokers;
 use crate::admin::group_description::{GroupDescription, GroupMember};
-use crate::cluster::TopicPartition;
+use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::coordination::{GroupRegistry, TopicCount, TopicRegistry, parse_offset};
 use crate::error::{Error, ErrorCode};
 use crate::zk::{ZkClient, Znode};

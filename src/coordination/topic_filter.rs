@@ -2,15 +2,9 @@
 
 use std::fmt;
 
+use crate::cluster::INTERNAL_TOPICS;
 use crate::coordination::java_regex::JavaRegex;
 use crate::error::Error;
-
-/// Internal topics of Kafka. The second one exists since Kafka 0.11, the third since 4.0.
-const INTERNAL_TOPICS: [&str; 3] = [
-    "__consumer_offsets",
-    "__transaction_state",
-    "__share_group_state",
-];
 
 /// The sense of a topic filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

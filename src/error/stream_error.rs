@@ -4,7 +4,6 @@ use std::fmt;
 use std::ops::Range;
 
 use crate::cluster::TopicPartition;
-use crate::error::Error;
 use crate::events::NoOffsetText;
 
 /// An error that a stream returns instead of a message. The stream remains usable.
@@ -85,12 +84,6 @@ pub enum StreamError {
 impl fmt::Debug for StreamError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
-    }
-}
-
-impl From<StreamError> for Error {
-    fn from(error: StreamError) -> Self {
-        Self::Stream(Box::new(error))
     }
 }
 

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::cluster::{Broker, BrokerAddress, TopicPartition, java_hash};
+use crate::cluster::{Broker, BrokerAddress, OFFSETS_TOPIC, TopicPartition, java_hash};
 use crate::embedded::broker::control::consumer_group::ConsumerGroup;
+use crate::embedded::broker::log::append_rules::AppendRules;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker_settings::BrokerSettings;
 use crate::embedded::broker_version::{Behaviour, BrokerVersion};
@@ -14,8 +15,6 @@ use crate::embedded::faults::Api;
 use crate::error::ErrorCode;
 use crate::protocol::MessageFormat;
 use crate::thread::StopSignal;
-
-pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// `offsets.topic.segment.bytes`
 const OFFSETS_SEGMENT_BYTES: usize = 100 << 20;
@@ -92,6 +91,20 @@ impl ClusterState {
         let protocol = broker.map(|broker| broker.protocol).unwrap_or_default();
         let latest = protocol.behaviour().message_format;
         latest.min(self.settings.message_format.unwrap_or(latest))
+    }
+
+    /// Returns the rules by which a broker stores sets at the time `now`, in milliseconds since 1970.
+    pub(crate) fn append_rules(&self, broker: i32, now: i64) -> AppendRules {
+        let behaviour = self.behaviour(broker);
+        let format = self.message_format(broker);
+        let stamps = self.settings.has_log_append_time && format > MessageFormat::V0;
+        AppendRules {
+            max_bytes: self.settings.message_max_bytes,
+            format,
+            known: behaviour.message_format,
+            flattens: behaviour.flattens_produced_sets,
+            log_append_time: stamps.then_some(now),
+        }
     }
 
     /// Returns the segment size of a topic. As in Kafka, the offsets topic has its own.

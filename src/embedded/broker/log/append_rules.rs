@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::replica_log::StoredEntry;
 use crate::error::ErrorCode;
 use crate::protocol::{
@@ -40,20 +39,6 @@ struct Inspected {
 }
 
 impl AppendRules {
-    /// Returns the rules of a broker at the time `now`, in milliseconds since 1970.
-    pub(crate) fn of(state: &ClusterState, broker: i32, now: i64) -> Self {
-        let behaviour = state.behaviour(broker);
-        let format = state.message_format(broker);
-        let stamps = state.settings.has_log_append_time && format > MessageFormat::V0;
-        Self {
-            max_bytes: state.settings.message_max_bytes,
-            format,
-            known: behaviour.message_format,
-            flattens: behaviour.flattens_produced_sets,
-            log_append_time: stamps.then_some(now),
-        }
-    }
-
     /// Checks the messages of `set`, and assigns their offsets from `next_offset` on.
     ///
     /// From 0.10 on, an entry in the right format whose messages count from 0 only gets a new offset (KIP-31). Other

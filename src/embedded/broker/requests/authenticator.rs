@@ -206,15 +206,3 @@ impl<'a> Authenticator<'a> {
             .read(|state| state.settings.security.passwords.get(user).cloned())
     }
 }
-
-/// Responds to SaslHandshake on a connection that needs no login.
-pub(super) fn reject_handshake(
-    _: &RequestHandler,
-    _: &SaslHandshakeRequest,
-    _: &RequestContext<'_>,
-) -> SaslHandshakeResponse {
-    SaslHandshakeResponse {
-        error: Some(ErrorCode::IllegalSaslState),
-        mechanisms: Vec::new(),
-    }
-}

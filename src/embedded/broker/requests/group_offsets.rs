@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
-use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC, partition_of};
+use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
+use crate::embedded::broker::control::cluster_state::{ClusterState, partition_of};
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue};
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::clock::milliseconds_now;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::Broker;
-use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC};
+use crate::cluster::{Broker, OFFSETS_TOPIC};
+use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::control::replica_assignment::spread;
 use crate::embedded::broker::control::topic_name;
 use crate::embedded::broker::log::partition::Partition;

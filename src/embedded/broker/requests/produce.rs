@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
-use crate::embedded::broker::control::cluster_state::{ClusterState, OFFSETS_TOPIC};
-use crate::embedded::broker::log::append_rules::AppendRules;
+use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
+use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Appended;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::clock::milliseconds_now;
@@ -93,7 +92,7 @@ impl RequestHandler {
     ) -> Result<Appended, ErrorCode> {
         self.shared.change(|state| {
             check(state, tp, set, acks)?;
-            let rules = AppendRules::of(state, self.id, milliseconds_now());
+            let rules = state.append_rules(self.id, milliseconds_now());
             let appended = state.change_partition(tp, |partition, keeps_up| {
                 partition.append(self.id, set, &rules, keeps_up)
             });

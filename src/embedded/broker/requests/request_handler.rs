@@ -8,8 +8,6 @@ use parking_lot::Mutex;
 
 use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
-#[cfg(feature = "security")]
-use crate::embedded::broker::requests::authenticator::reject_handshake;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
 use crate::embedded::broker::requests::group_offsets::LoadedOffsets;
 use crate::embedded::broker_version::{Behaviour, Unreadable};
@@ -23,7 +21,7 @@ use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
 #[cfg(feature = "security")]
-use crate::protocol::sasl::SaslHandshakeRequest;
+use crate::protocol::sasl::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::protocol::{
     ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FindCoordinatorRequest,
     ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
@@ -250,5 +248,18 @@ fn with_fault(mut frame: Vec<u8>, fault: Option<ResponseFault>) -> Reaction {
             Reaction::Respond(frame)
         }
         Some(ResponseFault::NoResponse) => Reaction::Close,
+    }
+}
+
+/// Responds to SaslHandshake on a connection that needs no login.
+#[cfg(feature = "security")]
+fn reject_handshake(
+    _: &RequestHandler,
+    _: &SaslHandshakeRequest,
+    _: &RequestContext<'_>,
+) -> SaslHandshakeResponse {
+    SaslHandshakeResponse {
+        error: Some(ErrorCode::IllegalSaslState),
+        mechanisms: Vec::new(),
     }
 }
