@@ -80,35 +80,35 @@ impl<'a> Module<'a> {
             .filter(|it| *it != "mod")
             .fold(String::from("crate"), |name, part| name + "::" + part);
         let (mut uses, mut exports) = (Vec::new(), Vec::new());
+        let mut words = BTreeSet::new();
         let mut lines = source.statements();
         let mut previous = "";
         while let Some(line) = lines.next() {
             let is_of_tests = std::mem::replace(&mut previous, line) == "#[cfg(test)]";
             let Some(tree) = without_visibility(line).strip_prefix("use ") else {
-                uses.extend(inline_paths(line));
+                if !without_visibility(line).starts_with("mod ") {
+                    words.extend(line.split(|c: char| !c.is_alphanumeric() && c != '_'));
+                }
+                uses.extend(inline_paths(&name, line));
                 continue;
             };
             let mut tree = tree.to_owned();
             while !tree.contains(';') {
                 tree += lines.next().unwrap();
             }
-            // A path of another crate also gets the prefix, and then leads back to this module.
-            let is_absolute = tree.starts_with("crate::");
-            let prefix = if is_absolute {
-                String::new()
-            } else {
-                format!("{name}::")
-            };
-            let paths = if is_of_tests {
-                Vec::new()
-            } else {
-                expand(&prefix, &tree)
-            };
-            if line.starts_with("pub") {
-                exports.extend(paths.clone());
+            let paths = expand(&prefix(&name, &tree), &tree);
+            if !is_of_tests {
+                let is_export = line.starts_with("pub");
+                (if is_export { &mut exports } else { &mut uses }).extend(paths);
             }
-            uses.extend(paths);
         }
+        // A re-export is an import only if the code also uses the item.
+        let is_used = |path: &&String| {
+            path.rsplit("::")
+                .next()
+                .is_some_and(|it| words.contains(it))
+        };
+        uses.extend(exports.iter().filter(is_used).cloned());
         let file = source.path.as_path();
         Self {
             name,
@@ -153,12 +153,21 @@ fn expand(prefix: &str, tree: &str) -> Vec<String> {
     paths
 }
 
-/// Returns the paths from `crate` in a line of code.
-fn inline_paths(line: &str) -> impl Iterator<Item = String> {
+/// Returns the paths in a line of code of `module`.
+fn inline_paths(module: &str, line: &str) -> impl Iterator<Item = String> {
     let words = line.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
     words
-        .filter(|it| it.starts_with("crate::"))
-        .map(str::to_owned)
+        .filter(|it| it.contains("::"))
+        .map(move |it| prefix(module, it) + it)
+}
+
+/// Returns the text that makes `path` absolute. A path of another crate then leads back to `module`.
+fn prefix(module: &str, path: &str) -> String {
+    if path.starts_with("crate::") {
+        String::new()
+    } else {
+        format!("{module}::")
+    }
 }
 
 #[test]
@@ -166,7 +175,11 @@ fn finds_a_circle_through_each_kind_of_import() {
     let sources = [
         ("a/mod.rs", "mod one;\npub(crate) use one::{\nOne,\n};"),
         ("a/one.rs", "use crate::{b::{Two as Other, Z}, leaf};"),
-        ("b.rs", "mod inner;\nuse inner::Three;\nuse std::fmt;"),
+        (
+            "b.rs",
+            "mod inner;\npub use crate::up::Up;\nfn f() { inner::new() }",
+        ),
+        ("up.rs", "use crate::b::Two;"),
         ("b/inner.rs", "fn new() { crate::a::One::new() }"),
         (
             "leaf.rs",
