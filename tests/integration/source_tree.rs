@@ -25,10 +25,8 @@ impl Source {
     }
 
     pub(crate) fn is_test(&self) -> bool {
-        let names = ["tests", "tests.rs", "test_zookeeper.rs", "znode_samples.rs"];
-        self.path
-            .iter()
-            .any(|part| names.iter().any(|name| part == *name))
+        let mut parts = self.path.iter();
+        parts.any(|part| part == "tests" || part == "tests.rs")
     }
 
     /// Returns whether the file replaces the types of the feature `security`.
