@@ -115,7 +115,8 @@ fn only_the_leader_requests_a_thousand_partitions() {
         (joining.join().unwrap(), count, took)
     };
     cluster.zookeeper().refuse_connections(false).unwrap();
-    let (_, _, with_zookeeper) = first_rebalance(config(&cluster.connect_string(), "old"), "old");
+    let old = config(&cluster.connect_string(), "old").zookeeper_session_timeout(STEADY);
+    let (_, _, with_zookeeper) = first_rebalance(old, "old");
     let (_leader, count, took) = first_rebalance(of("a"), "a");
     assert_eq!((count, first_rebalance(of("b"), "b").1), (1, 0));
     println!("{took:?}, with ZooKeeper {with_zookeeper:?}");

@@ -137,7 +137,7 @@ fn round_robin(
     member: &str,
     version: RoundRobinVersion,
 ) -> ConsumerConfigBuilder {
-    quick_config(cluster, group)
+    steady_config(cluster, group)
         .consumer_id(member)
         .partition_assignment_strategy(PartitionAssignmentStrategy::RoundRobin)
         .round_robin_version(version)

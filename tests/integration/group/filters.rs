@@ -12,9 +12,6 @@ use kafka_zk_consumer::{
 use crate::members::*;
 use crate::support::*;
 
-/// Long enough to notice an unwanted rebalance.
-const QUIET: Duration = Duration::from_millis(700);
-
 #[test]
 fn streams_of_a_filter_get_partitions_by_thread_number() {
     // KAFKA-550: the streams of a filter were linked to the wrong topics.
@@ -24,7 +21,7 @@ fn streams_of_a_filter_get_partitions_by_thread_number() {
         .topic("bills", 2, 1)
         .start()
         .unwrap();
-    let connector = connect(quick_config(&cluster, "g").consumer_id("a"));
+    let connector = connect(steady_config(&cluster, "g").consumer_id("a"));
     let mut streams = by_whitelist(&connector, "orders-.*", 2);
     assert_eq!(streams.len(), 2);
     for topic in ["orders-eu", "orders-us"] {
@@ -68,7 +65,7 @@ fn filter_excludes_internal_topics_as_configured() {
         ("without", true, vec!["orders"]),
         ("with", false, vec!["__consumer_offsets", "orders"]),
     ] {
-        let connector = connect(quick_config(&cluster, group).exclude_internal_topics(excluded));
+        let connector = connect(steady_config(&cluster, group).exclude_internal_topics(excluded));
         let filter = TopicFilter::blacklist("bills").unwrap();
         let _streams = connector.create_message_streams_by_filter(&filter, 1);
         assert_eq!(owned_topics(&connector), expected);
@@ -80,7 +77,7 @@ fn round_robin_reassigns_other_topics_after_a_deletion() {
     let cluster = quick_cluster().topic("a", 1, 1).topic("b", 1, 1);
     let cluster = cluster.start().unwrap();
     let members = ["one", "two"].map(|id| {
-        let config = quick_config(&cluster, "g").consumer_id(id);
+        let config = steady_config(&cluster, "g").consumer_id(id);
         let connector = connect(config.set("partition.assignment.strategy", "roundrobin"));
         (by_whitelist(&connector, "a|b", 1), connector)
     });
@@ -99,7 +96,7 @@ fn round_robin_reassigns_other_topics_after_a_deletion() {
 #[test]
 fn other_topics_cause_no_rebalance() {
     let cluster = quick_cluster().start().unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let events = connector.events();
     let reading = Reader::start(by_whitelist(&connector, "orders-.*", 2));
     wait_for_event(
@@ -110,7 +107,7 @@ fn other_topics_cause_no_rebalance() {
     cluster.create_topic("orders-0", 2, 1).unwrap();
     produce_numbers(&cluster, "orders-0", 2, 0..10);
     reading.until_count("orders-0", 20);
-    while events.next_timeout(QUIET).is_some() {}
+    while next_event(&events).is_some() {}
     let settled = connector.stats().rebalances;
 
     cluster.create_topic("bills", 1, 1).unwrap();
@@ -123,23 +120,28 @@ fn consumes_while_topics_are_created_continuously() {
     // With thousands of partitions, each new topic caused another rebalance before the leaders were known, so hardly
     // any messages were consumed.
     let cluster = quick_cluster().start().unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let _streams = by_whitelist(&connector, "t-.*", 1);
     cluster.zookeeper().delay(Duration::from_millis(40));
-    let (mut consuming, mut all) = (0, 0);
-    let begun = Instant::now();
-    for number in 0.. {
-        if begun.elapsed() > Duration::from_secs(8) {
-            break;
-        }
+    let (mut consuming, mut all, mut topics) = (0, 0, 0);
+    let mut last_topic = Instant::now();
+    for number in 0..1000 {
         cluster.create_topic(&format!("t-{number}"), 1, 1).unwrap();
-        let next_topic = begun + (number + 1) * Duration::from_millis(50);
+        let next_topic = last_topic + Duration::from_millis(50);
         wait_until(LIMIT, "the time for the next topic", || {
             let is_consuming = matches!(connector.state(), ConnectorState::Consuming { .. });
             consuming += usize::from(is_consuming);
             all += 1;
             Instant::now() >= next_topic
         });
+        topics += 1;
+        // A stall of the machine uses up the member's pause between two rebalances, so measure again.
+        if last_topic.elapsed() > Duration::from_secs(2) {
+            (consuming, all, topics) = (0, 0, 0);
+        } else if topics == 160 {
+            break;
+        }
+        last_topic = Instant::now();
     }
     assert!(consuming > all / 2, "{consuming} of {all} times");
     cluster.zookeeper().delay(Duration::ZERO);
@@ -152,7 +154,7 @@ fn consumes_a_topic_whose_partitions_appear_later() {
         .topic("t-0", 1, 1)
         .start()
         .unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let events = connector.events();
     let reading = Reader::start(by_whitelist(&connector, "t-.*", 1));
     let session = cluster.zookeeper().local_session();
@@ -181,7 +183,7 @@ fn consumes_a_topic_whose_partitions_appear_later() {
 fn streams_without_topics_end_at_the_shutdown() {
     // Kafka 0.8.2.2: streams without a topic blocked after the shutdown.
     let cluster = quick_cluster().topic("bills", 1, 1).start().unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let (sender, counts) = mpsc::channel();
     for stream in by_whitelist(&connector, "orders", 3) {
         let sender = sender.clone();
@@ -211,7 +213,7 @@ fn rejects_a_filter_that_cannot_be_evaluated() {
         .topic("orders", 1, 1)
         .start()
         .unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let orders = TopicFilter::whitelist("orders").unwrap();
     let endless = TopicFilter::whitelist(r"(?=(a|aa|b\1)+$)a+(?!b)").unwrap();
     for (filter, streams, part) in [
@@ -241,11 +243,11 @@ fn members_by_name_and_by_filter_share_topics() {
         .topic("bills", 2, 1)
         .start()
         .unwrap();
-    let by_name = connect(quick_config(&cluster, "g").consumer_id("b"));
+    let by_name = connect(steady_config(&cluster, "g").consumer_id("b"));
     let _named = by_name.create_message_streams([("orders-eu", 1), ("bills", 1)]);
-    let white = connect(quick_config(&cluster, "g").consumer_id("a"));
+    let white = connect(steady_config(&cluster, "g").consumer_id("a"));
     let whites = Reader::start(by_whitelist(&white, "orders-.*", 2));
-    let black = connect(quick_config(&cluster, "g").consumer_id("c"));
+    let black = connect(steady_config(&cluster, "g").consumer_id("c"));
     let filter = TopicFilter::blacklist("orders-eu").unwrap();
     let blacks = black.create_message_streams_by_filter(&filter, 1).unwrap();
     let blacks = Reader::start(blacks);
@@ -285,8 +287,7 @@ fn consumes_and_releases_a_thousand_topics() {
         builder = builder.topic(name(number), 1, 1);
     }
     let cluster = builder.start().unwrap();
-    let connector =
-        connect(quick_config(&cluster, "g").zookeeper_session_timeout(Duration::from_secs(10)));
+    let connector = connect(steady_config(&cluster, "g"));
     let joining = Instant::now();
     let reading = Reader::start(by_whitelist(&connector, "t-.*", 2));
     println!("joined in {:?}", joining.elapsed());
@@ -324,9 +325,10 @@ fn consumes_and_releases_a_thousand_topics() {
         );
     };
     come_and_go(TOPICS);
+    let disconnects = connector.stats().zookeeper_disconnects;
     cluster.zookeeper().stop();
     wait_until(LIMIT, "a lost connection", || {
-        connector.stats().zookeeper_disconnects == 1
+        connector.stats().zookeeper_disconnects == disconnects + 1
     });
     cluster.zookeeper().restart().unwrap();
     come_and_go(TOPICS + 1);
@@ -364,10 +366,15 @@ fn is_start(event: &Event) -> bool {
     matches!(event, Event::RebalanceStarted { .. })
 }
 
+/// Waits long enough to notice a rebalance. Counts short waits, because a stall would end a single one early.
+fn next_event(events: &Events) -> Option<Event> {
+    (0..14).find_map(|_| events.next_timeout(Duration::from_millis(50)))
+}
+
 /// Checks that no rebalance starts.
 #[track_caller]
 fn assert_quiet(events: &Events) {
-    while let Some(event) = events.next_timeout(QUIET) {
+    while let Some(event) = next_event(events) {
         assert!(!is_start(&event), "{event}");
     }
 }

@@ -21,7 +21,7 @@ impl RebalanceListener for Keeper {
 }
 
 fn stream_alone(cluster: &EmbeddedCluster) -> MessageStream {
-    let connector = connect(quick_config(cluster, "g"));
+    let connector = connect(steady_config(cluster, "g"));
     connector.set_rebalance_listener(Keeper::default()).unwrap();
     only_stream(&connector, "orders")
 }
@@ -45,7 +45,7 @@ fn member_lives_until_its_stream_is_dropped() {
 fn dropping_the_last_handle_closes_the_session() {
     let cluster = quick_cluster().start().unwrap();
     let sessions = cluster.zookeeper().sessions().len();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let clone = connector.clone();
     let none = connector.create_message_streams([("orders", 0); 0]);
     assert!(none.unwrap().is_empty());
@@ -58,7 +58,7 @@ fn dropping_the_last_handle_closes_the_session() {
 #[test]
 fn dropping_the_last_stream_shuts_the_member_down() {
     let cluster = quick_cluster().topic("orders", 2, 1).start().unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let mut streams = streams(&connector, "orders", 2);
     streams.pop();
     assert!(matches!(
@@ -72,7 +72,7 @@ fn dropping_the_last_stream_shuts_the_member_down() {
 #[test]
 fn panic_of_one_reader_ends_the_other_streams() {
     let cluster = cluster_with_orders(2, 1);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let mut streams = streams(&connector, "orders", 2);
     let mut waiting = streams.pop().unwrap();
     // The shutdown would drop a message that is still queued.
@@ -94,7 +94,7 @@ fn panic_of_one_reader_ends_the_other_streams() {
 fn clones_share_one_member() {
     fn is_shared<T: Clone + Send + Sync>(_: &T) {}
     let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     is_shared(&connector);
     let clone = connector.clone();
     let stream = std::thread::spawn(move || only_stream(&clone, "orders"));
@@ -109,7 +109,7 @@ fn clones_share_one_member() {
 fn reports_the_partitions_of_a_dropped_stream() {
     // A thread that panicked dropped its stream, and its partitions stayed owned but unread without a report.
     let cluster = cluster_with_orders(2, 10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let dropped = |stream: MessageStream| {
         drop(stream);
         events_so_far(&connector)
@@ -128,10 +128,10 @@ fn reports_the_partitions_of_a_dropped_stream() {
     assert_eq!(dropped(streams.remove(0)), Some(idle));
     assert_eq!(last.and_then(dropped), None);
 
-    let job = connect(quick_config(&cluster, "h").stop_at_end(true));
+    let job = connect(steady_config(&cluster, "h").stop_at_end(true));
     let stream = job.create_message_stream("orders").unwrap();
     assert_eq!(stream.count(), 20);
-    let connector = connect(quick_config(&cluster, "i"));
+    let connector = connect(steady_config(&cluster, "i"));
     let stream = connector.create_message_stream("orders").unwrap();
     connector.shutdown();
     drop(stream);

@@ -46,7 +46,9 @@ fn start() -> (EmbeddedCluster, Pair) {
     Cluster::create_topic(&cluster, TOPIC, 2, 1);
     let producer = NumberedProducer::start(&cluster, TOPIC, 2, Duration::from_millis(10));
     let zookeeper = cluster.connect_string();
-    let pair = Pair::join(producer, [&zookeeper, &zookeeper], Duration::from_secs(4));
+    // A member changes servers after 40% of this time, and its lease ends after 75%. A stall fits between them.
+    let session = Duration::from_secs(12);
+    let pair = Pair::join(producer, [&zookeeper, &zookeeper], session);
     (cluster, pair)
 }
 

@@ -21,7 +21,7 @@ type Action = Box<dyn FnMut(&ConsumerConnector, &[TopicPartition]) -> ListenerRe
 #[test]
 fn calls_the_listener_in_order_on_documented_threads() {
     let cluster = quick_cluster().topic("orders", 4, 1).start().unwrap();
-    let connector = connect(quick_config(&cluster, "g").consumer_id("a"));
+    let connector = connect(steady_config(&cluster, "g").consumer_id("a"));
     let (recorder, calls) = Recorder::new();
     connector.set_rebalance_listener(recorder).unwrap();
     let here = std::thread::current().name().unwrap().to_owned();
@@ -31,7 +31,7 @@ fn calls_the_listener_in_order_on_documented_threads() {
     let refused = connector.set_rebalance_listener(late);
     assert!(matches!(refused, Err(Error::MessageStreamsExist)));
 
-    let second = connect(quick_config(&cluster, "g").consumer_id("b"));
+    let second = connect(steady_config(&cluster, "g").consumer_id("b"));
     let _by_second = Reader::start(streams(&second, "orders", 1));
     wait_for_calls(&calls, 3);
     connector.shutdown();
@@ -51,7 +51,7 @@ fn calls_the_listener_in_order_on_documented_threads() {
 #[test]
 fn partitions_start_at_the_offsets_of_on_assign() {
     let cluster = cluster_with_orders(3, 10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     connector.commit_offsets_for([(orders(1), 5)]).unwrap();
     let (mut recorder, _) = Recorder::new();
     recorder.on_assign = Box::new(|connector, _| {
@@ -83,7 +83,7 @@ fn partitions_start_at_the_offsets_of_on_assign() {
 /// partition, committed only offset 0, and runs `on_revoke`.
 fn first_after_revoke(is_automatic: bool, on_revoke: Action) -> (String, Vec<String>) {
     let cluster = cluster_with_orders(2, 10);
-    let settings = quick_config(&cluster, "g").auto_commit_enable(is_automatic);
+    let settings = steady_config(&cluster, "g").auto_commit_enable(is_automatic);
     let settings = settings.auto_commit_interval(Duration::from_secs(3600));
     let first = connect(settings.clone().consumer_id("a"));
     let start = [(orders(0), 0), (orders(1), 0)];
@@ -140,7 +140,7 @@ fn slow_listener_can_commit_during_a_shutdown() {
     // The shutdown cancelled the commits of the listener.
     for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
         let cluster = cluster_with_orders(2, 10);
-        let settings = quick_config(&cluster, "g").offsets_storage(storage);
+        let settings = steady_config(&cluster, "g").offsets_storage(storage);
         let settings = settings.auto_commit_enable(false);
         let first = connect(settings.clone().consumer_id("a"));
         let (mut recorder, _) = Recorder::new();
@@ -181,7 +181,7 @@ fn error_in_on_revoke_prevents_the_last_commit() {
 #[test]
 fn does_not_commit_partitions_of_an_expired_session() {
     let cluster = cluster_with_orders(2, 10);
-    let settings = quick_config(&cluster, "g").auto_commit_interval(Duration::from_secs(3600));
+    let settings = steady_config(&cluster, "g").auto_commit_interval(Duration::from_secs(3600));
     let connector = connect(settings.consumer_id("a"));
     // Without offsets, the commit after `auto.offset.reset` could include consumed messages.
     let start = [(orders(0), 0), (orders(1), 0)];
@@ -208,19 +208,18 @@ fn does_not_commit_partitions_of_an_expired_session() {
 
 #[test]
 fn calls_on_lost_if_the_session_expires_during_shutdown() {
-    // The shutdown waits for ZooKeeper for longer than the session timeout.
-    let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
-    let settings = quick_config(&cluster, "g").zookeeper_session_timeout(Duration::from_secs(1));
-    let connector = connect(settings);
+    let cluster = cluster_with_orders(1, 1);
+    let settings = steady_config(&cluster, "g").zookeeper_session_timeout(SHORT_SESSION);
+    let connector = connect(settings.drain_timeout(LIMIT));
     let (recorder, calls) = Recorder::new();
     connector.set_rebalance_listener(recorder).unwrap();
-    let _reading = Reader::start(streams(&connector, "orders", 1));
+    let mut stream = only_stream(&connector, "orders");
+    // The shutdown waits for this message until the lease ends.
+    next(&mut stream).unwrap();
     cluster.zookeeper().stop();
-    // The partitions count as owned until the disconnect is noticed.
-    wait_until(LIMIT, "a lost connection", || {
-        connector.stats().zookeeper_disconnects > 0
-    });
-    connector.shutdown();
+    std::thread::spawn(move || connector.shutdown())
+        .join()
+        .unwrap();
     assert_eq!(names(&calls), ["on_assign", "on_lost"]);
 }
 
@@ -250,7 +249,7 @@ fn use_connector(connector: &ConsumerConnector, is_owned: bool) -> ListenerResul
 fn listener_cannot_deadlock_its_connector() {
     // The threads that call the listener hold locks of the connector.
     let cluster = cluster_with_orders(1, 10);
-    let connector = connect(quick_config(&cluster, "g").consumer_id("b"));
+    let connector = connect(steady_config(&cluster, "g").consumer_id("b"));
     let (mut recorder, calls) = Recorder::new();
     recorder.on_assign = Box::new(|connector, partitions| match partitions {
         [] => Ok(()),
@@ -270,7 +269,7 @@ fn listener_cannot_deadlock_its_connector() {
     });
     assert_eq!(reading.seen()[&0][0], numbered(0, 2));
     // Member `a` comes first in the assignment, so it takes the partition and returns it later.
-    let other = connect(quick_config(&cluster, "g").consumer_id("a"));
+    let other = connect(steady_config(&cluster, "g").consumer_id("a"));
     let by_other = Reader::start(streams(&other, "orders", 1));
     wait_for_calls(&calls, 3);
     other.shutdown();
@@ -304,7 +303,7 @@ fn listener_cannot_deadlock_its_connector() {
 fn listener_may_wait_for_the_reading_thread() {
     // KAFKA-4735: a callback waited for a thread that waited for messages.
     let cluster = cluster_with_orders(2, 10);
-    let settings = quick_config(&cluster, "g").auto_commit_enable(false);
+    let settings = steady_config(&cluster, "g").auto_commit_enable(false);
     let first = connect(settings.clone().consumer_id("a"));
     let (mut recorder, calls) = Recorder::new();
     let (request, requested) = mpsc::channel();
@@ -347,7 +346,7 @@ fn listener_may_wait_for_the_reading_thread() {
 #[test]
 fn shuts_down_when_the_listener_drops_the_last_stream() {
     let cluster = cluster_with_orders(2, 10);
-    let connector = connect(quick_config(&cluster, "g").consumer_id("a"));
+    let connector = connect(steady_config(&cluster, "g").consumer_id("a"));
     let (mut recorder, calls) = Recorder::new();
     let last = Arc::<Mutex<Option<MessageStream>>>::default();
     let held = Arc::clone(&last);
@@ -359,7 +358,7 @@ fn shuts_down_when_the_listener_drops_the_last_stream() {
     let mut stream = only_stream(&connector, "orders");
     next(&mut stream).unwrap();
     *last.lock().unwrap() = Some(stream);
-    let other = connect(quick_config(&cluster, "g").consumer_id("b"));
+    let other = connect(steady_config(&cluster, "g").consumer_id("b"));
     let by_other = Reader::start(streams(&other, "orders", 1));
     by_other.until_numbers(2, 10);
     wait_until(LIMIT, "the end of the member", || {
@@ -371,7 +370,7 @@ fn shuts_down_when_the_listener_drops_the_last_stream() {
 #[test]
 fn repeats_a_rebalance_whose_on_assign_fails() {
     let cluster = cluster_with_orders(2, 10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let (mut recorder, calls) = Recorder::new();
     let mut attempts = 0;
     recorder.on_assign = Box::new(move |_, _| {
@@ -401,7 +400,7 @@ fn repeats_a_rebalance_whose_on_assign_fails() {
 #[test]
 fn first_rebalance_returns_the_error_of_on_assign() {
     let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
-    let connector = connect(quick_config(&cluster, "g").rebalance_max_retries(2));
+    let connector = connect(steady_config(&cluster, "g").rebalance_max_retries(2));
     let (mut recorder, _) = Recorder::new();
     recorder.on_assign = Box::new(|_, _| Err("database down".into()));
     connector.set_rebalance_listener(recorder).unwrap();
@@ -414,7 +413,7 @@ fn first_rebalance_returns_the_error_of_on_assign() {
 
 /// Retries a failed start, and commits only when partitions are revoked.
 fn patient_config(cluster: &EmbeddedCluster, id: &str) -> ConsumerConfigBuilder {
-    quick_config(cluster, "g")
+    steady_config(cluster, "g")
         .consumer_id(id)
         .auto_commit_interval(Duration::from_secs(3600))
         .rebalance_max_retries(50)

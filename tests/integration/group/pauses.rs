@@ -13,7 +13,7 @@ fn only_a_kept_partition_stays_paused() {
         let cluster = cluster.start().unwrap();
         let config = match version {
             BrokerVersion::V4_4 => broker_config(&cluster.servers(), GROUP),
-            _ => quick_config(&cluster, GROUP),
+            _ => steady_config(&cluster, GROUP),
         };
         let (first, reader) = join(config.clone(), &[TOPIC]);
         first.pause(&[orders(0), orders(1)]).unwrap();
@@ -35,7 +35,7 @@ fn only_a_kept_partition_stays_paused() {
 #[test]
 fn pause_ends_if_a_partition_moves_between_failed_attempts() {
     let cluster = quick_cluster().topic(TOPIC, 4, 1).start().unwrap();
-    let config = |id| quick_config(&cluster, GROUP).consumer_id(id);
+    let config = |id| steady_config(&cluster, GROUP).consumer_id(id);
     let (member, _reader) = join(config("b"), &[TOPIC]);
     member.pause(&member.owned_partitions()).unwrap();
     // Every attempt fails while another session owns partition 3.

@@ -87,7 +87,7 @@ fn late_member_continues_after_others_in_a_recreated_topic() {
 #[test]
 fn manual_commit_does_not_apply_to_a_recreated_topic() {
     let cluster = cluster_with_orders(1, 20);
-    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
     // With a filter, the rebalance starts after a pause, so the commit comes first.
     let filter = TopicFilter::whitelist("orders").unwrap();
     let mut stream = connector.create_message_stream(filter).unwrap();
@@ -104,7 +104,7 @@ fn manual_commit_does_not_apply_to_a_recreated_topic() {
 #[test]
 fn last_commit_does_not_apply_to_a_recreated_topic() {
     let cluster = cluster_with_orders(1, 20);
-    let settings = quick_config(&cluster, "g").auto_commit_enable(false);
+    let settings = steady_config(&cluster, "g").auto_commit_enable(false);
     let connector = connect(settings.clone());
     // With a filter, the rebalance starts after a pause, so the shutdown comes first.
     let filter = TopicFilter::whitelist("orders").unwrap();
@@ -143,7 +143,7 @@ fn cluster() -> EmbeddedCluster {
 }
 
 fn by(storage: OffsetsStorage, cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    quick_config(cluster, "g")
+    steady_config(cluster, "g")
         .offsets_storage(storage)
         .dual_commit_enabled(false)
         .offsets_channel_backoff(Duration::from_millis(50))

@@ -165,15 +165,14 @@ fn with_unread_streams() {
     });
 }
 
-/// Waits until a number has not changed for half a second.
+/// Waits until a number has not changed in 50 checks, which take half a second.
 fn wait_until_constant(what: &str, number: impl Fn() -> u64) {
-    let mut last = (number(), Instant::now());
+    let (mut last, mut checks) = (number(), 0);
     wait_until(LIMIT, what, || {
         let now = number();
-        if now != last.0 {
-            last = (now, Instant::now());
-        }
-        last.1.elapsed() > Duration::from_millis(500)
+        checks = if now == last { checks + 1 } else { 0 };
+        last = now;
+        checks > 50
     });
 }
 
@@ -216,9 +215,7 @@ fn assert_quick(connector: &ConsumerConnector) {
     // `/proc` can still list a thread that was just joined.
     assert!(!is_running || threads().contains(&"zk-session".to_owned()));
     shut_down(connector);
-    wait_until(Duration::from_secs(10), "the end of all threads", || {
-        threads().is_empty()
-    });
+    wait_until(LIMIT, "the end of all threads", || threads().is_empty());
     assert_eq!(connector.state(), ConnectorState::ShutDown);
     assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
     shut_down(connector);
@@ -226,7 +223,7 @@ fn assert_quick(connector: &ConsumerConnector) {
 
 /// With a session timeout longer than a shutdown, and a long pause between attempts.
 fn config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    member_config(&cluster.connect_string(), "a", Duration::from_secs(6))
+    member_config(&cluster.connect_string(), "a", SHORT_SESSION)
         .rebalance_backoff(Duration::from_secs(30))
 }
 

@@ -30,7 +30,7 @@ fn reports_an_unusable_broker_once() {
     // The search for the coordinator and the leader finder both read the registrations.
     let cluster = cluster_with_orders(1, 1);
     cluster.shell().create("/brokers/ids/x", "{}").unwrap();
-    let connector = connect(quick_config(&cluster, "g").offsets_storage(OffsetsStorage::Kafka));
+    let connector = connect(steady_config(&cluster, "g").offsets_storage(OffsetsStorage::Kafka));
     let mut stream = connector.create_message_stream("orders").unwrap();
     next(&mut stream).unwrap();
     assert_eq!(connector.stats().unusable_znodes, 1);
@@ -302,7 +302,11 @@ fn shutdown_does_not_wait_for_a_coordinator() {
 fn commit_waits_no_longer_than_the_ownership_lease() {
     let cluster = cluster(1).start().unwrap();
     produce_numbers(&cluster, "orders", 1, 0..10);
-    let connector = connect(in_kafka(&cluster).offsets_channel_socket_timeout(LONG));
+    let connector = connect(
+        in_kafka(&cluster)
+            .offsets_channel_socket_timeout(LONG)
+            .zookeeper_session_timeout(SHORT_SESSION),
+    );
     let mut stream = only_stream(&connector, "orders");
     next(&mut stream).unwrap();
     consume(&mut stream);
@@ -335,10 +339,9 @@ fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
 
 /// Stores offsets in Kafka and ZooKeeper, without auto-commit.
 fn dual(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    quick_config(cluster, "g")
+    steady_config(cluster, "g")
         .offsets_storage(OffsetsStorage::Kafka)
         .offsets_channel_backoff(Duration::from_millis(100))
-        .offsets_channel_socket_timeout(Duration::from_secs(2))
         .offsets_commit_max_retries(50)
         .auto_commit_enable(false)
 }

@@ -13,7 +13,7 @@ fn does_not_store_an_unknown_position() {
     // Kafka 0.8.2.2: -1 was stored as an offset.
     let cluster = quick_cluster().topic("orders", 2, 1).start().unwrap();
     cluster.disturb(0, ConnectionFault::Silence).unwrap();
-    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(true));
+    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(true));
     let _streams = streams(&connector, "orders", 1);
     assert_eq!(connector.owned_partitions().len(), 2);
     assert_eq!(connector.commit_offsets().unwrap(), []);
@@ -26,7 +26,7 @@ fn does_not_store_an_unknown_position() {
 fn stores_first_positions_immediately() {
     // With `largest`, a member killed before its first commit lost the messages written until its restart.
     let cluster = cluster_with_orders(2, 10);
-    let settings = quick_config(&cluster, "g")
+    let settings = steady_config(&cluster, "g")
         .auto_offset_reset(AutoOffsetReset::Largest)
         .auto_commit_enable(true)
         .auto_commit_interval(Duration::from_secs(3600));
@@ -41,8 +41,9 @@ fn stores_first_positions_immediately() {
 fn failed_commit_returns_an_error() {
     // Kafka 0.8.2.2: a failed commit was only logged.
     let cluster = cluster_with_orders(1, 5);
-    let by_hand = quick_config(&cluster, "g")
+    let by_hand = steady_config(&cluster, "g")
         .auto_commit_enable(false)
+        .zookeeper_session_timeout(SHORT_SESSION)
         .offsets_commit_max_retries(0);
     let connector = connect(by_hand);
     let mut stream = only_stream(&connector, "orders");
@@ -65,7 +66,7 @@ fn failed_commit_returns_an_error() {
 fn stores_offset_0() {
     // Kafka 0.8.2.2: a commit of offset 0 was lost.
     let cluster = quick_cluster().topic("orders", 2, 1).start().unwrap();
-    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
     let of = orders(0);
     let committed = connector.commit_offsets_for([(of.clone(), 0)]).unwrap();
     assert_eq!(committed, [(of, 0)]);
@@ -82,7 +83,10 @@ fn stores_offset_0() {
 fn previous_owner_cannot_overwrite_a_newer_offset() {
     // Kafka 0.8.2.2: a previous owner overwrote the offset until it noticed the loss.
     let cluster = cluster_with_orders(1, 60);
-    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    // The member checks its owner nodes after this time, and after each disconnect. A stall must cause neither.
+    let session = Duration::from_secs(12);
+    let settings = steady_config(&cluster, "g").zookeeper_session_timeout(session);
+    let connector = connect(settings.auto_commit_enable(false));
     let mut stream = only_stream(&connector, "orders");
     next(&mut stream).unwrap();
     stream.commit().unwrap();
@@ -122,7 +126,7 @@ fn previous_owner_cannot_overwrite_a_newer_offset() {
 #[test]
 fn reports_an_overwritten_offset_of_a_tool() {
     let cluster = cluster_with_orders(1, 10);
-    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
     let mut stream = only_stream(&connector, "orders");
     let tool = cluster.zookeeper().local_session();
     let node = "/consumers/g/offsets/orders/0";
@@ -161,7 +165,7 @@ fn reports_an_overwritten_offset_of_a_tool() {
 fn does_not_write_an_unchanged_offset_again() {
     // KAFKA-987: unchanged offsets were written again.
     let cluster = cluster_with_orders(1, 10);
-    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
     let mut stream = only_stream(&connector, "orders");
     for count in 1..=3 {
         next(&mut stream).unwrap();
@@ -172,7 +176,7 @@ fn does_not_write_an_unchanged_offset_again() {
         assert_eq!(connector.stats().zookeeper_commits, count);
     }
     connector.shutdown();
-    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
     let _streams = streams(&connector, "orders", 1);
     connector.commit_offsets().unwrap();
     assert_eq!(
@@ -186,7 +190,7 @@ fn does_not_write_an_unchanged_offset_again() {
 fn commits_nothing_if_auto_commit_is_disabled() {
     // KAFKA-919: a rebalance committed although automatic commits were off.
     let cluster = cluster_with_orders(2, 10);
-    let by_hand = quick_config(&cluster, "g").auto_commit_enable(false);
+    let by_hand = steady_config(&cluster, "g").auto_commit_enable(false);
     let first = connect(by_hand.clone());
     let by_first = Reader::start(streams(&first, "orders", 1));
     by_first.until_numbers(2, 10);

@@ -102,7 +102,7 @@ fn cluster(version: embedded::BrokerVersion) -> EmbeddedCluster {
 }
 
 fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    quick_config(cluster, "g")
+    steady_config(cluster, "g")
         .offsets_storage(OffsetsStorage::Kafka)
         .dual_commit_enabled(false)
         .offsets_channel_backoff(Duration::from_millis(50))

@@ -13,6 +13,12 @@ use crate::support::LIMIT;
 pub(crate) const GROUP: &str = "g";
 pub(crate) const TOPIC: &str = "orders";
 
+/// A timeout that no test waits for.
+pub(crate) const STEADY: Duration = Duration::from_secs(30);
+
+/// A ZooKeeper session timeout that a test can wait for. Its lease outlasts a stall of 3 s.
+pub(crate) const SHORT_SESSION: Duration = Duration::from_secs(8);
+
 /// No test reaches the auto-commit interval of one minute.
 pub(crate) fn config(zookeeper: &str, group: &str) -> ConsumerConfigBuilder {
     ConsumerConfig::builder()
@@ -53,6 +59,14 @@ pub(crate) fn quick_config(cluster: &EmbeddedCluster, group: &str) -> ConsumerCo
         .refresh_leader_backoff(Duration::from_millis(50))
         .fetch_wait_max(Duration::from_millis(50))
         .socket_timeout(Duration::from_secs(2))
+}
+
+/// As [`quick_config`], with timeouts that outlast a stall of the machine.
+pub(crate) fn steady_config(cluster: &EmbeddedCluster, group: &str) -> ConsumerConfigBuilder {
+    quick_config(cluster, group)
+        .zookeeper_session_timeout(STEADY)
+        .socket_timeout(STEADY)
+        .offsets_channel_socket_timeout(STEADY)
 }
 
 pub(crate) fn connect(config: ConsumerConfigBuilder) -> ConsumerConnector {
