@@ -15,12 +15,12 @@ use uuid::Uuid;
 pub(crate) fn member_id(group: &str, consumer_id: Option<&str>) -> String {
     match consumer_id {
         Some(id) => format!("{group}_{id}"),
-        None => generated(group, host_name(), epoch_millis(), Uuid::new_v4()),
+        None => generated(group, host_name(), unix_millis(), Uuid::new_v4()),
     }
 }
 
 /// Returns milliseconds since 1970, the unit of all timestamps in ZooKeeper.
-pub(crate) fn epoch_millis() -> u128 {
+pub(crate) fn unix_millis() -> u128 {
     SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .map_or(0, |since| since.as_millis())

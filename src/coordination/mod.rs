@@ -49,7 +49,7 @@ pub(crate) use assignment::{Assignment, AssignmentContext, PartitionAssignor};
 pub(crate) use broker_registration::ListenerChoice;
 pub(crate) use broker_registry::BrokerRegistry;
 pub use broker_registry::registered_brokers;
-pub(crate) use consumer_id::{ConsumerThreadId, epoch_millis, member_id, utf16_order};
+pub(crate) use consumer_id::{ConsumerThreadId, member_id, unix_millis, utf16_order};
 pub(crate) use group_registry::{
     Claim, GroupRegistry, OwnedOffset, RegisteredMember, SeenNode, parse_offset,
 };

@@ -137,7 +137,7 @@ impl TopicCount {
     }
 
     /// Returns the registration, with a timestamp in milliseconds since 1970.
-    pub(crate) fn registration(&self, epoch_millis: u128) -> String {
+    pub(crate) fn registration(&self, unix_millis: u128) -> String {
         let mut subscription = Map::new();
         match self {
             Self::Static(topics) => subscription.extend(
@@ -154,7 +154,7 @@ impl TopicCount {
             "version": 1,
             "subscription": subscription,
             "pattern": self.pattern(),
-            "timestamp": epoch_millis.to_string(),
+            "timestamp": unix_millis.to_string(),
         })
         .to_string()
     }

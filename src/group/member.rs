@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::coordination::{
-    Assignment, BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, epoch_millis,
+    Assignment, BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, unix_millis,
 };
 use crate::error::Error;
 use crate::events::Event;
@@ -133,7 +133,7 @@ impl Member {
         {
             return Ok(());
         }
-        let registration = self.view.topic_count().registration(epoch_millis());
+        let registration = self.view.topic_count().registration(unix_millis());
         self.group
             .register(&self.id, &registration, &self.delivery.stop)?;
         self.delivery.context.events.send(Event::Registered {
