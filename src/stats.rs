@@ -2,8 +2,11 @@
 
 mod prometheus_text;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 
@@ -143,11 +146,29 @@ impl PartitionStats {
 
 /// A count that only grows.
 #[derive(Debug, Default)]
-pub(crate) struct Counter(AtomicU64);
+pub(crate) struct Counter {
+    count: AtomicU64,
+    shares: Mutex<Vec<Arc<CounterShare>>>,
+}
+
+/// The part of a count that one thread at a time raises. Cheap enough for each message.
+///
+/// It has its own cache line, so that threads do not slow each other down.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+pub(crate) struct CounterShare(AtomicU64);
+
+impl CounterShare {
+    #[inline]
+    pub(crate) fn add(&self, count: usize) {
+        let sum = self.0.load(Ordering::Relaxed).wrapping_add(count as u64);
+        self.0.store(sum, Ordering::Relaxed);
+    }
+}
 
 impl Counter {
     pub(crate) fn add(&self, count: u64) {
-        self.0.fetch_add(count, Ordering::Relaxed);
+        self.count.fetch_add(count, Ordering::Relaxed);
     }
 
     pub(crate) fn add_micros(&self, time: Duration) {
@@ -158,8 +179,16 @@ impl Counter {
         self.add(1);
     }
 
+    pub(crate) fn share(&self) -> Arc<CounterShare> {
+        let share = Arc::default();
+        self.shares.lock().push(Arc::clone(&share));
+        share
+    }
+
     pub(crate) fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        let shares = self.shares.lock();
+        let counts = shares.iter().map(|share| &share.0).chain([&self.count]);
+        counts.map(|count| count.load(Ordering::Relaxed)).sum()
     }
 }
 

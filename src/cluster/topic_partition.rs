@@ -24,11 +24,6 @@ impl TopicPartition {
         &self.topic
     }
 
-    /// Returns the name of the topic without copying it.
-    pub(crate) fn shared_topic(&self) -> Arc<str> {
-        Arc::clone(&self.topic)
-    }
-
     /// Returns the number of the partition, from 0.
     pub fn partition(&self) -> i32 {
         self.partition

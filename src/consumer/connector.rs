@@ -19,7 +19,7 @@ use crate::net::SimpleConsumerOptions;
 use crate::offsets::Offsets;
 use crate::protocol::OffsetTime;
 use crate::stats::StatsSnapshot;
-use crate::stream::{MessageStream, StreamParts, StreamQueues, queue};
+use crate::stream::{MessageStream, StreamParts, StreamQueues};
 
 /// A member of a consumer group that is coordinated in ZooKeeper, or by a broker.
 ///
@@ -112,10 +112,9 @@ impl ConsumerConnector {
             Selection::Names(names) => TopicCount::fixed(names.into_iter().map(|name| (name, 1)))?,
             Selection::Filter(filter) => TopicCount::by_filter(&filter, 1)?,
         };
-        let queue = queue(1, self.core.config());
-        self.core
-            .join(topic_count, &StreamQueues::shared(Arc::clone(&queue)))?;
-        Ok(MessageStream::new(queue, self.stream_parts()))
+        let queues = StreamQueues::of_all_topics(1, self.core.config());
+        let mut streams = self.create(topic_count, &queues)?.into_values().flatten();
+        streams.next().ok_or(Error::Closed)
     }
 
     /// Joins the group with a number of streams for each topic, and returns them by topic.
@@ -308,7 +307,7 @@ impl ConsumerConnector {
     pub fn skip_bad_message(&self, topic_partition: &TopicPartition) -> Result<(), Error> {
         let owned = self.core.delivery.owned();
         let info = owned.unrevoked(topic_partition, "skip_bad_message")?;
-        let skipped = info.bad_messages().skip();
+        let skipped = info.update(|state| state.skip());
         skipped.map(drop).ok_or_else(|| Error::InvalidArgument {
             name: "skip_bad_message",
             reason: format!("no bad message stops {topic_partition}"),

@@ -29,7 +29,7 @@ fn unread_queues_are_freed_after_a_shutdown_or_drop() {
             };
             let owned = connector.core.delivery.owned();
             let queue = Arc::clone(owned.infos().next().unwrap().queue());
-            wait_until(Duration::from_secs(20), "a chunk", || queue.len() > 0);
+            wait_until(Duration::from_secs(20), "a chunk", || queue.chunks() > 0);
             if shuts_down {
                 connector.shutdown();
             }

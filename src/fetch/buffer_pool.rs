@@ -132,12 +132,12 @@ pub(crate) struct PooledBuffer {
 
 impl PooledBuffer {
     #[cfg(test)]
-    pub(crate) fn new(bytes: Vec<u8>, pool: &Arc<BufferPool>) -> Self {
+    pub(crate) fn whole(bytes: Vec<u8>, pool: &Arc<BufferPool>) -> Self {
         let range = 0..bytes.len();
-        Self::of_range(bytes, range, pool)
+        Self::new(bytes, range, pool)
     }
 
-    pub(crate) fn of_range(bytes: Vec<u8>, range: Range<usize>, pool: &Arc<BufferPool>) -> Self {
+    pub(crate) fn new(bytes: Vec<u8>, range: Range<usize>, pool: &Arc<BufferPool>) -> Self {
         pool.note_in_use(&bytes);
         Self {
             bytes,
@@ -197,7 +197,7 @@ mod tests {
         let mut bytes = pool.take(100);
         bytes.extend_from_slice(b"old");
         let address = bytes.as_ptr();
-        drop(PooledBuffer::new(bytes, &pool));
+        drop(PooledBuffer::whole(bytes, &pool));
         let again = pool.take(50);
         assert_eq!(again.as_ptr(), address);
         assert_eq!(again, b"old");
@@ -206,17 +206,14 @@ mod tests {
     #[test]
     fn a_buffer_keeps_the_bytes_outside_its_range() {
         let pool = BufferPool::new(1000);
-        assert_eq!(
-            *PooledBuffer::of_range(b"abcd".to_vec(), 1..3, &pool),
-            *b"bc"
-        );
+        assert_eq!(*PooledBuffer::new(b"abcd".to_vec(), 1..3, &pool), *b"bc");
         assert_eq!(pool.take(4), b"abcd");
     }
 
     #[test]
     fn grows_a_buffer_only_if_none_fits_and_at_most_twofold() {
         let pool = BufferPool::new(1000);
-        drop([100, 300].map(|size| PooledBuffer::new(pool.take(size), &pool)));
+        drop([100, 300].map(|size| PooledBuffer::whole(pool.take(size), &pool)));
         let take = |size| (pool.take(size).capacity(), pool.idle.lock().bytes);
         assert_eq!(take(101), (300, 100));
         assert_eq!(take(202), (202, 100));
@@ -226,7 +223,7 @@ mod tests {
     #[test]
     fn frees_only_buffers_that_stay_idle() {
         let (pool, start) = (BufferPool::new(1000), Instant::now());
-        drop(PooledBuffer::new(pool.take(100), &pool));
+        drop(PooledBuffer::whole(pool.take(100), &pool));
         pool.shrink(start + LONGEST_IDLE);
         assert_eq!(pool.idle.lock().bytes, 100);
         pool.shrink(Instant::now() + 2 * LONGEST_IDLE);
@@ -238,7 +235,7 @@ mod tests {
     fn idle_bytes_are_bounded() {
         let pool = BufferPool::new(250);
         let buffers: Vec<_> = (0..4)
-            .map(|_| PooledBuffer::new(pool.take(100), &pool))
+            .map(|_| PooledBuffer::whole(pool.take(100), &pool))
             .collect();
         drop(buffers);
         let idle = pool.idle.lock();

@@ -9,8 +9,8 @@ use crate::context::Context;
 use crate::error::ErrorCode;
 use crate::events::Event;
 use crate::fetch::buffer_pool::BufferPool;
-use crate::fetch::leaderless_partitions::LeaderlessPartitions;
-use crate::net::ClusterMetadata;
+use crate::fetch::leaderless_partitions::{ELECTION_TIME, FetchFailure, LeaderlessPartitions};
+use crate::net::{ClusterMetadata, means_stale};
 use crate::stats::Stats;
 
 /// Shared by all fetchers of a connector.
@@ -36,6 +36,22 @@ impl FetchContext {
             .user()
             .unwrap_or_else(|| "this client".into());
         format!(": {user} is not authorized to read topic {topic}; grant READ with kafka-acls")
+    }
+
+    /// Returns the failure for a broker's error `code`. Refreshes the metadata if the code means another leader.
+    pub(super) fn refusal(&self, code: ErrorCode, reason: String) -> FetchFailure {
+        let mut failure = FetchFailure::from(reason);
+        if means_stale(code) {
+            self.metadata.request_refresh();
+            failure.report_delay = ELECTION_TIME;
+        }
+        failure
+    }
+
+    /// Requests a commit after a reset or a truncation. After a crash, the next owner could skip messages without it.
+    pub(super) fn request_commit(&self) {
+        // A full channel has a message already.
+        let _ = self.positions_found.try_send(());
     }
 
     pub(super) fn config(&self) -> &ConsumerConfig {

@@ -104,15 +104,13 @@ impl InFlight {
         max.is_some_and(|max| state.unacknowledged >= max)
     }
 
-    /// Adds an unacknowledged message. Returns whether the stream may return another one.
-    pub(super) fn add(&self) -> bool {
+    /// Adds unacknowledged messages, and closes the gate at the limit.
+    pub(super) fn add(&self, messages: usize) {
         let mut state = self.state.lock();
-        state.unacknowledged = state.unacknowledged.saturating_add(1);
-        let is_full = self.is_full(&state);
-        if is_full {
+        state.unacknowledged = state.unacknowledged.saturating_add(messages);
+        if self.is_full(&state) {
             self.is_gated.store(true, Ordering::Relaxed);
         }
-        !is_full
     }
 
     /// Removes acknowledged or forgotten messages. Returns whether the stream may wait for that, at its limit or its
@@ -128,7 +126,7 @@ impl InFlight {
     }
 
     /// Whether `consumed.on` is `ack`. If not, the stream reports the misuse.
-    pub(super) fn accept_ack(&self) -> bool {
+    pub(crate) fn accept_ack(&self) -> bool {
         let is_accepted = self.max_unacknowledged.is_some();
         if !is_accepted {
             self.state.lock().is_misused = true;

@@ -1,130 +1,94 @@
-//! Finds the leaders of partitions, and assigns the partitions to fetchers.
+//! Finds the leader of each partition, and gives the partition to the fetcher of that broker.
+//!
+//! Only one broker, the leader, serves a partition, and the cluster can choose another one at any time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::cluster::{Broker, TopicPartition};
+use crate::cluster::{Broker, TopicPartition, java_hash};
 use crate::error::Error;
 use crate::events::{Event, ReportedReasons};
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::fetcher_manager::FetcherManager;
+use crate::fetch::fetcher_thread::FetcherThread;
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
-use crate::fetch::partition_topic_info::{PartitionTopicInfo, REPORT_INTERVAL};
+use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::reminders::due_reminders;
 use crate::fetch::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
-use crate::net::ClusterView;
+use crate::net::{ClusterView, ProtocolVersion};
 use crate::thread::StopSignal;
 
-/// The body of the `leader-finder` thread.
+/// The fetcher of a partition: broker id, and number among the broker's fetchers.
+type FetcherKey = (i32, usize);
+
+/// The body of the thread `leader-finder`. It starts and stops the fetcher threads.
 pub(super) struct LeaderFinder {
-    manager: Arc<FetcherManager>,
     context: FetchContext,
     /// All partitions of the generation.
     infos: Vec<Arc<PartitionTopicInfo>>,
+    fetchers: HashMap<FetcherKey, FetcherThread>,
+    /// The last fetcher of each partition. Prevents two fetchers for one partition.
+    places: HashMap<TopicPartition, FetcherKey>,
+    silent_brokers: SilentBrokers,
+    reported: ReportedReasons,
 }
 
 impl LeaderFinder {
-    pub(super) fn new(
-        manager: Arc<FetcherManager>,
-        context: FetchContext,
-        infos: Vec<Arc<PartitionTopicInfo>>,
-    ) -> Self {
-        Self {
-            manager,
-            context,
-            infos,
-        }
-    }
-
-    /// Looks up the leaders of waiting partitions once per `refresh.leader.backoff.ms`.
+    /// Waits for partitions without a known leader, and gives each one to the fetcher of its leader.
     ///
-    /// Also checks for silent brokers, and repeats reports.
-    pub(super) fn run(&self, stop: &StopSignal) {
-        let mut reported = ReportedReasons::default();
-        let mut silent = SilentBrokers::new();
+    /// At first, all partitions are leaderless. Later, a fetcher returns those whose request has failed.
+    pub(super) fn run(mut self, stop: &StopSignal) {
+        self.context.leaderless.add(self.infos.iter().cloned());
         while !stop.is_stopped() {
-            silent.check(&self.manager, &self.context, stop);
-            self.repeat_reports();
-            if !self.context.leaderless.wait(CHECK_INTERVAL, stop) {
-                continue;
-            }
-            let wanted = self.context.leaderless.snapshot();
-            self.context.stats().leader_lookups.increment();
-            match self.look_up(&wanted, stop) {
-                Ok(()) => reported = ReportedReasons::default(),
-                Err(_) if stop.is_stopped() => return,
-                Err(error) => {
-                    self.context.stats().leader_lookup_failures.increment();
-                    let reason = error.chain();
-                    if reported.is_new(&reason) {
-                        let event = Event::LeaderLookupFailed { reason };
-                        self.context.report(event);
-                    }
+            self.surviving_panics(stop, |finder| {
+                finder.check_partitions(stop);
+                if finder.context.leaderless.wait(CHECK_INTERVAL, stop) {
+                    let outcome = finder.assign_to_leaders(stop);
+                    finder.report(outcome, stop);
+                    finder.stop_idle_fetchers();
+                    stop.pause(finder.context.config().refresh_leader_backoff());
                 }
-            }
-            self.manager.shut_down_idle();
-            if !stop.pause(self.context.config().refresh_leader_backoff()) {
-                return;
-            }
+            });
         }
+        // All at once, so that none waits for the request of another (KAFKA-4319). The drop joins them.
+        self.fetchers.values().for_each(FetcherThread::signal_stop);
     }
 
-    /// Reports partitions that wait for the application, each once a minute.
-    fn repeat_reports(&self) {
-        let now = Instant::now();
-        let reports = self.infos.iter().flat_map(|info| info.reports().due(now));
-        reports.for_each(|event| self.context.report(event));
-        let is_due = |sent| now.saturating_duration_since(sent) >= REPORT_INTERVAL;
-        let is_unread =
-            |info: &&Arc<PartitionTopicInfo>| info.queue().dropped().is_some_and(is_due);
-        let unread: Vec<_> = self.infos.iter().filter(is_unread).collect();
-        if !unread.is_empty() {
-            unread.iter().for_each(|info| info.queue().set_dropped(now));
-            let partitions = unread.iter().map(|info| info.topic_partition().clone());
-            let partitions = partitions.collect();
-            self.context.report(Event::StreamDropped { partitions });
-        }
-    }
-
-    /// Looks up the leaders once. A partition that fails waits for the next round, without delaying the others.
-    fn look_up(&self, wanted: &[Arc<PartitionTopicInfo>], stop: &StopSignal) -> Result<(), Error> {
-        let partitions: Vec<TopicPartition> = wanted
-            .iter()
-            .map(|info| info.topic_partition().clone())
-            .collect();
-        let view = self.context.metadata.view_of(&partitions, stop)?;
+    /// Requests the leaders from the cluster. A partition without one waits for the next round.
+    fn assign_to_leaders(&mut self, stop: &StopSignal) -> Result<(), Error> {
+        self.context.stats().leader_lookups.increment();
+        let leaderless = Arc::clone(&self.context.leaderless);
+        let wanted = leaderless.snapshot();
+        let partitions = wanted.iter().map(|info| info.topic_partition().clone());
+        let view = self
+            .context
+            .metadata
+            .view_of(&partitions.collect::<Vec<_>>(), stop)?;
         let mut placed: BTreeMap<Broker, Vec<TopicPartition>> = BTreeMap::new();
-        let mut leaderless: BTreeMap<String, Vec<TopicPartition>> = BTreeMap::new();
+        let mut missing: BTreeMap<String, Vec<TopicPartition>> = BTreeMap::new();
         let mut outcome = Ok(());
-        for info in wanted {
+        for info in &wanted {
             if stop.is_stopped() {
                 return Ok(());
             }
-            let topic_partition = info.topic_partition();
-            let Some(broker) = view.leader(topic_partition) else {
-                let reason = why_leaderless(&self.context, &view, topic_partition);
-                let failures = &self.context.leaderless;
-                if failures.record_failure(topic_partition, &reason, ELECTION_TIME) {
-                    let partitions = leaderless.entry(reason).or_default();
-                    partitions.push(topic_partition.clone());
+            let of = info.topic_partition();
+            let Some(leader) = view.leader(of) else {
+                let reason = why_leaderless(&self.context, &view, of);
+                if leaderless.record_failure(of, &reason, ELECTION_TIME) {
+                    missing.entry(reason).or_default().push(of.clone());
                 }
                 continue;
             };
-            if !self.context.leaderless.remove(info) {
+            if !leaderless.remove(info) {
                 continue;
             }
-            match self
-                .manager
-                .place(info, broker, view.broker_version(broker.id))
-            {
+            match self.place(info, leader, view.broker_version(leader.id)) {
                 // The fetcher reports it once a request succeeds.
-                Ok(()) if self.context.leaderless.has_failed(topic_partition) => {}
-                Ok(()) => placed
-                    .entry(broker.clone())
-                    .or_default()
-                    .push(topic_partition.clone()),
+                Ok(()) if leaderless.has_failed(of) => {}
+                Ok(()) => placed.entry(leader.clone()).or_default().push(of.clone()),
                 Err(error) => {
-                    self.context.leaderless.add([Arc::clone(info)]);
+                    leaderless.add([Arc::clone(info)]);
                     outcome = Err(error);
                 }
             }
@@ -133,10 +97,95 @@ impl LeaderFinder {
             self.context
                 .report(Event::FetchingFrom { broker, partitions });
         }
-        for (reason, partitions) in leaderless {
+        for (reason, partitions) in missing {
             self.context.report(Event::NoLeader { partitions, reason });
         }
         outcome
+    }
+
+    /// Moves `info` to the fetcher of `broker`, which has this `version`. Starts that fetcher if necessary.
+    fn place(
+        &mut self,
+        info: &Arc<PartitionTopicInfo>,
+        broker: &Broker,
+        version: ProtocolVersion,
+    ) -> Result<(), Error> {
+        let of = info.topic_partition();
+        let number = fetcher_number(of, self.context.config().num_consumer_fetchers());
+        let key = (broker.id, number);
+        let former = self.places.insert(of.clone(), key);
+        if let Some(former) = former.and_then(|key| self.fetchers.get(&key)) {
+            former.remove(of);
+        }
+        if let Some(fetcher) = self
+            .fetchers
+            .get(&key)
+            .filter(|it| it.serves(broker, version))
+        {
+            fetcher.add(Arc::clone(info));
+            return Ok(());
+        }
+        let name = format!("fetcher-{}-{number}", broker.id);
+        let fetcher = FetcherThread::start(name, broker.clone(), version, self.context.clone())?;
+        fetcher.add(Arc::clone(info));
+        // Replace the old thread only once the new one runs, so its partitions always have an owner.
+        if let Some(outdated) = self.fetchers.insert(key, fetcher) {
+            self.context.leaderless.add(outdated.retire());
+        }
+        Ok(())
+    }
+
+    pub(super) fn new(context: FetchContext, infos: Vec<Arc<PartitionTopicInfo>>) -> Self {
+        Self {
+            context,
+            infos,
+            fetchers: HashMap::new(),
+            places: HashMap::new(),
+            silent_brokers: SilentBrokers::new(),
+            reported: ReportedReasons::default(),
+        }
+    }
+
+    /// Runs a round. After a panic, reports it and looks up all partitions again, because one may have no fetcher.
+    fn surviving_panics(&mut self, stop: &StopSignal, round: impl FnOnce(&mut Self)) {
+        if catch_unwind(AssertUnwindSafe(|| round(self))).is_err() {
+            self.report_failure(String::from(
+                "the leader finder panicked; please report this bug",
+            ));
+            self.context.leaderless.add(self.infos.iter().cloned());
+            stop.pause(CHECK_INTERVAL);
+        }
+    }
+
+    /// Moves partitions away from silent brokers, and reports those that wait for the application.
+    fn check_partitions(&mut self, stop: &StopSignal) {
+        self.silent_brokers
+            .check(self.fetchers.values(), &self.context, stop);
+        for event in due_reminders(&self.infos, Instant::now()) {
+            self.context.report(event);
+        }
+    }
+
+    /// Stops fetchers that have no partitions or have died. The partitions of a dead one are leaderless again.
+    fn stop_idle_fetchers(&mut self) {
+        for (_, idle) in self.fetchers.extract_if(|_, it| !it.is_needed()) {
+            self.context.leaderless.add(idle.retire());
+        }
+    }
+
+    fn report(&mut self, outcome: Result<(), Error>, stop: &StopSignal) {
+        match outcome {
+            Ok(()) => self.reported = ReportedReasons::default(),
+            Err(_) if stop.is_stopped() => {}
+            Err(error) => self.report_failure(error.chain()),
+        }
+    }
+
+    fn report_failure(&mut self, reason: String) {
+        self.context.stats().leader_lookup_failures.increment();
+        if self.reported.is_new(&reason) {
+            self.context.report(Event::LeaderLookupFailed { reason });
+        }
     }
 }
 
@@ -157,5 +206,50 @@ fn why_leaderless(
         }
         (false, None) => String::from("the brokers do not know the partition"),
         (true, _) => String::from("the brokers report no leader, or one without an address"),
+    }
+}
+
+/// As in Kafka 0.8.2.2: `abs(31 * hash(topic) + partition) % fetchers`, in 32 bits with overflow.
+fn fetcher_number(topic_partition: &TopicPartition, fetchers: usize) -> usize {
+    let hash = java_hash(topic_partition.topic());
+    let sum = hash
+        .wrapping_mul(31)
+        .wrapping_add(topic_partition.partition());
+    // Java's `abs` returns the smallest number unchanged. Kafka uses 0 instead.
+    let positive = sum.checked_abs().unwrap_or(0);
+    usize::try_from(positive)
+        .ok()
+        .and_then(|positive| positive.checked_rem(fetchers))
+        .unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_java_hash_agrees_with_the_jvm() {
+        assert_eq!(java_hash("topic1"), -868_034_334);
+        assert_eq!(java_hash("test"), 3_556_498);
+        assert_eq!(java_hash("__consumer_offsets"), -970_371_369);
+        assert_eq!(java_hash("polygenelubricants"), i32::MIN);
+        assert_eq!(java_hash("\u{1d11e}"), 0xd834 * 31 + 0xdd1e);
+    }
+
+    #[test]
+    fn fetcher_numbers_agree_with_the_original() {
+        let cases = [
+            ("topic1", 0, [0, 0, 2]),
+            ("topic1", 1, [1, 2, 1]),
+            ("topic1", 2, [0, 1, 0]),
+            ("topic1", 3, [1, 0, 3]),
+            ("test", 1, [1, 2, 3]),
+            ("__consumer_offsets", 0, [1, 2, 3]),
+        ];
+        for (topic, partition, expected) in cases {
+            let numbers =
+                [2, 3, 4].map(|n| fetcher_number(&TopicPartition::new(topic, partition), n));
+            assert_eq!(numbers, expected, "{topic}/{partition}");
+        }
     }
 }

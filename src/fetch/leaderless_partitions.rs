@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, after, bounded, select};
-use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::events::ReportedReasons;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::sync::{self, Mutex};
 use crate::thread::StopSignal;
 
 /// How long an election or a new topic may prevent fetching before it is reported.
@@ -20,14 +20,39 @@ pub(crate) const ELECTION_TIME: Duration = Duration::from_secs(2);
 /// Adding a partition does not lock the fetchers, so a fetcher can add its own while it is being stopped (KAFKA-916).
 #[derive(Debug)]
 pub(crate) struct LeaderlessPartitions {
-    partitions: Mutex<BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>>,
-    /// Partitions that have not been fetched since they failed.
-    failures: Mutex<BTreeMap<TopicPartition, Outage>>,
+    state: Mutex<LeaderlessState>,
     token: Sender<()>,
     added: Receiver<()>,
 }
 
-/// Why a partition cannot be fetched.
+#[derive(Debug, Default)]
+struct LeaderlessState {
+    partitions: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
+    /// Partitions that have not been fetched since they failed.
+    failures: BTreeMap<TopicPartition, Outage>,
+}
+
+/// Partitions that a fetcher releases, with the reasons.
+pub(super) type Failures = Vec<(Arc<PartitionTopicInfo>, FetchFailure)>;
+
+/// Why a partition could not be fetched.
+#[derive(Clone, Debug)]
+pub(super) struct FetchFailure {
+    pub(super) reason: String,
+    /// How long the partition must have failed before this is reported.
+    pub(super) report_delay: Duration,
+}
+
+impl<T: Into<String>> From<T> for FetchFailure {
+    fn from(reason: T) -> Self {
+        Self {
+            reason: reason.into(),
+            report_delay: Duration::ZERO,
+        }
+    }
+}
+
+/// The failures of a partition since it was last fetched.
 #[derive(Debug)]
 struct Outage {
     since: Instant,
@@ -38,8 +63,7 @@ impl LeaderlessPartitions {
     pub(crate) fn new() -> Arc<Self> {
         let (token, added) = bounded(1);
         Arc::new(Self {
-            partitions: Mutex::default(),
-            failures: Mutex::default(),
+            state: Mutex::default(),
             token,
             added,
         })
@@ -47,27 +71,26 @@ impl LeaderlessPartitions {
 
     /// Adds partitions, except for revoked ones.
     pub(crate) fn add(&self, infos: impl IntoIterator<Item = Arc<PartitionTopicInfo>>) {
-        let mut partitions = self.partitions.lock();
+        let partitions = &mut self.state.lock().partitions;
         for info in infos {
-            if !info.is_draining() {
+            if !info.is_revoking() {
                 partitions.insert(info.topic_partition().clone(), info);
             }
         }
-        drop(partitions);
         // A token that is already there wakes the leader finder, too.
         let _ = self.token.try_send(());
     }
 
     /// Returns a copy, so that no lock is held during a lookup.
     pub(crate) fn snapshot(&self) -> Vec<Arc<PartitionTopicInfo>> {
-        let mut partitions = self.partitions.lock();
-        partitions.retain(|_, info| !info.is_draining());
+        let partitions = &mut self.state.lock().partitions;
+        partitions.retain(|_, info| !info.is_revoking());
         partitions.values().cloned().collect()
     }
 
     /// Removes a partition. Returns `false` if `info` is no longer in the set.
     pub(crate) fn remove(&self, info: &Arc<PartitionTopicInfo>) -> bool {
-        let mut partitions = self.partitions.lock();
+        let partitions = &mut self.state.lock().partitions;
         let wanted = partitions
             .get(info.topic_partition())
             .is_some_and(|present| Arc::ptr_eq(present, info));
@@ -78,8 +101,7 @@ impl LeaderlessPartitions {
     }
 
     pub(crate) fn clear(&self) {
-        self.partitions.lock().clear();
-        self.failures.lock().clear();
+        *self.state.lock() = LeaderlessState::default();
     }
 
     /// Records why a partition cannot be fetched. Returns whether to report it.
@@ -91,17 +113,17 @@ impl LeaderlessPartitions {
         reason: &str,
         report_delay: Duration,
     ) -> bool {
-        let mut failures = self.failures.lock();
+        let failures = &mut self.state.lock().failures;
         let failure = failures.entry(of.clone()).or_insert_with(|| Outage {
-            since: Instant::now(),
+            since: sync::now(),
             reported: ReportedReasons::default(),
         });
-        failure.since.elapsed() >= report_delay && failure.reported.is_new(reason)
+        sync::now() - failure.since >= report_delay && failure.reported.is_new(reason)
     }
 
     /// Whether a partition has not been fetched since it failed.
     pub(crate) fn has_failed(&self, of: &TopicPartition) -> bool {
-        self.failures.lock().contains_key(of)
+        self.state.lock().failures.contains_key(of)
     }
 
     /// Records that these partitions are fetched. Returns the ones that have recovered from a failure.
@@ -109,7 +131,7 @@ impl LeaderlessPartitions {
         &self,
         partitions: impl Iterator<Item = &'a TopicPartition>,
     ) -> Vec<TopicPartition> {
-        let mut failures = self.failures.lock();
+        let failures = &mut self.state.lock().failures;
         if failures.is_empty() {
             return Vec::new();
         }
@@ -125,7 +147,7 @@ impl LeaderlessPartitions {
             if stop.is_stopped() {
                 return false;
             }
-            if !self.partitions.lock().is_empty() {
+            if !self.state.lock().partitions.is_empty() {
                 return true;
             }
             select! {
@@ -150,7 +172,7 @@ mod tests {
 
     fn info(partition: i32) -> Arc<PartitionTopicInfo> {
         let topic_partition = TopicPartition::new("orders", partition);
-        PartitionTopicInfo::new(topic_partition, ChunkQueue::new(1, 1), None)
+        PartitionTopicInfo::at(topic_partition, ChunkQueue::without_acks(1, 1), None)
     }
 
     #[test]

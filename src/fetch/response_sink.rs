@@ -2,224 +2,197 @@
 
 mod parts;
 
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::error::{ErrorCode, StreamError};
 use crate::fetch::buffer_pool::PooledBuffer;
+use crate::fetch::chunk_queue::{Chunk, ChunkQueue};
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::fetch_failure::FetchFailure;
-use crate::fetch::fetch_growth::FetchGrowth;
-use crate::fetch::fetch_position::Verdict;
+use crate::fetch::fetch_round::{FetchRound, PartitionResult, RequestedPartition};
+use crate::fetch::partition::{
+    EmptyResponse, FullSet, SetSize, SetStart, StoppedAt, StreamProgress, Ticket,
+};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::fetch::queue_entry::Chunk;
-use crate::fetch::requested_partitions::{RequestedPartition, RequestedPartitions};
-use crate::net::{Absence, means_stale};
+use crate::fetch::response_sink::parts::{PADDING, PART_SIZE, SetParts};
+use crate::fetch::room::StreamPace;
+use crate::net::Absence;
 use crate::protocol::{
     AbortedTransaction, AbortedTransactions, Arrival, ArrivingSet, CorruptReason, FetchSink,
     IsolationLevel, PartitionHeader, SetEnd,
 };
-
-/// Unused bytes before each message set.
-///
-/// Some AMD processors copy slowly if source and target have nearly the same position within their memory pages.
-/// Without padding, that happens at the start of a log, because large allocations begin 16 bytes into a page.
-const PADDING: usize = 64;
-
-/// The result of a response, for the fetcher.
-#[derive(Default)]
-pub(super) struct PartitionResults {
-    /// Partitions that put a chunk into a queue.
-    pub(super) delivered: Vec<Arc<PartitionTopicInfo>>,
-    /// Partitions for the leader finder, with the reason.
-    pub(super) failed: Vec<(Arc<PartitionTopicInfo>, FetchFailure)>,
-    /// Partitions whose offset is outside the log, with their epoch.
-    pub(super) out_of_range: Vec<(Arc<PartitionTopicInfo>, u64)>,
-    /// Partitions without new messages.
-    empty: Vec<RequestedPartition>,
-    /// Whether any partition had data.
-    is_filled: bool,
-}
-
-impl PartitionResults {
-    /// Whether the response contained nothing.
-    pub(super) fn is_empty(&self) -> bool {
-        !self.is_filled
-            && self.delivered.is_empty()
-            && self.failed.is_empty()
-            && self.out_of_range.is_empty()
-    }
-}
+use crate::sync::{self, Mutex};
 
 /// Puts the messages of a response into the queues of their streams while they arrive.
 pub(super) struct ResponseSink<'a> {
+    round: &'a Mutex<FetchRound>,
     context: &'a FetchContext,
-    requested: &'a RequestedPartitions,
-    results: PartitionResults,
-    growth: FetchGrowth,
-    set: CurrentSet,
+    /// The current message set.
+    parts: SetParts,
+    /// Whether any partition had data.
+    has_data: bool,
+    /// Partitions without new messages.
+    empty: Vec<(Arc<PartitionTopicInfo>, Ticket)>,
+    /// Partitions whose message set has about the requested size.
+    full: Vec<Arc<PartitionTopicInfo>>,
+    /// How well the streams have kept up, by the address of their queue.
+    streams: HashMap<*const ChunkQueue, StreamProgress>,
+    /// The time of the request.
+    sent: Instant,
+    /// The time from then to the first partition of the response.
+    wait: Option<Duration>,
 }
 
-/// The message set that is arriving, with all its parts.
-#[derive(Default)]
-struct CurrentSet {
-    size: usize,
-    /// The bytes after the parts that were split off.
-    rest: usize,
-    /// The size, plus the memory for the marks and transactions so far.
-    memory: usize,
-    /// Whether the first part has reserved room for all parts.
-    has_room: bool,
-}
-
-impl CurrentSet {
-    fn is_split(&self) -> bool {
-        self.rest < self.size
-    }
+/// What the fetcher needs to know of a whole response.
+pub(super) struct ResponseSummary {
+    pub(super) has_data: bool,
+    pub(super) took: Duration,
 }
 
 impl<'a> ResponseSink<'a> {
-    pub(super) fn new(requested: &'a RequestedPartitions, context: &'a FetchContext) -> Self {
-        Self {
-            context,
-            requested,
-            results: PartitionResults::default(),
-            growth: FetchGrowth::start(),
-            set: CurrentSet::default(),
-        }
-    }
-
-    /// Completes the result. `absence` explains missing partitions, and is `None` if the request failed.
-    pub(super) fn finish(mut self, absence: Option<Absence>) -> PartitionResults {
-        let has_response = matches!(absence, Some(Absence::Failed | Absence::Unchanged));
-        for requested in self.requested.take_all() {
-            match absence {
-                Some(Absence::Failed) => {
-                    self.context.metadata.request_refresh();
-                    let failure = FetchFailure::from("missing in the response");
-                    self.results.failed.push((requested.info, failure));
-                }
-                Some(Absence::Unchanged) => {
-                    let high_watermark = requested.info.high_watermark();
-                    self.no_messages(requested, high_watermark);
-                }
-                Some(Absence::Throttled) | None => self.reset_size(&requested),
-            }
-        }
-        let is_complete = has_response && !self.results.is_filled;
-        for requested in std::mem::take(&mut self.results.empty) {
-            requested
-                .info
-                .ending()
-                .record_empty(requested.offset, requested.epoch, is_complete);
-        }
-        self.growth.finish(self.context.config());
-        self.context.pool.shrink(Instant::now());
-        self.results
-    }
-
-    /// Returns to the configured fetch size after a request without a result.
-    fn reset_size(&self, requested: &RequestedPartition) {
-        requested.info.fetch_size().reset();
-        let configured = self.context.config().fetch_message_max_bytes();
-        if requested.fetch_size > configured {
-            // Otherwise each retry would reserve room for a large set, which the partitions of other brokers need.
-            let bytes = usize::try_from(configured).unwrap_or(0);
-            requested.info.estimate().update(bytes);
-        }
-    }
-
-    fn refused(&mut self, requested: RequestedPartition, code: ErrorCode) {
-        if code == ErrorCode::OffsetOutOfRange {
-            self.results
-                .out_of_range
-                .push((requested.info, requested.epoch));
-        } else {
-            if means_stale(code) {
-                self.context.metadata.request_refresh();
-            }
-            let topic = requested.info.topic_partition().topic();
-            let hint = self.context.authorization_hint(code, topic);
-            let failure = FetchFailure::new(code, reason(code) + &hint);
-            self.results.failed.push((requested.info, failure));
-        }
-    }
-
+    /// Queues the valid entries of a message set, and moves the fetch offset after them.
     fn fetched(
         &mut self,
         mut requested: RequestedPartition,
-        header: PartitionHeader,
-        message_set: ArrivingSet,
+        header: &PartitionHeader,
+        set: ArrivingSet,
     ) {
-        let (bytes, range) = (message_set.bytes, message_set.range);
-        let set = bytes.get(range.clone()).unwrap_or_default();
-        let high_watermark = header.high_watermark;
-        let readable = self.record_ends(&requested.info, &header);
-        let aborted = AbortedTransactions::new(self.aborted(&header).to_vec());
-        let bad_messages = requested.info.bad_messages();
-        let offset = requested.offset;
-        let passed = bad_messages.pass_damage(offset, requested.epoch, set, readable);
-        let Some((position, begin)) = passed else {
-            self.results.is_filled = true;
+        let received = set.bytes.get(set.range.clone()).unwrap_or_default();
+        let Some((ticket, begin)) = self.usable_start(&requested, header, received) else {
             return;
         };
-        let set = set.get(begin..).unwrap_or_default();
-        let unchecked = || Arrival::new(offset, high_watermark, set.len());
-        let mut arrival = message_set.arrival.unwrap_or_else(unchecked);
+        let entries = received.get(begin..).unwrap_or_default();
+        let unchecked = || {
+            Arrival::new(
+                requested.ticket.offset,
+                header.high_watermark,
+                entries.len(),
+            )
+        };
+        let mut arrival = set.arrival.unwrap_or_else(unchecked);
         if begin > 0 {
-            arrival.restart(position);
+            arrival.restart(ticket.offset);
         }
-        let (outline, checked) = arrival.finish(set);
-        requested.offset = position;
-        if let Some(reason) = bad_messages.take_misplaced(position, set) {
-            self.results.is_filled = true;
-            return requested.stop_at_damage(&[], reason);
-        }
+        requested.ticket = ticket;
+        let (outline, checked) = arrival.finish(entries);
+        let aborted = AbortedTransactions::new(self.aborted(header).to_vec());
         self.record_memory(&requested.info, checked.bytes() + aborted.bytes());
         let Some(last) = outline.last_offset else {
-            // After a part, the damage is not at the requested offset. The next fetch begins there.
-            if !self.set.is_split() {
-                self.no_valid_entry(requested, high_watermark, outline.end, set);
-            }
-            return;
+            return self.no_valid_entry(requested, outline.end, entries);
         };
-        self.growth.record(&requested, self.set.size);
-        // The next fetch begins with the entry that is cut off here.
-        let valid = range.start + begin..range.start + begin + outline.valid_bytes;
-        let set = PooledBuffer::of_range(bytes, valid, &self.context.pool).with_checked(checked);
         let next = last.saturating_add(1);
-        if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = &outline.end
-            && last < expected
-        {
-            bad_messages.set_misplaced(next, reason.to_string());
-        }
-        let chunk = Chunk {
-            aborted,
-            ..requested.into_chunk(set, high_watermark, next)
-        };
-        self.deliver(chunk, next);
+        self.record_set(&requested, &outline.end, next);
+        // The next fetch begins with the entry that is cut off here.
+        let valid = set.range.start + begin..set.range.start + begin + outline.valid_bytes;
+        let entries = PooledBuffer::new(set.bytes, valid, &self.context.pool);
+        let chunk = chunk(requested, entries.with_checked(checked), header, next);
+        self.deliver(Chunk { aborted, ..chunk }, next);
     }
 
-    /// Records where the partition's log ends, and returns the end of its readable part.
-    ///
-    /// Needed even if the messages are dropped, because a fetch session does not repeat it.
-    fn record_ends(&self, info: &Arc<PartitionTopicInfo>, header: &PartitionHeader) -> Option<i64> {
+    fn deliver(&mut self, mut chunk: Chunk, next: i64) {
+        self.record_pace(chunk.info.queue());
+        if self.parts.has_room {
+            chunk.charge.resize(chunk.bytes());
+        } else if !chunk.charge.settle(chunk.bytes()) {
+            // There is no room for more than expected. The next request reserves enough.
+            return;
+        }
+        let bytes = u64::try_from(chunk.message_set.len()).unwrap_or(0);
+        let info = Arc::clone(&chunk.info);
+        if !info.enqueue(chunk, next) {
+            return;
+        }
+        self.context.stats().bytes.add(bytes);
+        if !std::mem::replace(&mut self.parts.is_delivered, true) {
+            self.context.stats().chunks.increment();
+            self.set_result(&info, PartitionResult::Delivered);
+        }
+    }
+
+    /// Creates the sink for the request that `round` has just planned.
+    pub(super) fn new(round: &'a Mutex<FetchRound>, context: &'a FetchContext) -> Self {
+        context.stats().fetch_requests.increment();
+        Self {
+            round,
+            context,
+            parts: SetParts::default(),
+            has_data: false,
+            empty: Vec::new(),
+            full: Vec::new(),
+            streams: HashMap::new(),
+            sent: sync::now(),
+            wait: None,
+        }
+    }
+
+    /// Ends the response. `absence` explains missing partitions, and is `None` if the request failed.
+    pub(super) fn finish(mut self, absence: Option<Absence>, is_tiered: bool) -> ResponseSummary {
+        let took = sync::now() - self.sent;
+        self.context.stats().fetch_micros.add_micros(took);
+        let missing = self.round.lock().take_requests();
+        for RequestedPartition { info, ticket, .. } in missing {
+            match absence {
+                Some(Absence::Failed) => {
+                    self.context.metadata.request_refresh();
+                    let failure = "missing in the response".into();
+                    self.set_result(&info, PartitionResult::Failed(failure));
+                }
+                Some(Absence::Unchanged) => self.empty.push((info, ticket)),
+                Some(Absence::Throttled) | None => self.record_size(&info, SetSize::Failed),
+            }
+        }
+        self.apply_empty(match absence {
+            Some(Absence::Throttled) | None => EmptyResponse::Crowded,
+            _ if self.has_data => EmptyResponse::Crowded,
+            _ if is_tiered => EmptyResponse::MaybeRemote,
+            _ => EmptyResponse::Complete,
+        });
+        self.adapt_sizes(took);
+        self.context.pool.shrink(Instant::now());
+        let has_data = self.has_data;
+        ResponseSummary { has_data, took }
+    }
+
+    fn apply_empty(&self, response: EmptyResponse) {
+        for (info, ticket) in &self.empty {
+            info.update(|state| {
+                // Before the end of the log, other partitions have used up the response.
+                if state.is_caught_up(ticket.offset) {
+                    state
+                        .size
+                        .on_response(SetSize::Empty, self.context.config());
+                }
+                state.on_empty(*ticket, response);
+            });
+        }
+    }
+
+    /// Records the end of the log. Returns the ticket and the first byte for the part of `set` after known damage.
+    fn usable_start(
+        &mut self,
+        requested: &RequestedPartition,
+        header: &PartitionHeader,
+        set: &[u8],
+    ) -> Option<(Ticket, usize)> {
         let readable = match self.context.config().isolation_level() {
             IsolationLevel::ReadCommitted => header.last_stable_offset.or(header.high_watermark),
             IsolationLevel::ReadUncommitted => header.high_watermark,
         };
-        info.set_high_watermark(header.high_watermark);
-        info.ending().set_readable(readable);
-        readable
-    }
-
-    /// Records the memory for the current message set, after adding `more` bytes for marks and transactions.
-    fn record_memory(&mut self, info: &PartitionTopicInfo, more: usize) {
-        if self.set.size > 0 {
-            self.results.is_filled = true;
-            self.set.memory = self.set.memory.saturating_add(more);
-            info.estimate().update(self.set.memory);
+        let start = requested.info.update(|state| {
+            state.on_log_end(requested.ticket, header.high_watermark, readable);
+            state.pass_damage(requested.ticket, set, readable)
+        });
+        // A search continues without a pause, unless the broker has sent nothing.
+        self.has_data |= self.parts.size() > 0;
+        match start {
+            SetStart::At(ticket, begin) => return Some((ticket, begin)),
+            SetStart::Searching => {}
+            SetStart::Misplaced(ticket, reason) => {
+                stop_at_damage(&requested.info, ticket, &[], reason)
+            }
         }
+        None
     }
 
     /// Returns the transactions to skip.
@@ -232,91 +205,114 @@ impl<'a> ResponseSink<'a> {
         }
     }
 
+    fn refused(&self, requested: &RequestedPartition, code: ErrorCode) {
+        let result = if code == ErrorCode::OffsetOutOfRange {
+            PartitionResult::OutOfRange(requested.ticket)
+        } else {
+            let topic = requested.info.topic_partition().topic();
+            let hint = self.context.authorization_hint(code, topic);
+            PartitionResult::Failed(self.context.refusal(code, reason(code) + &hint))
+        };
+        self.set_result(&requested.info, result);
+    }
+
     /// Handles a message set that does not begin with a complete and valid entry.
-    fn no_valid_entry(
-        &mut self,
-        requested: RequestedPartition,
-        high_watermark: Option<i64>,
-        end: SetEnd,
-        set: &[u8],
-    ) {
+    fn no_valid_entry(&mut self, requested: RequestedPartition, end: SetEnd, set: &[u8]) {
+        let RequestedPartition { info, ticket, .. } = requested;
         let fetch_size = self.context.config().fetch_message_max_bytes();
-        let fits = |bytes| i32::try_from(bytes).is_ok_and(|bytes| bytes <= fetch_size);
-        match end {
-            // Brokers cut a first entry only at the fetch size. At `fetch.max.bytes`, they send an empty set.
-            SetEnd::Cut {
-                needed: Some(needed),
-                ..
-            } if fits(needed) => {
-                let reason = CorruptReason::Length {
+        let needs = |bytes: Option<usize>| bytes.and_then(|it| i32::try_from(it).ok());
+        let reason = match end {
+            // After a part, the damage is not at the requested offset. The next fetch begins there.
+            _ if self.parts.is_split() => return,
+            SetEnd::Whole | SetEnd::Filler => return self.empty.push((info, ticket)),
+            SetEnd::TooShort { size, least, .. } => CorruptReason::EntrySize { size, least },
+            SetEnd::Corrupt(reason) => reason,
+            SetEnd::Cut { needed, .. } => match needs(needed).filter(|it| *it <= fetch_size) {
+                // Brokers cut a first entry only at the fetch size. At `fetch.max.bytes`, they send an empty set.
+                Some(length) => CorruptReason::Length {
                     field: "header",
-                    length: i32::try_from(needed).unwrap_or(i32::MAX),
+                    length,
                     left: set.len(),
-                };
-                self.corrupt(requested, set, &reason);
-            }
-            SetEnd::Whole | SetEnd::Filler => self.no_messages(requested, high_watermark),
-            SetEnd::Cut { needed, .. } => {
-                let needed = needed.and_then(|bytes| u64::try_from(bytes).ok());
-                let error = StreamError::TooLarge {
-                    topic_partition: requested.info.topic_partition().clone(),
-                    offset: requested.offset,
-                    fetch_size,
-                    needed,
-                };
-                self.reset_size(&requested);
-                requested.stop(set, error);
-            }
-            SetEnd::TooShort { size, least, .. } => {
-                self.corrupt(requested, set, &CorruptReason::EntrySize { size, least });
-            }
-            SetEnd::Corrupt(reason) => self.corrupt(requested, set, &reason),
+                },
+                None => {
+                    let error = StreamError::TooLarge {
+                        topic_partition: info.topic_partition().clone(),
+                        offset: ticket.offset,
+                        fetch_size,
+                        needed: needed.and_then(|bytes| u64::try_from(bytes).ok()),
+                    };
+                    self.record_size(&info, SetSize::Failed);
+                    return stop(&info, ticket, set, error);
+                }
+            },
+        };
+        if info.update(|state| state.on_corrupt_response(ticket)) {
+            stop_at_damage(&info, ticket, set, reason.to_string());
+        } else {
+            // The partition is fetched again after a pause.
+            self.set_result(&info, PartitionResult::Failed(reason.to_string().into()));
         }
     }
 
-    /// Handles a response without messages. Before the end of the log, other partitions have used it up.
-    fn no_messages(&mut self, requested: RequestedPartition, high_watermark: Option<i64>) {
-        if high_watermark.is_none_or(|end| end <= requested.offset) {
-            requested.info.estimate().update(0);
-            requested.info.fetch_size().reset();
-        }
-        self.results.empty.push(requested);
+    fn set_result(&self, info: &PartitionTopicInfo, result: PartitionResult) {
+        self.round.lock().set_result(info.topic_partition(), result);
     }
 
-    fn deliver(&mut self, mut chunk: Chunk, next: i64) {
-        self.growth.observe(chunk.info.queue());
-        if self.set.has_room {
-            chunk.charge.resize(chunk.bytes());
-        } else if !chunk.charge.settle(chunk.bytes()) {
-            // There is no room for more than expected. The next request reserves enough.
-            return;
+    /// Records what a set with messages before offset `next` shows about the next fetch.
+    fn record_set(&mut self, requested: &RequestedPartition, end: &SetEnd, next: i64) {
+        let RequestedPartition { info, ticket, .. } = requested;
+        // Some brokers send only complete entries, so a full set can be smaller than requested.
+        if self.parts.size() > usize::try_from(requested.fetch_size / 2).unwrap_or(0) {
+            self.full.push(Arc::clone(info));
+        } else {
+            self.record_size(info, SetSize::Short);
         }
-        let bytes = u64::try_from(chunk.message_set.len()).unwrap_or(0);
-        let info = Arc::clone(&chunk.info);
-        if !info.enqueue(chunk, next) {
-            return;
-        }
-        self.context.stats().bytes.add(bytes);
-        let delivered = &mut self.results.delivered;
-        let is_later_part = delivered.last().is_some_and(|it| Arc::ptr_eq(it, &info));
-        if !is_later_part {
-            self.context.stats().chunks.increment();
-            delivered.push(info);
+        if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = end
+            && last < expected
+        {
+            info.update(|state| state.on_misplaced(*ticket, next, reason.to_string()));
         }
     }
 
-    /// Handles damage at the position itself, where `set` begins.
-    ///
-    /// Fetches it again after a pause, and reports it if it is still damaged.
-    fn corrupt(&mut self, requested: RequestedPartition, set: &[u8], reason: &CorruptReason) {
-        let reason = reason.to_string();
-        match requested.info.bad_messages().suspect(
-            requested.offset,
-            requested.offset,
-            requested.epoch,
-        ) {
-            Verdict::FetchAgain => self.results.failed.push((requested.info, reason.into())),
-            Verdict::Confirmed => requested.stop_at_damage(set, reason),
+    /// Records the memory for the current message set, after adding `more` bytes for marks and transactions.
+    fn record_memory(&mut self, info: &Arc<PartitionTopicInfo>, more: usize) {
+        if self.parts.size() > 0 {
+            let memory = self.parts.add_memory(more);
+            self.record_size(info, SetSize::Memory(memory));
+        }
+    }
+
+    fn record_size(&self, info: &Arc<PartitionTopicInfo>, size: SetSize) {
+        info.update(|state| state.size.on_response(size, self.context.config()));
+    }
+
+    /// Records the pace of a stream, before a chunk is added to its queue.
+    fn record_pace(&mut self, queue: &Arc<ChunkQueue>) {
+        let pace = queue.stream_pace();
+        // Later chunks often find the stream busy with the first ones, which is no reason to shrink.
+        let first = StreamProgress {
+            is_lagging: pace == StreamPace::Lagging,
+            waits: 0,
+        };
+        let stream = self.streams.entry(Arc::as_ptr(queue)).or_insert(first);
+        stream.waits += u32::from(pace == StreamPace::Waiting);
+    }
+
+    /// Adapts the fetch size of each partition with a full message set, after a response that took `total`.
+    fn adapt_sizes(&self, total: Duration) {
+        for info in &self.full {
+            if let Some(&stream) = self.streams.get(&Arc::as_ptr(info.queue())) {
+                let (wait, room) = (self.wait.unwrap_or_default(), info.queue().max_bytes());
+                self.record_size(
+                    info,
+                    SetSize::Full(FullSet {
+                        wait,
+                        total,
+                        stream,
+                        room,
+                    }),
+                );
+            }
         }
     }
 }
@@ -329,22 +325,25 @@ impl FetchSink for ResponseSink<'_> {
         header: &PartitionHeader,
         size: usize,
     ) -> ArrivingSet {
-        self.growth.end_wait();
-        self.set = CurrentSet {
-            size,
-            rest: size,
-            memory: size,
-            has_room: false,
-        };
-        let requested = self.requested.get(topic, partition);
+        self.wait.get_or_insert_with(|| sync::now() - self.sent);
+        self.parts = SetParts::new(size);
+        let mut round = self.round.lock();
         // An empty set never returns its buffer to the pool.
-        let Some((info, offset, fetch_size)) = requested.filter(|_| size > 0) else {
+        let Some(requested) = (size > 0)
+            .then(|| round.request(topic, partition))
+            .flatten()
+        else {
             return ArrivingSet::default();
         };
+        let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
+        let has_damage = requested.info.update(|state| state.has_known_damage());
+        drop(round);
         let configured = self.context.config().fetch_message_max_bytes();
         let [fetch_size, configured] =
             [fetch_size, configured].map(|it| usize::try_from(it).unwrap_or(0));
-        let part_size = self.part_size(&info, header);
+        // A later part would not know that an aborted transaction has ended, and skip committed messages.
+        let is_ordinary = header.error.is_none() && self.aborted(header).is_empty() && !has_damage;
+        let part_size = is_ordinary.then_some(PART_SIZE);
         let capacity = size.min(fetch_size).min(part_size.unwrap_or(usize::MAX));
         let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
         arrival.reuse(self.context.pool.take_marks());
@@ -360,14 +359,42 @@ impl FetchSink for ResponseSink<'_> {
         }
     }
 
+    /// Queues the checked front of `set`. If that fails, so do the later parts, which are not at the fetch offset.
     fn part(
         &mut self,
         topic: &str,
         partition: i32,
         header: &PartitionHeader,
-        message_set: &mut ArrivingSet,
+        set: &mut ArrivingSet,
     ) {
-        self.deliver_part(topic, partition, header, message_set);
+        let is_first = !self.parts.is_split();
+        let Some((part, next)) = self.parts.split_front(set, &self.context.pool) else {
+            return;
+        };
+        let mut round = self.round.lock();
+        let Some(rest) = round.request(topic, partition) else {
+            return;
+        };
+        if is_first {
+            // Otherwise the first parts would take the room of the later ones, even in an empty queue.
+            self.parts.has_room = rest.charge.extend(self.parts.expected_memory(&part));
+        }
+        let requested = RequestedPartition {
+            info: Arc::clone(&rest.info),
+            charge: rest.charge.split_off(part.bytes_with_marks()),
+            ..*rest
+        };
+        rest.ticket.offset = next;
+        drop(round);
+        self.record_memory(&requested.info, part.bytes_with_marks() - part.len());
+        let (chunk, is_continued) = (chunk(requested, part, header, next), true);
+        self.deliver(
+            Chunk {
+                is_continued,
+                ..chunk
+            },
+            next,
+        );
     }
 
     fn partition(
@@ -375,17 +402,46 @@ impl FetchSink for ResponseSink<'_> {
         topic: &str,
         partition: i32,
         header: PartitionHeader,
-        message_set: ArrivingSet,
+        set: ArrivingSet,
     ) {
-        let Some(requested) = self.requested.take(topic, partition) else {
+        let Some(requested) = self.round.lock().take_request(topic, partition) else {
             log::debug!("dropped a response for {topic}/{partition}: moved or not requested");
             return;
         };
         match header.error {
-            Some(code) => self.refused(requested, code),
-            None => self.fetched(requested, header, message_set),
+            Some(code) => self.refused(&requested, code),
+            None => self.fetched(requested, &header, set),
         }
     }
+}
+
+/// Creates the chunk for `entries`, which end before offset `next`.
+fn chunk(
+    of: RequestedPartition,
+    entries: PooledBuffer,
+    header: &PartitionHeader,
+    next: i64,
+) -> Chunk {
+    Chunk {
+        // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
+        high_watermark: header.high_watermark.map(|end| end.max(next)),
+        ..Chunk::new(of.info, of.ticket, entries, of.charge)
+    }
+}
+
+/// Stops fetching before the first entry of `set`, and queues `error` for the stream.
+fn stop(info: &Arc<PartitionTopicInfo>, ticket: Ticket, set: &[u8], error: StreamError) {
+    let at = StoppedAt::before_damaged(ticket.offset, set);
+    info.update(|state| state.on_bad_message(ticket, at, error));
+}
+
+fn stop_at_damage(info: &Arc<PartitionTopicInfo>, ticket: Ticket, set: &[u8], reason: String) {
+    let error = StreamError::Corrupt {
+        topic_partition: info.topic_partition().clone(),
+        offset: ticket.offset,
+        reason,
+    };
+    stop(info, ticket, set, error);
 }
 
 /// Describes why the broker returned no messages, with the cause if a retry cannot help.

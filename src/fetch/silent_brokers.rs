@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::Broker;
 use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::fetcher_manager::FetcherManager;
+use crate::fetch::fetcher_thread::FetcherThread;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::thread::StopSignal;
 
@@ -39,16 +39,19 @@ impl SilentBrokers {
     }
 
     /// Passes partitions that have moved from a silent broker to the leader finder.
-    pub(super) fn check(
+    pub(super) fn check<'a>(
         &mut self,
-        manager: &FetcherManager,
+        fetchers: impl Iterator<Item = &'a FetcherThread>,
         context: &FetchContext,
         stop: &StopSignal,
     ) {
         if Instant::now() < self.next_check {
             return;
         }
-        let silent = manager.silent_for(TOLERANCE);
+        let mut silent: BTreeMap<Broker, Vec<_>> = BTreeMap::new();
+        for (broker, infos) in fetchers.filter_map(|it| it.silent_for(TOLERANCE)) {
+            silent.entry(broker.clone()).or_default().extend(infos);
+        }
         if !silent.is_empty() {
             self.report(&silent, context);
             move_partitions(&silent, context, stop);

@@ -16,8 +16,8 @@ use crate::error::{Error, ErrorCode, StreamError};
 use crate::events::{Event, Events};
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
 use crate::fetch::{
-    BufferPool, ChunkQueue, FetchContext, FetcherManager, LeaderlessPartitions, PartitionTopicInfo,
-    QueueEntry, Taken,
+    BufferPool, ChunkQueue, FetchContext, FetcherManager, Fetchers, LeaderlessPartitions,
+    PartitionState, PartitionTopicInfo, QueueEntry, Taken,
 };
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then, await_hang_up};
 use crate::net::{
@@ -42,9 +42,11 @@ mod seeks;
 mod sessions;
 mod silence;
 mod sizes;
+mod steps;
 mod turns;
 
 pub(super) use harness::*;
+pub(crate) use steps::{PartitionSteps, PlannedFetch};
 
 #[test]
 fn forgets_leaders_of_topics_that_are_no_longer_fetched() {
@@ -217,6 +219,8 @@ fn requests_exclude_only_paused_partitions() {
     await_responses(20);
     assert_eq!(harness.requested(0), requested);
     let fetched = harness.infos[0].fetched();
+    // The queue may have become full before the pause.
+    harness.infos[0].queue().clear();
     harness.infos[0].resume();
     await_responses(4);
     let next = harness.requested(0)[requested.len()];
@@ -230,7 +234,7 @@ fn a_full_queue_holds_back_its_own_partition_only() {
     for round in 0..50 {
         assert_eq!(harness.next_chunk(1), 2 * round);
     }
-    let held_back = harness.infos[0].queue().len();
+    let held_back = harness.infos[0].queue().chunks();
     assert_eq!(held_back, 2, "queued.max.message.chunks");
     assert_eq!(
         harness.requested(0).len(),
@@ -295,7 +299,7 @@ fn delivers_valid_messages_before_broken_framing() {
     let QueueEntry::Messages(chunk) = harness.take(0) else {
         panic!("the sound ones come first");
     };
-    assert!(chunk.info.is_current(chunk.epoch), "to be delivered");
+    assert!(chunk.info.is_current(chunk.ticket.epoch), "to be delivered");
     assert_eq!(harness.next_bad_message(0).0, 7);
 }
 
@@ -565,7 +569,7 @@ fn spreads_partitions_over_fetchers_and_ends_idle_ones() {
     for partition in 0..4 {
         harness.next_chunk(partition);
     }
-    assert_eq!(harness.manager.fetcher_count(), 2);
+    assert_eq!(harness.fetcher_count(), 2);
     for info in &harness.infos[1..] {
         info.revoke();
         info.queue().clear();
@@ -577,7 +581,7 @@ fn spreads_partitions_over_fetchers_and_ends_idle_ones() {
         .lock()
         .insert(0, vec![Err(ErrorCode::LeaderNotAvailable)]);
     let deadline = Instant::now() + TIMEOUT;
-    while harness.manager.fetcher_count() != 1 {
+    while harness.fetcher_count() != 1 {
         harness
             .cluster
             .scripts
@@ -703,7 +707,7 @@ fn a_burst_of_quiet_partitions_loses_nothing() {
         if let QueueEntry::Messages(chunk) = harness.take(0) {
             let partition = chunk.info.topic_partition().partition();
             let expected = next.entry(partition).or_insert(0);
-            assert_eq!(chunk.fetch_offset, *expected, "partition {partition}");
+            assert_eq!(chunk.ticket.offset, *expected, "partition {partition}");
             *expected = Outline::of(&chunk.message_set).last_offset.unwrap() + 1;
         }
     }

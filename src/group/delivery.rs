@@ -86,7 +86,7 @@ impl Delivery {
     ///
     /// Fails if the session is lost, and at a shutdown, which then releases the partitions itself.
     pub(crate) fn revoke(&self) -> Result<(), Error> {
-        self.stop_fetching(PartitionTopicInfo::drain);
+        self.stop_fetching(PartitionTopicInfo::stop_delivery);
         self.committer.reset_recreated(&self.stop);
         self.drain(|| self.stop.is_stopped());
         if self.stop.is_stopped() {
@@ -125,7 +125,7 @@ impl Delivery {
 
     /// Revokes all partitions, closes the session, and ends the streams. No rebalance may be running.
     pub(crate) fn shut_down(&self) {
-        self.stop_fetching(PartitionTopicInfo::drain);
+        self.stop_fetching(PartitionTopicInfo::stop_delivery);
         // The application may commit during the wait.
         self.session.cancel_later();
         self.drain(|| false);
@@ -259,8 +259,8 @@ impl Delivery {
     }
 
     /// Stops the fetchers and drops queued messages, after `stop` was called for each partition.
-    fn stop_fetching(&self, stop: impl Fn(&PartitionTopicInfo)) {
-        self.owned().infos().for_each(|info| stop(info));
+    fn stop_fetching(&self, stop: impl Fn(&Arc<PartitionTopicInfo>)) {
+        self.owned().infos().for_each(stop);
         self.fetchers.stop();
         self.queues().all().for_each(|queue| queue.clear());
     }

@@ -70,7 +70,8 @@ impl FixedAssignment {
             if (is_missing(&self.topics) && is_missing(&now))
                 || now.created.get(topic) > self.topics.created.get(topic)
             {
-                info.ending().stop_deleted();
+                info.update(|state| state.on_deleted());
+                info.queue().nudge();
             }
         }
         self.topics.missing = now.missing;

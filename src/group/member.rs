@@ -207,7 +207,7 @@ impl Member {
     fn end_renewed_topics(&self) {
         for info in self.delivery.owned().infos() {
             if let Some(successor) = self.view.successor(info.topic_partition().topic()) {
-                info.commits().end_topic(successor);
+                info.update(|state| state.commits.end_topic(successor));
             }
         }
     }

@@ -70,6 +70,12 @@ impl NodeApiVersions {
         })
     }
 
+    /// Whether the broker is new enough for tiered storage, which needs Fetch 14 (KIP-405).
+    pub(super) fn allows_tiered_storage(&self) -> bool {
+        let fetch = self.supported.get(&FetchRequest::KEY);
+        fetch.is_some_and(|versions| *versions.end() >= 14)
+    }
+
     fn of(supported: impl IntoIterator<Item = (i16, RangeInclusive<i16>)>) -> Self {
         Self {
             supported: supported.into_iter().collect(),

@@ -150,6 +150,11 @@ impl RequestChannel {
         common
     }
 
+    /// Returns the versions that the broker has last reported.
+    pub(super) fn supported(&self) -> Option<&NodeApiVersions> {
+        self.supported.as_ref()
+    }
+
     /// Creates the error for a response that contains only `code`.
     pub(super) fn refused(&self, api: &'static str, code: ErrorCode) -> Error {
         let address = self.address.clone();

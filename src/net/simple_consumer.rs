@@ -303,6 +303,14 @@ impl SimpleConsumer {
         !channel.is_connected()
     }
 
+    /// Whether the broker of the last response may have tiered storage.
+    pub(crate) fn may_have_tiered_storage(&self) -> bool {
+        let channel = self.channel.lock();
+        channel
+            .supported()
+            .is_none_or(|it| it.allows_tiered_storage())
+    }
+
     /// Cancels the request in flight and closes the connection. Later calls fail with [`Error::Closed`].
     pub fn close(&self) {
         self.canceller.cancel();

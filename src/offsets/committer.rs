@@ -175,7 +175,9 @@ impl Committer {
             former: owned.with_former().cloned().collect(),
             ..OwnedPartitions::default()
         });
-        owned.infos().for_each(|info| info.acks().release());
+        owned
+            .infos()
+            .for_each(|info| info.update(|state| state.release()));
     }
 
     /// Repeats `attempt` until it succeeds, fails for good, or returns `None`, which keeps the previous outcome.
@@ -265,7 +267,7 @@ impl Committer {
             match result {
                 Ok(()) => {
                     if let Some(owned) = owned.partitions.get(partition) {
-                        owned.info.commits().set_stored(*offset);
+                        owned.info.update(|state| state.commits.set_stored(*offset));
                     }
                     committed.push((partition.clone(), *offset));
                 }

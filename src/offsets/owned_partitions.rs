@@ -96,7 +96,10 @@ impl OwnedPartitions {
 
     /// As [`to_commit`](Self::to_commit), for partitions whose topic was created again.
     pub(crate) fn to_reset(&self) -> Vec<(TopicPartition, i64)> {
-        to_commit(self.infos().filter(|info| info.commits().is_deleted()))
+        to_commit(
+            self.infos()
+                .filter(|info| info.update(|it| it.commits.is_deleted())),
+        )
     }
 
     /// Checks whether the application may commit `offset`. Before the first assignment, it may commit any.
@@ -110,7 +113,9 @@ impl OwnedPartitions {
         }
         let allowed = match self.partitions.get(topic_partition) {
             None => Err(format!("{topic_partition} is not owned by this consumer")),
-            Some(owned) => owned.info.commits().allow(offset),
+            Some(owned) => owned
+                .info
+                .update(|it| it.allow_commit(topic_partition, offset)),
         };
         allowed.map_err(|reason| Error::InvalidArgument {
             name: "offset",
@@ -126,7 +131,7 @@ fn to_commit<'a>(
         .filter_map(|info| {
             Some((
                 info.topic_partition().clone(),
-                info.commits().next_offset()?,
+                info.update(|state| state.next_commit())?,
             ))
         })
         .collect()

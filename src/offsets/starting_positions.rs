@@ -8,7 +8,7 @@ use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::events::Event;
-use crate::fetch::{ChunkQueue, PartitionTopicInfo, ReadingEnd, Successor};
+use crate::fetch::{ChunkQueue, PartitionState, PartitionTopicInfo, ReadingEnd, Successor};
 use crate::offsets::offset_store::StartOffset;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 
@@ -65,7 +65,9 @@ impl StartingPositions<'_> {
             };
             let end = ends.get(&partition).copied();
             let end = config.stop_at_end().then(|| ReadingEnd::new(end));
-            let info = PartitionTopicInfo::with_end(partition.clone(), queue, offset, rule, end);
+            let state = PartitionState::new(offset).with_rule(rule);
+            let state = state.with_end(end.unwrap_or_default());
+            let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             let of_thread = OwnedPartition { info, thread };
             owned.partitions.insert(partition, of_thread);
         }
@@ -84,17 +86,17 @@ impl StartingPositions<'_> {
         former: &'b [Arc<PartitionTopicInfo>],
     ) -> BTreeMap<&'b TopicPartition, i64> {
         let kept = former.iter().filter(|info| !self.is_renewed(info));
-        kept.filter_map(|info| Some((info.topic_partition(), info.ending().offset()?)))
+        kept.filter_map(|info| Some((info.topic_partition(), info.update(|it| it.end.offset())?)))
             .collect()
     }
 
     /// Returns earlier partitions that were deleted before they were read to their end.
     fn deleted(&self, former: &[Arc<PartitionTopicInfo>]) -> Vec<Arc<PartitionTopicInfo>> {
         for info in former.iter().filter(|info| self.is_renewed(info)) {
-            info.commits().end_topic(Successor::Missing);
+            info.update(|state| state.commits.end_topic(Successor::Missing));
         }
         let is_missed = |info: &&Arc<PartitionTopicInfo>| {
-            info.commits().is_deleted() && info.ending().unread_reason().is_some()
+            info.update(|state| state.commits.is_deleted() && state.unread_reason().is_some())
         };
         former.iter().filter(is_missed).cloned().collect()
     }

@@ -2,7 +2,6 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 
@@ -13,6 +12,7 @@ use crate::protocol::{
 };
 use crate::stream::lender::{Lender, Stop};
 use crate::stream::message::{Message, MessageBuffer};
+use crate::sync;
 
 /// A message that cannot be delivered, its position, and the cause.
 #[derive(Debug)]
@@ -101,21 +101,22 @@ impl Level {
 impl ChunkReader {
     pub(crate) fn new(mut chunk: Chunk, limit: usize) -> Self {
         // The consumed position would be wrong, because it is older than the returned messages.
-        let position = chunk.fetch_offset;
+        let position = chunk.ticket.offset;
         let fetched_bytes = chunk.bytes();
         let checked = chunk.message_set.take_checked();
         let pool = Arc::clone(chunk.message_set.pool());
         let cursor = EntryCursor::without(chunk.aborted).trusting(checked);
         let buffer = MessageBuffer {
             info: Arc::clone(&chunk.info),
+            epoch: chunk.ticket.epoch,
             serial: MessageBuffer::next_serial(),
             high_watermark: chunk.high_watermark,
             bytes: Bytes::from_owner(chunk.message_set),
         };
         Self {
-            end: chunk.info.ending().limit(),
+            end: chunk.info.update(|state| state.end.limit()),
             info: chunk.info,
-            epoch: chunk.epoch,
+            epoch: chunk.ticket.epoch,
             position,
             within_entry: (!chunk.begins_entry).then_some(position),
             outer: Level::new(buffer, cursor, None),
@@ -212,14 +213,15 @@ impl ChunkReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
     ) -> (usize, Rest) {
         let info = Arc::clone(&self.info);
-        let (epoch, now) = (self.epoch, Instant::now());
+        let (epoch, now) = (self.epoch, sync::now());
         self.visit(&mut |lent, raw| {
             let id = lent.id_at(&raw);
             // Before the visit, because the visitor may acknowledge the message.
-            let may_continue = info.acks().add(id, epoch, now);
+            info.update(|state| state.on_unacknowledged(id, epoch, now));
+            let may_continue = !info.queue().in_flight().is_gated();
             match visit(lent, raw) {
                 Visit::Leave => {
-                    info.acks().acknowledge(id);
+                    info.update(|state| state.acks.acknowledge(id));
                     Visit::Leave
                 }
                 Visit::TakeAndContinue if !may_continue => Visit::TakeAndStop,
@@ -309,9 +311,10 @@ impl ChunkReader {
         let (cursor, size) = opened?;
         let buffer = MessageBuffer {
             info: Arc::clone(&around.info),
+            epoch: around.epoch,
             serial: MessageBuffer::next_serial(),
             high_watermark: around.high_watermark,
-            bytes: Bytes::from_owner(PooledBuffer::of_range(unpacked, 0..size, pool)),
+            bytes: Bytes::from_owner(PooledBuffer::new(unpacked, 0..size, pool)),
         };
         let is_nested = !self.inner.is_empty();
         let shared_offset = is_nested.then_some(wrapper.offset);

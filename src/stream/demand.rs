@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::sync;
+
 /// Minimum time for unpacking messages that have nothing to deliver, even for a call that may not wait.
 const LEAST_UNPACKING: Duration = Duration::from_millis(10);
 
@@ -14,8 +16,8 @@ pub(crate) struct Demand {
     more: Wait,
     /// Queue entries that a call may still take without waiting. Starts with those at the first message.
     there: usize,
-    /// How often the queue had been cleared before the first message.
-    clearings: u64,
+    /// How often the queue had been interrupted before the first message.
+    interruptions: u64,
     /// Time of the first compressed message that had nothing to deliver.
     unpacking_since: Option<Instant>,
 }
@@ -28,7 +30,7 @@ impl Demand {
             first: wait,
             more: if fill { wait } else { Wait::Not },
             there: 0,
-            clearings: 0,
+            interruptions: 0,
             unpacking_since: None,
         }
     }
@@ -38,19 +40,19 @@ impl Demand {
     }
 
     /// Records the state of the queue before the first message.
-    pub(crate) fn begin(&mut self, entries: usize, clearings: u64) {
+    pub(crate) fn begin(&mut self, entries: usize, interruptions: u64) {
         self.there = entries;
-        self.clearings = clearings;
+        self.interruptions = interruptions;
     }
 
-    /// Returns whether a rebalance or a shutdown has cleared the queue since the first message.
-    pub(crate) fn is_interrupted(&self, clearings: u64) -> bool {
-        self.clearings != clearings
+    /// Returns whether a seek, a rebalance or a shutdown has interrupted the queue since the first message.
+    pub(crate) fn is_interrupted(&self, interruptions: u64) -> bool {
+        self.interruptions != interruptions
     }
 
     /// Returns whether to unpack the next compressed message, after one that had nothing to deliver.
     pub(crate) fn has_time_to_unpack(&mut self, is_empty: bool) -> bool {
-        let now = Instant::now();
+        let now = sync::now();
         let since = *self.unpacking_since.get_or_insert(now);
         now.duration_since(since) < LEAST_UNPACKING || !self.wait(is_empty).is_over(now)
     }
@@ -65,7 +67,7 @@ impl Demand {
                 self.there = self.there.saturating_sub(1);
                 is_there
             }
-            Wait::Until(deadline) => Instant::now() < deadline,
+            Wait::Until(deadline) => sync::now() < deadline,
             Wait::Forever => true,
         }
     }
@@ -84,7 +86,7 @@ impl Wait {
         if timeout.is_zero() {
             return Self::Not;
         }
-        Instant::now()
+        sync::now()
             .checked_add(timeout)
             .map_or(Self::Forever, Self::Until)
     }
@@ -105,7 +107,7 @@ impl Wait {
     /// Returns the end of the wait. `None` for never.
     pub(crate) fn deadline(self) -> Option<Instant> {
         match self {
-            Self::Not => Some(Instant::now()),
+            Self::Not => Some(sync::now()),
             Self::Until(deadline) => Some(deadline),
             Self::Forever => None,
         }

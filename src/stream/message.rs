@@ -14,6 +14,8 @@ use crate::protocol::{Headers, RawMessage, Timestamp};
 #[derive(Debug)]
 pub(crate) struct MessageBuffer {
     pub(crate) info: Arc<PartitionTopicInfo>,
+    /// The epoch of the position at which it was fetched.
+    pub(crate) epoch: u64,
     /// Distinguishes its messages from earlier ones with the same offsets.
     pub(crate) serial: u64,
     pub(crate) high_watermark: Option<i64>,
@@ -133,7 +135,7 @@ impl Message {
     /// # }
     /// ```
     pub fn ack(&self) {
-        self.buffer.info.acks().acknowledge(self.id_at(&self.raw));
+        acknowledge(&self.buffer.info, self.id_at(&self.raw));
     }
 
     /// Returns a handle that acknowledges the message without keeping its bytes in memory.
@@ -145,13 +147,19 @@ impl Message {
     }
 
     /// Returns whether the partition of the message is being revoked.
-    pub(crate) fn is_draining(&self) -> bool {
-        self.buffer.info.is_draining()
+    pub(crate) fn is_revoking(&self) -> bool {
+        self.buffer.info.is_revoking()
+    }
+
+    /// Returns the partition, and the epoch of the position at which the message was fetched.
+    pub(crate) fn origin(&self) -> (&Arc<PartitionTopicInfo>, u64) {
+        (&self.buffer.info, self.buffer.epoch)
     }
 
     /// Takes the message back, because its batch is not returned.
     pub(crate) fn discard(&self) {
-        self.buffer.info.acks().discard(self.id_at(&self.raw));
+        let id = self.id_at(&self.raw);
+        self.buffer.info.update(|state| state.acks.discard(id));
     }
 
     /// Identifies a message of the same buffer.
@@ -172,7 +180,16 @@ pub struct Acker {
 impl Acker {
     /// Acknowledges the message, as [`Message::ack`] does.
     pub fn ack(&self) {
-        self.info.acks().acknowledge(self.id);
+        acknowledge(&self.info, self.id);
+    }
+}
+
+fn acknowledge(info: &Arc<PartitionTopicInfo>, id: MessageId) {
+    if info.queue().in_flight().accept_ack() {
+        info.update(|state| state.acks.acknowledge(id));
+    } else {
+        // The stream reports the misuse.
+        info.queue().nudge();
     }
 }
 

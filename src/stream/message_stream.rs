@@ -1,50 +1,22 @@
 //! Returns messages to the application.
 
-mod batches;
-mod ending;
-mod reporting;
-
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::Instant;
-use std::{fmt, thread};
+use std::{fmt, iter, thread};
 
-use crate::config::ConsumedOn;
-use crate::context::Context;
 use crate::error::{Error, StreamError};
 use crate::events::Event;
-use crate::fetch::{ChunkQueue, Gate, QueueEntry, Taken};
-use crate::offsets::{Committer, Offsets};
+use crate::offsets::Offsets;
 use crate::protocol::RawMessage;
-use crate::stream::chunk_reader::{ChunkReader, Rest, Visit};
+use crate::stats::CounterShare;
+use crate::stream::batch_limits::BatchLimits;
+use crate::stream::chunk_reader::Visit;
 use crate::stream::demand::{Demand, Wait};
-use crate::stream::handed_out::HandedOut;
 use crate::stream::message::Message;
-use crate::stream::message_stream::reporting::Deferred;
-use crate::sync;
-use crate::thread::StopSignal;
-
-/// Minimum of [`MessageStream::unpacked_limit`].
-const LEAST_UNPACKED_LIMIT: usize = 64 << 20;
-
-/// Shuts a member down, at the latest when its last stream is dropped.
-pub(crate) trait StreamOwner: Send + Sync {
-    fn shut_down(&self);
-}
-
-/// The parts of a connector that its streams use.
-#[derive(Clone)]
-pub(crate) struct StreamParts {
-    pub(crate) context: Context,
-    /// All streams share one. `None` in tests.
-    pub(crate) member: Option<Arc<dyn StreamOwner>>,
-    pub(crate) committer: Arc<Committer>,
-    /// Returns whether no other member can own the partitions of a session.
-    pub(crate) is_leased: Arc<dyn Fn(i64) -> bool + Send + Sync>,
-    /// Stopped when a shutdown begins.
-    pub(crate) closing: StopSignal,
-    /// Stopped when the shutdown has waited for messages in flight. From then on, commits fail.
-    pub(crate) closed: StopSignal,
-}
+use crate::stream::queue_reader::QueueReader;
+use crate::stream::stream_end::StreamEnd;
+use crate::stream::stream_parts::StreamParts;
 
 /// A blocking iterator over the messages of a member's partitions.
 ///
@@ -60,32 +32,35 @@ pub(crate) struct StreamParts {
 /// shutdown. With `consumed.on=return`, a message counts as soon as it is returned, as in the original. Messages
 /// for other threads or async tasks need `consumed.on=ack`, and count once they are [acknowledged](Message::ack).
 pub struct MessageStream {
-    queue: Arc<ChunkQueue>,
-    context: Context,
-    parts: StreamParts,
-    /// Errors for the partitions that were not read to their end. `None` until the stream ends.
-    unread: Option<Vec<StreamError>>,
-    current: Option<ChunkReader>,
-    handed_out: HandedOut,
-    /// Returned messages that `stats` does not contain yet.
-    uncounted: usize,
-    deferred: Option<Deferred>,
-    /// A copy of the setting, because each message needs it.
-    consumed_on: ConsumedOn,
+    reader: QueueReader,
+    /// Counts the messages for the statistics.
+    returned: Arc<CounterShare>,
+}
+
+impl Iterator for MessageStream {
+    type Item = Result<Message, StreamError>;
+
+    /// Waits for the next message, at most `consumer.timeout.ms` if that is set. `None` after the shutdown.
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        // The application is done with the previous message, so the consumed offset moves past it.
+        self.reader.mark_consumed();
+        self.reader.follow_thread();
+        // Most messages come from the chunk that the stream has open. After its last one, take the next from the queue.
+        let mut next = None;
+        if self.reader.visit_chunk(&mut keep(&mut next)).is_stopped {
+            self.returned.add(1);
+            return next.map(Ok);
+        }
+        self.wait_for_next()
+    }
 }
 
 impl MessageStream {
-    pub(crate) fn new(queue: Arc<ChunkQueue>, parts: StreamParts) -> Self {
+    pub(super) fn new(end: Arc<StreamEnd>, parts: StreamParts) -> Self {
         Self {
-            queue,
-            consumed_on: parts.context.config.consumed_on(),
-            context: parts.context.clone(),
-            parts,
-            unread: None,
-            current: None,
-            handed_out: HandedOut::default(),
-            uncounted: 0,
-            deferred: None,
+            returned: parts.context.stats.messages.share(),
+            reader: QueueReader::new(end, parts),
         }
     }
 
@@ -100,13 +75,15 @@ impl MessageStream {
     /// # Errors
     /// Returns each error once, as `next` does.
     pub fn peek(&mut self) -> Result<Option<&Message>, StreamError> {
-        self.mark_consumed();
+        self.reader.mark_consumed();
         let mut demand = Demand::new(self.consumer_timeout(), false);
-        let found = self.fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
-            lent.move_to(raw);
-            Visit::Leave
-        })?;
-        Ok(found.and(self.current.as_ref().and_then(ChunkReader::left)))
+        let found = self
+            .reader
+            .fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
+                lent.move_to(raw);
+                Visit::Leave
+            })?;
+        Ok(found.and(self.reader.left()))
     }
 
     /// Consumes everything that the stream has returned, and commits its partitions.
@@ -118,288 +95,152 @@ impl MessageStream {
     /// As [`commit_offsets`](crate::ConsumerConnector::commit_offsets), but [`Error::Closed`] only if there is
     /// something to commit. So a loop that commits each batch ends without an error at a shutdown.
     pub fn commit(&mut self) -> Result<Offsets, Error> {
-        self.mark_consumed();
-        let StreamParts {
-            committer, closed, ..
-        } = &self.parts;
-        let attempts = self.context.config.commit_attempts();
-        let committed = if closed.is_stopped() {
+        self.reader.mark_consumed();
+        let QueueReader { queue, parts, .. } = &self.reader;
+        let attempts = parts.context.config.commit_attempts();
+        let committed = if parts.closed.is_stopped() {
             Err(Error::Closed)
         } else {
-            committer.commit_stream(&self.queue, attempts, closed)
+            parts
+                .committer
+                .commit_stream(queue, attempts, &parts.closed)
         };
-        self.queue.in_flight().leave();
-        let owned = self.parts.committer.owned();
+        queue.in_flight().leave();
+        let owned = parts.committer.owned();
         let is_stored = || {
             owned
-                .last_of(&self.queue)
-                .all(|info| info.commits().is_committed())
+                .last_of(queue)
+                .all(|it| it.update(|state| state.is_committed()))
         };
         match committed {
-            Err(_) if closed.is_stopped() && is_stored() => Ok(Offsets::new()),
+            Err(_) if parts.closed.is_stopped() && is_stored() => Ok(Offsets::new()),
             committed => committed,
         }
     }
 
-    /// Marks all returned messages as consumed.
-    #[inline]
-    fn mark_consumed(&mut self) {
-        self.handed_out.mark_consumed(self.current.as_ref());
+    /// Returns the messages that are buffered, up to `max.poll.records`. `None` after the shutdown.
+    ///
+    /// If there are none, waits for the first one, and returns an empty batch when the time is over.
+    /// [`BatchLimits`] sets other limits, or waits for a full batch. The whole batch counts as consumed when the
+    /// application requests more or calls [`commit`](Self::commit).
+    ///
+    /// A [`seek`](crate::ConsumerConnector::seek) by another thread ends the batch, and removes the messages of that
+    /// partition from it.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Message};
+    /// # fn store(_: &[Message]) {}
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let connector = ConsumerConnector::connect(ConsumerConfig::from_properties_file("consumer.properties")?)?;
+    /// let mut stream = connector.create_message_stream("orders")?;
+    /// while let Some(rows) = stream.next_batch(Duration::from_secs(1))? {
+    ///     store(&rows);
+    ///     stream.commit()?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// An error ends a batch early, and the next call returns it. It is never [`StreamError::Timeout`].
+    pub fn next_batch(
+        &mut self,
+        limits: impl Into<BatchLimits>,
+    ) -> Result<Option<Vec<Message>>, StreamError> {
+        let limits = limits.into();
+        let mut demand = Demand::new(Wait::within(limits.wait), limits.fill);
+        loop {
+            let mut batch = Vec::new();
+            // Builds the message in place. `push` would copy fields that were just written, which stalls the CPU.
+            let visit = |lent: &mut Message, raw| {
+                batch.extend(iter::once_with(|| lent.at(raw)));
+                true
+            };
+            let visited = self.visit_within(limits, &mut demand, visit)?;
+            if batch.is_empty() {
+                return Ok(visited.map(|_| batch));
+            }
+            self.reader.remove_outdated(&mut batch, &demand);
+            if !batch.is_empty() {
+                self.returned.add(batch.len());
+                return Ok(Some(batch));
+            }
+        }
     }
 
-    /// Waits for the next message, after the current chunk had none.
+    /// As [`next_batch`](Self::next_batch), but lends the messages to `visit` one by one and returns their number.
+    ///
+    /// Saves the allocation of the batch and a reference count for each message. Clone the messages to keep.
+    /// A seek ends the batch.
+    ///
+    /// A panic of `visit` ends the batch after the current message, which counts as returned. So `consumed.on=return`
+    /// consumes it at once, `next` at the next call or [`commit`](Self::commit), and `ack` awaits its acknowledgement.
+    /// If the caller catches the panic, [`seek`](crate::ConsumerConnector::seek) repeats that message.
+    ///
+    /// # Errors
+    /// As [`next_batch`](Self::next_batch).
+    pub fn visit_batch(
+        &mut self,
+        limits: impl Into<BatchLimits>,
+        mut visit: impl FnMut(&Message),
+    ) -> Result<Option<usize>, StreamError> {
+        let limits = limits.into();
+        let mut demand = Demand::new(Wait::within(limits.wait), limits.fill);
+        let mut panic = None;
+        let visited = self.visit_within(
+            limits,
+            &mut demand,
+            // Without inlining, each message needs about 50 % more CPU time.
+            #[inline(always)]
+            |lent, raw| {
+                lent.move_to(raw);
+                // Unwinding at once would skip the update of the position, so a pause or a commit would use an old one.
+                let visited = catch_unwind(AssertUnwindSafe(|| visit(lent)));
+                visited.map_err(|payload| panic = Some(payload)).is_ok()
+            },
+        );
+        self.returned
+            .add(visited.as_ref().map_or(0, |count| count.unwrap_or(0)));
+        panic.map_or(visited, |payload| resume_unwind(payload))
+    }
+
+    /// Passes messages to `visit` until it returns `false` or reaches a limit.
+    fn visit_within(
+        &mut self,
+        limits: BatchLimits,
+        demand: &mut Demand,
+        visit: impl FnMut(&mut Message, RawMessage) -> bool,
+    ) -> Result<Option<usize>, StreamError> {
+        self.reader.mark_consumed();
+        // Another thread may have read the last batch, and a shutdown must wait for the current reader.
+        self.reader.queue.in_flight().leave();
+        let messages = limits
+            .messages
+            .unwrap_or_else(|| self.reader.parts.context.config.max_poll_records());
+        if messages == 0 {
+            return Ok(Some(0));
+        }
+        match self
+            .reader
+            .fill(demand, &mut limited(messages, limits.bytes, visit))
+        {
+            Err(StreamError::Timeout) => Ok(Some(0)),
+            filled => filled,
+        }
+    }
+
+    /// Takes chunks from the queue until one has a message. Blocks while the queue is empty.
     fn wait_for_next(&mut self) -> Option<Result<Message, StreamError>> {
         let mut demand = Demand::new(self.consumer_timeout(), false);
         let mut next = None;
-        if let Err(error) = self.fill(&mut demand, &mut keep(&mut next)).transpose()? {
-            return Some(Err(error));
-        }
-        next.map(Ok)
+        let filled = self.reader.fill(&mut demand, &mut keep(&mut next));
+        self.returned.add(usize::from(next.is_some()));
+        filled.map(|_| next).transpose()
     }
 
     fn consumer_timeout(&self) -> Wait {
-        Wait::within_or_forever(self.context.config.consumer_timeout())
-    }
-
-    /// Passes messages to `visit` until it stops or `demand` is met.
-    ///
-    /// Returns how many it took, or `None` at the end of the stream. Fails only before the first one.
-    fn fill(
-        &mut self,
-        demand: &mut Demand,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
-    ) -> Result<Option<usize>, StreamError> {
-        let filled = match self.take_first(demand, visit) {
-            Ok(Some(Visited { count, is_stopped })) if !is_stopped => {
-                let more = self.take_more(demand, visit);
-                Ok(Some(count.saturating_add(more)))
-            }
-            first => first.map(|first| first.map(|visited| visited.count)),
-        };
-        if self.consumed_on == ConsumedOn::Ack || !matches!(filled, Ok(Some(1..))) {
-            self.queue.in_flight().leave();
-        }
-        filled
-    }
-
-    /// Waits for messages, and passes the first ones to `visit`. Returns `None` at the end of the stream.
-    fn take_first(
-        &mut self,
-        demand: &mut Demand,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
-    ) -> Result<Option<Visited>, StreamError> {
-        loop {
-            let mut opened = self.pass_gate(demand.wait(true));
-            if matches!(opened, Opened::Something) {
-                demand.begin(self.queue.entries(), self.queue.clearings());
-                let visited = self.visit_chunk(visit);
-                if visited.count > 0 || visited.is_stopped {
-                    return Ok(Some(visited));
-                }
-                if let Some(deferred) = self.deferred.take() {
-                    match self.report(deferred) {
-                        Some(error) => return Err(error),
-                        None => continue,
-                    }
-                }
-                opened = match self.current {
-                    Some(_) if demand.has_time_to_unpack(true) => Opened::Something,
-                    Some(_) => Opened::Nothing,
-                    None => self.open_first(demand.wait(true)),
-                };
-            }
-            match opened {
-                Opened::Something => {}
-                Opened::Nothing => return Err(StreamError::Timeout),
-                Opened::Closed => return self.end(),
-            }
-        }
-    }
-
-    /// Passes more messages to `visit`, after the first ones. Returns how many it took.
-    ///
-    /// Leaves a problem for the next call, which reports it.
-    fn take_more(
-        &mut self,
-        demand: &mut Demand,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
-    ) -> usize {
-        let mut count = 0_usize;
-        while self.deferred.is_none()
-            && matches!(self.pass_gate(demand.wait(false)), Opened::Something)
-        {
-            let visited = self.visit_chunk(visit);
-            count = count.saturating_add(visited.count);
-            let continues = match self.current {
-                _ if visited.is_stopped || self.deferred.is_some() => false,
-                Some(_) => visited.count > 0 || demand.has_time_to_unpack(false),
-                None => self.open_more(demand),
-            };
-            if !continues {
-                break;
-            }
-        }
-        count
-    }
-
-    /// Waits until the stream may return messages, or must report that acknowledgements are disabled.
-    fn pass_gate(&mut self, wait: Wait) -> Opened {
-        while self.deferred.is_none() && self.queue.in_flight().is_gated() {
-            let is_awaited = self.consumed_on != ConsumedOn::Return;
-            let reader = is_awaited.then(sync::thread_id);
-            match self.queue.in_flight().enter(reader) {
-                Gate::Open => {}
-                Gate::AckDisabled => self.deferred = Some(Deferred::AckDisabled),
-                Gate::Full => match self.queue.await_nudge(wait.deadline()) {
-                    Taken::TimedOut => return Opened::Nothing,
-                    Taken::Closed => return Opened::Closed,
-                    Taken::Nudged | Taken::Entry(_) => {}
-                },
-            }
-        }
-        Opened::Something
-    }
-
-    /// Passes messages of the current chunk to `visit`.
-    #[inline]
-    fn visit_chunk(
-        &mut self,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
-    ) -> Visited {
-        let mut visited = Visited::default();
-        let Some(reader) = &mut self.current else {
-            return visited;
-        };
-        if self.deferred.is_some() || self.queue.in_flight().is_gated() {
-            return visited;
-        }
-        let before = reader.position();
-        let (count, rest) = match self.consumed_on {
-            ConsumedOn::Ack => reader.visit_unacknowledged(visit),
-            ConsumedOn::Next | ConsumedOn::Return => reader.visit(visit),
-        };
-        // The position also passes entries without messages, such as control records. After a revocation, messages
-        // before them may have been dropped, and a commit must not pass those.
-        let has_moved = || reader.position() > before && !reader.info().is_outdated(reader.epoch());
-        if count > 0 || has_moved() {
-            reader
-                .info()
-                .mark_returned(reader.position(), reader.epoch());
-            self.handed_out.note(reader.position());
-            self.uncounted = self.uncounted.saturating_add(count);
-            if self.consumed_on != ConsumedOn::Next {
-                self.mark_consumed();
-            }
-        }
-        match rest {
-            Rest::Stopped => visited.is_stopped = true,
-            Rest::More => {}
-            Rest::End => self.leave_chunk(),
-            Rest::Paused => self.deferred = Some(Deferred::Paused),
-            Rest::Corrupt(corrupt) => self.deferred = Some(Deferred::Corrupt(corrupt)),
-        }
-        visited.count = count;
-        visited
-    }
-
-    /// Takes the next entry of the queue, before the first message of a call.
-    fn open_first(&mut self, wait: Wait) -> Opened {
-        // Entries without messages, such as control records, count as consumed at once.
-        self.mark_consumed();
-        self.queue.in_flight().leave();
-        if self.try_finish() {
-            Opened::Closed
-        } else {
-            self.open_next(wait)
-        }
-    }
-
-    /// Takes the next entry after the first message. Does not wait past the time limit or the end.
-    fn open_more(&mut self, demand: &mut Demand) -> bool {
-        demand.takes_more()
-            && !self.has_all()
-            && matches!(self.open_next(demand.wait(false)), Opened::Something)
-            // Check this last, because the next assignment may have filled the queue again.
-            && !demand.is_interrupted(self.queue.clearings())
-    }
-
-    fn open_next(&mut self, wait: Wait) -> Opened {
-        match self.queue.take(wait.deadline()) {
-            Taken::Nudged => {}
-            Taken::Entry(QueueEntry::Messages(chunk)) => {
-                self.current = Some(ChunkReader::new(chunk, self.unpacked_limit()));
-                // In a resumed process, the stream can run before the thread that revokes the partitions.
-                let session = self.parts.committer.owned().session;
-                if !session.is_none_or(&*self.parts.is_leased) {
-                    self.deferred = Some(Deferred::Paused);
-                }
-            }
-            Taken::Entry(QueueEntry::Reposition {
-                info,
-                epoch,
-                offset,
-            }) => {
-                // Messages before the offset may have been dropped if their generation is over.
-                if !info.is_outdated(epoch) {
-                    info.mark_returned(offset, epoch);
-                    self.handed_out.reposition(info, epoch, offset);
-                }
-            }
-            Taken::Entry(QueueEntry::Halt(halt)) => self.deferred = Some(Deferred::Halt(halt)),
-            Taken::TimedOut => return Opened::Nothing,
-            Taken::Closed => return Opened::Closed,
-        }
-        Opened::Something
-    }
-
-    /// Returns the maximum unpacked size of a compressed message.
-    ///
-    /// This is `queued.max.bytes`, but at least its default, so that valid messages can always be delivered.
-    fn unpacked_limit(&self) -> usize {
-        let bound = usize::try_from(self.context.config.queued_max_bytes());
-        bound.unwrap_or(usize::MAX).max(LEAST_UNPACKED_LIMIT)
-    }
-
-    /// Drops the current chunk.
-    fn leave_chunk(&mut self) {
-        let count = u64::try_from(self.uncounted).unwrap_or(u64::MAX);
-        self.context.stats.messages.add(count);
-        self.uncounted = 0;
-        if let Some(reader) = self.current.take() {
-            self.handed_out.leave(&reader);
-        }
-    }
-}
-
-/// The result of a visit of the current chunk.
-#[derive(Default)]
-struct Visited {
-    count: usize,
-    /// The visitor has ended the visit.
-    is_stopped: bool,
-}
-
-/// The result of opening the next entry of the queue.
-enum Opened {
-    /// A chunk, a reset or a bad message.
-    Something,
-    Nothing,
-    Closed,
-}
-
-impl Iterator for MessageStream {
-    type Item = Result<Message, StreamError>;
-
-    /// Waits for the next message, at most `consumer.timeout.ms` if that is set. `None` after the shutdown.
-    #[inline]
-    fn next(&mut self) -> Option<Self::Item> {
-        self.mark_consumed();
-        let mut next = None;
-        // Fast path, because most messages come from the current chunk.
-        if self.visit_chunk(&mut keep(&mut next)).is_stopped {
-            return next.map(Ok);
-        }
-        self.wait_for_next()
+        Wait::within_or_forever(self.reader.parts.context.config.consumer_timeout())
     }
 }
 
@@ -413,29 +254,51 @@ fn keep(slot: &mut Option<Message>) -> impl FnMut(&mut Message, RawMessage) -> V
     }
 }
 
+/// Returns a visitor that stops after `messages` or `bytes`, or when `visit` returns `false`.
+fn limited(
+    mut messages: usize,
+    mut bytes: usize,
+    mut visit: impl FnMut(&mut Message, RawMessage) -> bool,
+) -> impl FnMut(&mut Message, RawMessage) -> Visit {
+    #[inline(always)]
+    move |lent, raw| {
+        // Most batches have no byte limit, and computing each size would slow them down.
+        if bytes < usize::MAX {
+            bytes = bytes.saturating_sub(raw.size());
+        }
+        messages -= 1;
+        if !visit(lent, raw) || messages == 0 || bytes == 0 {
+            Visit::TakeAndStop
+        } else {
+            Visit::TakeAndContinue
+        }
+    }
+}
+
 impl Drop for MessageStream {
     /// Reports the partitions that no stream reads any more.
     fn drop(&mut self) {
+        let has_ended = self.reader.has_ended();
+        let QueueReader { queue, parts, .. } = &mut self.reader;
         // A rebalance or a shutdown must not wait for this thread.
-        self.queue.in_flight().leave();
+        queue.in_flight().leave();
         if thread::panicking()
-            && let Some(member) = &self.parts.member
+            && let Some(member) = &parts.member
         {
             // Otherwise the threads of the other streams would never end.
             member.shut_down();
         }
         // Shuts the member down if this was the last stream.
-        drop(self.parts.member.take());
-        if self.parts.closing.is_stopped() || self.unread.is_some() {
+        drop(parts.member.take());
+        if parts.closing.is_stopped() || has_ended {
             return;
         }
-        self.queue.set_dropped(Instant::now());
-        let owned = self.parts.committer.owned();
-        let infos = owned.infos_of(&self.queue);
+        queue.set_dropped(Instant::now());
+        let owned = parts.committer.owned();
+        let infos = owned.infos_of(queue);
         let partitions = infos.map(|info| info.topic_partition().clone()).collect();
-        self.context
-            .events
-            .send(Event::StreamDropped { partitions });
+        let event = Event::StreamDropped { partitions };
+        parts.context.events.send(event);
     }
 }
 
@@ -443,7 +306,7 @@ impl fmt::Debug for MessageStream {
     /// Does not iterate (KAFKA-1146).
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("MessageStream")
-            .field("queued_chunks", &self.queue.len())
+            .field("queued_chunks", &self.reader.queue.chunks())
             .finish_non_exhaustive()
     }
 }

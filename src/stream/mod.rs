@@ -1,35 +1,43 @@
 //! Returns messages to the application.
 //!
 //! ```text
-//!  ChunkQueue ---> MessageStream ---> ChunkReader ---> Message
-//!                       |              checks, decompresses
+//!  ChunkQueue ---> QueueReader ---> ChunkReader ---> MessageStream ---> Message
+//!                       |           checks, decompresses
 //!                       v
 //!            consumed offsets, for the Committer
 //! ```
 //!
 //! - `message_stream`: the blocking iterator
+//! - `queue_reader`: its position in the queue
 //! - `chunk_reader`: reads the messages of one fetched message set
 //! - `lender`: checks the position and epoch before each message
 //! - `message`: a message, and the handle that acknowledges it
 //! - `batch_limits`: limits of a batch
 //! - `demand`: how much a call still takes, and how long it waits
+//! - `deferred`: reports bad messages, after the messages before them
 //! - `handed_out`: messages that were returned but not consumed
 //! - `drain`: waits for such messages, in a rebalance or shutdown
+//! - `stream_end`: when a stream ends, with `stop.at.end`
+//! - `stream_parts`: the parts of a connector that a stream uses
 //! - `stream_queues`: the queues of all streams of a member
 
 mod batch_limits;
 mod chunk_reader;
+mod deferred;
 mod demand;
 mod drain;
 mod handed_out;
 mod lender;
 mod message;
 mod message_stream;
+mod queue_reader;
+mod stream_end;
+mod stream_parts;
 mod stream_queues;
 
 pub use batch_limits::BatchLimits;
 pub(crate) use drain::Drain;
 pub use message::{Acker, Message};
 pub use message_stream::MessageStream;
-pub(crate) use message_stream::{StreamOwner, StreamParts};
-pub(crate) use stream_queues::{StreamQueues, queue};
+pub(crate) use stream_parts::{StreamOwner, StreamParts};
+pub(crate) use stream_queues::StreamQueues;

@@ -7,13 +7,15 @@ use crate::cluster::TopicPartition;
 use crate::config::{ConsumedOn, ConsumerConfig};
 use crate::coordination::ConsumerThreadId;
 use crate::fetch::ChunkQueue;
-use crate::stream::message_stream::{MessageStream, StreamParts};
+use crate::stream::message_stream::MessageStream;
+use crate::stream::stream_end::StreamEnd;
+use crate::stream::stream_parts::StreamParts;
 
 /// The queue of each stream, by topic and number of the thread.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamQueues {
     /// Queues without a topic serve every topic.
-    by_thread: BTreeMap<(Option<String>, usize), Arc<ChunkQueue>>,
+    by_thread: BTreeMap<(Option<String>, usize), Arc<StreamEnd>>,
 }
 
 impl StreamQueues {
@@ -30,22 +32,20 @@ impl StreamQueues {
         Self::of_threads((0..streams).map(|number| (None, number)).collect(), config)
     }
 
-    /// Serves every topic with one queue.
-    pub(crate) fn shared(queue: Arc<ChunkQueue>) -> Self {
-        Self {
-            by_thread: BTreeMap::from([((None, 0), queue)]),
-        }
-    }
-
+    /// Creates queues with an equal share of `queued.max.bytes` each.
     fn of_threads(threads: Vec<(Option<String>, usize)>, config: &ConsumerConfig) -> Self {
-        let queues = queues(threads.len(), config);
+        let total = usize::try_from(config.queued_max_bytes()).unwrap_or(usize::MAX);
+        let share = total.checked_div(threads.len()).unwrap_or(total);
+        let max_chunks = config.queued_max_message_chunks();
+        let queue = || ChunkQueue::new(max_chunks, share, max_unacknowledged(config));
+        let ends = threads.into_iter().map(|it| (it, StreamEnd::new(queue())));
         Self {
-            by_thread: threads.into_iter().zip(queues).collect(),
+            by_thread: ends.collect(),
         }
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<ChunkQueue>> {
-        self.by_thread.values()
+        self.by_thread.values().map(|end| &end.queue)
     }
 
     /// Returns the queue for a thread's partitions of `topic`.
@@ -53,11 +53,11 @@ impl StreamQueues {
     /// If its stream has ended, returns the queue of another stream that still reads the topic.
     pub(crate) fn of(&self, topic: &str, thread: &ConsumerThreadId) -> Option<&Arc<ChunkQueue>> {
         let of = |topic| self.by_thread.get(&(topic, thread.number()));
-        let queue = of(None).or_else(|| of(Some(topic.to_owned())))?;
-        if queue.is_finished() {
-            self.unfinished(topic).or(Some(queue))
+        let end = of(None).or_else(|| of(Some(topic.to_owned())))?;
+        if end.is_finished() {
+            self.unfinished(topic).or(Some(&end.queue))
         } else {
-            Some(queue)
+            Some(&end.queue)
         }
     }
 
@@ -66,21 +66,21 @@ impl StreamQueues {
         self.by_thread
             .iter()
             .filter(|((name, _), _)| name.as_ref().is_none_or(|name| name == topic))
-            .map(|(_, queue)| queue)
-            .find(|queue| !queue.is_finished())
+            .find(|(_, end)| !end.is_finished())
+            .map(|(_, end)| &end.queue)
     }
 
     /// Keeps the streams open that could get these partitions, with `stop.at.end`.
     pub(crate) fn set_awaited(&self, partitions: &[TopicPartition]) {
-        for ((topic, _), queue) in &self.by_thread {
-            queue.set_awaited(of_topic(topic.as_deref(), partitions));
+        for ((topic, _), end) in &self.by_thread {
+            end.set_awaited(of_topic(topic.as_deref(), partitions));
         }
     }
 
     /// Passes unread partitions without a new owner to the streams of their topics.
     pub(crate) fn set_unclaimed(&self, partitions: &BTreeSet<TopicPartition>, is_awaited: bool) {
-        for ((topic, _), queue) in &self.by_thread {
-            queue.set_unclaimed(of_topic(topic.as_deref(), partitions), is_awaited);
+        for ((topic, _), end) in &self.by_thread {
+            end.set_unclaimed(of_topic(topic.as_deref(), partitions), is_awaited);
         }
     }
 
@@ -90,8 +90,8 @@ impl StreamQueues {
         parts: &StreamParts,
     ) -> HashMap<Option<String>, Vec<MessageStream>> {
         let mut streams: HashMap<Option<String>, Vec<MessageStream>> = HashMap::new();
-        for ((topic, _), queue) in &self.by_thread {
-            let stream = MessageStream::new(Arc::clone(queue), parts.clone());
+        for ((topic, _), end) in &self.by_thread {
+            let stream = MessageStream::new(Arc::clone(end), parts.clone());
             streams.entry(topic.clone()).or_default().push(stream);
         }
         streams
@@ -105,22 +105,6 @@ fn of_topic<'a>(
 ) -> Vec<TopicPartition> {
     let is_served = |of: &&TopicPartition| topic.is_none_or(|it| it == of.topic());
     partitions.into_iter().filter(is_served).cloned().collect()
-}
-
-/// Creates queues with an equal share of `queued.max.bytes` each.
-pub(crate) fn queues(
-    streams: usize,
-    config: &ConsumerConfig,
-) -> impl Iterator<Item = Arc<ChunkQueue>> {
-    (0..streams).map(move |_| queue(streams, config))
-}
-
-/// Creates the queue of one of `streams` streams, with its share of `queued.max.bytes`.
-pub(crate) fn queue(streams: usize, config: &ConsumerConfig) -> Arc<ChunkQueue> {
-    let total = usize::try_from(config.queued_max_bytes()).unwrap_or(usize::MAX);
-    let share = total.checked_div(streams).unwrap_or(total);
-    let max_chunks = config.queued_max_message_chunks();
-    ChunkQueue::with_acks(max_chunks, share, max_unacknowledged(config))
 }
 
 /// Returns how many unacknowledged messages a stream allows. `None` without `consumed.on=ack`.

@@ -1,7 +1,5 @@
 //! Tests partitions that are read to their end, with `stop.at.end`.
 
-use crate::fetch::ReadingEnd;
-
 use super::*;
 
 #[test]
@@ -57,7 +55,7 @@ fn ignores_messages_and_damage_after_the_end() {
         harness.await_end();
         assert_eq!(harness.infos[0].consumed(), Some(12));
         assert_eq!(harness.infos[0].stats().stopped_at, None);
-        assert_eq!(harness.infos[0].queue().len(), 0);
+        assert_eq!(harness.infos[0].queue().chunks(), 0);
     }
 }
 
@@ -69,7 +67,7 @@ fn requests_exclude_partitions_at_their_end_until_a_seek() {
     harness.await_end();
     assert!(harness.requested(0).is_empty());
     harness.infos[0].seek(8);
-    assert!(!harness.infos[0].ending().is_fetched());
+    assert!(!harness.infos[0].update(|it| it.is_fetched()));
     assert_eq!(harness.next_chunk(0), 8);
     harness.await_end();
     assert_eq!(harness.requested(0), [8]);
@@ -83,10 +81,10 @@ fn a_log_that_ends_before_the_end_was_truncated() {
     harness.await_end();
     let info = &harness.infos[0];
     assert_eq!(
-        (info.consumed(), info.ending().offset()),
+        (info.consumed(), info.update(|it| it.end.offset())),
         (Some(6), Some(10))
     );
-    let reason = info.ending().unread_reason().unwrap();
+    let reason = info.update(|it| it.unread_reason()).unwrap();
     assert_eq!(reason, "the log has lost its last messages");
     assert_eq!(harness.requested(0), [6, 6]);
 }
@@ -99,7 +97,7 @@ fn looks_up_the_end_of_a_paused_partition() {
     let info = &harness.infos[0];
     info.pause();
     let deadline = Instant::now() + TIMEOUT;
-    while info.ending().limit() != 10 {
+    while info.update(|it| it.end.limit()) != 10 {
         assert!(Instant::now() < deadline, "it is looked up");
         std::thread::yield_now();
     }
@@ -153,9 +151,7 @@ fn harness(
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
     let start = [Some(start)];
-    let make = |partition, queue, start| {
-        PartitionTopicInfo::with_end(partition, queue, start, None, Some(ReadingEnd::new(None)))
-    };
+    let make = ending_at(None);
     let properties = [("fetch.wait.max.ms", "10")];
     FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make)
 }
@@ -164,11 +160,11 @@ impl FetchHarness {
     /// Waits for the end like a stream, which its queue wakes.
     pub(super) fn await_end(&self) {
         let deadline = Instant::now() + TIMEOUT;
-        while !self.infos[0].ending().is_fetched() || !self.infos[0].queue().is_drained() {
+        while !self.infos[0].update(|it| it.is_fetched()) || self.infos[0].queue().entries() > 0 {
             match self.infos[0].queue().take(Some(deadline)) {
                 Taken::Nudged => {}
                 Taken::Entry(QueueEntry::Messages(chunk)) => {
-                    self.infos[0].mark_consumed(chunk.fetch_offset, chunk.epoch);
+                    self.infos[0].mark_consumed(chunk.ticket.offset, chunk.ticket.epoch);
                 }
                 Taken::Entry(QueueEntry::Reposition { offset, epoch, .. }) => {
                     self.infos[0].mark_consumed(offset, epoch);

@@ -3,8 +3,7 @@
 use crossbeam_channel::bounded;
 
 use super::*;
-use crate::fetch::{Chunk, PooledBuffer};
-use crate::protocol::AbortedTransactions;
+use crate::fetch::PooledBuffer;
 
 /// Enough that some partitions fail while the leader finder still assigns others.
 const PARTITIONS: i32 = 40;
@@ -157,19 +156,8 @@ fn fetched_with_epoch(
     let length_epoch_and_magic = [0, 0, 0, 49, 0, 0, 0, 3, 2];
     let mut batch = [&5_i64.to_be_bytes()[..], &length_epoch_and_magic].concat();
     batch.resize(61, 0);
-    let charge = queue.reserve(61, &bounded(1).0).unwrap();
-    let info = PartitionTopicInfo::new(partition, queue, start);
-    let chunk = Chunk {
-        info: Arc::clone(&info),
-        epoch: 0,
-        begins_entry: false,
-        is_continued: false,
-        fetch_offset: 5,
-        high_watermark: Some(100),
-        message_set: PooledBuffer::new(batch, &BufferPool::new(0)),
-        aborted: AbortedTransactions::default(),
-        charge,
-    };
+    let info = PartitionTopicInfo::at(partition, queue, start);
+    let chunk = info.chunk(PooledBuffer::whole(batch, &BufferPool::new(0)));
     assert!(info.enqueue(chunk, 6));
     info
 }

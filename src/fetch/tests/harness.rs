@@ -43,7 +43,7 @@ impl BrokerDirectory for ScriptedDirectory {
 /// A fetcher manager with its partitions, connected to scripted brokers.
 pub(crate) struct FetchHarness {
     pub(super) cluster: Arc<ScriptedCluster>,
-    pub(super) manager: Arc<FetcherManager>,
+    pub(super) manager: FetcherManager,
     pub(crate) context: FetchContext,
     pub(super) events: Events,
     pub(super) infos: Vec<Arc<PartitionTopicInfo>>,
@@ -89,7 +89,7 @@ impl FetchHarness {
         properties: &[(&str, &str)],
         shared_queue: Option<usize>,
     ) -> Self {
-        let make = PartitionTopicInfo::new;
+        let make = PartitionTopicInfo::at;
         Self::start_with_infos(cluster, brokers, starts, properties, shared_queue, make)
     }
 
@@ -126,7 +126,7 @@ impl FetchHarness {
             positions_found: bounded(1).0,
             connector,
         };
-        let new_queue = |bytes| ChunkQueue::new(config.queued_max_message_chunks(), bytes);
+        let new_queue = |bytes| ChunkQueue::without_acks(config.queued_max_message_chunks(), bytes);
         let shared = shared_queue.map(new_queue);
         let infos: Vec<_> = (0..)
             .zip(starts)
@@ -162,7 +162,7 @@ impl FetchHarness {
     /// Returns the requested offset of the next chunk of a partition.
     pub(super) fn next_chunk(&self, partition: usize) -> i64 {
         match self.take(partition) {
-            QueueEntry::Messages(chunk) => chunk.fetch_offset,
+            QueueEntry::Messages(chunk) => chunk.ticket.offset,
             other => panic!("no messages: {other:?}"),
         }
     }
@@ -170,8 +170,13 @@ impl FetchHarness {
     /// Skips a bad message like a stream with `on.bad.message=skip`.
     pub(super) fn skip(&self, partition: usize) {
         let info = &self.infos[partition];
-        info.reports().set_sent(&Event::NoBrokers, Instant::now());
-        assert!(info.bad_messages().skip().is_some());
+        assert!(info.update(|state| state.on_halt(state.ticket().epoch)));
+        assert!(info.skip().is_some());
+    }
+
+    pub(super) fn fetcher_count(&self) -> usize {
+        // The harness, the manager and the leader finder each have a context, too.
+        Arc::strong_count(&self.context.metadata) - 3
     }
 
     pub(super) fn await_event(&self, is_it: impl Fn(&Event) -> bool) -> Event {
@@ -245,6 +250,16 @@ impl Drop for FetchHarness {
     fn drop(&mut self) {
         self.manager.stop();
         assert!(self.context.leaderless.snapshot().is_empty());
+    }
+}
+
+/// Returns a function that creates partitions with `stop.at.end`. Without `end`, the fetcher requests it.
+pub(super) fn ending_at(
+    end: Option<i64>,
+) -> impl Fn(TopicPartition, Arc<ChunkQueue>, Option<i64>) -> Arc<PartitionTopicInfo> {
+    move |partition, queue, start| {
+        let state = PartitionState::new(start).with_end(crate::fetch::ReadingEnd::new(end));
+        PartitionTopicInfo::new(partition, queue, state)
     }
 }
 

@@ -5,10 +5,8 @@ use std::io::Read;
 use std::ops::Range;
 
 use super::*;
-use crate::fetch::fetch_plan::FetchPlan;
-use crate::fetch::pending_fetch::FetchOutcome;
-use crate::fetch::requested_partitions::RequestedPartitions;
-use crate::fetch::{Chunk, FetchPosition, ReadingEnd, StoppedAt};
+use crate::fetch::partition::SetSize;
+use crate::fetch::{Chunk, ReadingEnd, StoppedAt};
 use crate::net::Absence;
 use crate::protocol::{Reader, read_fetch_response};
 
@@ -24,7 +22,7 @@ const FIRST_PART: usize = MIB / ENTRY - 1;
 fn parts_have_each_message_once_and_count_once() {
     let fetcher = OnePartition::new(None);
     fetcher.receive(&response(&set(0..400, ENTRY), false)[..]);
-    assert_eq!(fetcher.info.queue().len(), 1);
+    assert_eq!(fetcher.info.queue().chunks(), 1);
     assert_eq!(fetcher.context.stats().chunks.get(), 1);
     assert_eq!(fetcher.offsets(), [0..103, 103..206, 206..309, 309..400]);
     assert_eq!(fetcher.info.fetched(), Some(400));
@@ -103,14 +101,14 @@ fn damage_after_the_end_does_not_affect_a_job() {
     fetcher.receive(&response(&misplaced_after_first_part(), false)[..]);
     assert_eq!(fetcher.info.fetched(), Some(50));
     let chunk = fetcher.chunks().next().unwrap();
-    assert!(fetcher.info.is_current(chunk.epoch));
+    assert!(fetcher.info.is_current(chunk.ticket.epoch));
 }
 
 #[test]
 fn an_empty_queue_takes_a_set_larger_than_its_room() {
     // Otherwise most of each burst would be fetched twice.
     let fetcher = OnePartition::with_room(2 * MIB, None);
-    fetcher.info.estimate().update(0);
+    fetcher.expect_nothing();
     fetcher.receive(&response(&set(0..800, ENTRY), false)[..]);
     assert_eq!(fetcher.info.fetched(), Some(800));
 }
@@ -119,7 +117,7 @@ fn an_empty_queue_takes_a_set_larger_than_its_room() {
 fn a_used_queue_takes_only_the_parts_that_fit() {
     let fetcher = OnePartition::with_room(3 * MIB, None);
     let _others = fetcher.info.queue().reserve(MIB / 2, &bounded(1).0);
-    fetcher.info.estimate().update(0);
+    fetcher.expect_nothing();
     fetcher.receive(&response(&set(0..750, ENTRY), false)[..]);
     assert_eq!(fetcher.offsets(), [0..103, 103..206]);
     assert_eq!(fetcher.info.fetched(), Some(206));
@@ -131,8 +129,8 @@ fn a_damaged_offset_near_a_part_is_fetched_again_silently() {
         let (fetcher, mut set) = (OnePartition::new(None), set(0..200, ENTRY));
         let offset = i64::try_from(entry).unwrap();
         set[entry * ENTRY..][..8].copy_from_slice(&(offset + shift).to_be_bytes());
-        let outcome = fetcher.receive(&response(&set, false)[..]);
-        assert!(outcome.partitions.failed.is_empty(), "{entry}, {shift}");
+        let failed = fetcher.receive(&response(&set, false)[..]);
+        assert_eq!(failed, Some(0), "{entry}, {shift}");
         assert_eq!(fetcher.info.fetched(), Some(offset), "{shift}");
     }
 }
@@ -152,12 +150,9 @@ fn a_search_after_a_skipped_entry_queues_no_part() {
     let (fetcher, mut damaged) = (OnePartition::new(None), set(0..1, ENTRY));
     damaged[100] ^= 1;
     let info = &fetcher.info;
-    assert!(
-        info.bad_messages()
-            .stop_at(StoppedAt::before_damaged(0, &damaged), 0, 0)
-    );
-    info.reports().set_sent(&Event::NoBrokers, Instant::now());
-    info.bad_messages().skip().unwrap();
+    let at = StoppedAt::before_damaged(0, &damaged);
+    info.stop_at(at, &Event::NoBrokers, Instant::now());
+    info.skip().unwrap();
     fetcher.receive(&response(&damaged, false)[..]);
     assert_eq!(info.fetched(), Some(3));
     fetcher.receive(&response(&set(3..300, ENTRY), false)[..]);
@@ -169,10 +164,10 @@ fn a_search_after_a_skipped_entry_queues_no_part() {
 fn a_misplaced_entry_is_reported_before_a_large_set() {
     // The broker does not return the entry again, so a part would skip it without an error.
     let fetcher = OnePartition::new(None);
+    let ticket = fetcher.info.ticket();
     fetcher
         .info
-        .bad_messages()
-        .set_misplaced(0, String::from("misplaced"));
+        .update(|state| state.on_misplaced(ticket, 0, String::from("misplaced")));
     fetcher.receive(&response(&set(1..300, ENTRY), false)[..]);
     let taken = fetcher.info.queue().take(Some(Instant::now()));
     assert!(matches!(taken, Taken::Entry(QueueEntry::Halt(_))));
@@ -194,31 +189,36 @@ impl OnePartition {
             ("fetch.message.max.bytes", "8388608"),
             ("isolation.level", "read_committed"),
         ];
-        let (partition, queue) = (TopicPartition::new(TOPIC, 0), ChunkQueue::new(2, room));
+        let (partition, queue) = (
+            TopicPartition::new(TOPIC, 0),
+            ChunkQueue::without_acks(2, room),
+        );
         let end = end.map(|end| ReadingEnd::new(Some(end)));
+        let state = PartitionState::new(Some(0)).with_end(end.unwrap_or_default());
         Self {
             context: FetchContext {
                 connector: Context::with(&properties).0,
                 ..FetchHarness::start(&[], []).context.clone()
             },
-            info: PartitionTopicInfo::with_end(partition, queue, Some(0), None, end),
+            info: PartitionTopicInfo::new(partition, queue, state),
         }
     }
 
-    fn receive(&self, response: impl Read) -> FetchOutcome {
+    /// Lets the next request reserve little room.
+    fn expect_nothing(&self) {
         let config = self.context.config();
-        let mut plan = FetchPlan::new(config.fetch_message_max_bytes(), Duration::ZERO);
-        let FetchPosition::At { offset, epoch } = self.info.fetch_position() else {
-            panic!("nothing to fetch");
-        };
-        plan.add(&self.info, offset, epoch, &bounded(1).0);
-        let awaited = RequestedPartitions::default();
-        plan.into_request(config, &awaited)
-            .send(&self.context, |_, sink| {
-                let read =
-                    read_fetch_response(4, 8 * MIB, &mut Reader::of_frame(response, 9 * MIB), sink);
-                read.map(|_| Absence::Unchanged).map_err(|_| Error::Closed)
-            })
+        self.info
+            .update(|state| state.size.on_response(SetSize::Empty, config));
+    }
+
+    /// Returns the number of failed partitions. `None` if the response is broken.
+    fn receive(&self, response: impl Read) -> Option<usize> {
+        let failed = PlannedFetch::new(&[&self.info], &self.context).send(|_, sink| {
+            let mut response = Reader::of_frame(response, 9 * MIB);
+            let read = read_fetch_response(4, 8 * MIB, &mut response, sink);
+            read.map(|_| Absence::Unchanged).map_err(|_| Error::Closed)
+        });
+        failed.ok()
     }
 
     fn chunks(&self) -> impl Iterator<Item = Chunk> {
@@ -231,12 +231,12 @@ impl OnePartition {
     /// Takes the chunks, and returns the offsets of their messages.
     fn offsets(&self) -> Vec<Range<i64>> {
         let offsets = |chunk: Chunk| {
-            let mut next = chunk.fetch_offset;
+            let mut next = chunk.ticket.offset;
             for message in MessageSet::from(chunk.message_set.to_vec()).messages() {
                 assert_eq!(message.unwrap().offset, next);
                 next += 1;
             }
-            chunk.fetch_offset..next
+            chunk.ticket.offset..next
         };
         self.chunks().map(offsets).collect()
     }

@@ -1,7 +1,8 @@
 //! Tests reports that are repeated while partitions wait for the application.
 
 use crate::fetch::StoppedAt;
-use crate::fetch::partition_topic_info::REPORT_INTERVAL;
+use crate::fetch::partition::REPORT_INTERVAL;
+use crate::fetch::reminders::due_reminders;
 
 use super::*;
 
@@ -17,9 +18,8 @@ fn reports_are_repeated_after_a_minute() {
         reason: String::from("damaged"),
     };
     let a_minute_ago = Instant::now() - REPORT_INTERVAL;
-    assert!(stopped.bad_messages().stop_at(StoppedAt::before(7), 7, 0));
-    stopped.reports().set_sent(&bad, a_minute_ago);
-    unacknowledged.acks().add((5, 0, 0), 0, a_minute_ago);
+    stopped.stop_at(StoppedAt::before(7), &bad, a_minute_ago);
+    unacknowledged.update(|state| state.on_unacknowledged((5, 0, 0), 0, a_minute_ago));
     unread.queue().set_dropped(a_minute_ago);
     let mut reports = Vec::new();
     while reports.len() < 3 {
@@ -49,14 +49,10 @@ fn reports_end_when_the_application_continues() {
         reason: String::from("damaged"),
     };
     let sent = Instant::now();
-    let reports = |seconds| {
-        info.reports()
-            .due(sent + Duration::from_secs(seconds))
-            .count()
-    };
-    assert!(info.bad_messages().stop_at(StoppedAt::before(7), 7, 0));
-    info.reports().set_sent(&event, sent);
+    let reports =
+        |seconds| due_reminders(&harness.infos, sent + Duration::from_secs(seconds)).len();
+    info.stop_at(StoppedAt::before(7), &event, sent);
     assert_eq!([59, 60, 61, 120].map(reports), [0, 1, 0, 1]);
-    assert!(info.bad_messages().skip().is_some());
+    assert!(info.skip().is_some());
     assert_eq!(reports(1000), 0);
 }

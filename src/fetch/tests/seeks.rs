@@ -24,7 +24,7 @@ fn a_seek_during_a_fetch_keeps_the_high_watermark() {
         response
     });
     assert_eq!(harness.next_chunk(0), 500);
-    assert_eq!(harness.infos[0].high_watermark(), Some(1000));
+    assert_eq!(harness.infos[0].stats().high_watermark, Some(1000));
 }
 
 /// Seeks to offset 500 before the broker responds to the first request of type `Q`.

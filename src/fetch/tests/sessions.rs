@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
-use crate::fetch::ReadingEnd;
+use crate::fetch::partition::SetSize;
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchMetadata, IsolationLevel, Request,
 };
@@ -41,11 +41,14 @@ fn a_quiet_partition_of_a_session_keeps_no_room_from_the_others() {
         &properties,
     );
     let quiet = &harness.infos[1];
-    assert_eq!(quiet.estimate().bytes(100_000), 100_000);
+    assert_eq!(quiet.update(|it| it.size.expected_bytes(100_000)), 100_000);
     assert_eq!(harness.next_chunk(1), 998);
-    quiet.estimate().update(40_000);
+    quiet.update(|it| {
+        it.size
+            .on_response(SetSize::Memory(40_000), harness.context.config())
+    });
     let mut offset = 0;
-    while quiet.estimate().bytes(100_000) > 10_000 {
+    while quiet.update(|it| it.size.expected_bytes(100_000)) > 10_000 {
         assert!(offset < 1000, "500 responses had no effect");
         assert_eq!(harness.next_chunk(0), offset);
         offset += 2;
@@ -192,14 +195,29 @@ fn an_empty_tail_is_the_end_within_a_session() {
     // Responses within a session omit unchanged partitions, so an empty one may never come.
     let later = Later::silent_in(0);
     let script = vec![Ok(messages(4..7))];
-    let make = |partition, queue, start| {
-        let end = Some(ReadingEnd::new(Some(10)));
-        PartitionTopicInfo::with_end(partition, queue, start, None, end)
-    };
+    let make = ending_at(Some(10));
     let harness = start_with_infos(11, &[Some(4)], [(0, script)], &later, &[], make);
     harness.await_end();
     assert_eq!(harness.infos[0].consumed(), Some(10));
     later.await_request(|request| request.metadata.is_incremental());
+}
+
+#[test]
+fn an_empty_tail_is_unread_if_storage_can_be_tiered() {
+    // Brokers with Fetch 14 also send nothing while a remote read is slow.
+    let (later, script) = (Later::silent_in(0), vec![Ok(messages(4..7))]);
+    let harness = start_with_infos(
+        14,
+        &[Some(4)],
+        [(0, script)],
+        &later,
+        &[],
+        ending_at(Some(10)),
+    );
+    harness.await_end();
+    assert_eq!(harness.infos[0].fetched(), Some(7));
+    let reason = harness.infos[0].update(|state| state.unread_reason());
+    assert!(reason.unwrap().contains("tiered storage"));
 }
 
 #[test]
@@ -243,17 +261,14 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
         })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let make = |partition, queue, start| {
-        let end = Some(ReadingEnd::new(None));
-        PartitionTopicInfo::with_end(partition, queue, start, None, end)
-    };
+    let make = ending_at(None);
     let properties = [("isolation.level", "read_committed")];
     let start = [Some(4)];
     let harness =
         FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
     harness.await_end();
     assert_eq!(harness.infos[0].consumed(), Some(4));
-    assert!(harness.infos[0].ending().unread_reason().is_some());
+    assert!(harness.infos[0].update(|it| it.unread_reason()).is_some());
 }
 
 #[test]
@@ -341,7 +356,7 @@ fn start_with(
         scripts,
         later,
         properties,
-        PartitionTopicInfo::new,
+        PartitionTopicInfo::at,
     )
 }
 

@@ -2,9 +2,7 @@
 
 use super::*;
 use crate::fetch::PooledBuffer;
-use crate::fetch::fetch_plan::FetchPlan;
-use crate::fetch::partition_topic_info::fetch_size::{FetchTimes, StreamProgress};
-use crate::fetch::requested_partitions::RequestedPartitions;
+use crate::fetch::partition::{FullSet, SetSize, StreamProgress};
 use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
 use crate::protocol::{Reader, read_fetch_response};
 
@@ -28,16 +26,14 @@ fn fetches_grow_during_a_backlog_and_shrink_after_it() {
 fn the_partitions_of_a_stream_grow_together() {
     let fetcher = ManualFetcher::new();
     let (first, queue) = (&fetcher.info, fetcher.info.queue());
-    let second = PartitionTopicInfo::new(TopicPartition::new(TOPIC, 1), Arc::clone(queue), Some(0));
+    let second = PartitionTopicInfo::at(TopicPartition::new(TOPIC, 1), Arc::clone(queue), Some(0));
     let deadline = Instant::now() + 6 * TIMEOUT;
-    while first.fetch_size().bytes(MIB) == MIB {
+    while first.update(|it| it.size.bytes(MIB)) == MIB {
         assert!(Instant::now() < deadline, "the size does not grow");
-        let mut plan = fetcher.plan();
-        plan.add(&second, second.fetched().unwrap(), 0, &bounded(1).0);
-        fetcher.send(plan);
+        fetcher.send(PlannedFetch::new(&[first, &second], &fetcher.context));
         queue.clear();
     }
-    assert_eq!(second.fetch_size().bytes(MIB), 2 * MIB);
+    assert_eq!(second.update(|it| it.size.bytes(MIB)), 2 * MIB);
 }
 
 #[test]
@@ -56,41 +52,26 @@ fn a_failed_fetch_shrinks_size_and_reservation() {
 
 #[test]
 fn large_fetches_leave_room_for_other_brokers() {
-    let mut fetcher = ManualFetcher::new();
-    fetcher.grow();
-    let (mut plan, wake) = (fetcher.plan(), bounded(1).0);
-    for _ in 0..64 {
-        plan.add(&fetcher.info, 0, 0, &wake);
-    }
-    assert!(fetcher.info.queue().reserve(ROOM / 4, &wake).is_ok());
+    let (fetcher, queue) = (ManualFetcher::new(), ChunkQueue::without_acks(2, ROOM));
+    let infos: Vec<_> = (0..64)
+        .map(|it| fetcher.grown(it, Arc::clone(&queue)))
+        .collect();
+    let _plan = PlannedFetch::new(&Vec::from_iter(&infos), &fetcher.context);
+    assert!(queue.reserve(ROOM / 4, &bounded(1).0).is_ok());
 }
 
 #[test]
 fn large_fetches_of_other_streams_do_not_limit_a_request() {
     let fetcher = ManualFetcher::new();
-    let config = fetcher.context.config();
-    let mut plan = FetchPlan::new(MIB, Duration::ZERO);
-    for partition in 0..32 {
-        let partition = TopicPartition::new(TOPIC, partition);
-        let info = PartitionTopicInfo::new(partition, ChunkQueue::new(2, ROOM), Some(0));
-        let times = FetchTimes {
-            wait: Duration::from_millis(1),
-            total: Duration::from_millis(2),
-        };
-        let stream = StreamProgress {
-            is_lagging: false,
-            waits: 9,
-        };
-        info.fetch_size().adapt(config, times, stream, ROOM);
-        plan.add(&info, 0, 0, &bounded(1).0);
-    }
-    let awaited = RequestedPartitions::default();
-    plan.into_request(config, &awaited)
-        .send(&fetcher.context, |request, _| {
-            let sizes: Vec<_> = request.partitions.iter().map(|it| it.max_bytes).collect();
-            assert_eq!(sizes, [8 * MIB; 32]);
-            Ok(Absence::Unchanged)
-        });
+    let grown = |partition| fetcher.grown(partition, ChunkQueue::without_acks(2, ROOM));
+    let infos: Vec<_> = (0..32).map(grown).collect();
+    let plan = PlannedFetch::new(&Vec::from_iter(&infos), &fetcher.context);
+    let sent = plan.send(|request, _| {
+        let sizes: Vec<_> = request.partitions.iter().map(|it| it.max_bytes).collect();
+        assert_eq!(sizes, [8 * MIB; 32]);
+        Ok(Absence::Unchanged)
+    });
+    sent.unwrap();
 }
 
 #[test]
@@ -101,11 +82,7 @@ fn a_large_fetch_does_not_change_the_largest_message() {
     for (version, is_delivered) in [(2, false), (3, true)] {
         let mut fetcher = ManualFetcher::new();
         fetcher.grow();
-        let awaited = RequestedPartitions::default();
-        let pending = fetcher
-            .plan()
-            .into_request(fetcher.context.config(), &awaited);
-        pending.send(&fetcher.context, |_, sink| {
+        let sent = fetcher.plan().send(|_, sink| {
             // Throttle time, one topic, one partition without an error, its high watermark and its set.
             let mut body = b"\0\0\0\0\0\0\0\x01\0\x06orders\0\0\0\x01\0\0\0\0\0\0".to_vec();
             body.extend(i64::MAX.to_be_bytes());
@@ -114,6 +91,7 @@ fn a_large_fetch_does_not_change_the_largest_message() {
             read_fetch_response(version, ROOM, &mut Reader::new(&body), sink).unwrap();
             Ok(Absence::Failed)
         });
+        sent.unwrap();
         match fetcher.info.queue().take(Some(Instant::now())) {
             Taken::Entry(QueueEntry::Messages(_)) if is_delivered => {}
             Taken::Entry(QueueEntry::Halt(halt)) if !is_delivered => {
@@ -127,16 +105,13 @@ fn a_large_fetch_does_not_change_the_largest_message() {
 #[test]
 fn an_empty_set_takes_no_buffer_from_the_pool() {
     let fetcher = ManualFetcher::new();
-    drop(PooledBuffer::new(vec![1; 1000], &fetcher.context.pool));
-    let awaited = RequestedPartitions::default();
-    let pending = fetcher
-        .plan()
-        .into_request(fetcher.context.config(), &awaited);
-    pending.send(&fetcher.context, |_, sink| {
+    drop(PooledBuffer::whole(vec![1; 1000], &fetcher.context.pool));
+    let sent = fetcher.plan().send(|_, sink| {
         let buffers = [0, 1].map(|size| sink.buffer(TOPIC, 0, &PartitionHeader::default(), size));
         assert_eq!(buffers.map(|it| it.bytes.len()), [0, 1000]);
         Ok(Absence::Unchanged)
     });
+    sent.unwrap();
 }
 
 /// Fetches one partition from a distant broker, without `fetch.message.max.bytes`.
@@ -168,7 +143,7 @@ impl ManualFetcher {
                 pool: BufferPool::new(ROOM),
                 ..FetchHarness::start(&[], []).context.clone()
             },
-            info: PartitionTopicInfo::new(partition, ChunkQueue::new(2, ROOM), Some(0)),
+            info: PartitionTopicInfo::at(partition, ChunkQueue::without_acks(2, ROOM), Some(0)),
             consumer: SimpleConsumer::new(address, options).unwrap(),
             next: 0,
             log_end,
@@ -183,28 +158,40 @@ impl ManualFetcher {
     /// Fetches until both the last and the next request are large. A loaded machine needs more attempts.
     fn grow(&mut self) {
         let deadline = Instant::now() + 6 * TIMEOUT;
-        while self.fetch() == MIB || self.info.fetch_size().bytes(MIB) == MIB {
+        while self.fetch() == MIB || self.info.update(|it| it.size.bytes(MIB)) == MIB {
             assert!(Instant::now() < deadline, "the size does not grow");
         }
     }
 
-    fn plan(&self) -> FetchPlan {
-        let mut plan = FetchPlan::new(MIB, Duration::ZERO);
-        plan.add(&self.info, self.info.fetched().unwrap(), 0, &bounded(1).0);
-        plan
+    /// Creates another partition, with the largest fetch size.
+    fn grown(&self, partition: i32, queue: Arc<ChunkQueue>) -> Arc<PartitionTopicInfo> {
+        let info = PartitionTopicInfo::at(TopicPartition::new(TOPIC, partition), queue, Some(0));
+        let set = SetSize::Full(FullSet {
+            wait: Duration::from_millis(1),
+            total: Duration::from_millis(2),
+            stream: StreamProgress {
+                is_lagging: false,
+                waits: 9,
+            },
+            room: ROOM,
+        });
+        info.update(|state| state.size.on_response(set, self.context.config()));
+        info
+    }
+
+    fn plan(&self) -> PlannedFetch<'_> {
+        PlannedFetch::new(&[&self.info], &self.context)
     }
 
     /// Sends one request. Returns the size that it requested for its first partition.
-    fn send(&self, plan: FetchPlan) -> i32 {
-        let (awaited, mut size) = (RequestedPartitions::default(), 0);
-        let pending = plan.into_request(self.context.config(), &awaited);
-        let outcome = pending.send(&self.context, |request, sink| {
+    fn send(&self, plan: PlannedFetch) -> i32 {
+        let mut size = 0;
+        let sent = plan.send(|request, sink| {
             size = request.partitions[0].max_bytes;
             let mut session = FetchSession::new();
             self.consumer.fetch_into(&mut session, request, sink)
         });
-        let error = outcome.error;
-        assert!(matches!(error, None | Some(Error::Closed)), "{error:?}");
+        assert!(matches!(sent, Ok(_) | Err(Error::Closed)), "{sent:?}");
         size
     }
 

@@ -88,7 +88,13 @@ fn requests_room_again_despite_a_long_backoff() {
     let harness = FetchHarness::start_with(&[Some(0)], [], &properties);
     let _held = harness.take(0);
     let (silent, queue) = (TopicPartition::new(TOPIC, 1), harness.infos[0].queue());
-    let room = queue.reserve_in_turn(&silent, true, queue.max_bytes(), &bounded(1).0);
+    let room = queue.reserve_in_turn(
+        &silent,
+        true,
+        queue.max_bytes(),
+        &bounded(1).0,
+        Instant::now(),
+    );
     assert!(room.is_err());
     for _ in 0..20 {
         harness.next_chunk(0);

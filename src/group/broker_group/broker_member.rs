@@ -202,7 +202,7 @@ impl BrokerMember {
         let existing = self.partitions(&topics, &end).unwrap_or_default();
         for info in owned.infos() {
             if is_missing(&existing, info.topic_partition().topic()) {
-                info.commits().end_topic(Successor::Missing);
+                info.update(|state| state.commits.end_topic(Successor::Missing));
             }
         }
     }

@@ -27,7 +27,7 @@ impl Unclaimed {
         delivery: &Delivery,
     ) {
         for info in &delivery.owned().former {
-            if info.ending().unread_reason().is_some() && !info.commits().is_deleted() {
+            if info.update(|it| it.unread_reason().is_some() && !it.commits.is_deleted()) {
                 self.partitions.insert(info.topic_partition().clone());
             }
         }

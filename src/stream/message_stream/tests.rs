@@ -1,5 +1,4 @@
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeMap, HashMap};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -7,14 +6,17 @@ use crossbeam_channel::bounded;
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
+use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::events::{Event, Events, event_channel};
+use crate::fetch::tests::PartitionSteps;
 use crate::fetch::{
-    BufferPool, Chunk, FetchPosition, PartitionTopicInfo, PooledBuffer, ReadingEnd, StoppedAt,
+    BufferPool, Chunk, ChunkQueue, Next, PartitionState, PartitionTopicInfo, PooledBuffer,
+    ReadingEnd, StoppedAt, Ticket,
 };
-use crate::offsets::OwnedPartitions;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 use crate::offsets::owned_partitions::OwnedPartition;
+use crate::offsets::{Committer, OwnedPartitions};
 use crate::protocol::tests::recorded;
 use crate::protocol::{
     AbortedTransaction, AbortedTransactions, Codec, MessageFormat, MessageSet, MessageSetBuilder,
@@ -22,6 +24,7 @@ use crate::protocol::{
 };
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::stream_queues::max_unacknowledged;
+use crate::tests::simulation::{explore, sleep, spawn};
 use crate::thread::Stopper;
 
 use super::*;
@@ -42,7 +45,7 @@ fn skips_messages_before_the_position() {
         let mut harness = StreamHarness::new(5);
         harness.fetch(set, 10);
         assert_eq!(harness.drain(), [5, 6, 7, 8, 9]);
-        harness.stream.queue.close();
+        harness.stream.reader.queue.close();
         assert!(harness.next().is_none());
         assert!(harness.next().is_none(), "the end is final");
     }
@@ -53,11 +56,11 @@ fn opens_no_set_after_the_end_of_the_lease() {
     let mut harness = StreamHarness::new(0);
     harness.fetch(plain(0..2), 2);
     harness.fetch(plain(2..4), 4);
-    harness.stream.parts.is_leased = Arc::new(|_| false);
+    harness.stream.reader.parts.is_leased = Arc::new(|_| false);
     assert!(harness.drain().is_empty());
     // The session can survive, so the messages must be fetched again.
     assert_eq!(harness.position().offset, 0);
-    harness.stream.parts.is_leased = Arc::new(|_| true);
+    harness.stream.reader.parts.is_leased = Arc::new(|_| true);
     harness.fetch(plain(0..4), 4);
     assert_eq!(harness.drain(), [0, 1, 2, 3]);
 }
@@ -84,7 +87,7 @@ fn a_message_is_consumed_at_the_next_call() {
     );
     assert_eq!(harness.next(), Some(Ok(1)));
     assert_eq!(harness.info.consumed(), Some(1));
-    harness.stream.mark_consumed();
+    harness.stream.reader.mark_consumed();
     assert_eq!(harness.info.consumed(), Some(2));
     assert_eq!(harness.next(), Some(Ok(2)));
     assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
@@ -166,7 +169,10 @@ fn a_stream_that_is_dropped_during_a_shutdown_is_not_reported() {
 #[test]
 fn a_commit_leaves_out_the_partitions_of_other_streams() {
     let harness = StreamHarness::new(0);
-    let mut other = MessageStream::new(ChunkQueue::new(1, 1), harness.stream.parts.clone());
+    let mut other = MessageStream::new(
+        StreamEnd::new(ChunkQueue::without_acks(1, 1)),
+        harness.stream.reader.parts.clone(),
+    );
     assert_eq!(other.commit().unwrap(), []);
     assert_eq!(*harness.store.0.lock(), []);
 }
@@ -185,7 +191,7 @@ fn a_peeked_message_is_not_consumed() {
         assert_eq!(peek(&mut harness), Some(1));
         assert_eq!(harness.info.consumed(), Some(1));
         assert_eq!(harness.drain(), [1, 2]);
-        harness.stream.queue.close();
+        harness.stream.reader.queue.close();
         assert_eq!(peek(&mut harness), None);
     }
 }
@@ -247,45 +253,103 @@ fn a_stream_continues_after_timeouts() {
 #[test]
 fn a_reset_moves_the_consumed_offset_when_the_stream_reaches_it() {
     // Kafka 0.8.2.2 moved it at once, with older chunks still queued.
-    for (reset, rest) in [(100, vec![100, 101]), (0, vec![0, 1])] {
-        let mut harness = StreamHarness::new(10);
-        harness.fetch(plain(10..12), 12);
-        harness.fetch(plain(12..14), 14);
-        assert!(harness.info.resets().apply(reset, 0));
-        harness.fetch(plain(rest.clone()), rest[1] + 1);
-        assert_eq!(harness.next(), Some(Ok(10)));
-        assert_eq!(harness.info.consumed(), Some(10));
-        assert_eq!(harness.drain(), [vec![11, 12, 13], rest.clone()].concat());
-        assert_eq!(harness.info.consumed(), Some(rest[1] + 1));
-    }
+    let mut harness = StreamHarness::new(10);
+    harness.fetch(plain(10..12), 12);
+    harness.fetch(plain(12..14), 14);
+    assert!(harness.info.reset_to(100));
+    harness.fetch(plain(100..102), 102);
+    assert_eq!(harness.next(), Some(Ok(10)));
+    assert_eq!(harness.info.consumed(), Some(10));
+    assert_eq!(harness.drain(), [11, 12, 13, 100, 101]);
+    assert_eq!(harness.info.consumed(), Some(102));
 }
 
 #[test]
 fn a_reset_within_a_batch_does_not_count_before_the_batch_does() {
     let mut harness = StreamHarness::new(10);
     harness.fetch(plain(10..12), 12);
-    assert!(harness.info.resets().apply(100, 0));
+    assert!(harness.info.reset_to(100));
     let batch = harness.stream.next_batch(up_to(10)).unwrap().unwrap();
     assert_eq!(batch.len(), 2);
     assert_eq!(harness.info.consumed(), Some(10));
-    harness.stream.mark_consumed();
+    harness.stream.reader.mark_consumed();
     assert_eq!(harness.info.consumed(), Some(100));
 }
 
 #[test]
-fn a_batch_continues_after_a_reset_backwards() {
+fn a_reset_backwards_drops_the_queue_even_in_a_pause() {
     // The messages after the reset are before the consumed offset, but must be delivered.
     let mut harness = StreamHarness::new(10);
-    harness.fetch(plain(10..12), 12);
-    assert!(harness.info.resets().apply(0, 0));
+    harness.fetch(plain(10..13), 13);
+    assert_eq!(harness.next(), Some(Ok(10)));
+    assert!(harness.info.reset_to(0));
+    harness.info.pause();
+    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+    assert_eq!(harness.stream.commit().unwrap()[0].1, 0);
+    harness.info.resume();
+    assert_eq!(harness.position().offset, 0);
     harness.fetch(plain(0..3), 3);
-    let batch = harness.stream.next_batch(up_to(10));
-    let batch = batch.unwrap().unwrap();
-    let offsets: Vec<i64> = batch.iter().map(Message::offset).collect();
-    assert_eq!(offsets, [10, 11, 0, 1, 2]);
-    assert_eq!(harness.info.consumed(), Some(10));
-    harness.stream.mark_consumed();
+    assert_eq!(harness.drain(), [0, 1, 2]);
     assert_eq!(harness.info.consumed(), Some(3));
+}
+
+#[test]
+fn a_batch_has_no_message_from_before_a_seek() {
+    for (mode, is_visit) in [
+        ("next", false),
+        ("ack", false),
+        ("return", false),
+        ("next", true),
+    ] {
+        let offsets = explore(0, move || {
+            let harness = StreamHarness::with(0, &[("consumed.on", mode)]);
+            harness.fetch(plain(0..3), 3);
+            let mut stream = harness.another_stream();
+            let reader = spawn(move || {
+                let limits = BatchLimits {
+                    fill: true,
+                    ..Duration::from_secs(3).into()
+                };
+                let mut offsets = Vec::new();
+                let mut note = |message: &Message| offsets.push(message.offset());
+                if is_visit {
+                    stream.visit_batch(limits, note).unwrap();
+                } else {
+                    stream
+                        .next_batch(limits)
+                        .unwrap()
+                        .unwrap()
+                        .iter()
+                        .for_each(&mut note);
+                }
+                offsets
+            });
+            sleep(Duration::from_secs(1));
+            harness.info.seek(1);
+            harness.fetch(plain(1..3), 3);
+            reader.join().unwrap()
+        });
+        // A visitor has seen its messages before the seek.
+        let expected: &[i64] = if is_visit { &[0, 1, 2] } else { &[1, 2] };
+        assert_eq!(offsets, expected, "{mode}");
+    }
+}
+
+#[test]
+fn counts_each_returned_message_at_once() {
+    let mut harness = StreamHarness::new(0);
+    let stats = Arc::clone(&harness.stream.reader.parts.context.stats);
+    harness.fetch(plain(0..10), 10);
+    for count in 1..=2 {
+        harness.stream.next().unwrap().unwrap();
+        assert_eq!(stats.snapshot().messages, count);
+    }
+    harness.stream.peek().unwrap();
+    harness.stream.next_batch(up_to(2)).unwrap();
+    assert_eq!(stats.snapshot().messages, 4);
+    harness.stream.visit_batch(up_to(3), |_| ()).unwrap();
+    drop(harness);
+    assert_eq!(stats.snapshot().messages, 7);
 }
 
 #[test]
@@ -310,7 +374,7 @@ fn a_marker_does_not_consume_dropped_messages() {
     bounded.fetch(plain(0..4), 4);
     let reset = StreamHarness::new(0);
     reset.fetch(plain(0..4), 4);
-    assert!(reset.info.resets().apply(100, 0));
+    assert!(reset.info.reset_to(100));
     for mut harness in [bounded, reset] {
         assert_eq!(harness.next(), Some(Ok(0)));
         harness.info.revoke();
@@ -365,10 +429,7 @@ fn a_corrupt_message_stops_its_partition_until_it_is_skipped() {
         Some(2),
         "a commit does not pass it"
     );
-    assert_eq!(
-        harness.info.bad_messages().skip().map(|at| at.offset),
-        Some(2)
-    );
+    assert_eq!(harness.info.skip().map(|at| at.offset), Some(2));
     harness.fetch(damaged(2..4, 2), 4);
     assert_eq!(harness.drain(), [3]);
     assert_eq!(harness.info.consumed(), Some(4));
@@ -377,11 +438,14 @@ fn a_corrupt_message_stops_its_partition_until_it_is_skipped() {
 #[test]
 fn a_skip_or_forward_reset_keeps_the_committed_offset() {
     let mut harness = StreamHarness::with(0, &[("on.bad.message", "skip")]);
-    harness.info.commits().allow(8).unwrap();
+    harness
+        .info
+        .update(|it| it.allow_commit(harness.info.topic_partition(), 8))
+        .unwrap();
     assert!(harness.fetch_too_large(0, 0));
     harness.next().unwrap().unwrap_err();
     assert_eq!(harness.stream.commit().unwrap()[0].1, 8);
-    assert!(harness.info.resets().apply(5, harness.position().epoch));
+    assert!(harness.info.reset_to(5));
     assert_eq!(harness.stream.commit().unwrap()[0].1, 8);
 }
 
@@ -457,14 +521,14 @@ fn a_bad_message_cannot_be_skipped_before_the_stream_reports_it() {
     harness.fetch(plain(0..4), 4);
     assert!(harness.fetch_too_large(4, 0));
     assert_eq!(harness.info.stats().stopped_at, None);
-    assert_eq!(harness.info.bad_messages().skip(), None);
+    assert_eq!(harness.info.skip(), None);
     for offset in 0..4 {
         assert_eq!(harness.next(), Some(Ok(offset)));
     }
     let error = harness.next().unwrap().unwrap_err();
     assert!(matches!(error, StreamError::TooLarge { offset: 4, .. }));
     assert_eq!(harness.info.stats().stopped_at, Some(4));
-    assert!(harness.info.bad_messages().skip().is_some());
+    assert!(harness.info.skip().is_some());
     assert_eq!(harness.info.consumed(), Some(5));
 }
 
@@ -472,7 +536,7 @@ fn a_bad_message_cannot_be_skipped_before_the_stream_reports_it() {
 fn the_position_follows_a_reset() {
     let mut harness = StreamHarness::new(10);
     harness.fetch(plain(10..12), 12);
-    assert!(harness.info.resets().apply(100, 0));
+    assert!(harness.info.reset_to(100));
     assert_eq!(harness.drain(), [10, 11]);
     let stats = harness.info.stats();
     assert_eq!((stats.position, stats.consumed), (Some(100), Some(100)));
@@ -496,10 +560,7 @@ fn reports_the_size_of_a_message_that_is_too_large() {
         (7, 1_048_576, Some(2_000_000))
     );
     assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
-    assert_eq!(
-        harness.info.bad_messages().skip().map(|at| at.offset),
-        Some(7)
-    );
+    assert_eq!(harness.info.skip().map(|at| at.offset), Some(7));
     harness.fetch(plain([8]), 9);
     assert_eq!(harness.drain(), [8]);
 }
@@ -569,74 +630,6 @@ fn a_pause_delays_messages_and_loses_none() {
 }
 
 #[test]
-fn random_pauses_lose_nothing() {
-    // A pause may begin or end between any two checks of the stream.
-    const MESSAGES: i64 = 30_000;
-    let settings = [("on.bad.message", "skip"), ("consumer.timeout.ms", "20000")];
-    let mut harness = StreamHarness::with(0, &settings);
-    let is_over = AtomicBool::new(false);
-    let (info, pool) = (Arc::clone(&harness.info), Arc::clone(&harness.pool));
-    let is_bad = |offset: i64| offset % 100 == 50;
-    let mut delivered = Vec::new();
-    let mut bad = BTreeSet::new();
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            let (waiter, _token) = bounded(1);
-            while !is_over.load(Ordering::Relaxed) {
-                let FetchPosition::At { offset, epoch } = info.fetch_position() else {
-                    thread::yield_now();
-                    continue;
-                };
-                let bytes = damaged_where(offset..offset + 7, is_bad);
-                let Ok(charge) = info.queue().reserve(bytes.len(), &waiter) else {
-                    thread::yield_now();
-                    continue;
-                };
-                let chunk = Chunk {
-                    info: Arc::clone(&info),
-                    epoch,
-                    fetch_offset: offset,
-                    begins_entry: false,
-                    is_continued: false,
-                    high_watermark: None,
-                    charge,
-                    message_set: PooledBuffer::new(bytes, &pool),
-                    aborted: AbortedTransactions::default(),
-                };
-                info.enqueue(chunk, offset + 7);
-            }
-        });
-        scope.spawn(|| {
-            while !is_over.load(Ordering::Relaxed) {
-                info.pause();
-                info.resume();
-            }
-        });
-        while delivered.last() < Some(&MESSAGES) {
-            match harness.stream.next() {
-                Some(Ok(message)) => delivered.push(message.offset()),
-                Some(Err(StreamError::Corrupt { offset, .. })) => {
-                    bad.insert(offset);
-                }
-                other => {
-                    is_over.store(true, Ordering::Relaxed);
-                    panic!("{other:?} after {:?}", delivered.last());
-                }
-            }
-        }
-        is_over.store(true, Ordering::Relaxed);
-    });
-    let last = delivered.last().copied().unwrap();
-    let expected: Vec<i64> = (0..=last).filter(|offset| !is_bad(*offset)).collect();
-    let gap = delivered
-        .iter()
-        .zip(&expected)
-        .find(|(is, should)| is != should);
-    assert_eq!(gap, None);
-    assert_eq!(bad, (0..last).filter(|offset| is_bad(*offset)).collect());
-}
-
-#[test]
 fn a_paused_partition_uses_no_room_in_the_queue() {
     let mut harness = StreamHarness::new(0);
     let big = vec![b'x'; 900_000];
@@ -691,23 +684,23 @@ fn reports_a_bad_message_after_the_resume() {
 fn reports_a_missing_offset_once_unless_sought_before() {
     let mut harness = StreamHarness::new(0);
     harness.fetch(plain(0..2), 2);
-    let epoch = harness.position().epoch;
-    assert!(harness.info.resets().enqueue_no_offset(epoch, Some(5..9)));
-    assert_eq!(harness.next(), Some(Ok(0)));
-    assert_eq!(harness.next(), Some(Ok(1)));
     let error = StreamError::NoOffset {
         topic_partition: harness.info.topic_partition().clone(),
         offset: Some(2),
         log: Some(5..9),
     };
-    assert_eq!(harness.next(), Some(Err(error)));
+    let info = Arc::clone(&harness.info);
+    let stop = |error| info.update(|state| state.on_no_offset(state.ticket(), error));
+    assert!(stop(error.clone()));
+    assert_eq!(harness.next(), Some(Ok(0)));
+    assert_eq!(harness.next(), Some(Ok(1)));
+    assert_eq!(harness.next(), Some(Err(error.clone())));
     assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
     assert!(harness.info.seek(5));
     harness.fetch(plain(5..6), 6);
     assert_eq!(harness.drain(), [5]);
 
-    let epoch = harness.position().epoch;
-    assert!(harness.info.resets().enqueue_no_offset(epoch, None));
+    assert!(stop(error));
     assert!(harness.info.seek(7));
     assert_eq!(
         harness.next(),
@@ -854,7 +847,7 @@ fn a_half_read_nested_set_is_not_consumed() {
     for _ in 0..2 {
         assert_eq!(harness.try_next().unwrap().unwrap().offset(), 2);
     }
-    harness.stream.mark_consumed();
+    harness.stream.reader.mark_consumed();
     assert_eq!(harness.info.consumed(), Some(2));
 }
 
@@ -986,10 +979,7 @@ fn a_corrupt_batch_is_reported_once_and_skipped() {
         matches!(error, StreamError::Corrupt { offset: 6, .. }),
         "{error}"
     );
-    assert_eq!(
-        harness.info.bad_messages().skip().map(|at| at.offset),
-        Some(6)
-    );
+    assert_eq!(harness.info.skip().map(|at| at.offset), Some(6));
     // The fetcher finds the end of the batch.
     assert_eq!(harness.position().offset, 7);
     harness.fetch(batch(None, 8..9), 9);
@@ -1001,7 +991,7 @@ fn limits_of_a_batch_do_not_count_earlier_messages() {
     // A reset within a batch moves the position only when the batch counts as consumed.
     let mut harness = StreamHarness::with(0, &[("consumer.timeout.ms", "1")]);
     harness.fetch(plain(0..3), 3);
-    assert!(harness.info.resets().apply(20, 0));
+    assert!(harness.info.reset_to(20));
     harness.fetch(plain(20..22), 22);
     let batch = harness.stream.next_batch(up_to(4)).unwrap().unwrap();
     let offsets: Vec<i64> = batch.iter().map(Message::offset).collect();
@@ -1034,10 +1024,7 @@ fn a_batch_takes_only_what_was_queued_at_its_first_message() {
     let mut harness = StreamHarness::new(0);
     harness.fetch(plain(0..1), 1);
     harness.fetch(plain(1..2), 2);
-    let idle = MessageStream::new(
-        Arc::clone(harness.info.queue()),
-        harness.stream.parts.clone(),
-    );
+    let idle = harness.another_stream();
     let mut stream = std::mem::replace(&mut harness.stream, idle);
     let mut read = Vec::new();
     for _ in 0..2 {

@@ -116,7 +116,7 @@ pub(super) fn partition(number: i32) -> TopicPartition {
 /// Returns an assignment of partition 0 at `offset`.
 pub(super) fn owning(session: Option<i64>, offset: i64) -> OwnedPartitions {
     let owned = OwnedPartition {
-        info: PartitionTopicInfo::new(partition(0), ChunkQueue::new(1, 1), Some(offset)),
+        info: PartitionTopicInfo::at(partition(0), ChunkQueue::without_acks(1, 1), Some(offset)),
         thread: ConsumerThreadId::new("g_m", 0),
     };
     OwnedPartitions {

@@ -1,6 +1,7 @@
 //! Tests of `consumed.on=ack`.
 
 use super::*;
+use crate::fetch::due_reminders;
 
 const ACK: (&str, &str) = ("consumed.on", "ack");
 
@@ -94,7 +95,7 @@ fn an_acknowledgement_after_a_seek_or_a_release_has_no_effect() {
     after[0].ack();
     assert_eq!(harness.info.consumed(), Some(1));
 
-    harness.info.acks().release();
+    harness.info.update(|state| state.release());
     after[1].ack();
     assert_eq!(harness.info.stats().unacknowledged, 0);
     harness.fetch(plain(3..6), 6);
@@ -145,11 +146,13 @@ fn messages_with_the_same_offset_are_acknowledged_one_by_one() {
     let [message, other] = [(7, 0, 20), (7, 0, 40)];
     let harness = harness(0..1, &[]);
     for id in [message, other] {
-        assert!(harness.info.acks().add(id, 0, Instant::now()));
+        harness
+            .info
+            .update(|state| state.on_unacknowledged(id, 0, Instant::now()));
     }
-    harness.info.acks().acknowledge(message);
+    harness.info.update(|state| state.acks.acknowledge(message));
     assert_eq!(harness.info.stats().oldest_unacknowledged.unwrap().0, 7);
-    harness.info.acks().acknowledge(other);
+    harness.info.update(|state| state.acks.acknowledge(other));
     assert_eq!(harness.info.stats().oldest_unacknowledged, None);
 }
 
@@ -159,7 +162,8 @@ fn an_overdue_message_is_reported_every_minute() {
     let messages = messages(&mut harness, 2);
     let begin = Instant::now();
     let after = |seconds| begin + Duration::from_secs(seconds);
-    let reported = |seconds| match harness.info.reports().due(after(seconds)).next() {
+    let infos = [Arc::clone(&harness.info)];
+    let reported = |seconds| match due_reminders(&infos, after(seconds)).pop() {
         Some(Event::AckOverdue { offset, .. }) => Some(offset),
         _ => None,
     };
@@ -197,7 +201,7 @@ fn a_late_ack_does_not_cover_a_message_after_a_reset() {
     // A truncated log reuses offsets for other messages.
     let mut harness = harness(0..3, &[]);
     let before = messages(&mut harness, 3);
-    assert!(harness.info.resets().apply(0, 0));
+    assert!(harness.info.reset_to(0));
     harness.fetch(plain(0..2), 2);
     let after = messages(&mut harness, 2);
     before.iter().for_each(Message::ack);

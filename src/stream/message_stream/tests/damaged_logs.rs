@@ -8,7 +8,8 @@ use std::{env, process};
 
 use crate::config::BrokerAddressMap;
 use crate::error::Error;
-use crate::fetch::{FetchContext, FetchPlan, LeaderlessPartitions, RequestedPartitions};
+use crate::fetch::tests::PlannedFetch;
+use crate::fetch::{FetchContext, LeaderlessPartitions};
 use crate::net::{
     Absence, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers,
 };
@@ -150,27 +151,19 @@ fn fetch(
     context: &FetchContext,
     parts: &mut SmallParts,
 ) -> Result<(), String> {
-    let (offset, epoch) = match info.fetch_position() {
-        FetchPosition::At { offset, epoch } if offset <= log.end => (offset, epoch),
+    let offset = match info.next_step() {
+        Next::Fetch(ticket) if ticket.offset <= log.end => ticket.offset,
         // The leader epoch of a batch is damaged.
-        FetchPosition::Unverified(position) => {
-            info.leaders().set_verified(&position);
-            return Ok(());
-        }
+        Next::Verify(position) => position.ticket.offset,
         other => return Err(format!("{other:?} in a log up to {}", log.end)),
     };
     let most = context.connector.config.fetch_message_max_bytes();
-    let (wake, _woken) = bounded(1);
-    let mut plan = FetchPlan::new(most, Duration::ZERO);
-    plan.add(info, offset, epoch, &wake);
-    let requested = RequestedPartitions::default();
-    let pending = plan.into_request(&context.connector.config, &requested);
     let (high_watermark, set) = log.fetch(offset, usize::try_from(most).unwrap());
-    pending.send(context, |_, sink| {
+    let sent = PlannedFetch::new(&[info], context).send(|_, sink| {
         parts.respond(sink, high_watermark, &set);
         Ok(Absence::Failed)
     });
-    Ok(())
+    sent.map(drop).map_err(|error| error.to_string())
 }
 
 fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
@@ -215,7 +208,7 @@ fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
 }
 
 fn context(harness: &StreamHarness) -> FetchContext {
-    let config = Arc::clone(&harness.stream.context.config);
+    let config = Arc::clone(&harness.stream.reader.parts.context.config);
     let options = ClusterMetadataOptions {
         client_id: String::new(),
         socket_timeout: Duration::ZERO,

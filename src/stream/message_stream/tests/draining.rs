@@ -7,8 +7,8 @@ use super::*;
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// Stops the delivery as a rebalance does.
-fn stop_delivery(info: &PartitionTopicInfo) {
-    info.drain();
+fn stop_delivery(info: &Arc<PartitionTopicInfo>) {
+    info.stop_delivery();
     info.queue().clear();
 }
 
@@ -133,7 +133,7 @@ fn a_batch_that_is_still_collected_is_discarded() {
         };
         thread::scope(|scope| {
             let reader = scope.spawn(move || stream.next_batch(limits));
-            while !info.queue().is_drained() {
+            while info.queue().entries() > 0 {
                 thread::yield_now();
             }
             stop_delivery(&info);
@@ -157,14 +157,14 @@ fn a_batch_does_not_mix_messages_of_two_assignments() {
     for _ in 0..200 {
         let mut harness = harness("next");
         let queue = Arc::clone(harness.info.queue());
-        let mut stream = MessageStream::new(Arc::clone(&queue), harness.stream.parts.clone());
+        let mut stream = harness.another_stream();
         let reader = thread::spawn(move || stream.next_batch(limits).unwrap().unwrap());
-        while !queue.is_drained() {
+        while queue.entries() > 0 {
             thread::yield_now();
         }
         stop_delivery(&harness.info);
         let partition = harness.info.topic_partition().clone();
-        harness.info = PartitionTopicInfo::new(partition, queue, Some(0));
+        harness.info = PartitionTopicInfo::at(partition, queue, Some(0));
         harness.fetch(plain(0..4), 4);
         let batch = reader.join().unwrap();
         let offsets: Vec<i64> = batch.iter().map(Message::offset).collect();
@@ -179,7 +179,7 @@ fn markers_of_a_revoked_partition_do_not_count_as_consumed() {
     harness.fetch(plain(8..9), 9);
     let set = transactions();
     harness.fetch(&set[set.len() - 78..], 10);
-    harness.info.drain();
+    harness.info.stop_delivery();
     assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
     assert_eq!(harness.info.consumed(), Some(8));
 }
@@ -189,7 +189,7 @@ fn keeps_a_batch_while_one_of_its_partitions_delivers() {
     let mut harness = harness("next");
     let queue = Arc::clone(harness.info.queue());
     let other = TopicPartition::new("orders", 1);
-    harness.info = PartitionTopicInfo::new(other, Arc::clone(&queue), Some(0));
+    harness.info = PartitionTopicInfo::at(other, Arc::clone(&queue), Some(0));
     harness.fetch(plain(0..1), 1);
     let limits = BatchLimits {
         fill: true,
@@ -199,20 +199,24 @@ fn keeps_a_batch_while_one_of_its_partitions_delivers() {
     while harness.info.stats().position != Some(1) {
         thread::yield_now();
     }
-    harness.info.drain();
+    harness.info.stop_delivery();
     queue.close();
     let batch = reader.join().unwrap().unwrap();
     assert_eq!(batch.map(|batch| batch.len()), Some(4));
 }
 
 #[test]
-fn a_batch_is_in_flight_in_the_thread_that_read_it() {
-    let mut harness = harness("next");
-    harness.stream.next_batch(up_to(1)).unwrap();
-    thread::scope(|scope| {
-        scope.spawn(|| harness.stream.next_batch(up_to(1)).unwrap());
-    });
-    let drain = Drain::new(HOUR);
-    drain.ignore_caller();
-    assert!(is_in_flight(&drain, &harness.info));
+fn a_message_is_in_flight_in_the_thread_that_read_it() {
+    let by_batch = |stream: &mut MessageStream| drop(stream.next_batch(up_to(1)).unwrap());
+    let reads: [fn(&mut MessageStream); 2] = [by_batch, |stream| drop(stream.next().unwrap())];
+    for read in reads {
+        let mut harness = harness("next");
+        read(&mut harness.stream);
+        thread::scope(|scope| {
+            scope.spawn(|| read(&mut harness.stream));
+        });
+        let drain = Drain::new(HOUR);
+        drain.ignore_caller();
+        assert!(is_in_flight(&drain, &harness.info));
+    }
 }

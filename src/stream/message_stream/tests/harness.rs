@@ -55,15 +55,11 @@ impl StreamHarness {
         ]
         .concat();
         let (context, events) = Context::with(&properties);
-        let queue = ChunkQueue::with_acks(10, 1_000_000, max_unacknowledged(&context.config));
+        let queue = ChunkQueue::new(10, 1_000_000, max_unacknowledged(&context.config));
         let partition = TopicPartition::new("orders", 0);
-        let info = PartitionTopicInfo::with_end(
-            partition.clone(),
-            Arc::clone(&queue),
-            Some(fetched),
-            None,
-            end.map(|end| ReadingEnd::new(Some(end))),
-        );
+        let end = end.map(|end| ReadingEnd::new(Some(end)));
+        let state = PartitionState::new(Some(fetched)).with_end(end.unwrap_or_default());
+        let info = PartitionTopicInfo::new(partition.clone(), Arc::clone(&queue), state);
         let owned = OwnedPartition {
             info: Arc::clone(&info),
             thread: ConsumerThreadId::new("group_member", 0),
@@ -88,7 +84,7 @@ impl StreamHarness {
         };
         Self {
             info,
-            stream: MessageStream::new(queue, parts),
+            stream: MessageStream::new(StreamEnd::new(queue), parts),
             events,
             pool: BufferPool::new(1_000_000),
             store,
@@ -108,20 +104,13 @@ impl StreamHarness {
         next: i64,
         aborted: AbortedTransactions,
     ) {
-        let (waiter, _token) = bounded(1);
         let bytes = set.as_ref().to_vec();
-        let FetchedAt { offset, epoch } = self.position();
-        let (_, checked) = Arrival::new(offset, None, bytes.len()).finish(&bytes);
+        let (_, checked) = Arrival::new(self.position().offset, None, bytes.len()).finish(&bytes);
+        let set = PooledBuffer::whole(bytes, &self.pool).with_checked(checked);
         let chunk = Chunk {
-            info: Arc::clone(&self.info),
-            epoch,
-            fetch_offset: offset,
-            begins_entry: false,
-            is_continued: false,
             high_watermark: Some(1000),
-            charge: self.info.queue().reserve(bytes.len(), &waiter).unwrap(),
-            message_set: PooledBuffer::new(bytes, &self.pool).with_checked(checked),
             aborted,
+            ..self.info.chunk(set)
         };
         assert!(self.info.enqueue(chunk, next));
     }
@@ -131,19 +120,35 @@ impl StreamHarness {
         let error = StreamError::TooLarge {
             topic_partition: self.info.topic_partition().clone(),
             offset,
-            fetch_size: self.stream.context.config.fetch_message_max_bytes(),
+            fetch_size: self
+                .stream
+                .reader
+                .parts
+                .context
+                .config
+                .fetch_message_max_bytes(),
             needed: Some(2_000_000),
         };
+        let ticket = Ticket {
+            offset,
+            epoch,
+            ..self.info.ticket()
+        };
         self.info
-            .bad_messages()
-            .enqueue(StoppedAt::before(offset), epoch, error)
+            .update(|state| state.on_bad_message(ticket, StoppedAt::before(offset), error))
     }
 
-    pub(super) fn position(&self) -> FetchedAt {
-        match self.info.fetch_position() {
-            FetchPosition::At { offset, epoch } => FetchedAt { offset, epoch },
+    pub(super) fn position(&self) -> Ticket {
+        match self.info.next_step() {
+            Next::Fetch(ticket) => ticket,
             other => panic!("nothing to fetch: {other:?}"),
         }
+    }
+
+    /// Returns a second stream of the same queue, for another thread.
+    pub(super) fn another_stream(&self) -> MessageStream {
+        let end = StreamEnd::new(Arc::clone(self.info.queue()));
+        MessageStream::new(end, self.stream.reader.parts.clone())
     }
 
     /// Returns the next buffered message.
@@ -174,11 +179,6 @@ pub(super) fn up_to(messages: usize) -> BatchLimits {
         messages: Some(messages),
         ..BatchLimits::default()
     }
-}
-
-pub(super) struct FetchedAt {
-    pub(super) offset: i64,
-    pub(super) epoch: u64,
 }
 
 pub(super) fn value(offset: i64) -> String {

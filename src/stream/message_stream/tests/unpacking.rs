@@ -45,8 +45,8 @@ fn a_revocation_ends_the_unpacking_of_a_chunk() {
     let mut harness = StreamHarness::new(50);
     harness.fetch(batch.repeat(BATCHES), 201);
     assert!(harness.drain().is_empty());
-    assert!(harness.stream.current.is_some());
+    assert!(harness.stream.reader.current.is_some());
     harness.info.revoke();
     assert!(harness.drain().is_empty());
-    assert!(harness.stream.current.is_none());
+    assert!(harness.stream.reader.current.is_none());
 }

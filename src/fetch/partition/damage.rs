@@ -1,16 +1,95 @@
-//! Finds the next valid entry after a damaged one.
+//! Confirms damage in a log, and finds the next valid entry after it.
 
 use crate::protocol::{EntryHead, OuterEntries};
 
 /// Maximum number of checksums per search, which limits the time for a malicious response.
 const MAX_CHECKSUMS: usize = 100;
 
+/// The damage found in a partition's log, and the entry boundary that reveals more.
+#[derive(Debug, Default)]
+pub(super) struct Damage {
+    /// Offset at which corruption was found once.
+    suspect: Option<i64>,
+    /// An offset at which an entry is known to begin.
+    entry_start: Option<i64>,
+    /// The last damaged entry that was skipped, while responses may begin with it.
+    skipped: Option<SkippedEntry>,
+    /// The offset before an entry whose own offset is too small, and the reason to report.
+    misplaced: Option<(i64, String)>,
+}
+
+impl Damage {
+    /// Records corruption at `offset`. Returns whether it was found there before.
+    ///
+    /// Once is not enough: an incomplete entry or a race on the broker can look the same.
+    pub(super) fn confirms(&mut self, offset: i64) -> bool {
+        self.suspect.replace(offset) == Some(offset)
+    }
+
+    /// Records the entries from `offset` to `next`. Returns whether one is known to begin at `offset`.
+    pub(super) fn pass_entries(&mut self, offset: i64, next: i64) -> bool {
+        self.entry_start.replace(next) == Some(offset)
+    }
+
+    /// Evaluates the response to a fetch at `offset`, which may begin with the skipped entry.
+    pub(super) fn pass_skipped(&mut self, offset: i64, set: &[u8], end: Option<i64>) -> Passage {
+        let (position, begin) = (offset, 0);
+        let passage = self.skipped.as_mut().map(|it| it.pass(offset, set, end));
+        let passage = passage.unwrap_or(Passage::Open { position, begin });
+        if matches!(passage, Passage::Open { begin: 0, .. }) {
+            self.skipped = None;
+        }
+        passage
+    }
+
+    /// Returns why the entry at `offset` is damaged, if `set`, the response to a fetch there, begins after it.
+    ///
+    /// A broker searches by offset, so it does not return such an entry again. The damage stays known, because a pause
+    /// can drop its report.
+    pub(super) fn misplaced_before(&mut self, offset: i64, set: &[u8]) -> Option<String> {
+        self.misplaced.as_ref()?;
+        let first = OuterEntries::new(set).next()?;
+        let is_later = first.first_offset().is_some_and(|first| first > offset);
+        self.misplaced
+            .take_if(|(at, _)| *at != offset || !is_later || first.check().is_err());
+        self.misplaced.as_ref().map(|(_, reason)| reason.clone())
+    }
+
+    pub(super) fn is_known(&self) -> bool {
+        self.skipped.is_some() || self.misplaced.is_some()
+    }
+
+    pub(super) fn set_entry_start(&mut self, offset: Option<i64>) {
+        self.entry_start = offset;
+    }
+
+    pub(super) fn set_misplaced(&mut self, offset: i64, reason: String) {
+        self.misplaced = Some((offset, reason));
+    }
+
+    pub(super) fn set_skipped(&mut self, head: Option<EntryHead>) {
+        self.skipped = head.map(|head| SkippedEntry { head, search: None });
+    }
+
+    /// Restarts the search after a skipped entry, because the position has moved.
+    pub(super) fn restart_search(&mut self) {
+        if let Some(skipped) = &mut self.skipped {
+            skipped.search = None;
+        }
+    }
+
+    /// Forgets damage that the log may not have after a reset.
+    pub(super) fn forget(&mut self) {
+        (self.suspect, self.skipped) = (None, None);
+    }
+}
+
 /// A damaged entry that was skipped. Responses may still begin with it.
 ///
 /// Its header may be damaged, too, so its end is unknown. Even the broker returns it for each offset in the range that
 /// the header claims.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SkippedEntry {
+struct SkippedEntry {
     head: EntryHead,
     search: Option<Search>,
 }
@@ -38,17 +117,8 @@ pub(super) enum Passage {
 }
 
 impl SkippedEntry {
-    pub(super) fn new(head: EntryHead) -> Self {
-        Self { head, search: None }
-    }
-
-    /// Restarts the search, because the position has moved.
-    pub(super) fn restart(&mut self) {
-        self.search = None;
-    }
-
     /// Evaluates the response to a fetch at `offset`. The last message is before `end`.
-    pub(super) fn pass(&mut self, offset: i64, set: &[u8], end: Option<i64>) -> Passage {
+    fn pass(&mut self, offset: i64, set: &[u8], end: Option<i64>) -> Passage {
         let mut search = self.search.take().unwrap_or_else(|| Search::at(offset));
         let position = search.position;
         if EntryHead::of(set) == self.head {

@@ -1,0 +1,386 @@
+//! The partitions of a fetcher, from one request to its response.
+
+use std::collections::HashMap;
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::Sender;
+use indexmap::{Equivalent, IndexMap};
+
+use crate::cluster::TopicPartition;
+use crate::config::ConsumerConfig;
+use crate::fetch::chunk_queue::{Charge, ChunkQueue};
+use crate::fetch::leaderless_partitions::{Failures, FetchFailure};
+use crate::fetch::lookups::{Lookup, Wanted};
+use crate::fetch::partition::{FetchSize, LookupTicket, Next, Ticket};
+use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::room::{Full, TURN_RENEWAL};
+use crate::net::FetchSession;
+use crate::protocol::FetchRequest;
+use crate::sync;
+
+/// Minimum wait of a request that shares `fetch.wait.max.ms` with others. Less would be sent as 0.
+const SHORTEST_SHARE: Duration = Duration::from_millis(1);
+
+/// Pause after an empty response that the broker does not delay. Prevents a busy loop on both sides.
+const IDLE_PAUSE: Duration = Duration::from_millis(10);
+
+/// Maximum wait of a request while another partition has a backlog and no room.
+const WAIT_BEFORE_BACKLOG: Duration = Duration::from_millis(2);
+
+/// One slot for each partition of a fetcher, with its part of the current request and its result.
+///
+/// The leader finder can remove a partition during a request. That releases its room, which a silent broker would keep
+/// until the request times out.
+pub(crate) struct FetchRound {
+    /// In the order of the next request.
+    slots: IndexMap<TopicPartition, Slot>,
+    wake: Sender<()>,
+}
+
+struct Slot {
+    info: Arc<PartitionTopicInfo>,
+    /// Whether the partition has not been requested since it was added.
+    is_new: bool,
+    /// Until the response has reached the partition.
+    request: Option<RequestedPartition>,
+    result: PartitionResult,
+}
+
+/// A partition of the current request.
+pub(super) struct RequestedPartition {
+    pub(super) info: Arc<PartitionTopicInfo>,
+    pub(super) ticket: Ticket,
+    pub(super) fetch_size: i32,
+    /// The room for the response.
+    pub(super) charge: Charge,
+}
+
+/// What the last request has done for a partition.
+pub(super) enum PartitionResult {
+    Omitted,
+    Requested,
+    /// Messages are in the queue.
+    Delivered,
+    OutOfRange(Ticket),
+    Failed(FetchFailure),
+}
+
+/// The next request of a fetcher.
+pub(super) enum Plan {
+    /// With the pause after an empty response, if the broker does not delay that itself.
+    Fetch(FetchRequest, Option<Duration>),
+    LookUp(Lookup),
+    /// No partition can be requested.
+    Wait,
+}
+
+impl FetchRound {
+    /// `wake` receives a token when there may be more to request.
+    pub(super) fn new(wake: Sender<()>) -> Self {
+        let slots = IndexMap::new();
+        Self { slots, wake }
+    }
+
+    /// Plans the next request: missing offsets first, then a fetch of each partition with room in its queue.
+    pub(super) fn plan(&mut self, config: &ConsumerConfig, session: &mut FetchSession) -> Plan {
+        let (mut starts, mut unverified, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut ready, mut index) = (Vec::with_capacity(self.slots.len()), 0);
+        self.slots.retain(|_, slot| {
+            slot.result = PartitionResult::Omitted;
+            let info = &slot.info;
+            let (next, size, has_backlog) = next_step(info, &self.wake);
+            match next {
+                Next::Fetch(ticket) => ready.push((index, ticket, size, has_backlog)),
+                Next::FindStart(ticket) => starts.push((Arc::clone(info), ticket)),
+                Next::Verify(position) => unverified.push((Arc::clone(info), position)),
+                Next::FindEnd(ticket) => ends.push((Arc::clone(info), ticket)),
+                // This may have been the last partition for which the stream waits.
+                Next::AtEnd => info.queue().nudge(),
+                Next::Wait => {}
+                Next::Leave => return false,
+            }
+            index += 1;
+            true
+        });
+        if let Some(lookup) = Lookup::first_of(starts, unverified, ends) {
+            return Plan::LookUp(lookup);
+        }
+        let mut request = RequestBuilder::new(config, &self.wake);
+        for (index, ticket, size, has_backlog) in ready {
+            if let Some(slot) = self.slots.get_index_mut(index).map(|(_, slot)| slot)
+                && let Some(requested) = request.add(&slot.info, ticket, size, has_backlog)
+            {
+                (slot.request, slot.result) = (Some(requested), PartitionResult::Requested);
+                if mem::take(&mut slot.is_new) {
+                    session.restart_for(slot.info.topic_partition());
+                }
+            }
+        }
+        request.build()
+    }
+
+    /// Returns the request of a partition that has no response yet. `None` also if the partition has moved.
+    pub(super) fn request(
+        &mut self,
+        topic: &str,
+        partition: i32,
+    ) -> Option<&mut RequestedPartition> {
+        self.slots
+            .get_mut(&SlotKey(topic, partition))?
+            .request
+            .as_mut()
+    }
+
+    pub(super) fn take_request(
+        &mut self,
+        topic: &str,
+        partition: i32,
+    ) -> Option<RequestedPartition> {
+        self.slots
+            .get_mut(&SlotKey(topic, partition))?
+            .request
+            .take()
+    }
+
+    /// Takes the requests of the partitions that the response lacks.
+    pub(super) fn take_requests(&mut self) -> Vec<RequestedPartition> {
+        let slots = self.slots.values_mut();
+        slots.filter_map(|slot| slot.request.take()).collect()
+    }
+
+    /// Records the result of a partition, unless it has moved since the request.
+    pub(super) fn set_result(&mut self, partition: &TopicPartition, result: PartitionResult) {
+        if let Some(slot) = self.slots.get_mut(partition).filter(|slot| !slot.is_new) {
+            slot.result = result;
+        }
+    }
+
+    /// Returns the partitions that the broker has served in the last response.
+    pub(super) fn fetched(&self) -> impl Iterator<Item = &TopicPartition> {
+        use PartitionResult::{Delivered, Requested};
+        let slots = self.slots.iter();
+        slots.filter_map(|(of, slot)| matches!(slot.result, Requested | Delivered).then_some(of))
+    }
+
+    /// Orders the next request, after a response. Returns the partitions whose offset is outside their log.
+    ///
+    /// Omitted partitions come first, and those with messages last. Both the room of a queue and `fetch.max.bytes` go
+    /// to the first partitions of a request, and only this order can share the latter.
+    pub(super) fn finish(&mut self) -> Wanted<LookupTicket> {
+        let rank = |slot: &Slot| match slot.result {
+            PartitionResult::Omitted => 0,
+            PartitionResult::Delivered => 2,
+            _ => 1,
+        };
+        if !self.slots.values().is_sorted_by_key(rank) {
+            self.slots
+                .sort_by(|_, one, _, other| rank(one).cmp(&rank(other)));
+        }
+        let out_of_range = |slot: &Slot| match slot.result {
+            PartitionResult::OutOfRange(it) => {
+                Some((Arc::clone(&slot.info), it.at(Some(it.offset))))
+            }
+            _ => None,
+        };
+        self.slots.values().filter_map(out_of_range).collect()
+    }
+
+    pub(super) fn fail(&mut self, failed: Failures) {
+        for (info, failure) in failed {
+            if let Some(slot) = self.slots.get_mut(info.topic_partition()) {
+                slot.result = PartitionResult::Failed(failure);
+            }
+        }
+    }
+
+    pub(super) fn fail_all(&mut self, reason: &str) {
+        let slots = self.slots.values_mut();
+        slots.for_each(|slot| slot.result = PartitionResult::Failed(reason.into()));
+    }
+
+    /// Removes the partitions that have failed.
+    pub(super) fn take_failed(&mut self) -> Failures {
+        let mut failed = Vec::new();
+        self.slots.retain(|_, slot| {
+            let PartitionResult::Failed(failure) = &slot.result else {
+                return true;
+            };
+            failed.push((Arc::clone(&slot.info), failure.clone()));
+            false
+        });
+        failed
+    }
+
+    /// Adds a partition from another fetcher, whose responses then become invalid. The next request includes it.
+    pub(crate) fn add(&mut self, info: Arc<PartitionTopicInfo>) {
+        info.update(|state| state.on_new_leader());
+        self.insert(info);
+    }
+
+    pub(super) fn insert(&mut self, info: Arc<PartitionTopicInfo>) {
+        let partition = info.topic_partition().clone();
+        let slot = Slot {
+            info,
+            is_new: true,
+            request: None,
+            result: PartitionResult::Omitted,
+        };
+        self.slots.insert(partition, slot);
+        self.wake();
+    }
+
+    pub(crate) fn remove(&mut self, partition: &TopicPartition) {
+        self.slots.swap_remove(partition);
+    }
+
+    pub(crate) fn wake(&self) {
+        // A token that is already there wakes the fetcher, too.
+        let _ = self.wake.try_send(());
+    }
+
+    pub(super) fn partitions(&self) -> Vec<Arc<PartitionTopicInfo>> {
+        let slots = self.slots.values();
+        slots.map(|slot| Arc::clone(&slot.info)).collect()
+    }
+
+    pub(crate) fn take_partitions(&mut self) -> Vec<Arc<PartitionTopicInfo>> {
+        self.slots.drain(..).map(|(_, slot)| slot.info).collect()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.slots.is_empty()
+    }
+}
+
+/// Returns the next step for a partition, its sizes, and whether it has a backlog.
+///
+/// If the fetcher must wait, `wake` receives a token after a change.
+fn next_step(info: &Arc<PartitionTopicInfo>, wake: &Sender<()>) -> (Next, FetchSize, bool) {
+    info.update(|state| {
+        let next = state.next();
+        if matches!(next, Next::Wait | Next::AtEnd) {
+            // Under the lock, so that no resume or seek can come in between.
+            info.queue().notify_when_woken(wake);
+        }
+        (next, state.size, state.has_backlog())
+    })
+}
+
+/// Finds a slot without an allocation. Has the same hash as a [`TopicPartition`].
+#[derive(Hash)]
+struct SlotKey<'a>(&'a str, i32);
+
+impl Equivalent<TopicPartition> for SlotKey<'_> {
+    fn equivalent(&self, key: &TopicPartition) -> bool {
+        (self.0, self.1) == (key.topic(), key.partition())
+    }
+}
+
+/// Reserves room for the partitions of a fetch request, and chooses its wait.
+struct RequestBuilder<'a> {
+    config: &'a ConsumerConfig,
+    wake: &'a Sender<()>,
+    now: Instant,
+    request: FetchRequest,
+    /// Number of partitions left out because others have the room.
+    omitted: usize,
+    /// The room reserved for partitions whose fetch size has grown, by the address of their queue.
+    enlarged: HashMap<*const ChunkQueue, usize>,
+}
+
+impl<'a> RequestBuilder<'a> {
+    fn new(config: &'a ConsumerConfig, wake: &'a Sender<()>) -> Self {
+        Self {
+            config,
+            wake,
+            now: sync::now(),
+            request: FetchRequest {
+                max_wait: config.fetch_wait_max(),
+                min_bytes: config.fetch_min_bytes(),
+                max_bytes: config.fetch_max_bytes(),
+                isolation: config.isolation_level(),
+                ..FetchRequest::default()
+            },
+            omitted: 0,
+            enlarged: HashMap::new(),
+        }
+    }
+
+    /// Adds a partition if its stream's queue has room.
+    ///
+    /// Otherwise the request waits no longer than the queue has been full. So a stream that continues soon is served
+    /// soon, and one that never reads does not cause a busy loop.
+    fn add(
+        &mut self,
+        info: &Arc<PartitionTopicInfo>,
+        ticket: Ticket,
+        size: FetchSize,
+        has_backlog: bool,
+    ) -> Option<RequestedPartition> {
+        let longest_wait = match self.reserve(info, size, has_backlog) {
+            Ok(charge) => {
+                let fetch_size = size.bytes(self.config.fetch_message_max_bytes());
+                let partition = info.topic_partition().clone();
+                self.request =
+                    mem::take(&mut self.request).fetch(partition, ticket.offset, fetch_size);
+                let info = Arc::clone(info);
+                return Some(RequestedPartition {
+                    info,
+                    ticket,
+                    fetch_size,
+                    charge,
+                });
+            }
+            Err(Full::Since(since)) => self.now.duration_since(since).min(TURN_RENEWAL),
+            Err(Full::Reserved) => {
+                self.omitted += 1;
+                if has_backlog {
+                    WAIT_BEFORE_BACKLOG
+                } else {
+                    Duration::MAX
+                }
+            }
+        };
+        self.request.max_wait = self.request.max_wait.min(longest_wait);
+        None
+    }
+
+    fn reserve(
+        &mut self,
+        info: &PartitionTopicInfo,
+        size: FetchSize,
+        has_backlog: bool,
+    ) -> Result<Charge, Full> {
+        let (partition, queue) = (info.topic_partition(), info.queue());
+        let configured = self.config.fetch_message_max_bytes();
+        let bytes = size.expected_bytes(configured);
+        let reserve = || queue.reserve_in_turn(partition, has_backlog, bytes, self.wake, self.now);
+        if size.bytes(configured) <= configured {
+            return reserve();
+        }
+        let enlarged = self.enlarged.entry(Arc::as_ptr(queue)).or_default();
+        // If the broker falls silent, the partitions of other brokers still need room.
+        if *enlarged >= queue.max_bytes() / 2 {
+            return Err(Full::Reserved);
+        }
+        reserve().inspect(|_| *enlarged += bytes)
+    }
+
+    fn build(mut self) -> Plan {
+        let requested = self.request.partitions.len();
+        if requested == 0 {
+            return Plan::Wait;
+        }
+        // It takes this many requests to include every partition once. They share `fetch.wait.max.ms`.
+        let requests = u32::try_from(self.omitted.div_ceil(requested) + 1).unwrap_or(u32::MAX);
+        let wait = self.request.max_wait;
+        self.request.max_wait = (wait / requests).max(SHORTEST_SHARE.min(wait));
+        let responds_at_once = self.config.fetch_wait_max().is_zero() || self.request.min_bytes < 1;
+        Plan::Fetch(
+            self.request,
+            responds_at_once.then(|| IDLE_PAUSE / requests),
+        )
+    }
+}

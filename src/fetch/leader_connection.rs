@@ -1,0 +1,73 @@
+//! The requests that a fetcher sends to its broker.
+
+use crate::cluster::TopicPartition;
+use crate::error::Error;
+use crate::net::{Absence, FetchSession, OffsetLookup, SimpleConsumer};
+use crate::protocol::{
+    FetchRequest, FetchSink, IsolationLevel, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, OffsetTime,
+};
+
+/// A blocking connection to the leader of some partitions. This is a [`SimpleConsumer`], except in tests.
+pub(crate) trait LeaderConnection: Send + Sync {
+    /// Requests messages, and passes each partition of the response to `sink`.
+    fn fetch_into(
+        &self,
+        session: &mut FetchSession,
+        request: &mut FetchRequest,
+        sink: &mut dyn FetchSink,
+    ) -> Result<Absence, Error>;
+
+    /// Requests the start or the end of each log. Returns the results in the order of `partitions`.
+    fn list_offsets(
+        &self,
+        partitions: &[&TopicPartition],
+        time: OffsetTime,
+        isolation: IsolationLevel,
+    ) -> Result<Vec<Result<i64, Error>>, Error>;
+
+    /// Requests where leader epochs end.
+    fn epoch_end_offsets(
+        &self,
+        request: &OffsetForLeaderEpochRequest,
+    ) -> Result<OffsetForLeaderEpochResponse, Error>;
+
+    fn needs_connection(&self) -> bool;
+
+    fn may_have_tiered_storage(&self) -> bool;
+}
+
+impl LeaderConnection for SimpleConsumer {
+    fn fetch_into(
+        &self,
+        session: &mut FetchSession,
+        request: &mut FetchRequest,
+        sink: &mut dyn FetchSink,
+    ) -> Result<Absence, Error> {
+        self.fetch_into(session, request, sink)
+    }
+
+    fn list_offsets(
+        &self,
+        partitions: &[&TopicPartition],
+        time: OffsetTime,
+        isolation: IsolationLevel,
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
+        OffsetLookup::new(self, isolation).ends(partitions.iter().copied(), time)
+    }
+
+    fn epoch_end_offsets(
+        &self,
+        request: &OffsetForLeaderEpochRequest,
+    ) -> Result<OffsetForLeaderEpochResponse, Error> {
+        self.epoch_end_offsets(request)
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.needs_connection()
+    }
+
+    fn may_have_tiered_storage(&self) -> bool {
+        self.may_have_tiered_storage()
+    }
+}

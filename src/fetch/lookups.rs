@@ -1,0 +1,291 @@
+//! Requests the offsets that a partition needs before it can be fetched.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use crate::config::{AutoOffsetReset, IsolationLevel, OnBadMessage};
+use crate::error::{Error, ErrorCode, StreamError};
+use crate::events::Event;
+use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::leader_connection::LeaderConnection;
+use crate::fetch::leaderless_partitions::{Failures, FetchFailure};
+use crate::fetch::partition::{LookupTicket, UnverifiedPosition};
+use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::protocol::{EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetTime};
+use crate::sync;
+use crate::thread::StopSignal;
+
+/// Partitions, each with the position for which it needs an offset.
+pub(super) type Wanted<T> = Vec<(Arc<PartitionTopicInfo>, T)>;
+
+/// A request for offsets.
+pub(super) enum Lookup {
+    /// Where partitions without a usable offset continue, by `auto.offset.reset`.
+    Starts(Wanted<LookupTicket>),
+    /// Whether a new leader has lost messages that were fetched from an earlier one (KIP-320).
+    Verify(Wanted<UnverifiedPosition>),
+    /// Where the logs end, for `stop.at.end`.
+    Ends(Wanted<LookupTicket>),
+}
+
+impl Lookup {
+    /// Returns the first lookup that has partitions.
+    pub(super) fn first_of(
+        starts: Wanted<LookupTicket>,
+        unverified: Wanted<UnverifiedPosition>,
+        ends: Wanted<LookupTicket>,
+    ) -> Option<Self> {
+        if !starts.is_empty() {
+            Some(Self::Starts(starts))
+        } else if !unverified.is_empty() {
+            Some(Self::Verify(unverified))
+        } else {
+            (!ends.is_empty()).then_some(Self::Ends(ends))
+        }
+    }
+}
+
+/// Sends lookups to a leader, and applies the responses.
+pub(super) struct Lookups<'a> {
+    pub(super) leader: &'a dyn LeaderConnection,
+    pub(super) context: &'a FetchContext,
+    pub(super) stop: &'a StopSignal,
+}
+
+impl Lookups<'_> {
+    /// Returns the partitions that have failed.
+    pub(super) fn send(&self, lookup: &Lookup) -> Failures {
+        match lookup {
+            Lookup::Starts(wanted) => self.find_starts(wanted),
+            Lookup::Verify(wanted) => self.verify(wanted),
+            Lookup::Ends(wanted) => {
+                let ends = self.list_offsets(wanted, OffsetTime::Latest);
+                self.apply(wanted, ends, |info, ticket, end| {
+                    end.map(|end| info.update(|state| state.on_end(ticket, end)))
+                })
+            }
+        }
+    }
+
+    /// Passes each result of a response to `apply`, with its partition. Returns the partitions that have failed.
+    fn apply<T: Copy, R>(
+        &self,
+        wanted: &Wanted<T>,
+        response: Result<Vec<R>, Error>,
+        apply: impl Fn(&Arc<PartitionTopicInfo>, T, R) -> Result<(), FetchFailure>,
+    ) -> Failures {
+        let results = match response {
+            _ if self.stop.is_stopped() => return Vec::new(),
+            Ok(results) => results,
+            Err(error) => {
+                self.context.metadata.request_refresh();
+                let failure = FetchFailure::from(error.chain());
+                let infos = wanted.iter().map(|(info, _)| Arc::clone(info));
+                return infos.map(|info| (info, failure.clone())).collect();
+            }
+        };
+        let results = wanted.iter().zip(results);
+        let failed = results.filter_map(|((info, position), result)| {
+            Some((Arc::clone(info), apply(info, *position, result).err()?))
+        });
+        failed.collect()
+    }
+
+    fn find_starts(&self, wanted: &Wanted<LookupTicket>) -> Failures {
+        let configured = self.context.config().auto_offset_reset();
+        let mut by_rule: BTreeMap<AutoOffsetReset, Wanted<LookupTicket>> = BTreeMap::new();
+        for (info, ticket) in wanted {
+            let rule = info.update(|state| state.rule(configured));
+            by_rule
+                .entry(rule)
+                .or_default()
+                .push((Arc::clone(info), *ticket));
+        }
+        let failed = by_rule.iter().flat_map(|(rule, wanted)| {
+            let time = match rule {
+                AutoOffsetReset::Smallest => OffsetTime::Earliest,
+                AutoOffsetReset::Largest => OffsetTime::Latest,
+                AutoOffsetReset::None => return self.report_missing(wanted),
+            };
+            let starts = self.list_offsets(wanted, time);
+            self.apply(wanted, starts, |info, ticket, start| {
+                self.reset(info, ticket, start?)
+            })
+        });
+        failed.collect()
+    }
+
+    /// Continues at the offset `to`, which `auto.offset.reset` has chosen.
+    fn reset(
+        &self,
+        info: &Arc<PartitionTopicInfo>,
+        ticket: LookupTicket,
+        to: i64,
+    ) -> Result<(), FetchFailure> {
+        let (is_futile, has_moved) = info.update(|state| {
+            let is_futile = state.awaits(ticket) && state.is_futile(to);
+            (is_futile, state.on_start(ticket, to))
+        });
+        if has_moved {
+            self.context.stats().offset_resets.increment();
+            self.context.request_commit();
+            let topic_partition = info.topic_partition().clone();
+            match ticket.offset {
+                Some(from) => self.context.report(Event::OffsetReset {
+                    topic_partition,
+                    from,
+                    to,
+                }),
+                None => log::debug!("{topic_partition} starts at {to}"),
+            }
+        }
+        // The pause after a failure prevents a busy loop of resets.
+        match ticket.offset.filter(|_| is_futile) {
+            Some(from) => Err(format!("offset {from} is out of range").into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Stops partitions whose rule is `none`. Their streams report the offset ranges of the logs.
+    fn report_missing(&self, wanted: &Wanted<LookupTicket>) -> Failures {
+        // The ranges only complete the report, so failures do not matter.
+        let [starts, ends] = [OffsetTime::Earliest, OffsetTime::Latest].map(|time| {
+            let offsets = self.request_offsets(wanted, time, IsolationLevel::default());
+            offsets
+                .inspect_err(|error| log::debug!("cannot find the ends of logs: {}", error.chain()))
+                .unwrap_or_default()
+        });
+        let logs = (0..wanted.len()).map(|index| match (starts.get(index), ends.get(index)) {
+            (Some(Ok(start)), Some(Ok(end))) if start <= end => Some(*start..*end),
+            _ => None,
+        });
+        self.apply(wanted, Ok(logs.collect()), |info, ticket, log| {
+            let (of, offset) = (info.topic_partition(), ticket.offset);
+            let within = log.as_ref().zip(offset);
+            let is_within = within.is_some_and(|(log, it)| log.start <= it && it <= log.end);
+            if is_within && info.update(|state| state.awaits(ticket)) {
+                return Err("out of range within the log".into());
+            }
+            let event = Event::NoOffset {
+                topic_partition: of.clone(),
+                offset,
+                log: log.clone(),
+            };
+            let error = StreamError::NoOffset {
+                topic_partition: of.clone(),
+                offset,
+                log,
+            };
+            let is_stopped = info.update(|state| {
+                let is_stopped = state.on_no_offset(ticket, error);
+                is_stopped.then(|| state.on_report(&event, OnBadMessage::Fail, sync::now()))
+            });
+            if is_stopped.is_some() {
+                self.context.report(event);
+            }
+            Ok(())
+        })
+    }
+
+    /// Requests the start or the end of each log.
+    fn list_offsets(
+        &self,
+        wanted: &Wanted<LookupTicket>,
+        time: OffsetTime,
+    ) -> Result<Vec<Result<i64, FetchFailure>>, Error> {
+        let failure = |error| match error {
+            Error::Partition { code, .. } => {
+                self.context.refusal(code, format!("no offset: {code}"))
+            }
+            error => {
+                self.context.metadata.request_refresh();
+                error.to_string().into()
+            }
+        };
+        let offsets =
+            self.request_offsets(wanted, time, self.context.config().isolation_level())?;
+        Ok(offsets.into_iter().map(|it| it.map_err(failure)).collect())
+    }
+
+    fn request_offsets(
+        &self,
+        wanted: &Wanted<LookupTicket>,
+        time: OffsetTime,
+        isolation: IsolationLevel,
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
+        let partitions: Vec<_> = wanted.iter().map(|(it, _)| it.topic_partition()).collect();
+        self.leader.list_offsets(&partitions, time, isolation)
+    }
+
+    /// Requests where the leader epochs of the last batches end in this broker's logs.
+    fn verify(&self, wanted: &Wanted<UnverifiedPosition>) -> Failures {
+        let partitions = wanted.iter().map(|(info, position)| EpochOfPartition {
+            topic_partition: info.topic_partition().clone(),
+            leader_epoch: position.last_batch.leader_epoch,
+        });
+        let partitions = partitions.collect();
+        let response = self
+            .leader
+            .epoch_end_offsets(&OffsetForLeaderEpochRequest { partitions });
+        if let Err(Error::UnsupportedVersion { .. }) = response {
+            // The broker is older than 0.11.
+            for (info, position) in wanted {
+                info.update(|state| state.on_verified(position.ticket));
+            }
+            return Vec::new();
+        }
+        let ends = response.map(|response| {
+            let ends = response.partitions.into_iter();
+            let mut ends: HashMap<_, _> = ends.map(|it| (it.topic_partition.clone(), it)).collect();
+            wanted
+                .iter()
+                .map(|(info, _)| ends.remove(info.topic_partition()))
+                .collect()
+        });
+        self.apply(
+            wanted,
+            ends,
+            |info, position, end: Option<EpochEndOffset>| {
+                self.compare(
+                    info,
+                    position,
+                    &end.ok_or("left out of the response with epochs")?,
+                )
+            },
+        )
+    }
+
+    /// Continues at the end of the log that the two leaders have in common.
+    fn compare(
+        &self,
+        info: &Arc<PartitionTopicInfo>,
+        position: UnverifiedPosition,
+        end: &EpochEndOffset,
+    ) -> Result<(), FetchFailure> {
+        let divergence = match end.error {
+            None => position.divergence(end.leader_epoch, end.end_offset),
+            // With ACLs, brokers up to 2.0 allow the request to other brokers only.
+            Some(ErrorCode::ClusterAuthorizationFailed | ErrorCode::TopicAuthorizationFailed) => {
+                None
+            }
+            Some(code) => {
+                let reason = format!("no end of the leader epoch: {code}");
+                return Err(self.context.refusal(code, reason));
+            }
+        };
+        let ticket = position.ticket;
+        match divergence {
+            None => info.update(|state| state.on_verified(ticket)),
+            Some(to) if info.update(|state| state.on_truncation(ticket, to)) => {
+                self.context.request_commit();
+                self.context.report(Event::LogTruncated {
+                    topic_partition: info.topic_partition().clone(),
+                    from: ticket.offset,
+                    to,
+                });
+            }
+            Some(_) => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,97 @@
+//! Chooses the offset that a commit stores.
+
+use crate::cluster::TopicPartition;
+
+/// The committed offsets of a partition.
+#[derive(Debug)]
+pub(crate) struct CommitHistory {
+    /// The last committed offset, and the consumed offset at that time.
+    last: Option<(i64, Option<i64>)>,
+    /// The last offset that is known to be stored.
+    stored: Option<i64>,
+    /// Set once the topic is deleted. A stored offset would apply to the next topic of the same name.
+    successor: Option<Successor>,
+}
+
+/// The topic that replaces a deleted one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Successor {
+    /// No topic of the same name so far.
+    Missing,
+    /// Another topic of the same name. Nothing of it is consumed.
+    Exists,
+}
+
+impl CommitHistory {
+    pub(super) fn new(stored: Option<i64>) -> Self {
+        Self {
+            last: stored.map(|offset| (offset, stored)),
+            stored,
+            successor: None,
+        }
+    }
+
+    /// Returns the next offset to commit: `consumed`, but not less than the last commit at the same position.
+    pub(super) fn next_offset(&mut self, consumed: Option<i64>) -> Option<i64> {
+        match self.successor {
+            None => {}
+            Some(Successor::Missing) => return None,
+            Some(Successor::Exists) => return Some(0),
+        }
+        let offset = consumed.max(self.least(consumed))?;
+        self.last = Some((offset, consumed));
+        Some(offset)
+    }
+
+    /// Allows the application to commit `offset`, or returns the reason against it.
+    pub(super) fn allow(
+        &mut self,
+        partition: &TopicPartition,
+        offset: i64,
+        consumed: Option<i64>,
+    ) -> Result<(), String> {
+        match self.least(consumed) {
+            _ if self.is_deleted() => Err(format!("{partition} was deleted")),
+            Some(committed) if committed > offset => Err(format!(
+                "{offset} of {partition} is before the committed {committed}; only a seek goes back"
+            )),
+            _ => {
+                self.last = Some((offset, consumed));
+                Ok(())
+            }
+        }
+    }
+
+    /// Allows lower commits after the position has moved to `offset`.
+    pub(super) fn follow(&mut self, offset: i64) {
+        // Not past the consumed offset: messages before the position can be unacknowledged.
+        let back = |(committed, consumed): (i64, Option<i64>)| {
+            (committed.min(offset), consumed.min(Some(offset)))
+        };
+        self.last = self.last.map(back);
+    }
+
+    /// Records that the topic was deleted. Called before the last commit of a revoked partition.
+    pub(crate) fn end_topic(&mut self, successor: Successor) {
+        self.successor = Some(successor);
+    }
+
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.successor.is_some()
+    }
+
+    /// Records that a commit stored `offset`.
+    pub(crate) fn set_stored(&mut self, offset: i64) {
+        self.stored = Some(offset);
+    }
+
+    pub(super) fn stored(&self) -> Option<i64> {
+        self.stored
+    }
+
+    /// Returns the lowest offset that a commit may store. `None` if the position has moved back since the last one.
+    fn least(&self, consumed: Option<i64>) -> Option<i64> {
+        let (committed, at) = self.last?;
+        (consumed >= at).then_some(committed)
+    }
+}

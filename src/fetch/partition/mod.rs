@@ -1,0 +1,42 @@
+//! The rules of one partition, as plain state.
+//!
+//! ```text
+//!  fetcher --- Ticket and response --->  PartitionState  <--- stream, application, rebalance
+//!                                             |
+//!                        acks, commits, damage, end, fetch_size, leaders
+//! ```
+//!
+//! - `state`: the offsets, and everything that moves them
+//! - `ticket`: the position at which a request was sent
+//! - `stop`: why a partition waits for the application
+//!
+//! Each refinement sees only its own state, and returns a decision:
+//!
+//! - `acks`: unacknowledged messages
+//! - `commits`: the offset that a commit may store
+//! - `damage`: damaged entries of the log
+//! - `end`: where reading ends, with `stop.at.end`
+//! - `fetch_size`: the size of the next response
+//! - `leaders`: new leaders, which may have lost messages
+
+mod acks;
+mod commits;
+mod damage;
+mod end;
+mod fetch_size;
+mod leaders;
+mod state;
+mod stop;
+mod ticket;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use acks::MessageId;
+pub(crate) use commits::Successor;
+pub(crate) use end::{EmptyResponse, ReadingEnd};
+pub(crate) use fetch_size::{FetchSize, FullSet, SetSize, StreamProgress};
+pub(crate) use leaders::UnverifiedPosition;
+pub(crate) use state::{Marker, Next, Ownership, PartitionState, SetStart, StreamView};
+pub(crate) use stop::{REPORT_INTERVAL, StoppedAt};
+pub(crate) use ticket::{LookupTicket, Ticket};

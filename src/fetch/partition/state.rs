@@ -1,0 +1,651 @@
+//! The offsets of one partition, and everything that moves them.
+//!
+//! ```text
+//!             consumed         returned              fetched
+//!                v                v                     v
+//!  ---- done ----|-- application -|-- stream's queue ---|---- still on the broker ----
+//! ```
+//!
+//! The fetcher reads ahead, so a commit stores `consumed`. A commit of `fetched` would lose the queue in a crash.
+
+use std::time::Instant;
+
+use crate::cluster::TopicPartition;
+use crate::config::{AutoOffsetReset, OnBadMessage};
+use crate::error::StreamError;
+use crate::events::Event;
+use crate::fetch::partition::acks::{MessageId, Unacknowledged};
+use crate::fetch::partition::commits::{CommitHistory, Successor};
+use crate::fetch::partition::damage::{Damage, Passage};
+use crate::fetch::partition::end::{EmptyResponse, ReadingEnd};
+use crate::fetch::partition::fetch_size::FetchSize;
+use crate::fetch::partition::leaders::{LeaderHistory, UnverifiedPosition};
+use crate::fetch::partition::stop::{REPORT_INTERVAL, StopReason, StoppedAt};
+use crate::fetch::partition::ticket::{LookupTicket, Ticket};
+use crate::stats::PartitionStats;
+
+/// The position of the consumer in one partition.
+///
+/// Each offset is that of the *next* message. It is `None` until `auto.offset.reset` has chosen a start.
+#[derive(Debug)]
+pub(crate) struct PartitionState {
+    /// The fetch offset. The fetcher moves it when it queues messages.
+    fetched: Option<i64>,
+    /// The stream moves this offset when it returns messages.
+    returned: Option<i64>,
+    /// The consumed offset. The stream moves it when the application is done with messages.
+    consumed: Option<i64>,
+    /// Increases when fetched messages become invalid, for example at a seek. The stream drops those of older epochs.
+    epoch: u64,
+
+    ownership: Ownership,
+    is_paused: bool,
+    stopped: Option<StopReason>,
+    /// The event that reported the stop, and when it was last sent.
+    report: Option<(Event, Instant)>,
+    marker: Option<Marker>,
+    /// The epoch that the last seek began.
+    seek_epoch: u64,
+    /// The end of the replicated log, from the last response that had it.
+    high_watermark: Option<i64>,
+    /// Replaces `auto.offset.reset` while there is no offset.
+    rule: Option<AutoOffsetReset>,
+    /// The offset that `auto.offset.reset` chose last.
+    reset_to: Option<i64>,
+
+    pub(crate) acks: Unacknowledged,
+    pub(crate) commits: CommitHistory,
+    damage: Damage,
+    pub(crate) end: ReadingEnd,
+    leaders: LeaderHistory,
+    pub(crate) size: FetchSize,
+}
+
+/// The next step of a fetcher for a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Next {
+    /// Request the messages from the ticket's offset on.
+    Fetch(Ticket),
+    /// First request an offset according to `auto.offset.reset`.
+    FindStart(LookupTicket),
+    /// First request the end of the log, for `stop.at.end`.
+    FindEnd(LookupTicket),
+    /// First verify that a new leader has everything before the fetch offset.
+    Verify(UnverifiedPosition),
+    /// Everything up to the end has been fetched.
+    AtEnd,
+    /// The partition is paused, or stopped until the application decides.
+    Wait,
+    /// The member releases the partition.
+    Leave,
+}
+
+impl PartitionState {
+    /// Returns the next step of the fetcher. Usually that is a fetch at the fetch offset.
+    pub(crate) fn next(&mut self) -> Next {
+        let ticket = self.ticket();
+        match self.fetched {
+            _ if self.ownership != Ownership::Owned => Next::Leave,
+            _ if self.stopped.is_some() => Next::Wait,
+            // Also during a pause, because the end is the one at the time of the assignment.
+            _ if self.end.is_unknown() => Next::FindEnd(ticket),
+            _ if self.end.is_fetched(self.fetched) => Next::AtEnd,
+            _ if self.is_paused => Next::Wait,
+            None => Next::FindStart(ticket),
+            Some(offset) => match self.leaders.unverified(ticket.at(offset)) {
+                Some(position) => Next::Verify(position),
+                None => Next::Fetch(ticket.at(offset)),
+            },
+        }
+    }
+
+    /// Moves the fetch offset to `next`, the offset after the fetched message set. The consumed offset stays.
+    ///
+    /// Returns `None` if the fetcher must drop the set. Otherwise the fetcher queues it, and the result is whether the
+    /// set is known to begin exactly at the requested offset.
+    pub(crate) fn on_messages(&mut self, ticket: Ticket, set: &[u8], next: i64) -> Option<bool> {
+        if !self.awaits(ticket) || self.is_paused {
+            return None;
+        }
+        if self.end.ends_before(ticket.offset) || !self.leaders.accept(set) {
+            return None;
+        }
+        self.fetched = Some(next);
+        self.stop_at_end(next);
+        Some(self.damage.pass_entries(ticket.offset, next))
+    }
+
+    /// Whether the response to a request with `ticket` still applies. Each response must pass this guard.
+    pub(crate) fn awaits(&self, ticket: Ticket<impl Into<Option<i64>> + Copy>) -> bool {
+        self.ownership == Ownership::Owned && ticket.at(ticket.offset.into()) == self.ticket()
+    }
+
+    /// Creates the state of a partition whose stored offset is `start`.
+    pub(crate) fn new(start: Option<i64>) -> Self {
+        Self {
+            fetched: start,
+            returned: start,
+            consumed: start,
+            epoch: 0,
+            ownership: Ownership::Owned,
+            is_paused: false,
+            stopped: None,
+            report: None,
+            marker: None,
+            seek_epoch: 0,
+            high_watermark: None,
+            rule: None,
+            reset_to: None,
+            acks: Unacknowledged::default(),
+            commits: CommitHistory::new(start),
+            damage: Damage::default(),
+            end: ReadingEnd::default(),
+            leaders: LeaderHistory::default(),
+            size: FetchSize::default(),
+        }
+    }
+
+    /// Replaces `auto.offset.reset` by `rule` while the partition has no offset.
+    pub(crate) fn with_rule(self, rule: Option<AutoOffsetReset>) -> Self {
+        Self { rule, ..self }
+    }
+
+    pub(crate) fn with_end(self, end: ReadingEnd) -> Self {
+        Self { end, ..self }
+    }
+
+    // From the fetcher.
+
+    /// Records where the log ends, and where its `readable` part ends.
+    ///
+    /// Applies even after a seek, because a fetch session does not repeat these offsets.
+    pub(crate) fn on_log_end(&mut self, ticket: Ticket, end: Option<i64>, readable: Option<i64>) {
+        if ticket.leader == self.leaders.current() {
+            self.high_watermark = end.or(self.high_watermark);
+            self.end.set_readable(readable);
+        }
+    }
+
+    /// Raises the high watermark to that of queued messages, whose response may still be arriving.
+    pub(crate) fn raise_high_watermark(&mut self, offset: Option<i64>) {
+        self.high_watermark = self.high_watermark.max(offset);
+    }
+
+    /// Returns where the usable part of a response begins, which may be after a skipped entry.
+    pub(crate) fn pass_damage(&mut self, ticket: Ticket, set: &[u8], end: Option<i64>) -> SetStart {
+        if !self.awaits(ticket) {
+            return SetStart::At(ticket, 0);
+        }
+        let end = end.map(|end| end.min(self.end.limit()));
+        let (next, begin) = match self.damage.pass_skipped(ticket.offset, set, end) {
+            Passage::Open { position, begin } => (position, Some(begin)),
+            Passage::End { position, end } => {
+                self.marker = (position != end).then_some(Marker::Reposition(end));
+                (end, (end == ticket.offset).then_some(0))
+            }
+            Passage::Search(next) => (next, None),
+        };
+        self.fetched = Some(next);
+        let Some(begin) = begin else {
+            return SetStart::Searching;
+        };
+        let rest = set.get(begin..).unwrap_or_default();
+        match self.damage.misplaced_before(next, rest) {
+            Some(reason) => SetStart::Misplaced(ticket.at(next), reason),
+            None => SetStart::At(ticket.at(next), begin),
+        }
+    }
+
+    /// Records that a response ends at offset `next`, before an entry whose offset is too small.
+    pub(crate) fn on_misplaced(&mut self, ticket: Ticket, next: i64, reason: String) {
+        if self.awaits(ticket) {
+            self.damage.set_misplaced(next, reason);
+        }
+    }
+
+    /// Records that a response begins with damage. Returns whether that is the second time, which confirms it.
+    pub(crate) fn on_corrupt_response(&mut self, ticket: Ticket) -> bool {
+        self.awaits(ticket) && self.damage.confirms(ticket.offset)
+    }
+
+    /// Stops before a bad message. The stream reports it after the queued messages. Returns whether it applied.
+    pub(crate) fn on_bad_message(
+        &mut self,
+        ticket: Ticket,
+        at: StoppedAt,
+        error: StreamError,
+    ) -> bool {
+        let applies = self.awaits(ticket) && !self.end.ends_before(ticket.offset);
+        if applies {
+            let is_reported = false;
+            self.halt(StopReason::BadMessage { at, is_reported }, error);
+        }
+        applies
+    }
+
+    /// Records a response without messages. It can show that the log ends with a gap.
+    pub(crate) fn on_empty(&mut self, ticket: Ticket, response: EmptyResponse) {
+        if self.awaits(ticket) && self.end.is_gap(ticket.offset, response) {
+            self.jump_to(self.end.limit());
+        }
+    }
+
+    /// Returns the rule that finds an offset: `configured`, unless the stored offset requires another one.
+    pub(crate) fn rule(&self, configured: AutoOffsetReset) -> AutoOffsetReset {
+        let rule = self.rule.filter(|_| self.fetched.is_none());
+        rule.unwrap_or(configured)
+    }
+
+    /// Whether a reset from the fetch offset to `offset` shows that an earlier reset has not helped.
+    pub(crate) fn is_futile(&self, offset: i64) -> bool {
+        self.fetched.is_some() && [Some(offset), self.reset_to].contains(&self.fetched)
+    }
+
+    /// Continues at `offset`, which `auto.offset.reset` chose. Returns whether the fetch offset has moved.
+    pub(crate) fn on_start(&mut self, ticket: LookupTicket, offset: i64) -> bool {
+        if !self.awaits(ticket) || self.fetched == Some(offset) {
+            return false;
+        }
+        if self.fetched > Some(offset) {
+            self.go_back_to(offset);
+        } else {
+            self.jump_to(offset);
+        }
+        self.reset_to = Some(offset);
+        self.damage.forget();
+        true
+    }
+
+    /// Stops, because no offset is usable and `auto.offset.reset` is `none`. Returns whether it applied.
+    pub(crate) fn on_no_offset(&mut self, ticket: LookupTicket, error: StreamError) -> bool {
+        let applies = self.awaits(ticket);
+        if applies {
+            self.halt(StopReason::NoOffset, error);
+        }
+        applies
+    }
+
+    /// Sets the end of the log, before which messages are delivered.
+    pub(crate) fn on_end(&mut self, ticket: LookupTicket, end: i64) {
+        if self.awaits(ticket) {
+            self.end.set_offset(end);
+        }
+    }
+
+    /// Records that the leader may have changed. After an unclean election, the log has other entries.
+    pub(crate) fn on_new_leader(&mut self) {
+        self.leaders.add();
+        self.damage.set_entry_start(None);
+    }
+
+    /// Records that the leader's log has everything before the fetch offset.
+    pub(crate) fn on_verified(&mut self, ticket: Ticket) {
+        if self.awaits(ticket) {
+            self.leaders.set_verified();
+        }
+    }
+
+    /// Continues at `offset`, where the leader's log diverges from the fetched messages. Returns whether it applied.
+    pub(crate) fn on_truncation(&mut self, ticket: Ticket, offset: i64) -> bool {
+        let applies = self.awaits(ticket);
+        if applies {
+            self.go_back_to(offset);
+        }
+        applies
+    }
+
+    // From the stream. It passes the epoch of the queue entry.
+
+    /// Adopts the offsets that the stream has marked in the present epoch.
+    #[inline]
+    pub(crate) fn on_marks(&mut self, returned: Option<i64>, consumed: Option<i64>) {
+        self.returned = returned.or(self.returned);
+        self.consumed = consumed.or(self.consumed);
+    }
+
+    /// Records that the stream returns a message, with `consumed.on=ack`.
+    #[inline]
+    pub(crate) fn on_unacknowledged(&mut self, message: MessageId, epoch: u64, now: Instant) {
+        // A message of an earlier epoch is fetched again, and may not be in the log any more.
+        if self.epoch == epoch {
+            self.acks.add(message, now);
+        }
+    }
+
+    /// Handles corruption that the stream has found after `position`. Returns whether to report it.
+    ///
+    /// Drops everything from `position` on. The first time, that is fetched again.
+    pub(crate) fn on_corrupt_entry(&mut self, at: StoppedAt, position: i64, epoch: u64) -> bool {
+        if self.is_outdated(epoch) {
+            return false;
+        }
+        if at.resume == position {
+            // Otherwise the next response could begin with this entry, and hide that it overlaps the one before.
+            self.damage.set_entry_start(Some(position));
+        }
+        self.rewind(Some(position), epoch);
+        let is_reported = self.damage.confirms(at.offset);
+        self.stopped = is_reported.then_some(StopReason::BadMessage { at, is_reported });
+        is_reported
+    }
+
+    /// Records that the stream has reached the point where fetching stopped. Returns whether to report it.
+    ///
+    /// Not during a pause: the partition is fetched again after the resume, and stops again.
+    pub(crate) fn on_halt(&mut self, epoch: u64) -> bool {
+        if self.is_paused {
+            self.rewind(self.fetched, epoch);
+        }
+        let applies = !self.is_outdated(epoch);
+        if applies && let Some(StopReason::BadMessage { is_reported, .. }) = &mut self.stopped {
+            *is_reported = true;
+        }
+        applies
+    }
+
+    /// Records the `event` that reports the stop, to repeat it. Skips a bad message if `on_bad_message` allows that.
+    ///
+    /// Must be in the same update as the stop. Otherwise a seek could come in between.
+    pub(crate) fn on_report(&mut self, event: &Event, on_bad_message: OnBadMessage, now: Instant) {
+        self.report = Some((event.clone(), now));
+        if on_bad_message == OnBadMessage::Skip {
+            self.skip();
+        }
+    }
+
+    /// Drops everything from `position` on, the next offset to return, and fetches it again.
+    pub(crate) fn rewind(&mut self, position: Option<i64>, epoch: u64) {
+        if !self.is_outdated(epoch) {
+            self.begin_epoch();
+            self.fetched = position;
+        }
+    }
+
+    // From the application and the group.
+
+    /// Moves all offsets to `offset`, and forgets unacknowledged messages. Returns `false` after the revocation.
+    pub(crate) fn seek(&mut self, offset: i64) -> bool {
+        if self.ownership == Ownership::Revoked {
+            return false;
+        }
+        self.move_to(offset);
+        self.seek_epoch = self.epoch;
+        self.acks = Unacknowledged::default();
+        self.commits.follow(offset);
+        self.damage.set_skipped(None);
+        true
+    }
+
+    /// Continues after the bad message. Returns `None` if the stream has not reported one, and after the revocation.
+    pub(crate) fn skip(&mut self) -> Option<StoppedAt> {
+        let at = self.reported_bad_message();
+        let at = at.filter(|_| self.ownership != Ownership::Revoked)?;
+        self.damage.set_skipped(at.damaged);
+        self.damage.set_entry_start(None);
+        self.move_to(at.resume);
+        Some(at)
+    }
+
+    /// Stops or continues fetching and delivery.
+    ///
+    /// The stream drops the queued messages of a paused partition, which would take the room of other partitions.
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+    }
+
+    /// Advances the revocation of the partition. It never goes back.
+    pub(crate) fn set_ownership(&mut self, ownership: Ownership) {
+        self.ownership = self.ownership.max(ownership);
+    }
+
+    /// Forgets the unacknowledged messages after the last commit. The consumed offset stays before them.
+    pub(crate) fn release(&mut self) {
+        if self.acks.holds_commits() {
+            self.consumed = self.committable();
+            self.returned = self.consumed;
+            self.epoch += 1;
+        }
+        self.acks = Unacknowledged::default();
+    }
+
+    /// Ends fetching and commits, because the topic was deleted. The stream still returns the queued messages.
+    pub(crate) fn on_deleted(&mut self) {
+        self.commits.end_topic(Successor::Missing);
+        self.stopped = Some(StopReason::Deleted);
+    }
+
+    /// Returns the offset for a commit.
+    pub(crate) fn next_commit(&mut self) -> Option<i64> {
+        self.commits.next_offset(self.committable())
+    }
+
+    /// Allows the application to commit `offset`, or returns the reason against it.
+    pub(crate) fn allow_commit(&mut self, of: &TopicPartition, offset: i64) -> Result<(), String> {
+        self.commits.allow(of, offset, self.committable())
+    }
+
+    /// Returns the events to repeat at `now`, each once a minute.
+    pub(crate) fn reminders(&mut self, of: &TopicPartition, now: Instant) -> [Option<Event>; 2] {
+        let is_due =
+            |(_, sent): &&mut (Event, Instant)| now.duration_since(*sent) >= REPORT_INTERVAL;
+        let stopped = self.report.as_mut().filter(is_due).map(|(event, sent)| {
+            *sent = now;
+            event.clone()
+        });
+        let overdue = self.acks.overdue(now);
+        let overdue = overdue.map(|(offset, age)| Event::AckOverdue {
+            topic_partition: of.clone(),
+            offset,
+            age,
+        });
+        [stopped, overdue]
+    }
+
+    // Queries.
+
+    /// Returns the present position as a ticket.
+    pub(crate) fn ticket(&self) -> LookupTicket {
+        Ticket {
+            offset: self.fetched,
+            epoch: self.epoch,
+            leader: self.leaders.current(),
+        }
+    }
+
+    /// Returns the consumed offset, or that of the first unacknowledged message before it.
+    pub(crate) fn committable(&self) -> Option<i64> {
+        self.acks.before_oldest(self.consumed)
+    }
+
+    pub(crate) fn is_committed(&self) -> bool {
+        self.committable() == self.commits.stored()
+    }
+
+    /// Returns the epoch that the last seek began. It has replaced the messages of earlier ones.
+    pub(crate) fn seek_epoch(&self) -> u64 {
+        self.seek_epoch
+    }
+
+    /// Whether the log may have messages from the fetch offset on.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.high_watermark.is_none() || self.high_watermark > self.fetched
+    }
+
+    /// Whether the log is not known to have messages from `offset` on.
+    pub(crate) fn is_caught_up(&self, offset: i64) -> bool {
+        self.high_watermark <= Some(offset)
+    }
+
+    /// Whether the next response may begin with a known damaged entry, or after one.
+    pub(crate) fn has_known_damage(&self) -> bool {
+        self.damage.is_known()
+    }
+
+    /// Whether fetching has ended unless the application acts, with `stop.at.end`.
+    pub(crate) fn is_fetched(&self) -> bool {
+        self.end.is_wanted() && (self.stopped.is_some() || self.end.is_fetched(self.fetched))
+    }
+
+    /// Returns why the partition was not read to its end. `None` if it was, and without `stop.at.end`.
+    pub(crate) fn unread_reason(&self) -> Option<String> {
+        let reason = self.end.unread_reason(self.committable())?;
+        let is_unusable = self.rule(AutoOffsetReset::Smallest) == AutoOffsetReset::None;
+        let deleted = self.commits.is_deleted().then_some(StopReason::Deleted);
+        Some(match deleted.or(self.stopped) {
+            Some(StopReason::Deleted) => String::from("the topic was deleted"),
+            Some(StopReason::BadMessage { at, .. }) => {
+                let offset = at.offset;
+                format!("the message at offset {offset} is damaged or too large")
+            }
+            Some(StopReason::NoOffset) if is_unusable => {
+                String::from("the stored offset is unusable; correct or delete its znode")
+            }
+            Some(StopReason::NoOffset) => {
+                String::from("the start offset is missing, and auto.offset.reset is none")
+            }
+            None => reason.to_owned(),
+        })
+    }
+
+    pub(crate) fn stats(&self, topic_partition: TopicPartition, now: Instant) -> PartitionStats {
+        PartitionStats {
+            topic_partition,
+            fetched: self.fetched,
+            position: self.returned,
+            consumed: self.committable(),
+            committed: self.commits.stored(),
+            high_watermark: self.high_watermark,
+            unacknowledged: self.acks.len(),
+            oldest_unacknowledged: self.acks.oldest_age(now),
+            stopped_at: match self.stopped {
+                Some(StopReason::NoOffset) => self.fetched,
+                _ => self.reported_bad_message().map(|at| at.offset),
+            },
+            paused: self.is_paused,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn stream_view(&self) -> StreamView {
+        StreamView {
+            returned: self.returned,
+            consumed: self.consumed,
+            epoch: self.epoch,
+            ownership: self.ownership,
+            is_paused: self.is_paused,
+            unacknowledged: self.acks.len(),
+        }
+    }
+
+    /// Returns the marker that the last change has left for the stream.
+    #[inline]
+    pub(crate) fn take_marker(&mut self) -> Option<Marker> {
+        self.marker.take()
+    }
+
+    /// Whether a revocation or a seek has invalidated the messages of `epoch`. Permanent, unlike a pause.
+    fn is_outdated(&self, epoch: u64) -> bool {
+        self.ownership != Ownership::Owned || self.epoch != epoch
+    }
+
+    fn reported_bad_message(&self) -> Option<StoppedAt> {
+        match self.stopped {
+            Some(StopReason::BadMessage { at, is_reported }) if is_reported => Some(at),
+            _ => None,
+        }
+    }
+
+    /// Keeps the fetch offset at the end if the messages before `next` reach it, with `stop.at.end`.
+    fn stop_at_end(&mut self, next: i64) {
+        let limit = self.end.limit();
+        if next >= limit {
+            self.fetched = Some(limit);
+            // The last messages before the end may be missing, so no message would move the consumed offset there.
+            self.marker = Some(Marker::Reposition(limit));
+        }
+    }
+
+    fn halt(&mut self, reason: StopReason, error: StreamError) {
+        self.stopped = Some(reason);
+        self.marker = Some(Marker::Halt(Box::new(error)));
+    }
+
+    /// Continues at a later `offset`. Queued messages stay valid, and the consumed offset follows after them.
+    fn jump_to(&mut self, offset: i64) {
+        if self.consumed == self.fetched {
+            (self.returned, self.consumed) = (Some(offset), Some(offset));
+        } else {
+            self.marker = Some(Marker::Reposition(offset));
+        }
+        self.fetched = Some(offset);
+        self.leaders.forget_batch();
+        self.end.reopen();
+    }
+
+    /// Continues at an earlier `offset`, or at the consumed offset if that is before it.
+    ///
+    /// Drops the queue at once. Otherwise a commit could pass `offset`, and skip the messages that are written there.
+    fn go_back_to(&mut self, offset: i64) {
+        self.move_to(self.consumed.map_or(offset, |it| it.min(offset)));
+    }
+
+    /// Moves all offsets. Only a move backwards lowers the next commit.
+    fn move_to(&mut self, offset: i64) {
+        if self.fetched > Some(offset) {
+            self.commits.follow(offset);
+        }
+        (self.fetched, self.consumed) = (Some(offset), Some(offset));
+        self.leaders.forget_batch();
+        self.begin_epoch();
+    }
+
+    /// Invalidates the fetched messages. The consumed offset stays.
+    fn begin_epoch(&mut self) {
+        self.epoch += 1;
+        self.returned = self.consumed;
+        // The stream drops the report of a bad message together with the messages before it.
+        (self.stopped, self.report) = (None, None);
+        self.end.reopen();
+        self.damage.restart_search();
+    }
+}
+
+/// How far the revocation of a partition has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Ownership {
+    Owned,
+    /// Nothing is fetched or delivered. The application may still commit, seek and pause.
+    Revoking,
+    Revoked,
+}
+
+/// An entry for the stream's queue, after the messages so far.
+#[derive(Debug)]
+pub(crate) enum Marker {
+    /// The next messages begin at this later offset.
+    Reposition(i64),
+    /// Fetching has stopped.
+    Halt(Box<StreamError>),
+}
+
+/// Where the usable part of a fetched message set begins.
+#[derive(Debug)]
+pub(crate) enum SetStart {
+    /// From this byte on, the set is a response to the ticket.
+    At(Ticket, usize),
+    /// No part is usable. The next fetch continues the search for the end of a skipped entry.
+    Searching,
+    /// The broker has left out a damaged entry at the ticket's offset. The text describes the damage.
+    Misplaced(Ticket, String),
+}
+
+/// The part of the state that the stream needs for each message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StreamView {
+    pub(crate) returned: Option<i64>,
+    pub(crate) consumed: Option<i64>,
+    pub(crate) epoch: u64,
+    pub(crate) ownership: Ownership,
+    pub(crate) is_paused: bool,
+    pub(crate) unacknowledged: usize,
+}

@@ -1,0 +1,271 @@
+use std::time::Instant;
+
+use crate::cluster::TopicPartition;
+use crate::config::OnBadMessage;
+use crate::error::StreamError;
+use crate::events::Event;
+use crate::protocol::MessageSetBuilder;
+use crate::stats::PartitionStats;
+
+use super::*;
+
+#[test]
+fn a_late_response_changes_nothing() {
+    let changes: [fn(&mut PartitionState); 4] = [
+        |state| _ = state.seek(5),
+        |state| state.on_new_leader(),
+        |state| state.set_ownership(Ownership::Revoking),
+        |state| receive(state, 6),
+    ];
+    for change in changes {
+        let mut state = PartitionState::new(Some(5)).with_end(ReadingEnd::new(Some(20)));
+        let (ticket, lookup) = (fetch(&mut state), state.ticket());
+        change(&mut state);
+        let before = format!("{state:?}");
+        assert_eq!(state.on_messages(ticket, &[], 9), None);
+        assert!(!state.on_start(lookup, 0));
+        assert!(!state.on_no_offset(lookup, StreamError::Timeout));
+        assert!(!state.on_truncation(ticket, 2));
+        assert!(!state.on_bad_message(ticket, StoppedAt::before(5), StreamError::Timeout));
+        assert!(!state.on_corrupt_response(ticket));
+        state.on_end(lookup, 7);
+        state.on_verified(ticket);
+        state.on_misplaced(ticket, 9, String::new());
+        state.on_empty(ticket, EmptyResponse::Complete);
+        assert_eq!(format!("{state:?}"), before);
+    }
+}
+
+#[test]
+fn a_late_start_offset_does_not_undo_later_fetches() {
+    // The former leader responds after the next one has found the start, and has sent 100 messages.
+    let mut state = PartitionState::new(None);
+    let late = state.ticket();
+    state.on_new_leader();
+    assert!(state.on_start(state.ticket(), 0));
+    receive(&mut state, 100);
+    state.on_marks(Some(100), Some(100));
+    assert!(!state.on_start(late, 0));
+    assert_eq!(state.next_commit(), Some(100));
+}
+
+#[test]
+fn a_first_position_counts_as_consumed() {
+    let mut state = PartitionState::new(None);
+    assert_eq!(state.next(), Next::FindStart(state.ticket()));
+    assert!(state.on_start(state.ticket(), 42));
+    assert_eq!(state.committable(), Some(42));
+    assert_eq!(position(&mut state), (42, 0));
+}
+
+#[test]
+fn a_reset_backwards_acts_at_once() {
+    // A pause or a rebalance drops the queue. After a marker there, a commit would skip the new messages before 90.
+    for (reset, next) in [(0, 0), (95, 90)] {
+        let mut state = PartitionState::new(Some(90));
+        receive(&mut state, 100);
+        assert!(state.on_start(state.ticket(), reset));
+        assert!(state.take_marker().is_none());
+        assert_eq!(state.next_commit(), Some(next));
+        assert_eq!(position(&mut state), (next, 1));
+    }
+}
+
+#[test]
+fn verifies_the_position_once_for_each_leader() {
+    let mut state = PartitionState::new(Some(5));
+    state.on_new_leader();
+    assert_eq!(position(&mut state), (5, 0), "nothing was fetched");
+    let ticket = fetch_batch(&mut state);
+    state.on_verified(ticket);
+    assert_eq!(position(&mut state), (9, 0));
+    state.on_new_leader();
+    state.on_verified(ticket);
+    assert!(matches!(state.next(), Next::Verify(_)));
+}
+
+#[test]
+fn truncation_drops_the_queue_and_bounds_commits() {
+    for (consumed, next) in [(6, 6), (8, 7)] {
+        let mut state = PartitionState::new(Some(5));
+        let ticket = fetch_batch(&mut state);
+        state.on_marks(Some(consumed), Some(consumed));
+        assert!(state.on_truncation(ticket, 7));
+        assert_eq!(position(&mut state), (next, 1));
+        assert_eq!(state.next_commit(), Some(next));
+        assert!(!state.on_truncation(ticket, 7), "it was truncated before");
+    }
+}
+
+#[test]
+fn a_second_corrupt_fetch_confirms_the_damage() {
+    let mut state = PartitionState::new(Some(5));
+    receive(&mut state, 9);
+    assert!(!state.on_corrupt_entry(StoppedAt::before(7), 6, 0));
+    assert_eq!(position(&mut state), (6, 1), "what was queued is dropped");
+    assert!(state.on_corrupt_entry(StoppedAt::before(7), 6, 1));
+}
+
+#[test]
+fn corruption_after_queued_messages_keeps_the_queue() {
+    let mut state = PartitionState::new(Some(5));
+    receive(&mut state, 9);
+    let ticket = fetch(&mut state);
+    assert!(!state.on_corrupt_response(ticket));
+    assert_eq!(
+        position(&mut state),
+        (9, 0),
+        "5 to 8 are still to be delivered"
+    );
+    assert!(state.on_corrupt_response(ticket));
+}
+
+#[test]
+fn a_bad_message_stops_fetching_until_it_is_skipped() {
+    let mut state = stopped_at_5();
+    assert_eq!(state.next(), Next::Wait);
+    assert_eq!(state.skip(), None, "messages before it may be queued");
+    assert!(state.on_halt(0));
+    assert_eq!(stats(&state).stopped_at, Some(5));
+    assert_eq!(
+        state.committable(),
+        Some(5),
+        "a commit must not pass the bad message"
+    );
+    assert_eq!(state.skip(), Some(StoppedAt::before(5)));
+    assert_eq!(state.skip(), None);
+    assert_eq!(position(&mut state), (6, 1));
+    assert_eq!(state.committable(), Some(6));
+}
+
+#[test]
+fn the_report_from_before_a_seek_skips_nothing() {
+    // The partition has stopped at the same message again, but the messages before it are still queued.
+    let mut state = stopped_at_5();
+    state.seek(0);
+    receive(&mut state, 5);
+    let ticket = fetch(&mut state);
+    state.on_bad_message(ticket, StoppedAt::before(5), StreamError::Timeout);
+    assert!(!state.on_halt(0));
+    state.on_report(&Event::NoBrokers, OnBadMessage::Skip, Instant::now());
+    assert_eq!(state.committable(), Some(0));
+}
+
+#[test]
+fn a_pause_does_not_hide_a_misplaced_entry() {
+    // The broker does not return the entry again, so the second response looks like a gap of compaction.
+    let mut state = PartitionState::new(Some(5));
+    let ticket = fetch(&mut state);
+    state.on_misplaced(ticket, 5, String::from("misplaced"));
+    let mut later = MessageSetBuilder::new();
+    later.message(6, None, None).unwrap();
+    let later = later.build().unwrap();
+    for _ in 0..2 {
+        let ticket = fetch(&mut state);
+        let start = state.pass_damage(ticket, later.as_bytes(), None);
+        assert!(matches!(start, SetStart::Misplaced(..)), "{start:?}");
+        state.on_bad_message(ticket, StoppedAt::before(5), StreamError::Timeout);
+        state.set_paused(true);
+        assert!(!state.on_halt(ticket.epoch));
+        state.set_paused(false);
+    }
+}
+
+#[test]
+fn a_skipped_message_does_not_take_back_a_commit() {
+    // The application has committed more than it has acknowledged.
+    let mut state = PartitionState::new(Some(5));
+    state.on_unacknowledged((5, 0, 0), 0, Instant::now());
+    state.on_marks(Some(6), Some(6));
+    state.allow_commit(&partition(), 9).unwrap();
+    while !state.on_corrupt_entry(StoppedAt::before(10), 10, state.ticket().epoch) {}
+    assert!(state.skip().is_some());
+    assert_eq!(state.next_commit(), Some(9));
+}
+
+#[test]
+fn without_an_offset_a_partition_waits_for_a_seek() {
+    for start in [None, Some(5)] {
+        let mut state = PartitionState::new(start);
+        assert!(state.on_no_offset(state.ticket(), StreamError::Timeout));
+        assert_eq!(state.next(), Next::Wait);
+        assert_eq!(stats(&state).stopped_at, start);
+        assert_eq!(state.skip(), None, "there is no message to skip");
+        assert!(matches!(state.take_marker(), Some(Marker::Halt(_))));
+        assert!(state.seek(15));
+        assert_eq!(position(&mut state), (15, 1));
+    }
+}
+
+#[test]
+fn empty_responses_of_tiered_storage_are_no_gap() {
+    use EmptyResponse::{Complete, Crowded, MaybeRemote};
+    for (response, consumed, is_over) in [
+        (Complete, 10, true),
+        (MaybeRemote, 4, true),
+        (Crowded, 4, false),
+    ] {
+        let mut state = PartitionState::new(Some(4)).with_end(ReadingEnd::new(Some(10)));
+        for _ in 0..2 {
+            let ticket = fetch(&mut state);
+            state.on_log_end(ticket, Some(10), Some(10));
+            state.on_empty(ticket, response);
+        }
+        assert_eq!(
+            (state.next_commit(), state.is_fetched()),
+            (Some(consumed), is_over)
+        );
+        assert_eq!(state.unread_reason().is_none(), response == Complete);
+    }
+}
+
+fn partition() -> TopicPartition {
+    TopicPartition::new("orders", 3)
+}
+
+fn stats(state: &PartitionState) -> PartitionStats {
+    state.stats(partition(), Instant::now())
+}
+
+#[track_caller]
+fn fetch(state: &mut PartitionState) -> Ticket {
+    match state.next() {
+        Next::Fetch(ticket) => ticket,
+        other => panic!("nothing to fetch: {other:?}"),
+    }
+}
+
+/// Returns offset and epoch of the next fetch.
+#[track_caller]
+fn position(state: &mut PartitionState) -> (i64, u64) {
+    let ticket = fetch(state);
+    (ticket.offset, ticket.epoch)
+}
+
+/// Fetches the messages before `next`.
+fn receive(state: &mut PartitionState, next: i64) {
+    let ticket = fetch(state);
+    assert!(state.on_messages(ticket, &[], next).is_some());
+}
+
+fn stopped_at_5() -> PartitionState {
+    let mut state = PartitionState::new(Some(5));
+    let ticket = fetch(&mut state);
+    assert!(state.on_bad_message(ticket, StoppedAt::before(5), StreamError::Timeout));
+    state
+}
+
+/// Fetches 5 to 8 in a batch of leader epoch 3. Returns the position that the next leader must verify.
+fn fetch_batch(state: &mut PartitionState) -> Ticket {
+    let length_epoch_and_magic = [0, 0, 0, 49, 0, 0, 0, 3, 2];
+    let mut batch = [&5_i64.to_be_bytes()[..], &length_epoch_and_magic].concat();
+    batch.resize(61, 0);
+    let ticket = fetch(state);
+    assert!(state.on_messages(ticket, &batch, 9).is_some());
+    state.on_new_leader();
+    let Next::Verify(position) = state.next() else {
+        panic!("the leader epoch of the last batch is known");
+    };
+    assert_eq!(position.last_batch.leader_epoch, 3);
+    position.ticket
+}

@@ -1,0 +1,264 @@
+//! Counts the room in a stream's queue, and decides which partition gets it next.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
+
+use crate::cluster::TopicPartition;
+
+/// How long a partition keeps its turn without a new request for room. Its fetcher may wait for a silent broker.
+const TURN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Longest pause between two requests for room. Keeps the turn from expiring while the application is slow.
+pub(crate) const TURN_RENEWAL: Duration = Duration::from_millis(250);
+
+/// The limits of a queue, and how much of them is in use.
+#[derive(Debug, Default)]
+pub(super) struct Room {
+    max_chunks: usize,
+    max_bytes: usize,
+    /// Queued message sets.
+    chunks: usize,
+    /// Bytes that are reserved, queued, or held by the stream. Includes decompressed ones.
+    bytes: usize,
+    /// The part of `bytes` that current requests have reserved.
+    reserved: usize,
+    full_since: Option<Instant>,
+    turns: Turns,
+    /// Whether a refused partition may get room now.
+    has_changed: bool,
+}
+
+/// The bytes that one message set takes of a [`Room`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UsedBytes {
+    pub(super) bytes: usize,
+    /// Whether the bytes are an estimate for a response.
+    pub(super) is_reservation: bool,
+}
+
+/// Why the queue has no room for a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Full {
+    /// The stream is too slow. The queue has been full since then.
+    Since(Instant),
+    /// Requests for other partitions have reserved the room, or another partition is next.
+    Reserved,
+}
+
+/// How well a stream keeps up with its fetchers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StreamPace {
+    /// It has read all message sets.
+    Waiting,
+    /// It reads the last one, which may still be arriving.
+    Reading,
+    /// Message sets wait in the queue.
+    Lagging,
+}
+
+impl Room {
+    pub(super) fn new(max_chunks: usize, max_bytes: usize) -> Self {
+        Self {
+            max_chunks,
+            max_bytes,
+            ..Self::default()
+        }
+    }
+
+    /// Reserves room for a message set of at most `bytes`. An empty queue always has room.
+    pub(super) fn reserve(&mut self, bytes: usize, now: Instant) -> Result<(), Full> {
+        let has_room = |in_use| self.chunks < self.max_chunks && self.fits(in_use, bytes);
+        if has_room(self.bytes) {
+            self.bytes += bytes;
+            self.reserved += bytes;
+            Ok(())
+        } else if has_room(self.bytes.saturating_sub(self.reserved)) {
+            Err(Full::Reserved)
+        } else {
+            Err(Full::Since(*self.full_since.get_or_insert(now)))
+        }
+    }
+
+    /// As [`reserve`](Self::reserve). While a partition with a backlog waits, no other one gets room twice.
+    pub(super) fn reserve_in_turn(
+        &mut self,
+        partition: &TopicPartition,
+        has_backlog: bool,
+        bytes: usize,
+        now: Instant,
+    ) -> Result<(), Full> {
+        let reserved = if self.turns.is_next(partition, now) {
+            self.reserve(bytes, now)
+        } else {
+            Err(Full::Reserved)
+        };
+        match reserved {
+            // Fetchers may have left out other partitions because of this one.
+            Ok(()) => self.has_changed |= self.turns.serve(partition),
+            Err(_) if has_backlog => self.turns.refuse(partition, now),
+            Err(_) => {}
+        }
+        reserved
+    }
+
+    /// Whether `used` can become `bytes`. An otherwise empty queue always has room.
+    pub(super) fn allows(&self, used: UsedBytes, bytes: usize) -> bool {
+        bytes <= used.bytes || self.fits(self.bytes.saturating_sub(used.bytes), bytes)
+    }
+
+    /// Replaces the bytes of a message set.
+    pub(super) fn replace(&mut self, used: &mut UsedBytes, by: UsedBytes) {
+        let reserved = |it: UsedBytes| if it.is_reservation { it.bytes } else { 0 };
+        let others = self.bytes.saturating_sub(used.bytes);
+        self.bytes = others.saturating_add(by.bytes);
+        let others = self.reserved.saturating_sub(reserved(*used));
+        self.reserved = others.saturating_add(reserved(by));
+        if used.is_reservation {
+            // The stream has taken nothing, so a full queue stays full.
+            self.has_changed |= !by.is_reservation;
+        } else if by.bytes < used.bytes {
+            self.made_room();
+        }
+        *used = by;
+    }
+
+    pub(super) fn add_chunk(&mut self, now: Instant) {
+        self.chunks += 1;
+        if self.chunks >= self.max_chunks {
+            self.full_since.get_or_insert(now);
+        }
+    }
+
+    /// Records that the stream has taken an entry, which `ends_set` or not.
+    pub(super) fn remove_entry(&mut self, ends_set: bool) {
+        self.chunks = self.chunks.saturating_sub(usize::from(ends_set));
+        self.made_room();
+    }
+
+    /// Records that all entries are dropped. Each one releases its own bytes.
+    pub(super) fn clear(&mut self) {
+        (self.chunks, self.turns) = (0, Turns::default());
+        self.made_room();
+    }
+
+    /// Returns whether a refused partition may get room since the last call.
+    pub(super) fn take_change(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed)
+    }
+
+    pub(super) fn chunks(&self) -> usize {
+        self.chunks
+    }
+
+    /// Returns the bytes in use, and the reserved ones among them.
+    #[cfg(test)]
+    pub(super) fn bytes(&self) -> (usize, usize) {
+        (self.bytes, self.reserved)
+    }
+
+    pub(super) fn stream_pace(&self) -> StreamPace {
+        match self.chunks {
+            0 if self.bytes == self.reserved => StreamPace::Waiting,
+            0 => StreamPace::Reading,
+            _ => StreamPace::Lagging,
+        }
+    }
+
+    fn fits(&self, in_use: usize, bytes: usize) -> bool {
+        in_use == 0 || in_use.saturating_add(bytes) <= self.max_bytes
+    }
+
+    fn made_room(&mut self) {
+        if self.chunks < self.max_chunks {
+            (self.full_since, self.has_changed) = (None, true);
+        }
+    }
+}
+
+/// The order in which partitions get room in a queue.
+///
+/// While a partition waits, every other one gets room at most once more. Without this rule, short message sets always
+/// take the room that a long one needs. This orders the fetchers and requests that share a queue; the order within
+/// one request is that of its `FetchRound`.
+#[derive(Debug, Default)]
+struct Turns {
+    /// Numbers the events below.
+    clock: u64,
+    partitions: HashMap<TopicPartition, Turn>,
+    /// By the number of the first refusal. With the time of the last one.
+    waiting: BTreeMap<u64, (TopicPartition, Instant)>,
+}
+
+#[derive(Debug, Default)]
+struct Turn {
+    /// When it last got room. 0 means never.
+    served: u64,
+    /// When it was first refused room after that.
+    refused: Option<u64>,
+}
+
+impl Turns {
+    /// Whether no other partition must get room first.
+    fn is_next(&mut self, partition: &TopicPartition, now: Instant) -> bool {
+        let served = self.partitions.get(partition).map_or(0, |turn| turn.served);
+        while let Some(first) = self.waiting.first_entry() {
+            let (waiting, last_refused) = first.get();
+            if waiting == partition || served < *first.key() {
+                return true;
+            }
+            if now.duration_since(*last_refused) < TURN_TIMEOUT {
+                return false;
+            }
+            let (gone, _) = first.remove();
+            self.partitions.remove(&gone);
+        }
+        true
+    }
+
+    /// Records that the partition got room. Returns whether it had waited.
+    fn serve(&mut self, partition: &TopicPartition) -> bool {
+        let tick = self.tick();
+        let turn = self.partitions.entry(partition.clone()).or_default();
+        turn.served = tick;
+        let refused = turn.refused.take();
+        refused.is_some_and(|since| self.waiting.remove(&since).is_some())
+    }
+
+    /// Records that the partition got no room and waits.
+    fn refuse(&mut self, partition: &TopicPartition, now: Instant) {
+        let tick = self.tick();
+        let turn = self.partitions.entry(partition.clone()).or_default();
+        let since = *turn.refused.get_or_insert(tick);
+        self.waiting.insert(since, (partition.clone(), now));
+    }
+
+    fn tick(&mut self) -> u64 {
+        self.clock = self.clock.saturating_add(1);
+        self.clock
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_partition_is_served_twice_while_another_waits() {
+        let [large, small, other] = [0, 1, 2].map(|n| TopicPartition::new("t", n));
+        let (mut turns, now) = (Turns::default(), Instant::now());
+        turns.serve(&small);
+        turns.refuse(&large, now);
+        for partition in [&small, &other] {
+            assert!(turns.is_next(partition, now));
+            turns.serve(partition);
+            turns.refuse(partition, now);
+            assert!(
+                !turns.is_next(partition, now),
+                "{partition} was served already"
+            );
+        }
+        assert!(turns.is_next(&large, now));
+        assert!(turns.serve(&large), "it had waited");
+        assert!(turns.is_next(&small, now));
+    }
+}

@@ -1,0 +1,81 @@
+//! Reports the problems that a stream meets.
+
+use std::sync::Arc;
+
+use crate::context::Context;
+use crate::error::StreamError;
+use crate::events::Event;
+use crate::fetch::{Halt, PartitionState, PartitionTopicInfo};
+use crate::stream::chunk_reader::{ChunkReader, CorruptEntry};
+use crate::sync;
+
+/// A condition that waits until the messages before it have been returned.
+#[derive(Debug)]
+pub(super) enum Deferred {
+    /// A corrupt entry in the current chunk.
+    Corrupt(CorruptEntry),
+    /// The partition of the current chunk is paused, or the lease has ended.
+    Paused,
+    /// The fetcher has stopped.
+    Halt(Halt),
+    /// A message was acknowledged although `consumed.on` is not `ack`.
+    AckDisabled,
+}
+
+impl Deferred {
+    /// Whether the rest of the current chunk is fetched again.
+    pub(super) fn ends_chunk(&self) -> bool {
+        matches!(self, Self::Corrupt(_) | Self::Paused)
+    }
+
+    /// Returns the error for the application. `None` if it is outdated, or the messages are fetched again first.
+    ///
+    /// `ended` is the chunk that it [ends](Self::ends_chunk).
+    pub(super) fn report(
+        self,
+        ended: Option<ChunkReader>,
+        context: &Context,
+    ) -> Option<StreamError> {
+        let ended = ended.map(|it| (Arc::clone(it.info()), it.position(), it.epoch()));
+        match (self, ended) {
+            (Self::AckDisabled, _) => Some(StreamError::AckDisabled),
+            (Self::Halt(Halt { info, epoch, error }), _) => {
+                report_stop(&info, *error, context, |state| state.on_halt(epoch))
+            }
+            (Self::Corrupt(entry), Some((info, position, epoch))) if !info.is_paused() => {
+                let stops =
+                    |state: &mut PartitionState| state.on_corrupt_entry(entry.at, position, epoch);
+                report_stop(&info, *entry.error, context, stops)
+            }
+            (Self::Corrupt(_) | Self::Paused, ended) => {
+                let (info, position, epoch) = ended?;
+                info.update(|state| state.rewind(Some(position), epoch));
+                None
+            }
+        }
+    }
+}
+
+/// Returns `error` if the partition `stops` at it. Continues after a bad message with `on.bad.message=skip`.
+fn report_stop(
+    info: &Arc<PartitionTopicInfo>,
+    error: StreamError,
+    context: &Context,
+    stops: impl FnOnce(&mut PartitionState) -> bool,
+) -> Option<StreamError> {
+    let (StreamError::Corrupt { offset, .. } | StreamError::TooLarge { offset, .. }) = error else {
+        return info.update(stops).then_some(error);
+    };
+    let event = Event::BadMessage {
+        topic_partition: info.topic_partition().clone(),
+        offset,
+        reason: error.to_string(),
+    };
+    let on_bad_message = context.config.on_bad_message();
+    info.update(|state| {
+        stops(state).then(|| state.on_report(&event, on_bad_message, sync::now()))
+    })?;
+    context.stats.bad_messages.increment();
+    context.events.send(event);
+    Some(error)
+}

@@ -1,0 +1,360 @@
+//! Takes the entries from a stream's queue, and passes their messages to a visitor.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::vec;
+
+use crate::config::ConsumedOn;
+use crate::error::StreamError;
+use crate::fetch::{ChunkQueue, Gate, QueueEntry, Taken};
+use crate::offsets::OwnedPartitions;
+use crate::protocol::RawMessage;
+use crate::stream::chunk_reader::{ChunkReader, Rest, Visit};
+use crate::stream::deferred::Deferred;
+use crate::stream::demand::{Demand, Wait};
+use crate::stream::handed_out::HandedOut;
+use crate::stream::message::Message;
+use crate::stream::stream_end::StreamEnd;
+use crate::stream::stream_parts::StreamParts;
+use crate::sync::{self, ThreadId};
+
+/// Minimum of [`QueueReader::unpacked_limit`].
+const LEAST_UNPACKED_LIMIT: usize = 64 << 20;
+
+/// The position of a stream in its queue.
+pub(super) struct QueueReader {
+    pub(super) queue: Arc<ChunkQueue>,
+    pub(super) parts: StreamParts,
+    /// A copy of the setting, because each message needs it.
+    consumed_on: ConsumedOn,
+    pub(super) current: Option<ChunkReader>,
+    handed_out: HandedOut,
+    deferred: Option<Deferred>,
+    /// The thread that has passed the gate last.
+    thread: ThreadId,
+    end: Arc<StreamEnd>,
+    /// Errors for the partitions that were not read to their end. `None` until the stream ends.
+    unread: Option<vec::IntoIter<StreamError>>,
+}
+
+impl QueueReader {
+    pub(super) fn new(end: Arc<StreamEnd>, parts: StreamParts) -> Self {
+        Self {
+            queue: Arc::clone(&end.queue),
+            consumed_on: parts.context.config.consumed_on(),
+            parts,
+            current: None,
+            handed_out: HandedOut::default(),
+            deferred: None,
+            thread: sync::thread_id(),
+            end,
+            unread: None,
+        }
+    }
+
+    /// Moves the consumed offsets after all returned messages.
+    #[inline]
+    pub(super) fn mark_consumed(&mut self) {
+        self.handed_out.mark_consumed(self.current.as_ref());
+    }
+
+    /// Closes the gate if the stream has moved to another thread, so that a shutdown waits for that thread.
+    #[inline]
+    pub(super) fn follow_thread(&self) {
+        if self.thread != sync::thread_id() {
+            self.queue.in_flight().leave();
+        }
+    }
+
+    /// Returns the message that the last visit left.
+    pub(super) fn left(&self) -> Option<&Message> {
+        self.current.as_ref()?.left()
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.unread.is_some()
+    }
+
+    /// Removes the messages that a seek or a rebalance has replaced while `batch` was collected.
+    pub(super) fn remove_outdated(&mut self, batch: &mut Vec<Message>, demand: &Demand) {
+        // Partitions stop one by one. One that still delivers would continue after its discarded messages.
+        let is_revoked = batch.iter().all(Message::is_revoking);
+        // With `consumed.on=return`, its messages count as consumed already.
+        if is_revoked && self.consumed_on != ConsumedOn::Return {
+            self.handed_out = HandedOut::default();
+            batch.drain(..).for_each(|message| message.discard());
+        } else if demand.is_interrupted(self.queue.interruptions()) {
+            // Once for each partition, so that a second seek cannot remove only some of its messages.
+            let mut seeks = HashMap::new();
+            batch.retain(|message| {
+                let (info, epoch) = message.origin();
+                let last_seek = || info.update(|state| state.seek_epoch());
+                *seeks.entry(Arc::as_ptr(info)).or_insert_with(last_seek) <= epoch
+            });
+        }
+    }
+
+    /// Passes messages to `visit` until it stops or `demand` is met.
+    ///
+    /// Returns how many it took, or `None` at the end of the stream. Fails only before the first one.
+    pub(super) fn fill(
+        &mut self,
+        demand: &mut Demand,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+    ) -> Result<Option<usize>, StreamError> {
+        let filled = match self.take_first(demand, visit) {
+            Ok(Some(Visited { count, is_stopped })) if !is_stopped => {
+                let more = self.take_more(demand, visit);
+                Ok(Some(count.saturating_add(more)))
+            }
+            first => first.map(|first| first.map(|visited| visited.count)),
+        };
+        if self.consumed_on == ConsumedOn::Ack || !matches!(filled, Ok(Some(1..))) {
+            self.queue.in_flight().leave();
+        }
+        filled
+    }
+
+    /// Waits for messages, and passes the first ones to `visit`. Returns `None` at the end of the stream.
+    fn take_first(
+        &mut self,
+        demand: &mut Demand,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+    ) -> Result<Option<Visited>, StreamError> {
+        loop {
+            let mut opened = self.pass_gate(demand.wait(true));
+            if matches!(opened, Opened::Something) {
+                demand.begin(self.queue.entries(), self.queue.interruptions());
+                let visited = self.visit_chunk(visit);
+                if visited.count > 0 || visited.is_stopped {
+                    return Ok(Some(visited));
+                }
+                if let Some(deferred) = self.deferred.take() {
+                    let ended = deferred.ends_chunk().then(|| self.leave_chunk()).flatten();
+                    match deferred.report(ended, &self.parts.context) {
+                        Some(error) => return Err(error),
+                        None => continue,
+                    }
+                }
+                opened = match self.current {
+                    Some(_) if demand.has_time_to_unpack(true) => Opened::Something,
+                    Some(_) => Opened::Nothing,
+                    None => self.open_first(demand.wait(true)),
+                };
+            }
+            match opened {
+                Opened::Something => {}
+                Opened::Nothing => return Err(StreamError::Timeout),
+                Opened::Closed => return self.next_unread(),
+            }
+        }
+    }
+
+    /// Passes more messages to `visit`, after the first ones. Returns how many it took.
+    ///
+    /// Leaves a problem for the next call, which reports it.
+    fn take_more(
+        &mut self,
+        demand: &mut Demand,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+    ) -> usize {
+        let mut count = 0_usize;
+        while self.deferred.is_none()
+            && matches!(self.pass_gate(demand.wait(false)), Opened::Something)
+        {
+            let visited = self.visit_chunk(visit);
+            count = count.saturating_add(visited.count);
+            let continues = match self.current {
+                _ if visited.is_stopped || self.deferred.is_some() => false,
+                Some(_) => visited.count > 0 || demand.has_time_to_unpack(false),
+                None => self.open_more(demand),
+            };
+            if !continues {
+                break;
+            }
+        }
+        count
+    }
+
+    /// Waits until the stream may return messages, or must report that acknowledgements are disabled.
+    fn pass_gate(&mut self, wait: Wait) -> Opened {
+        while self.deferred.is_none() && self.queue.in_flight().is_gated() {
+            self.thread = sync::thread_id();
+            let reader = (self.consumed_on != ConsumedOn::Return).then_some(self.thread);
+            match self.queue.in_flight().enter(reader) {
+                Gate::Open => {}
+                Gate::AckDisabled => self.deferred = Some(Deferred::AckDisabled),
+                Gate::Full => match self.queue.await_nudge(wait.deadline()) {
+                    Taken::TimedOut => return Opened::Nothing,
+                    Taken::Closed => return Opened::Closed,
+                    Taken::Nudged | Taken::Entry(_) => {}
+                },
+            }
+        }
+        Opened::Something
+    }
+
+    /// Passes messages of the current chunk to `visit`.
+    #[inline]
+    pub(super) fn visit_chunk(
+        &mut self,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+    ) -> Visited {
+        let mut visited = Visited::default();
+        let Some(reader) = &mut self.current else {
+            return visited;
+        };
+        if self.deferred.is_some() || self.queue.in_flight().is_gated() {
+            return visited;
+        }
+        let before = reader.position();
+        let (count, rest) = match self.consumed_on {
+            ConsumedOn::Ack => reader.visit_unacknowledged(visit),
+            ConsumedOn::Next | ConsumedOn::Return => reader.visit(visit),
+        };
+        // The position also passes entries without messages, such as control records. After a revocation, messages
+        // before them may have been dropped, and a commit must not pass those.
+        let has_moved = || reader.position() > before && !reader.info().is_outdated(reader.epoch());
+        if count > 0 || has_moved() {
+            reader
+                .info()
+                .mark_returned(reader.position(), reader.epoch());
+            self.handed_out.note(reader.position());
+            if self.consumed_on != ConsumedOn::Next {
+                self.mark_consumed();
+            }
+        }
+        match rest {
+            Rest::Stopped => visited.is_stopped = true,
+            Rest::More => {}
+            Rest::End => drop(self.leave_chunk()),
+            Rest::Paused => self.deferred = Some(Deferred::Paused),
+            Rest::Corrupt(corrupt) => self.deferred = Some(Deferred::Corrupt(corrupt)),
+        }
+        visited.count = count;
+        visited
+    }
+
+    /// Takes the next entry of the queue, before the first message of a call.
+    fn open_first(&mut self, wait: Wait) -> Opened {
+        // Entries without messages, such as control records, count as consumed at once.
+        self.mark_consumed();
+        self.queue.in_flight().leave();
+        if self.try_finish() {
+            Opened::Closed
+        } else {
+            self.open_next(wait)
+        }
+    }
+
+    /// Takes the next entry after the first message. Does not wait past the time limit or the end.
+    fn open_more(&mut self, demand: &mut Demand) -> bool {
+        demand.takes_more()
+            && !demand.is_interrupted(self.queue.interruptions())
+            && !self.has_all()
+            && matches!(self.open_next(demand.wait(false)), Opened::Something)
+            // Check this last, because a seek or the next assignment may have filled the queue again.
+            && !demand.is_interrupted(self.queue.interruptions())
+    }
+
+    fn open_next(&mut self, wait: Wait) -> Opened {
+        match self.queue.take(wait.deadline()) {
+            Taken::Nudged => {}
+            Taken::Entry(QueueEntry::Messages(chunk)) => {
+                self.current = Some(ChunkReader::new(chunk, self.unpacked_limit()));
+                // In a resumed process, the stream can run before the thread that revokes the partitions.
+                let session = self.parts.committer.owned().session;
+                if !session.is_none_or(&*self.parts.is_leased) {
+                    self.deferred = Some(Deferred::Paused);
+                }
+            }
+            Taken::Entry(QueueEntry::Reposition {
+                info,
+                epoch,
+                offset,
+            }) => {
+                // Messages before the offset may have been dropped if their generation is over.
+                if !info.is_outdated(epoch) {
+                    info.mark_returned(offset, epoch);
+                    self.handed_out.reposition(info, epoch, offset);
+                }
+            }
+            Taken::Entry(QueueEntry::Halt(halt)) => self.deferred = Some(Deferred::Halt(halt)),
+            Taken::TimedOut => return Opened::Nothing,
+            Taken::Closed => return Opened::Closed,
+        }
+        Opened::Something
+    }
+
+    /// Returns the maximum unpacked size of a compressed message.
+    ///
+    /// This is `queued.max.bytes`, but at least its default, so that valid messages can always be delivered.
+    fn unpacked_limit(&self) -> usize {
+        let bound = usize::try_from(self.parts.context.config.queued_max_bytes());
+        bound.unwrap_or(usize::MAX).max(LEAST_UNPACKED_LIMIT)
+    }
+
+    fn leave_chunk(&mut self) -> Option<ChunkReader> {
+        let reader = self.current.take();
+        reader.inspect(|reader| self.handed_out.leave(reader))
+    }
+
+    /// Returns whether the stream has taken all its messages from the queue, with `stop.at.end`.
+    fn has_all(&self) -> bool {
+        self.parts.context.config.stop_at_end() && self.end.has_all(&self.parts.committer.owned())
+    }
+
+    /// Ends the stream if possible, and returns whether it has ended.
+    fn try_finish(&mut self) -> bool {
+        if self.unread.is_none()
+            && self.parts.context.config.stop_at_end()
+            && let Some(owned) = self.end.try_finish(&self.parts.committer)
+        {
+            self.finish(&owned);
+        }
+        self.has_ended()
+    }
+
+    /// Returns an error for each partition that was not read to its end, and then `None` forever.
+    fn next_unread<T>(&mut self) -> Result<Option<T>, StreamError> {
+        if self.unread.is_none() {
+            self.finish(&self.parts.committer.owned());
+        }
+        let next = self.unread.as_mut().and_then(Iterator::next);
+        next.map_or(Ok(None), Err)
+    }
+
+    /// Records what is unread. Commits, so that a process that exits after its loop repeats nothing next time.
+    fn finish(&mut self, owned: &OwnedPartitions) {
+        self.unread = Some(self.end.unread(owned).into_iter());
+        let StreamParts {
+            context,
+            committer,
+            closed,
+            ..
+        } = &self.parts;
+        let config = &context.config;
+        // The shutdown commits by itself.
+        if config.stop_at_end() && config.auto_commit_enable() && !closed.is_stopped() {
+            let owned = committer.owned();
+            let outcome = committer.commit_stream(&self.queue, config.commit_attempts(), closed);
+            committer.report(&owned, outcome);
+        }
+    }
+}
+
+/// The result of a visit of the current chunk.
+#[derive(Default)]
+pub(super) struct Visited {
+    count: usize,
+    /// The visitor has ended the visit.
+    pub(super) is_stopped: bool,
+}
+
+/// The result of opening the next entry of the queue.
+enum Opened {
+    /// A chunk, a reset or a bad message.
+    Something,
+    Nothing,
+    Closed,
+}
