@@ -31,14 +31,14 @@ pub(crate) struct ListenerCalls {
     /// Taken out during a call, so that no lock is held while the application runs.
     listener: Mutex<Option<Box<Listener>>>,
     state: Arc<StateCell>,
-    calling: Mutex<Option<Call>>,
+    calling: Mutex<Option<ListenerCall>>,
     /// Signalled after each call.
     returned: Condvar,
     events: EventSender,
 }
 
 /// The current call.
-struct Call {
+struct ListenerCall {
     thread: ThreadId,
     /// Ends the waits of methods that the listener calls.
     stop: StopSignal,
@@ -119,7 +119,7 @@ impl ListenerCalls {
             return Ok(());
         };
         let partitions: Vec<TopicPartition> = owned.partitions.keys().cloned().collect();
-        *self.calling.lock() = Some(Call {
+        *self.calling.lock() = Some(ListenerCall {
             thread: sync::thread_id(),
             stop: stop.clone(),
         });
