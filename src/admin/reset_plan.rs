@@ -105,7 +105,7 @@ impl ResetPlan {
             }
         }
         if let Some(zookeeper) = zookeeper {
-            let results = zookeeper.registry(&self.group)?.store_offsets(&committed);
+            let results = zookeeper.registry(&self.group)?.offsets.store(&committed);
             committed = succeeded(&committed, results, &mut failed);
         }
         outcome(committed, failed)

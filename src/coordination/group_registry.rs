@@ -1,28 +1,17 @@
-//! The members, owners and offsets of a group: `/consumers/<group>`.
-
-mod offsets;
-mod ownership;
+//! The members of a group, and the deletion of its nodes: `/consumers/<group>`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
 use crate::coordination::consumer_id::utf16_order;
+use crate::coordination::offset_registry::OffsetRegistry;
+use crate::coordination::owner_registry::OwnerRegistry;
 use crate::coordination::redo::redo;
 use crate::coordination::topic_count::TopicCount;
 use crate::error::Error;
 use crate::sync;
 use crate::thread::StopSignal;
 use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
-
-pub(crate) use offsets::{OwnedOffset, SeenNode};
-pub(crate) use ownership::Claim;
-#[cfg(all(test, any(feature = "embedded", feature = "real-brokers")))]
-pub(crate) use ownership::Owner;
-
-pub(crate) use offsets::parse as parse_offset;
-#[cfg(test)]
-pub(super) use ownership::text as owner_of;
 
 /// Pause between attempts to register a member id that is in use.
 const REGISTRATION_STEP: Duration = Duration::from_millis(100);
@@ -45,6 +34,8 @@ pub(crate) struct GroupRegistry {
     zk: Arc<ZkClient>,
     /// The parent of all nodes.
     path: String,
+    pub(crate) owners: OwnerRegistry,
+    pub(crate) offsets: OffsetRegistry,
 }
 
 /// A registered member.
@@ -59,17 +50,12 @@ pub(crate) struct RegisteredMember {
 
 impl GroupRegistry {
     pub(crate) fn new(zk: Arc<ZkClient>, group: &str) -> Self {
+        let path = format!("/consumers/{group}");
         Self {
+            owners: OwnerRegistry::new(Arc::clone(&zk), &path),
+            offsets: OffsetRegistry::new(Arc::clone(&zk), &path),
             zk,
-            path: format!("/consumers/{group}"),
-        }
-    }
-
-    /// Returns the same group for writes in this ZooKeeper session only.
-    pub(crate) fn in_session(&self, session: i64) -> Self {
-        Self {
-            zk: self.zk.in_session(session),
-            path: self.path.clone(),
+            path,
         }
     }
 
@@ -80,21 +66,6 @@ impl GroupRegistry {
 
     pub(crate) fn member_path(&self, member: &str) -> String {
         format!("{}/ids/{member}", self.path)
-    }
-
-    /// Returns the owner node of a partition.
-    pub(crate) fn owner_path(&self, partition: &TopicPartition) -> String {
-        format!("{}/owners/{partition}", self.path)
-    }
-
-    /// Returns the offset node of a partition.
-    pub(crate) fn offset_path(&self, partition: &TopicPartition) -> String {
-        format!("{}/offsets/{partition}", self.path)
-    }
-
-    /// Reports the next change of an owner node as an event. Returns `false` if it does not exist.
-    pub(crate) fn watch_owner(&self, path: &str) -> Result<bool, Error> {
-        Ok(self.zk.watch_data(path)?.is_some())
     }
 
     /// Returns the member id of a path, or `None` if the path is not below the members' node.
@@ -163,7 +134,7 @@ impl GroupRegistry {
         let is_registered = || -> Result<bool, Error> {
             let node = self.zk.get(&self.member_path(member))?;
             Ok(node.is_some_and(|node| {
-                self.is_ours(&node) && TopicCount::parse(&node.data).as_ref() == Ok(topic_count)
+                self.zk.owns(&node) && TopicCount::parse(&node.data).as_ref() == Ok(topic_count)
             }))
         };
         // Read twice, because a damaged response must not look like a lost registration.
@@ -222,11 +193,11 @@ impl GroupRegistry {
 
     /// Deletes the nodes of one topic. Returns `false`, without a change, if a partition has an owner.
     pub(crate) fn delete_topic(&self, topic: &str) -> Result<bool, Error> {
-        let owners = format!("{}/owners/{topic}", self.path);
+        let owners = self.owners.parent_of(topic);
         match self.zk.delete(&owners) {
             Err(ZkError::NotEmpty { .. }) => Ok(false),
             Err(error) => Err(error.into()),
-            Ok(_) => self.delete_tree(&format!("{}/offsets/{topic}", self.path), &owners),
+            Ok(_) => self.delete_tree(&self.offsets.parent_of(topic), &owners),
         }
     }
 
@@ -274,7 +245,7 @@ impl GroupRegistry {
             return Ok(Registration::Vanished);
         };
         let session = node.ephemeral_owner.unwrap_or_default();
-        if !self.is_ours(&node) {
+        if !self.zk.owns(&node) {
             return Ok(Registration::HeldBy(session));
         }
         if node.data == registration {
@@ -291,35 +262,7 @@ impl GroupRegistry {
             Err(error) => Err(error.into()),
         }
     }
-
-    fn is_ours(&self, node: &Znode) -> bool {
-        node.ephemeral_owner.is_some() && node.ephemeral_owner == self.zk.session_id()
-    }
-
-    /// Creates nodes in one round trip, or in three if parents are missing.
-    fn create_all(&self, nodes: &[(String, Vec<u8>)], mode: NodeLifetime) -> Vec<Created> {
-        let mut outcomes = self.zk.create_all(nodes, mode);
-        redo(nodes, &mut outcomes, lacks_parent, |orphans| {
-            let parents: Vec<(String, Vec<u8>)> =
-                parents(orphans.iter().map(|(path, _)| path.as_str()))
-                    .into_iter()
-                    .map(|path| (path, Vec::new()))
-                    .collect();
-            self.zk.create_all(&parents, NodeLifetime::Persistent);
-            self.zk.create_all(orphans, mode)
-        });
-        // One by one, to find out why a parent is still missing.
-        redo(nodes, &mut outcomes, lacks_parent, |orphans| {
-            let orphans = orphans.iter();
-            orphans
-                .map(|(path, data)| self.zk.create_with_parents(path, data, mode))
-                .collect()
-        });
-        outcomes
-    }
 }
-
-type Created = Result<CreateOutcome, ZkError>;
 
 /// The result of an attempt to register.
 enum Registration {
@@ -370,34 +313,4 @@ fn sorted(ids: Option<Vec<String>>) -> Vec<String> {
     let mut ids = ids.unwrap_or_default();
     ids.sort_by(|left, right| utf16_order(left, right));
     ids
-}
-
-/// Returns all ancestors of `paths` without duplicates, parents first.
-fn parents<'a>(paths: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    let mut parents: Vec<String> = paths
-        .into_iter()
-        .flat_map(|path| path.match_indices('/').map(|(end, _)| path.split_at(end).0))
-        .filter(|parent| !parent.is_empty())
-        .map(str::to_owned)
-        .collect();
-    parents.sort();
-    parents.dedup();
-    parents
-}
-
-fn lacks_parent(outcome: &Created) -> bool {
-    matches!(outcome, Err(ZkError::NoNode { .. }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parents_come_once_and_before_their_children() {
-        assert_eq!(
-            parents(["/a/o/t/0", "/a/o/t/1", "/a/o/u/0", "/x"]),
-            ["/a", "/a/o", "/a/o/t", "/a/o/u"]
-        );
-    }
 }

@@ -2,6 +2,7 @@
 
 mod character_class;
 mod escape;
+mod scanner;
 mod translation;
 
 use crate::coordination::java_regex::translation::Translation;

@@ -12,7 +12,7 @@
 //!                                                                Assignment
 //! ```
 //!
-//! - `group_registry`: members, and in its folder owners and offsets
+//! - `group_registry`, `owner_registry`, `offset_registry`: the members of a group, its owners and its offsets
 //! - `broker_registry`, `broker_registration`: the live brokers, and the address of one
 //! - `topic_registry`: topics and their partitions
 //! - `topic_count`, `topic_filter`, `java_regex`: the subscriptions of a member, by name or by regular expression
@@ -38,6 +38,8 @@ mod round_robin_assignor;
 mod broker_registration;
 mod broker_registry;
 mod group_registry;
+mod offset_registry;
+mod owner_registry;
 mod topic_registry;
 
 mod redo;
@@ -50,9 +52,9 @@ pub(crate) use broker_registration::ListenerChoice;
 pub(crate) use broker_registry::BrokerRegistry;
 pub use broker_registry::registered_brokers;
 pub(crate) use consumer_id::{ConsumerThreadId, member_id, unix_millis, utf16_order};
-pub(crate) use group_registry::{
-    Claim, GroupRegistry, OwnedOffset, RegisteredMember, SeenNode, parse_offset,
-};
+pub(crate) use group_registry::{GroupRegistry, RegisteredMember};
+pub(crate) use offset_registry::{OffsetRegistry, OwnedOffset, SeenNode, parse as parse_offset};
+pub(crate) use owner_registry::Claim;
 pub(crate) use range_assignor::RangeAssignor;
 pub(crate) use round_robin_assignor::RoundRobinAssignor;
 pub(crate) use topic_count::{MAX_STREAMS, TopicCount, check_topic};

@@ -183,13 +183,13 @@ impl Member {
         let owned = self.delivery.owned();
         let topics: BTreeSet<&str> = owned.partitions.keys().map(TopicPartition::topic).collect();
         let topics: Vec<String> = topics.into_iter().map(str::to_owned).collect();
-        let owners = self.group.owners(&topics)?;
+        let owners = self.group.owners.read(&topics)?;
         let lost = owned.threads().into_iter().find(|(partition, thread)| {
             !owners
                 .get(partition)
                 .is_some_and(|owner| owner.is_mine && owner.thread == thread.as_str())
         });
-        Ok(lost.map(|(partition, _)| self.group.owner_path(&partition)))
+        Ok(lost.map(|(partition, _)| self.group.owners.path_of(&partition)))
     }
 
     /// Returns the first missing node of this member. Called between rebalances.
@@ -216,7 +216,7 @@ impl Member {
     pub(crate) fn release_claimed(&mut self) -> Result<(), Error> {
         let claimed: Vec<TopicPartition> = self.claimed.iter().cloned().collect();
         let mut outcome = Ok(());
-        for (partition, released) in claimed.iter().zip(self.group.release(&claimed)) {
+        for (partition, released) in claimed.iter().zip(self.group.owners.release(&claimed)) {
             match released {
                 Ok(_) => {
                     self.claimed.remove(partition);
@@ -230,11 +230,11 @@ impl Member {
     /// Creates the owner nodes. After a failure, deletes them again.
     fn claim(&mut self, mine: &[ThreadPartition]) -> Result<(), Error> {
         let mut outcome = Ok(());
-        for ((partition, _), claim) in mine.iter().zip(self.group.claim(mine)) {
+        for ((partition, _), claim) in mine.iter().zip(self.group.owners.claim(mine)) {
             let refused = match claim {
                 Claim::Created | Claim::AlreadyMine => None,
                 Claim::Conflict { owner } => Some(Error::OwnershipConflict {
-                    path: self.group.owner_path(partition),
+                    path: self.group.owners.path_of(partition),
                     owner,
                 }),
                 Claim::Failed(error) => Some(error),

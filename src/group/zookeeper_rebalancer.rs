@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, select};
+use crossbeam_channel::{Receiver, Select, TryRecvError};
 
 use crate::context::Context;
 use crate::coordination::{BrokerRegistry, TopicRegistry};
@@ -164,13 +164,16 @@ impl ZooKeeperRebalancer {
                 .max(sync::now() + SHORTEST_BACKOFF)
                 .min(self.lease_end());
         }
-        let timer = crossbeam_channel::at(until);
-        let event = select! {
-            recv(self.zk_events) -> event => event.map_err(|_| self.stop.pause_until(until)).ok(),
-            recv(self.stop.receiver()) -> _ => None,
-            recv(timer) -> _ => None,
-        };
-        event.into_iter().for_each(|event| self.handle(event));
+        let mut channels = Select::new();
+        channels.recv(&self.zk_events);
+        channels.recv(self.stop.receiver());
+        sync::await_any(&mut channels, until);
+        match self.zk_events.try_recv() {
+            Ok(event) => self.handle(event),
+            // A closed client must not cause a busy loop.
+            Err(TryRecvError::Disconnected) => _ = self.stop.pause_until(until),
+            Err(TryRecvError::Empty) => {}
+        }
         while let Ok(event) = self.zk_events.try_recv() {
             self.handle(event);
         }
@@ -312,7 +315,7 @@ impl ZooKeeperRebalancer {
         let Error::OwnershipConflict { path, .. } = error else {
             return Retry::AfterBackoff;
         };
-        match self.member.group.watch_owner(path) {
+        match self.member.group.owners.watch(path) {
             Ok(true) => Retry::AfterChangeOf(path.clone()),
             Ok(false) => Retry::AtOnce,
             Err(_) => Retry::AfterBackoff,

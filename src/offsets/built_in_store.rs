@@ -35,5 +35,5 @@ pub(crate) fn built_in_store(
 fn zookeeper_offsets(context: &Context, zk: &Arc<ZkClient>) -> ZooKeeperOffsets {
     // A commit that waits for longer than the lease would delay the release of partitions.
     let group = GroupRegistry::new(zk.within_lease(), context.config.group_id());
-    ZooKeeperOffsets::new(context.clone(), group)
+    ZooKeeperOffsets::new(context.clone(), group.offsets)
 }

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
-use crate::coordination::{GroupRegistry, OwnedOffset, SeenNode};
+use crate::coordination::{OffsetRegistry, OwnedOffset, SeenNode};
 use crate::error::Error;
 use crate::events::Event;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
@@ -16,7 +16,7 @@ use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 /// Unlike Kafka: a member that has lost a partition without noticing cannot overwrite the offsets of the next
 /// owner. An offset from another process, such as a tool, is overwritten as in Kafka, and reported.
 pub(crate) struct ZooKeeperOffsets {
-    group: GroupRegistry,
+    nodes: OffsetRegistry,
     context: Context,
     /// The nodes of the owned partitions, as of the last fetch.
     known: Mutex<HashMap<TopicPartition, KnownNode>>,
@@ -46,9 +46,9 @@ impl KnownNode {
 type Results = Vec<Result<(), Error>>;
 
 impl ZooKeeperOffsets {
-    pub(crate) fn new(context: Context, group: GroupRegistry) -> Self {
+    pub(crate) fn new(context: Context, nodes: OffsetRegistry) -> Self {
         Self {
-            group,
+            nodes,
             context,
             known: Mutex::default(),
         }
@@ -79,8 +79,7 @@ impl ZooKeeperOffsets {
     /// Commits offsets regardless of the stored ones and of the owners.
     fn commit_any(&self, offsets: &[(TopicPartition, i64)]) -> Results {
         let mut results = Vec::with_capacity(offsets.len());
-        for ((partition, offset), written) in offsets.iter().zip(self.group.store_offsets(offsets))
-        {
+        for ((partition, offset), written) in offsets.iter().zip(self.nodes.store(offsets)) {
             let mut known = self.known.lock();
             if let Some(known) = known.get_mut(partition) {
                 *known = match &written {
@@ -116,7 +115,7 @@ impl ZooKeeperOffsets {
             .zip(&known)
             .filter(|((_, offset), known)| known.offset != Some(*offset))
             .filter_map(|((partition, _), known)| Some((partition.topic(), known.topic?)));
-        let deleted = self.group.deleted_topics(topics.collect());
+        let deleted = self.nodes.deleted_topics(topics.collect());
         // An offset of a deleted topic would skip messages of the next topic with that name.
         let is_skipped = |partition: &TopicPartition, known: &KnownNode, offset: i64| {
             known.offset == Some(offset) || (offset > 0 && deleted.contains(partition.topic()))
@@ -131,10 +130,7 @@ impl ZooKeeperOffsets {
                 node: known.node,
             })
             .collect();
-        let mut written = self
-            .group
-            .store_owned_offsets(session, &changed)
-            .into_iter();
+        let mut written = self.nodes.store_owned(session, &changed).into_iter();
         let results = offsets
             .iter()
             .zip(&known)
@@ -215,14 +211,14 @@ impl OffsetStore for ZooKeeperOffsets {
     ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
         let mut offsets = HashMap::new();
         let mut all_known = HashMap::new();
-        for (partition, seen) in self.group.offsets(partitions)? {
+        for (partition, seen) in self.nodes.read(partitions)? {
             let start = match &seen.stored {
                 _ if seen.is_of_earlier_topic => Some(StartOffset::First),
                 Ok(offset) => offset.map(StartOffset::At),
                 Err(reason) => {
                     self.context.stats.unusable_znodes.increment();
                     self.context.events.send(Event::UnusableZnode {
-                        path: self.group.offset_path(&partition),
+                        path: self.nodes.path_of(&partition),
                         reason: format!("{reason}; correct or delete the znode, or seek"),
                     });
                     Some(StartOffset::Unusable)
@@ -265,6 +261,7 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
+    use crate::coordination::GroupRegistry;
     use crate::events::Events;
     use crate::offsets::offset_store::OffsetCall;
     use crate::support::ZooKeeperShell;
@@ -303,7 +300,7 @@ mod tests {
             let group = GroupRegistry::new(Arc::clone(&zk), "g");
             let stopper = Stopper::new();
             Self {
-                store: ZooKeeperOffsets::new(context, group),
+                store: ZooKeeperOffsets::new(context, group.offsets),
                 call: OffsetCall::new(zk.session_id(), &stopper.signal()),
                 events,
                 other_client: ZooKeeperShell::connect(&server.connect_string()),

@@ -6,7 +6,7 @@ use crossbeam_channel::{Select, TryRecvError};
 use crate::sync;
 use crate::zk::error::ZkError;
 use crate::zk::link::{Link, PendingOutcomes, Pipeline};
-use crate::zk::request::{Outcome, Request, Response};
+use crate::zk::request::{Outcome, ZkRequest, ZkResponse};
 use crate::zk::session::{AbortReason, Caller, ZkSession};
 
 /// Sends requests, each with its path, in a pipeline. Returns the outcomes in the same order.
@@ -16,7 +16,7 @@ use crate::zk::session::{AbortReason, Caller, ZkSession};
 pub(super) fn call_all(
     session: &Arc<ZkSession>,
     caller: &Caller,
-    requests: Vec<(String, Request)>,
+    requests: Vec<(String, ZkRequest)>,
 ) -> Vec<Outcome> {
     if requests.is_empty() {
         return Vec::new();
@@ -28,13 +28,13 @@ pub(super) fn call_all(
     let mut fence = writes
         .then(|| caller.session.or_else(|| session.id()))
         .flatten();
-    let mut calls: Vec<Call> = requests.into_iter().map(Call::new).collect();
+    let mut calls: Vec<ZkCall> = requests.into_iter().map(ZkCall::new).collect();
     let mut failed = None;
     let stop = loop {
         // Settle all uncertain writes before others are sent, or the writes would change their order.
-        let is_settling = calls.iter().any(Call::is_uncertain);
-        let is_due = |call: &&mut Call| call.is_open() && call.is_uncertain() == is_settling;
-        let due: Vec<&mut Call> = calls.iter_mut().filter(is_due).collect();
+        let is_settling = calls.iter().any(ZkCall::is_uncertain);
+        let is_due = |call: &&mut ZkCall| call.is_open() && call.is_uncertain() == is_settling;
+        let due: Vec<&mut ZkCall> = calls.iter_mut().filter(is_due).collect();
         if due.is_empty() {
             break AbortReason::Deadline;
         }
@@ -63,13 +63,13 @@ pub(super) fn call_all(
 }
 
 /// One request, over any number of links.
-struct Call {
+struct ZkCall {
     path: String,
-    request: Request,
-    state: CallState,
+    request: ZkRequest,
+    state: SendState,
 }
 
-enum CallState {
+enum SendState {
     /// The request has had no effect.
     Unsent,
     /// The request is a write that got no response.
@@ -77,26 +77,26 @@ enum CallState {
     Done(Outcome),
 }
 
-impl Call {
-    fn new((path, request): (String, Request)) -> Self {
+impl ZkCall {
+    fn new((path, request): (String, ZkRequest)) -> Self {
         Self {
             path,
             request,
-            state: CallState::Unsent,
+            state: SendState::Unsent,
         }
     }
 
     fn is_open(&self) -> bool {
-        !matches!(self.state, CallState::Done(_))
+        !matches!(self.state, SendState::Done(_))
     }
 
     fn is_uncertain(&self) -> bool {
-        matches!(self.state, CallState::Uncertain)
+        matches!(self.state, SendState::Uncertain)
     }
 
-    fn next_request(&self) -> (String, Request) {
+    fn next_request(&self) -> (String, ZkRequest) {
         let request = match self.state {
-            CallState::Uncertain => Request::Get,
+            SendState::Uncertain => ZkRequest::Get,
             _ => self.request.clone(),
         };
         (self.path.clone(), request)
@@ -105,25 +105,25 @@ impl Call {
     /// Applies the outcome of the [next request](Self::next_request). `None` means that no response arrived.
     fn on_outcome(&mut self, outcome: Option<Outcome>, session: i64) {
         self.state = match (outcome, self.is_uncertain()) {
-            (None, _) if self.request.is_write() => CallState::Uncertain,
-            (None, _) => CallState::Unsent,
-            (Some(outcome), false) => CallState::Done(outcome),
-            (Some(Ok(Response::Node(found))), true) => self
+            (None, _) if self.request.is_write() => SendState::Uncertain,
+            (None, _) => SendState::Unsent,
+            (Some(outcome), false) => SendState::Done(outcome),
+            (Some(Ok(ZkResponse::Node(found))), true) => self
                 .request
                 .settle(&self.path, found.as_ref(), session)
-                .map_or(CallState::Unsent, CallState::Done),
+                .map_or(SendState::Unsent, SendState::Done),
             (Some(_), true) => {
                 let path = self.path.clone();
-                CallState::Done(Err(ZkError::ConnectionLost { path }))
+                SendState::Done(Err(ZkError::ConnectionLost { path }))
             }
         };
     }
 
     fn finish(self, stop: AbortReason) -> Outcome {
         match self.state {
-            CallState::Done(outcome) => outcome,
-            CallState::Unsent => Err(stop_error(&self.path, stop, false)),
-            CallState::Uncertain => Err(stop_error(&self.path, stop, true)),
+            SendState::Done(outcome) => outcome,
+            SendState::Unsent => Err(stop_error(&self.path, stop, false)),
+            SendState::Uncertain => Err(stop_error(&self.path, stop, true)),
         }
     }
 }
@@ -131,7 +131,7 @@ impl Call {
 fn send(
     session: &Arc<ZkSession>,
     link: Arc<dyn Link>,
-    requests: Vec<(String, Request)>,
+    requests: Vec<(String, ZkRequest)>,
 ) -> PendingOutcomes {
     let (session, id, sent) = (Arc::clone(session), link.session(), sync::now());
     let (pipeline, pending) = Pipeline::new(requests, move || session.contact(id, sent));

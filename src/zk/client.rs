@@ -13,7 +13,7 @@ use crate::zk::call::call_all;
 use crate::zk::config::ZkConfig;
 use crate::zk::error::ZkError;
 use crate::zk::event::ZkEvent;
-use crate::zk::request::{Request, Response};
+use crate::zk::request::{ZkRequest, ZkResponse};
 use crate::zk::session::{Caller, ZkSession};
 use crate::zk::supervisor;
 use crate::zk::znode::{CreateOutcome, NodeLifetime, Znode};
@@ -132,9 +132,14 @@ impl ZkClient {
         self.session_id() == Some(session) && sync::now() < self.lease_ends()
     }
 
+    /// Returns whether the current session has created this ephemeral node.
+    pub(crate) fn owns(&self, node: &Znode) -> bool {
+        node.ephemeral_owner.is_some() && node.ephemeral_owner == self.session_id()
+    }
+
     /// Reads a node. Returns `None` if it does not exist.
     pub(crate) fn get(&self, path: &str) -> Result<Option<Znode>, ZkError> {
-        self.call(path, Request::Get, Response::node)
+        self.call(path, ZkRequest::Get, ZkResponse::node)
     }
 
     #[cfg(all(test, any(feature = "embedded", feature = "real-brokers")))]
@@ -144,7 +149,7 @@ impl ZkClient {
 
     /// Returns the sorted names of the children, or `None` if the node does not exist.
     pub(crate) fn children(&self, path: &str) -> Result<Option<Vec<String>>, ZkError> {
-        self.call(path, Request::Children, Response::children)
+        self.call(path, ZkRequest::Children, ZkResponse::children)
     }
 
     /// Creates one node. Fails with [`ZkError::NoNode`] if its parent is missing.
@@ -155,7 +160,11 @@ impl ZkClient {
         lifetime: NodeLifetime,
     ) -> Result<CreateOutcome, ZkError> {
         let data = data.into();
-        self.call(path, Request::Create { data, lifetime }, Response::created)
+        self.call(
+            path,
+            ZkRequest::Create { data, lifetime },
+            ZkResponse::created,
+        )
     }
 
     /// Creates a node, and its missing parents as empty persistent nodes.
@@ -194,7 +203,7 @@ impl ZkClient {
         version: Option<i32>,
     ) -> Result<i32, ZkError> {
         let data = data.into();
-        self.call(path, Request::Set { data, version }, Response::version)
+        self.call(path, ZkRequest::Set { data, version }, ZkResponse::version)
     }
 
     /// Deletes a node. Returns `false` if it did not exist, or another client changed it in between.
@@ -222,16 +231,16 @@ impl ZkClient {
         is_selected: impl Fn(&Znode) -> bool,
     ) -> Vec<Result<bool, ZkError>> {
         let nodes = self
-            .read_all(paths, Request::Stat, Response::node)
+            .read_all(paths, ZkRequest::Stat, ZkResponse::node)
             .into_iter();
         let selected: Vec<_> = nodes.map(|node| Ok(node?.filter(&is_selected))).collect();
         let deletes = paths.iter().zip(&selected).filter_map(|(path, node)| {
             let &Znode {
                 version, created, ..
             } = node.as_ref().ok()?.as_ref()?;
-            Some((path.clone(), Request::Delete { version, created }))
+            Some((path.clone(), ZkRequest::Delete { version, created }))
         });
-        let mut deleted = self.call_all(deletes, Response::deleted).into_iter();
+        let mut deleted = self.call_all(deletes, ZkResponse::deleted).into_iter();
         let results = selected.into_iter().map(|node: Result<_, ZkError>| {
             match node?.and_then(|_| deleted.next()) {
                 None | Some(Err(ZkError::BadVersion { .. })) => Ok(false),
@@ -246,11 +255,12 @@ impl ZkClient {
         let Some(path) = before.pop() else {
             return Ok(());
         };
-        let Some(Znode { created, .. }) = self.call(&path, Request::Stat, Response::node)? else {
+        let Some(Znode { created, .. }) = self.call(&path, ZkRequest::Stat, ZkResponse::node)?
+        else {
             return Err(ZkError::NoNode { path });
         };
-        let request = Request::DeleteTogether { before, created };
-        self.call(&path, request, Response::deleted).map(drop)
+        let request = ZkRequest::DeleteTogether { before, created };
+        self.call(&path, request, ZkResponse::deleted).map(drop)
     }
 
     /// Lists a node and all its descendants, parents first. Empty if the node does not exist.
@@ -273,13 +283,13 @@ impl ZkClient {
 
     /// [`get`](Self::get) of many nodes in one pipeline.
     pub(crate) fn get_all(&self, paths: &[String]) -> Vec<Result<Option<Znode>, ZkError>> {
-        self.read_all(paths, Request::Get, Response::node)
+        self.read_all(paths, ZkRequest::Get, ZkResponse::node)
     }
 
     /// Returns [`Znode::created`] of many nodes in one pipeline. `None` for a missing node.
     pub(crate) fn created_all(&self, paths: &[String]) -> Vec<Result<Option<i64>, ZkError>> {
         let nodes = self
-            .read_all(paths, Request::Stat, Response::node)
+            .read_all(paths, ZkRequest::Stat, ZkResponse::node)
             .into_iter();
         nodes.map(|node| Ok(node?.map(|it| it.created))).collect()
     }
@@ -289,7 +299,7 @@ impl ZkClient {
         &self,
         paths: &[String],
     ) -> Vec<Result<Option<Vec<String>>, ZkError>> {
-        self.read_all(paths, Request::Children, Response::children)
+        self.read_all(paths, ZkRequest::Children, ZkResponse::children)
     }
 
     /// [`create`](Self::create) of many nodes (path, data) in one pipeline.
@@ -299,8 +309,8 @@ impl ZkClient {
         lifetime: NodeLifetime,
     ) -> Vec<Result<CreateOutcome, ZkError>> {
         let nodes = nodes.iter().cloned();
-        let creates = nodes.map(|(path, data)| (path, Request::Create { data, lifetime }));
-        self.call_all(creates, Response::created)
+        let creates = nodes.map(|(path, data)| (path, ZkRequest::Create { data, lifetime }));
+        self.call_all(creates, ZkResponse::created)
     }
 
     /// [`set`](Self::set) of many nodes (path, data, version) in one pipeline.
@@ -309,8 +319,8 @@ impl ZkClient {
         nodes: &[(String, Vec<u8>, Option<i32>)],
     ) -> Vec<Result<i32, ZkError>> {
         let nodes = nodes.iter().cloned();
-        let sets = nodes.map(|(path, data, version)| (path, Request::Set { data, version }));
-        self.call_all(sets, Response::version)
+        let sets = nodes.map(|(path, data, version)| (path, ZkRequest::Set { data, version }));
+        self.call_all(sets, ZkResponse::version)
     }
 
     /// Lists the children of a node and reports their next change once.
@@ -319,7 +329,7 @@ impl ZkClient {
     /// If the node does not exist, returns `None` and reports [`ZkEvent::NodeCreated`].
     /// Call this again after each event. The watch survives reconnects, but not the end of the session.
     pub(crate) fn watch_children(&self, path: &str) -> Result<Option<Vec<String>>, ZkError> {
-        self.call(path, Request::WatchChildren, Response::children)
+        self.call(path, ZkRequest::WatchChildren, ZkResponse::children)
     }
 
     /// Reads a node and reports its next change once.
@@ -327,12 +337,12 @@ impl ZkClient {
     /// The event is [`ZkEvent::DataChanged`], [`ZkEvent::NodeDeleted`] or [`ZkEvent::NodeCreated`].
     /// Otherwise like [`watch_children`](Self::watch_children).
     pub(crate) fn watch_data(&self, path: &str) -> Result<Option<Znode>, ZkError> {
-        self.call(path, Request::WatchData, Response::node)
+        self.call(path, ZkRequest::WatchData, ZkResponse::node)
     }
 
     /// [`watch_data`](Self::watch_data) of many nodes in one pipeline.
     pub(crate) fn watch_data_all(&self, paths: &[String]) -> Vec<Result<Option<Znode>, ZkError>> {
-        self.read_all(paths, Request::WatchData, Response::node)
+        self.read_all(paths, ZkRequest::WatchData, ZkResponse::node)
     }
 
     /// Ends all current and future calls with [`ZkError::Cancelled`].
@@ -380,8 +390,8 @@ impl ZkClient {
     fn call<T>(
         &self,
         path: &str,
-        request: Request,
-        value: fn(Response) -> Option<T>,
+        request: ZkRequest,
+        value: fn(ZkResponse) -> Option<T>,
     ) -> Result<T, ZkError> {
         only(self.call_all([(path.to_owned(), request)], value))
     }
@@ -389,8 +399,8 @@ impl ZkClient {
     fn read_all<T>(
         &self,
         paths: &[String],
-        request: Request,
-        value: fn(Response) -> Option<T>,
+        request: ZkRequest,
+        value: fn(ZkResponse) -> Option<T>,
     ) -> Vec<Result<T, ZkError>> {
         self.call_all(paths.iter().map(|it| (it.clone(), request.clone())), value)
     }
@@ -398,8 +408,8 @@ impl ZkClient {
     /// Sends a pipeline, and takes the `value` out of each response.
     fn call_all<T>(
         &self,
-        requests: impl IntoIterator<Item = (String, Request)>,
-        value: fn(Response) -> Option<T>,
+        requests: impl IntoIterator<Item = (String, ZkRequest)>,
+        value: fn(ZkResponse) -> Option<T>,
     ) -> Vec<Result<T, ZkError>> {
         let outcomes = call_all(&self.session, &self.caller, Vec::from_iter(requests)).into_iter();
         // A link always responds in the kind of the request.

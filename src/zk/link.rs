@@ -5,7 +5,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
 
 use crate::thread::Never;
-use crate::zk::request::{Outcome, Request};
+use crate::zk::request::{Outcome, ZkRequest};
 
 /// One connection to a server, as the calls use it. A new link replaces a broken one.
 pub(super) trait Link: Send + Sync {
@@ -22,7 +22,7 @@ pub(super) trait Link: Send + Sync {
 /// Requests on their way to a server.
 pub(super) struct Pipeline {
     /// Each request with its path.
-    pub(super) requests: Vec<(String, Request)>,
+    pub(super) requests: Vec<(String, ZkRequest)>,
     outcomes: Outcomes,
     on_write: Box<dyn Fn() + Send + Sync>,
     _open: Sender<Never>,
@@ -41,7 +41,7 @@ type Outcomes = Arc<Mutex<Vec<Option<Outcome>>>>;
 impl Pipeline {
     /// Creates a pipeline that calls `on_write` for each successful write, even if the caller has left.
     pub(super) fn new(
-        requests: Vec<(String, Request)>,
+        requests: Vec<(String, ZkRequest)>,
         on_write: impl Fn() + Send + Sync + 'static,
     ) -> (Self, PendingOutcomes) {
         let (open, ended) = bounded(0);

@@ -16,8 +16,8 @@
 //! - `request`: requests and responses as plain values, and the outcome of a write without a response
 //! - `session`: what the calls and the supervisor share: the link, the session and its lease
 //! - `link`: the trait of a connection, which tests replace by a server in memory
-//! - `supervisor`, `connection`: keeps a session, and sends requests over one socket
-//! - `connection_error`, `diagnosis`: why a connection failed, or could not be opened
+//! - `supervisor`, `socket_link`: keeps a session, and sends requests over one socket
+//! - `link_error`, `diagnosis`: why a connection failed, or could not be opened
 //! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests
 //! - `watches`, `watch_request`: the watches of a session, over any number of links
 //! - `event`, `event_queue`: changes of nodes and sessions, and their delivery without blocking
@@ -35,17 +35,17 @@ mod bell;
 mod call;
 mod client;
 mod config;
-mod connection;
-mod connection_error;
 mod diagnosis;
 mod error;
 mod event;
 mod event_queue;
 mod link;
+mod link_error;
 #[cfg(feature = "security")]
 mod login;
 mod request;
 mod session;
+mod socket_link;
 mod supervisor;
 mod watch_request;
 mod watches;

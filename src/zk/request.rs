@@ -3,7 +3,7 @@ use crate::zk::znode::{CreateOutcome, NodeLifetime, Znode};
 
 /// A request for the node at a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Request {
+pub(super) enum ZkRequest {
     Get,
     /// Reads a node without its data.
     Stat,
@@ -34,7 +34,7 @@ pub(super) enum Request {
 
 /// The result of a successful request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Response {
+pub(super) enum ZkResponse {
     Node(Option<Znode>),
     /// The sorted names.
     Children(Option<Vec<String>>),
@@ -45,9 +45,9 @@ pub(super) enum Response {
     Deleted(bool),
 }
 
-pub(super) type Outcome = Result<Response, ZkError>;
+pub(super) type Outcome = Result<ZkResponse, ZkError>;
 
-impl Request {
+impl ZkRequest {
     /// Decides the outcome of a write without a response, from the node that a later read has `found`.
     ///
     /// Returns `None` only if the node shows no trace of the write, so that it is safe to send it again.
@@ -63,12 +63,12 @@ impl Request {
                 let owner = (*lifetime == NodeLifetime::Ephemeral).then_some(session);
                 let is_same_kind = node.ephemeral_owner == owner;
                 if is_same_kind && node.version == 0 && node.data == *data {
-                    Ok(Response::Created(CreateOutcome::Created))
+                    Ok(ZkResponse::Created(CreateOutcome::Created))
                 } else if is_same_kind && node.version > 0 && owner.is_none() {
                     // Another client may have written to the node that this request created.
                     Err(ZkError::ConnectionLost { path })
                 } else {
-                    Ok(Response::Created(CreateOutcome::Exists))
+                    Ok(ZkResponse::Created(CreateOutcome::Exists))
                 }
             }
             (Self::Set { .. }, None) => Err(ZkError::NoNode { path }),
@@ -76,7 +76,7 @@ impl Request {
                 let is_next = version.is_none_or(|it| node.version == it.wrapping_add(1));
                 match version {
                     Some(version) if *version == node.version => return None,
-                    _ if is_next && node.data == *data => Ok(Response::Set(node.version)),
+                    _ if is_next && node.data == *data => Ok(ZkResponse::Set(node.version)),
                     Some(_) => Err(ZkError::BadVersion { path }),
                     // The data can be older or newer than this write.
                     None => Err(ZkError::ConnectionLost { path }),
@@ -87,7 +87,7 @@ impl Request {
                 if found.is_some_and(|node| node.created == *created) {
                     return None;
                 }
-                Ok(Response::Deleted(true))
+                Ok(ZkResponse::Deleted(true))
             }
             _ => return None,
         })
@@ -110,7 +110,7 @@ impl Request {
     }
 }
 
-impl Response {
+impl ZkResponse {
     pub(super) fn children_of(names: Option<Vec<String>>) -> Self {
         Self::Children(names.map(|mut names| {
             names.sort_unstable();

@@ -8,12 +8,12 @@ use zookeeper_client::{SessionInfo, SessionState};
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
-use crate::zk::connection::{OwnedConnection, open};
-use crate::zk::connection_error::OpenError;
 use crate::zk::diagnosis::ConnectFailures;
 use crate::zk::event::{SessionEvent, ZkEvent};
 use crate::zk::link::Link;
+use crate::zk::link_error::OpenError;
 use crate::zk::session::ZkSession;
+use crate::zk::socket_link::{OwnedLink, open};
 
 /// Pause between attempts to connect, until the lease ends.
 const PACE: Duration = Duration::from_millis(100);
@@ -72,7 +72,7 @@ struct Supervisor {
 
 impl Supervisor {
     /// Opens the first session within the connection timeout. Logs a warning when all servers have failed once.
-    async fn begin(&mut self) -> Result<OwnedConnection, Error> {
+    async fn begin(&mut self) -> Result<OwnedLink, Error> {
         let limit = self.session.config.connection_timeout;
         let deadline = Instant::now() + limit;
         let servers = self.session.connect.len();
@@ -130,7 +130,7 @@ impl Supervisor {
     }
 
     /// Replaces broken links and expired sessions until the client is closed.
-    async fn keep(&mut self, mut owned: OwnedConnection) {
+    async fn keep(&mut self, mut owned: OwnedLink) {
         loop {
             let info = owned.link.client.session().clone();
             let session = Arc::clone(&self.session);
@@ -154,7 +154,7 @@ impl Supervisor {
     }
 
     /// Renews the lease until the link breaks or its server has lost the leader.
-    async fn watch_over(&self, owned: &mut OwnedConnection) {
+    async fn watch_over(&self, owned: &mut OwnedLink) {
         let link = Arc::clone(&owned.link);
         let mut states = link.client.state_watcher();
         if link.client.state() != SessionState::SyncConnected {
@@ -198,7 +198,7 @@ impl Supervisor {
     }
 
     /// Resumes the session over another connection. Opens a new session only if the servers refuse.
-    async fn next_link(&mut self, info: &SessionInfo) -> OwnedConnection {
+    async fn next_link(&mut self, info: &SessionInfo) -> OwnedLink {
         if let Some(owned) = self.connect(Some(info)).await {
             log::debug!("zookeeper session {}: connected again", info.id());
             self.adopt(&owned);
@@ -222,7 +222,7 @@ impl Supervisor {
     }
 
     /// Tries one host after the other. Returns `None` if a server does not know the session `info`.
-    async fn connect(&mut self, info: Option<&SessionInfo>) -> Option<OwnedConnection> {
+    async fn connect(&mut self, info: Option<&SessionInfo>) -> Option<OwnedLink> {
         let mut pace = PACE;
         let mut login_pace = SLOW_PACE;
         loop {
@@ -253,7 +253,7 @@ impl Supervisor {
         server: &BrokerAddress,
         info: Option<SessionInfo>,
         limit: Duration,
-    ) -> Result<OwnedConnection, OpenError> {
+    ) -> Result<OwnedLink, OpenError> {
         self.generation += 1;
         let timeout = self.session.timeout();
         // Every host gets its turn before the session expires, even if all of them hang.
@@ -268,7 +268,7 @@ impl Supervisor {
     }
 
     /// Returns `None` if the connection broke.
-    async fn has_chroot(&self, owned: &OwnedConnection, max_wait: Duration) -> Option<bool> {
+    async fn has_chroot(&self, owned: &OwnedLink, max_wait: Duration) -> Option<bool> {
         let check = async {
             match owned.link.client.check_stat("/").await {
                 Ok(stat) => Some(stat.is_some()),
@@ -285,7 +285,7 @@ impl Supervisor {
     }
 
     /// Restores the watches of the session on the link, then makes the link available to calls.
-    fn adopt(&self, owned: &OwnedConnection) {
+    fn adopt(&self, owned: &OwnedLink) {
         let link = Arc::clone(&owned.link);
         // Without a sync, a lagging server could return older data than the session has read before.
         // Requests over one link stay in order, so nothing needs to wait for the response.
@@ -298,7 +298,7 @@ impl Supervisor {
     }
 
     /// Drops a broken link and keeps the session.
-    fn abandon(&self, owned: OwnedConnection) {
+    fn abandon(&self, owned: OwnedLink) {
         self.session.withdraw();
         // The watchers come first, because they panic if the service ends before them.
         self.session.watches.detach();
@@ -308,8 +308,8 @@ impl Supervisor {
     }
 
     /// Closes the session over its link. All calls are cancelled before.
-    async fn close(&self, owned: OwnedConnection) {
-        let OwnedConnection {
+    async fn close(&self, owned: OwnedLink) {
+        let OwnedLink {
             link, mut service, ..
         } = owned;
         log::info!("zookeeper session {:#x}: closing", link.session());

@@ -1,6 +1,6 @@
 //! Escape sequences of Java.
 
-use crate::coordination::java_regex::translation::{Token, Translator};
+use crate::coordination::java_regex::scanner::{Scanner, Token};
 
 /// The meaning of an escape sequence.
 pub(super) enum Escape {
@@ -13,35 +13,35 @@ pub(super) enum Escape {
     BackReference(String),
 }
 
-impl Translator {
+impl Escape {
     /// Reads the rest of an escape sequence after the backslash.
-    pub(super) fn escaped(&mut self, in_class: bool) -> Result<Escape, String> {
-        let Some(Token::Plain(c)) = self.next() else {
+    pub(super) fn read(input: &mut Scanner, in_class: bool) -> Result<Escape, String> {
+        let Some(Token::Plain(c)) = input.next() else {
             return Err(String::from("unfinished escape"));
         };
         if let Some(set) = set_of(c) {
             return Ok(Escape::Set(String::from(set)));
         }
         match c {
-            'p' | 'P' => self.property(c == 'P'),
-            '0' | 'x' | 'u' | 'c' => self.numbered(c).map(Escape::Literal),
+            'p' | 'P' => property(input, c == 'P'),
+            '0' | 'x' | 'u' | 'c' => numbered(input, c).map(Escape::Literal),
             'a' => Ok(Escape::Literal('\u{7}')),
             'e' => Ok(Escape::Literal('\u{1b}')),
             'f' => Ok(Escape::Literal('\u{c}')),
             'n' => Ok(Escape::Literal('\n')),
             'r' => Ok(Escape::Literal('\r')),
             't' => Ok(Escape::Literal('\t')),
-            'b' if !in_class && self.peek(0) != Some(Token::Plain('{')) => {
+            'b' if !in_class && input.peek(0) != Some(Token::Plain('{')) => {
                 Ok(Escape::Assertion(r"\b"))
             }
             'B' if !in_class => Ok(Escape::Assertion(r"\B")),
             'A' if !in_class => Ok(Escape::Assertion(r"\A")),
             'Z' | 'z' if !in_class => Ok(Escape::Assertion(r"\z")),
-            'k' if !in_class && self.next_if('<') => {
-                let name = self.group_name()?;
+            'k' if !in_class && input.next_if('<') => {
+                let name = input.group_name()?;
                 Ok(Escape::BackReference(format!(r"\k<{name}>")))
             }
-            '1'..='9' if !in_class => match self.peek(0) {
+            '1'..='9' if !in_class => match input.peek(0) {
                 Some(Token::Plain('0'..='9')) => Err(String::from("unsupported back reference")),
                 // The group separates the number from digits that follow in the translation.
                 _ => Ok(Escape::BackReference(format!(r"(?:\{c})"))),
@@ -52,66 +52,69 @@ impl Translator {
             c => Ok(Escape::Literal(c)),
         }
     }
+}
 
-    /// Reads a character number after `\0`, `\x`, `\u` or `\c`.
-    fn numbered(&mut self, kind: char) -> Result<char, String> {
-        let illegal = || format!("illegal escape sequence `\\{kind}`");
-        let number = match kind {
-            'c' => self.next_where(|c| c.is_ascii()).map(|c| u32::from(c) ^ 64),
-            '0' => self.octal(),
-            'x' if self.next_if('{') => {
-                let digits = self.take_while(|c| c.is_ascii_hexdigit());
-                let number = u32::from_str_radix(&digits, 16).ok();
-                number.filter(|_| self.next_if('}'))
-            }
-            'x' => self.hexadecimal(2),
-            _ => self.hexadecimal(4),
-        };
-        number.and_then(char::from_u32).ok_or_else(illegal)
-    }
+/// Reads a character number after `\0`, `\x`, `\u` or `\c`.
+fn numbered(input: &mut Scanner, kind: char) -> Result<char, String> {
+    let illegal = || format!("illegal escape sequence `\\{kind}`");
+    let number = match kind {
+        'c' => input
+            .next_where(|c| c.is_ascii())
+            .map(|c| u32::from(c) ^ 64),
+        '0' => octal(input),
+        'x' if input.next_if('{') => {
+            let digits = input.take_while(|c| c.is_ascii_hexdigit());
+            let number = u32::from_str_radix(&digits, 16).ok();
+            number.filter(|_| input.next_if('}'))
+        }
+        'x' => hexadecimal(input, 2),
+        _ => hexadecimal(input, 4),
+    };
+    number.and_then(char::from_u32).ok_or_else(illegal)
+}
 
-    fn hexadecimal(&mut self, length: usize) -> Option<u32> {
-        let digits: String = (0..length)
-            .map_while(|_| self.next_where(|c| c.is_ascii_hexdigit()))
-            .collect();
-        let number = u32::from_str_radix(&digits, 16).ok();
-        number.filter(|_| digits.len() == length)
-    }
+fn hexadecimal(input: &mut Scanner, length: usize) -> Option<u32> {
+    let digits: String = (0..length)
+        .map_while(|_| input.next_where(|c| c.is_ascii_hexdigit()))
+        .collect();
+    let number = u32::from_str_radix(&digits, 16).ok();
+    number.filter(|_| digits.len() == length)
+}
 
-    /// Reads one to three digits, at most 377.
-    fn octal(&mut self) -> Option<u32> {
-        let length = match self.peek(0) {
-            Some(Token::Plain('0'..='3')) => 3,
-            _ => 2,
-        };
-        let digits: String = (0..length)
-            .map_while(|_| self.next_where(|c| matches!(c, '0'..='7')))
-            .collect();
-        u32::from_str_radix(&digits, 8).ok()
-    }
+/// Reads one to three digits, at most 377.
+fn octal(input: &mut Scanner) -> Option<u32> {
+    let length = match input.peek(0) {
+        Some(Token::Plain('0'..='3')) => 3,
+        _ => 2,
+    };
+    let digits: String = (0..length)
+        .map_while(|_| input.next_where(|c| matches!(c, '0'..='7')))
+        .collect();
+    u32::from_str_radix(&digits, 8).ok()
+}
 
-    /// Reads a POSIX class or a Unicode category after `\p` or `\P`.
-    fn property(&mut self, negated: bool) -> Result<Escape, String> {
-        self.case_matters = true;
-        let name = if self.next_if('{') {
-            let name = self.take_while(|c| c.is_ascii_alphanumeric());
-            let is_closed = self.next_if('}');
-            Some(name).filter(|_| is_closed)
-        } else {
-            self.next_where(|c| c.is_ascii_alphabetic())
-                .map(String::from)
-        };
-        let name = name.ok_or("illegal or unsupported property")?;
-        let set = match posix(&name) {
-            Some(set) => String::from(set),
-            None => format!(r"\p{{{}}}", category(&name)?),
-        };
-        Ok(Escape::Set(if negated {
-            format!("[^{set}]")
-        } else {
-            format!("[{set}]")
-        }))
-    }
+/// Reads a POSIX class or a Unicode category after `\p` or `\P`.
+fn property(input: &mut Scanner, negated: bool) -> Result<Escape, String> {
+    input.case_matters = true;
+    let name = if input.next_if('{') {
+        let name = input.take_while(|c| c.is_ascii_alphanumeric());
+        let is_closed = input.next_if('}');
+        Some(name).filter(|_| is_closed)
+    } else {
+        input
+            .next_where(|c| c.is_ascii_alphabetic())
+            .map(String::from)
+    };
+    let name = name.ok_or("illegal or unsupported property")?;
+    let set = match posix(&name) {
+        Some(set) => String::from(set),
+        None => format!(r"\p{{{}}}", category(&name)?),
+    };
+    Ok(Escape::Set(if negated {
+        format!("[^{set}]")
+    } else {
+        format!("[{set}]")
+    }))
 }
 
 /// Returns a predefined class. Without flags it covers only ASCII.

@@ -1,6 +1,8 @@
 //! Translates Java syntax to that of the crates `regex` and `fancy-regex`.
 
+use crate::coordination::java_regex::character_class::translate_class;
 use crate::coordination::java_regex::escape::Escape;
+use crate::coordination::java_regex::scanner::{Scanner, Token};
 
 /// The longest pattern in bytes, enough for thousands of topics.
 const MAX_LENGTH: usize = 256 * 1024;
@@ -21,56 +23,44 @@ impl Translation {
             return Err(format!("longer than {MAX_LENGTH} bytes, unsupported"));
         }
         let mut translator = Translator {
-            tokens: tokens(pattern),
-            position: 0,
+            input: Scanner::new(pattern),
             out: String::new(),
             atom: None,
             groups: Vec::new(),
             backtracks: false,
             folds_case: false,
-            case_matters: false,
         };
         match translator.run() {
             Ok(()) => Ok(Self {
                 regex: translator.out,
                 backtracks: translator.backtracks,
             }),
-            Err(reason) => Err(format!("{reason} before character {}", translator.position)),
+            Err(reason) => Err(format!(
+                "{reason} before character {}",
+                translator.input.position()
+            )),
         }
     }
 }
 
-/// A character of a pattern, after `\Q...\E` is resolved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Token {
-    /// It may have a special meaning.
-    Plain(char),
-    /// A literal between `\Q` and `\E`.
-    Quoted(char),
-}
-
 /// The state of a translation.
-pub(super) struct Translator {
-    tokens: Vec<Token>,
-    /// Index of the next token.
-    position: usize,
-    pub(super) out: String,
+struct Translator {
+    input: Scanner,
+    out: String,
     /// Start in `out` of the part that a quantifier repeats. `None` where Java allows no quantifier.
-    pub(super) atom: Option<usize>,
+    atom: Option<usize>,
     /// Start in `out` of each open group.
     groups: Vec<usize>,
     backtracks: bool,
     /// Whether the flag `i` is used.
     folds_case: bool,
-    /// Whether Java versions or the crates disagree about upper and lower case here.
-    pub(super) case_matters: bool,
 }
 
-pub(super) type Outcome = Result<(), String>;
+type Outcome = Result<(), String>;
 
 impl Translator {
     fn run(&mut self) -> Outcome {
-        while let Some(token) = self.next() {
+        while let Some(token) = self.input.next() {
             match token {
                 Token::Quoted(c) => self.literal(c),
                 Token::Plain(c) => self.plain(c)?,
@@ -79,7 +69,7 @@ impl Translator {
         if !self.groups.is_empty() {
             return Err(String::from("unclosed group"));
         }
-        if self.folds_case && self.case_matters {
+        if self.folds_case && self.input.case_matters {
             let reason = "the flag `i` together with `\\p` or characters beyond ASCII, unsupported";
             return Err(String::from(reason));
         }
@@ -89,7 +79,10 @@ impl Translator {
     fn plain(&mut self, c: char) -> Outcome {
         match c {
             '\\' => self.escape(),
-            '[' => self.class(),
+            '[' => {
+                self.atom = Some(self.out.len());
+                translate_class(&mut self.input, &mut self.out)
+            }
             '(' => self.group(),
             ')' => self.close_group(),
             '*' | '+' | '?' => self.repeat(&c.to_string()),
@@ -113,53 +106,9 @@ impl Translator {
         }
     }
 
-    pub(super) fn next(&mut self) -> Option<Token> {
-        let token = self.peek(0)?;
-        self.position += 1;
-        Some(token)
-    }
-
-    pub(super) fn peek(&self, ahead: usize) -> Option<Token> {
-        self.tokens
-            .get(self.position.saturating_add(ahead))
-            .copied()
-    }
-
-    pub(super) fn next_if(&mut self, c: char) -> bool {
-        let is_next = self.peek(0) == Some(Token::Plain(c));
-        if is_next {
-            self.position += 1;
-        }
-        is_next
-    }
-
-    /// Returns the next token if it is unquoted and `wanted`.
-    pub(super) fn next_where(&mut self, wanted: impl Fn(char) -> bool) -> Option<char> {
-        match self.peek(0) {
-            Some(Token::Plain(c)) if wanted(c) => {
-                self.position += 1;
-                Some(c)
-            }
-            _ => None,
-        }
-    }
-
-    pub(super) fn take_while(&mut self, wanted: impl Fn(char) -> bool) -> String {
-        std::iter::from_fn(|| self.next_where(&wanted)).collect()
-    }
-
     fn literal(&mut self, c: char) {
         self.atom = Some(self.out.len());
-        self.write_literal(c);
-    }
-
-    pub(super) fn write_literal(&mut self, c: char) {
-        self.case_matters |= !c.is_ascii();
-        if c.is_ascii_alphanumeric() || c == '_' {
-            self.out.push(c);
-        } else {
-            self.out.push_str(&format!(r"\x{{{:x}}}", u32::from(c)));
-        }
+        self.input.write_literal(c, &mut self.out);
     }
 
     fn assertion(&mut self, text: &str) -> Outcome {
@@ -171,19 +120,19 @@ impl Translator {
     fn group(&mut self) -> Outcome {
         let start = self.out.len();
         self.atom = None;
-        if !self.next_if('?') {
+        if !self.input.next_if('?') {
             self.out.push('(');
             self.groups.push(start);
             return Ok(());
         }
-        let opening = match self.peek(0) {
+        let opening = match self.input.peek(0) {
             Some(Token::Plain(c @ (':' | '=' | '!' | '>'))) => {
-                self.position += 1;
+                self.input.next();
                 self.backtracks |= c != ':';
                 format!("(?{c}")
             }
             Some(Token::Plain('<')) => {
-                self.position += 1;
+                self.input.next();
                 self.name_or_look_behind()?
             }
             _ => return self.flags(start),
@@ -195,29 +144,20 @@ impl Translator {
 
     /// Reads a group name or a look-behind after `(?<`.
     fn name_or_look_behind(&mut self) -> Result<String, String> {
-        if let Some(c) = self.next_where(|c| matches!(c, '=' | '!')) {
+        if let Some(c) = self.input.next_where(|c| matches!(c, '=' | '!')) {
             self.backtracks = true;
             return Ok(format!("(?<{c}"));
         }
-        Ok(format!("(?<{}>", self.group_name()?))
-    }
-
-    /// Reads a group name and the `>`.
-    pub(super) fn group_name(&mut self) -> Result<String, String> {
-        let name = self.take_while(|c| c.is_ascii_alphanumeric());
-        let is_legal = name.starts_with(|c: char| c.is_ascii_alphabetic());
-        if is_legal && self.next_if('>') {
-            Ok(name)
-        } else {
-            Err(String::from("invalid group name"))
-        }
+        Ok(format!("(?<{}>", self.input.group_name()?))
     }
 
     /// Reads flags after `(?`, for the rest of the group or for a new group.
     ///
     /// Flags for line ends and non-ASCII characters have no effect on topic names.
     fn flags(&mut self, start: usize) -> Outcome {
-        let flags = self.take_while(|c| matches!(c, 'i' | 'd' | 'm' | 's' | 'u' | 'U' | '-'));
+        let flags = self
+            .input
+            .take_while(|c| matches!(c, 'i' | 'd' | 'm' | 's' | 'u' | 'U' | '-'));
         let (on, off) = flags.split_once('-').unwrap_or((&flags, ""));
         let fold = match (on.contains('i'), off.contains('i')) {
             (_, true) => "-i",
@@ -225,12 +165,12 @@ impl Translator {
             (false, false) => "",
         };
         self.folds_case |= fold == "i";
-        if self.next_if(':') {
+        if self.input.next_if(':') {
             self.out.push_str(&format!("(?{fold}:"));
             self.groups.push(start);
             return Ok(());
         }
-        if !self.next_if(')') {
+        if !self.input.next_if(')') {
             return Err(String::from("unknown or unsupported kind of group"));
         }
         if !fold.is_empty() {
@@ -248,13 +188,13 @@ impl Translator {
 
     /// Reads a count after `{`.
     fn repeat_counted(&mut self) -> Outcome {
-        let mut count = self.take_while(|c| c.is_ascii_digit());
+        let mut count = self.input.take_while(|c| c.is_ascii_digit());
         let mut is_legal = !count.is_empty();
-        if self.next_if(',') {
+        if self.input.next_if(',') {
             count.push(',');
-            count.push_str(&self.take_while(|c| c.is_ascii_digit()));
+            count.push_str(&self.input.take_while(|c| c.is_ascii_digit()));
         }
-        is_legal &= self.next_if('}');
+        is_legal &= self.input.next_if('}');
         if is_legal {
             self.repeat(&format!("{{{count}}}"))
         } else {
@@ -269,9 +209,9 @@ impl Translator {
             .take()
             .ok_or_else(|| format!("dangling `{quantifier}`"))?;
         self.out.push_str(quantifier);
-        if self.next_if('?') {
+        if self.input.next_if('?') {
             self.out.push('?');
-        } else if self.next_if('+') {
+        } else if self.input.next_if('+') {
             self.backtracks = true;
             self.out.insert_str(start, "(?>");
             self.out.push(')');
@@ -281,8 +221,8 @@ impl Translator {
 
     fn escape(&mut self) -> Outcome {
         let start = self.out.len();
-        match self.escaped(false)? {
-            Escape::Literal(c) => self.write_literal(c),
+        match Escape::read(&mut self.input, false)? {
+            Escape::Literal(c) => self.input.write_literal(c, &mut self.out),
             Escape::Set(set) => self.out.push_str(&set),
             Escape::Assertion(text) => return self.assertion(text),
             Escape::BackReference(text) => {
@@ -293,27 +233,4 @@ impl Translator {
         self.atom = Some(start);
         Ok(())
     }
-}
-
-/// Returns the tokens of `pattern`. As in Java, a quotation without `\E` ends with the pattern.
-fn tokens(pattern: &str) -> Vec<Token> {
-    let mut tokens = Vec::new();
-    let mut chars = pattern.chars().peekable();
-    let mut is_quoted = false;
-    while let Some(c) = chars.next() {
-        let next = chars.peek().copied();
-        match (is_quoted, c, next) {
-            (false, '\\', Some('Q')) | (true, '\\', Some('E')) => {
-                chars.next();
-                is_quoted = !is_quoted;
-            }
-            (true, c, _) => tokens.push(Token::Quoted(c)),
-            (false, '\\', Some(escaped)) => {
-                chars.next();
-                tokens.extend([Token::Plain(c), Token::Plain(escaped)]);
-            }
-            (false, c, _) => tokens.push(Token::Plain(c)),
-        }
-    }
-    tokens
 }

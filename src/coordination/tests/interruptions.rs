@@ -217,11 +217,11 @@ fn put(zk: &Zk, path: &str) {
 
 fn claim(zk: &Zk, thread: usize) -> bool {
     let claims = [(partition(), ConsumerThreadId::new("g_m", thread))];
-    group(zk).claim(&claims)[0].is_mine()
+    group(zk).owners.claim(&claims)[0].is_mine()
 }
 
 fn release(zk: &Zk) -> bool {
-    matches!(group(zk).release(&[partition()])[..], [Ok(true)])
+    matches!(group(zk).owners.release(&[partition()])[..], [Ok(true)])
 }
 
 fn register(zk: &Zk, registration: &str) -> bool {
@@ -232,7 +232,7 @@ fn register(zk: &Zk, registration: &str) -> bool {
 
 /// Stores offset 100, and returns the error.
 fn store(zk: &Zk) -> Option<String> {
-    let stored = group(zk).store_offsets(&[(partition(), 100)]).remove(0);
+    let stored = group(zk).offsets.store(&[(partition(), 100)]).remove(0);
     stored.err().map(|error| error.chain())
 }
 

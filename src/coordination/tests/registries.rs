@@ -11,9 +11,10 @@ use parking_lot::Mutex;
 use crate::cluster::TopicPartition;
 use crate::coordination::broker_registry::BrokerRegistry;
 use crate::coordination::consumer_id::ConsumerThreadId;
-use crate::coordination::group_registry::{Claim, GroupRegistry, OwnedOffset, Owner, SeenNode};
+use crate::coordination::owner_registry::Owner;
 use crate::coordination::topic_count::TopicCount;
 use crate::coordination::topic_registry::TopicRegistry;
+use crate::coordination::{Claim, GroupRegistry, OwnedOffset, SeenNode};
 use crate::error::Error;
 use crate::support::ZooKeeperShell;
 use crate::thread::Stopper;
@@ -295,7 +296,7 @@ fn a_repeated_claim_succeeds(kind: ServerKind) {
     let fixture = Fixture::new(kind);
     let group = fixture.group();
     let claims = [claim_of(0, 0), claim_of(1, 10)];
-    let results = group.claim(&claims);
+    let results = group.owners.claim(&claims);
     assert!(
         results.iter().all(|claim| matches!(claim, Claim::Created)),
         "{results:?}"
@@ -305,7 +306,7 @@ fn a_repeated_claim_succeeds(kind: ServerKind) {
         fixture.other.get("/consumers/g/owners/t/1").unwrap(),
         "g_m-10"
     );
-    let results = group.claim(&claims);
+    let results = group.owners.claim(&claims);
     assert!(
         results
             .iter()
@@ -318,8 +319,8 @@ fn a_repeated_claim_succeeds(kind: ServerKind) {
 fn a_claim_replaces_another_thread_of_the_member(kind: ServerKind) {
     let fixture = Fixture::new(kind);
     let group = fixture.group();
-    group.claim(&[claim_of(0, 0)]);
-    let results = group.claim(&[claim_of(0, 1), claim_of(1, 1)]);
+    group.owners.claim(&[claim_of(0, 0)]);
+    let results = group.owners.claim(&[claim_of(0, 1), claim_of(1, 1)]);
     assert!(results.iter().all(Claim::is_mine), "{results:?}");
     assert_eq!(
         fixture.other.get("/consumers/g/owners/t/0").unwrap(),
@@ -340,7 +341,9 @@ fn a_claim_conflicts_with_an_equal_node_of_another_session(kind: ServerKind) {
         .other
         .create_ephemeral("/consumers/g/owners/t/2", "g_x-7")
         .unwrap();
-    let results = group.claim(&[claim_of(0, 0), claim_of(1, 0), claim_of(2, 0)]);
+    let results = group
+        .owners
+        .claim(&[claim_of(0, 0), claim_of(1, 0), claim_of(2, 0)]);
     assert!(matches!(&results[0], Claim::Conflict { owner } if owner == "g_m-0"));
     assert!(matches!(&results[1], Claim::Created));
     assert!(matches!(&results[2], Claim::Conflict { owner } if owner == "g_x-7"));
@@ -350,7 +353,8 @@ fn a_claim_conflicts_with_an_equal_node_of_another_session(kind: ServerKind) {
         is_mine,
     };
     let owners = group
-        .owners(&[String::from("t"), String::from("missing")])
+        .owners
+        .read(&[String::from("t"), String::from("missing")])
         .unwrap();
     let owners: Vec<_> = owners.into_iter().collect();
     let expected = [
@@ -371,8 +375,9 @@ fn a_release_deletes_only_nodes_of_the_own_session(kind: ServerKind) {
         .other
         .create_ephemeral("/consumers/g/owners/t/0", "g_m-0")
         .unwrap();
-    group.claim(&[claim_of(1, 0), claim_of(2, 1)]);
+    group.owners.claim(&[claim_of(1, 0), claim_of(2, 1)]);
     let results: Vec<bool> = group
+        .owners
         .release(&[0, 1, 2, 3].map(partition))
         .into_iter()
         .map(Result::unwrap)
@@ -385,10 +390,12 @@ fn a_release_deletes_only_nodes_of_the_own_session(kind: ServerKind) {
 fn an_offset_is_stored_as_a_plain_number(kind: ServerKind) {
     let fixture = Fixture::new(kind);
     let group = fixture.group();
-    let stored = group.store_offsets(&[(partition(0), 42), (partition(10), i64::MAX)]);
+    let stored = group
+        .offsets
+        .store(&[(partition(0), 42), (partition(10), i64::MAX)]);
     assert!(stored.iter().all(Result::is_ok), "{stored:?}");
     assert_eq!(fixture.other.get("/consumers/g/offsets/t/0").unwrap(), "42");
-    let stored = group.store_offsets(&[(partition(0), 7), (partition(1), 1)]);
+    let stored = group.offsets.store(&[(partition(0), 7), (partition(1), 1)]);
     assert!(stored.iter().all(Result::is_ok), "{stored:?}");
     assert_eq!(fixture.other.get("/consumers/g/offsets/t/0").unwrap(), "7");
     assert_eq!(
@@ -406,7 +413,7 @@ fn an_offset_is_stored_as_a_plain_number(kind: ServerKind) {
         .put("/consumers/g/offsets/t/3", "earliest")
         .unwrap();
     let subscriptions: Vec<_> = [0, 1, 2, 3, 4, 10].map(partition).into();
-    let read = group.offsets(&subscriptions).unwrap();
+    let read = group.offsets.read(&subscriptions).unwrap();
     let read: Vec<_> = subscriptions
         .iter()
         .map(|partition| read[partition].stored.clone())
@@ -429,13 +436,13 @@ fn only_the_owner_of_a_partition_stores_its_offset(kind: ServerKind) {
     let fixture = Fixture::new(kind);
     let group = fixture.group();
     let session = fixture.zk.session_id().unwrap();
-    group.claim(&[claim_of(0, 0), claim_of(1, 0)]);
-    group.store_offsets(&[(partition(0), 10)]);
-    let seen = group.offsets(&[partition(0), partition(1)]).unwrap();
+    group.owners.claim(&[claim_of(0, 0), claim_of(1, 0)]);
+    group.offsets.store(&[(partition(0), 10)]);
+    let seen = group.offsets.read(&[partition(0), partition(1)]).unwrap();
     let node = |number| seen[&partition(number)].node;
     assert_eq!(node(1), SeenNode::Absent);
     let offsets = [owned(0, 11, node(0)), owned(1, 1, node(1))];
-    let written: Vec<_> = group.store_owned_offsets(session, &offsets);
+    let written: Vec<_> = group.offsets.store_owned(session, &offsets);
     let written: Vec<_> = written.into_iter().map(Result::unwrap).collect();
     assert!(
         written.iter().all(|it| it.replaced.is_none()),
@@ -455,7 +462,8 @@ fn only_the_owner_of_a_partition_stores_its_offset(kind: ServerKind) {
         owned(1, 2, SeenNode::Version(written[1].version)),
     ];
     let refused: Vec<String> = group
-        .store_owned_offsets(session, &offsets)
+        .offsets
+        .store_owned(session, &offsets)
         .into_iter()
         .map(|result| result.unwrap_err().chain())
         .collect();
@@ -474,8 +482,12 @@ fn an_owner_replaces_offsets_of_other_clients(kind: ServerKind) {
     let fixture = Fixture::new(kind);
     let group = fixture.group();
     let session = fixture.zk.session_id().unwrap();
-    group.claim(&[claim_of(0, 0), claim_of(1, 0), claim_of(2, 0)]);
-    let stored = group.store_offsets(&[(partition(0), 10), (partition(1), 20)]);
+    group
+        .owners
+        .claim(&[claim_of(0, 0), claim_of(1, 0), claim_of(2, 0)]);
+    let stored = group
+        .offsets
+        .store(&[(partition(0), 10), (partition(1), 20)]);
     let versions: Vec<i32> = stored.into_iter().map(Result::unwrap).collect();
     fixture.other.put("/consumers/g/offsets/t/0", "3").unwrap();
     fixture.other.delete("/consumers/g/offsets/t/1").unwrap();
@@ -484,7 +496,7 @@ fn an_owner_replaces_offsets_of_other_clients(kind: ServerKind) {
         owned(1, 21, SeenNode::Version(versions[1])),
         owned(2, 31, SeenNode::Unknown),
     ];
-    let written = group.store_owned_offsets(session, &offsets);
+    let written = group.offsets.store_owned(session, &offsets);
     let replaced: Vec<_> = written
         .into_iter()
         .map(|result| result.unwrap().replaced.unwrap())
@@ -494,7 +506,9 @@ fn an_owner_replaces_offsets_of_other_clients(kind: ServerKind) {
         let path = format!("/consumers/g/offsets/t/{number}");
         assert_eq!(fixture.other.get(&path).unwrap(), *offset);
     }
-    let dead = group.store_owned_offsets(session + 1, &[owned(0, 12, SeenNode::Unknown)]);
+    let dead = group
+        .offsets
+        .store_owned(session + 1, &[owned(0, 12, SeenNode::Unknown)]);
     assert!(dead[0].is_err());
 }
 
@@ -504,24 +518,25 @@ fn a_thousand_partitions_take_few_round_trips(kind: ServerKind) {
     let claims: Vec<_> = (0..1000).map(|n| claim_of(n, 0)).collect();
     let partitions: Vec<_> = (0..1000).map(partition).collect();
     let offsets: Vec<_> = (0..1000).map(|n| (partition(n), i64::from(n))).collect();
-    assert!(group.claim(&claims).iter().all(Claim::is_mine));
-    assert!(group.store_offsets(&offsets).iter().all(Result::is_ok));
-    let read = group.offsets(&partitions).unwrap();
+    assert!(group.owners.claim(&claims).iter().all(Claim::is_mine));
+    assert!(group.offsets.store(&offsets).iter().all(Result::is_ok));
+    let read = group.offsets.read(&partitions).unwrap();
     assert!(
         offsets
             .iter()
             .all(|(partition, offset)| read[partition].stored == Ok(Some(*offset)))
     );
-    let owners = group.owners(&[String::from("t")]).unwrap();
+    let owners = group.owners.read(&[String::from("t")]).unwrap();
     assert_eq!(owners.len(), 1000);
     assert!(owners.values().all(|owner| owner.is_mine));
     assert!(
         group
+            .owners
             .release(&partitions)
             .iter()
             .all(|result| matches!(result, Ok(true)))
     );
-    assert!(group.owners(&[String::from("t")]).unwrap().is_empty());
+    assert!(group.owners.read(&[String::from("t")]).unwrap().is_empty());
 }
 
 fn delete_group_deletes_all_nodes(kind: ServerKind) {
@@ -529,10 +544,10 @@ fn delete_group_deletes_all_nodes(kind: ServerKind) {
     let group = fixture.group();
     let stopper = Stopper::new();
     group.register("g_m", "x", &stopper.signal()).unwrap();
-    group.claim(&[claim_of(0, 0)]);
-    group.store_offsets(&[(partition(0), 1)]);
+    group.owners.claim(&[claim_of(0, 0)]);
+    group.offsets.store(&[(partition(0), 1)]);
     assert!(!group.delete_group().unwrap(), "it has a member");
-    assert_eq!(group.owners(&[String::from("t")]).unwrap().len(), 1);
+    assert_eq!(group.owners.read(&[String::from("t")]).unwrap().len(), 1);
     group.unregister("g_m").unwrap();
     assert!(group.delete_group().unwrap());
     assert_eq!(
@@ -548,7 +563,7 @@ fn delete_group_keeps_a_joining_member(kind: ServerKind) {
     let stopper = Stopper::new();
     let offsets: Vec<_> = (0..20).map(|n| (partition(n), 1)).collect();
     for round in 0..200 {
-        group.store_offsets(&offsets);
+        group.offsets.store(&offsets);
         let deleted = thread::scope(|scope| {
             let delete = scope.spawn(|| group.delete_group().unwrap());
             thread::sleep(Duration::from_micros(round * 20));
@@ -567,7 +582,7 @@ fn delete_group_supports_more_nodes_than_one_request(kind: ServerKind) {
     let group = fixture.group();
     let topic = "t".repeat(200);
     let offsets = (0..5000).map(|n| (TopicPartition::new(topic.as_str(), n), 1));
-    group.store_offsets(&offsets.collect::<Vec<_>>());
+    group.offsets.store(&offsets.collect::<Vec<_>>());
     assert!(group.delete_group().unwrap());
     assert!(!fixture.other.exists("/consumers/g"));
 }

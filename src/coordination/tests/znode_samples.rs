@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use crate::coordination::broker_registration::BrokerRegistration;
-use crate::coordination::group_registry::{owner_of, parse_offset};
+use crate::coordination::owner_registry::text as owner_of;
+use crate::coordination::parse_offset;
 use crate::coordination::topic_count::TopicCount;
 use crate::coordination::topic_registry;
 use crate::tests::mutated_bytes::Sample;

@@ -52,7 +52,7 @@ impl Unclaimed {
         if self.partitions.is_empty() {
             return;
         }
-        match group.owners(topics) {
+        match group.owners.read(topics) {
             Ok(owners) => self
                 .partitions
                 .retain(|it| owners.get(it).is_none_or(|owner| owner.is_mine)),

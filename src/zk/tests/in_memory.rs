@@ -15,7 +15,7 @@ use crate::embedded::zookeeper::{
 use crate::embedded::{CreateMode, LocalEvent, NodeError, Stat};
 use crate::tests::simulation::{now, sleep, switch, wait_for};
 use crate::zk::link::{Link, Pipeline};
-use crate::zk::request::{Outcome, Request, Response};
+use crate::zk::request::{Outcome, ZkRequest, ZkResponse};
 use crate::zk::session::ZkSession;
 use crate::zk::{
     CreateOutcome, NodeLifetime, SessionEvent, ZkClient, ZkConfig, ZkError, ZkEvent, Znode,
@@ -385,7 +385,7 @@ impl Server {
         self.database.write(session, create).is_ok()
     }
 
-    fn execute(&mut self, peer: usize, path: &str, request: &Request) -> Outcome {
+    fn execute(&mut self, peer: usize, path: &str, request: &ZkRequest) -> Outcome {
         self.peers[peer].heard = now();
         let Peer {
             session, watcher, ..
@@ -396,31 +396,32 @@ impl Server {
             version,
         };
         let operations = match request {
-            Request::Get | Request::Stat | Request::WatchData => {
-                let _ = database.exists(path, (*request == Request::WatchData).then_some(watcher));
+            ZkRequest::Get | ZkRequest::Stat | ZkRequest::WatchData => {
+                let _ =
+                    database.exists(path, (*request == ZkRequest::WatchData).then_some(watcher));
                 let node = database.tree.get(path).ok().map(|node| {
-                    let data = node.data.clone().filter(|_| *request != Request::Stat);
+                    let data = node.data.clone().filter(|_| *request != ZkRequest::Stat);
                     znode(data.unwrap_or_default(), node.stat())
                 });
-                return Ok(Response::Node(node));
+                return Ok(ZkResponse::Node(node));
             }
-            Request::Children | Request::WatchChildren => {
-                let watcher = (*request == Request::WatchChildren).then_some(watcher);
+            ZkRequest::Children | ZkRequest::WatchChildren => {
+                let watcher = (*request == ZkRequest::WatchChildren).then_some(watcher);
                 let node = database.read(path, WatchType::Children, watcher).ok();
                 let names = node.map(|node| node.children.iter().cloned().collect());
                 if names.is_none() {
                     let _ = database.exists(path, watcher);
                 }
-                return Ok(Response::Children(names));
+                return Ok(ZkResponse::Children(names));
             }
-            Request::Create { data, lifetime } => {
+            ZkRequest::Create { data, lifetime } => {
                 let mode = match lifetime {
                     NodeLifetime::Persistent => CreateMode::Persistent,
                     NodeLifetime::Ephemeral => CreateMode::Ephemeral,
                 };
                 vec![Operation::create(path, data, mode)]
             }
-            Request::Set { data, version } => {
+            ZkRequest::Set { data, version } => {
                 let (path, data) = (path.to_owned(), Some(data.clone()));
                 vec![Operation::SetData {
                     path,
@@ -428,16 +429,16 @@ impl Server {
                     version: *version,
                 }]
             }
-            Request::Delete { version, .. } => vec![delete(path, Some(*version))],
-            Request::DeleteTogether { before, .. } => {
+            ZkRequest::Delete { version, .. } => vec![delete(path, Some(*version))],
+            ZkRequest::DeleteTogether { before, .. } => {
                 let paths = before.iter().map(String::as_str).chain([path]);
                 paths.map(|path| delete(path, None)).collect()
             }
         };
         match database.write_all(session, operations).as_deref() {
-            Ok([WriteOutcome::Created(_)]) => Ok(Response::Created(CreateOutcome::Created)),
-            Ok([WriteOutcome::DataSet(stat)]) => Ok(Response::Set(stat.version)),
-            Ok(_) => Ok(Response::Deleted(true)),
+            Ok([WriteOutcome::Created(_)]) => Ok(ZkResponse::Created(CreateOutcome::Created)),
+            Ok([WriteOutcome::DataSet(stat)]) => Ok(ZkResponse::Set(stat.version)),
+            Ok(_) => Ok(ZkResponse::Deleted(true)),
             Err(rejected) => rejection(path, request, rejected.index, rejected.error),
         }
     }
@@ -467,13 +468,13 @@ impl Peer {
         }
     }
 
-    fn spring_trap(&mut self, request: &Request) -> Option<Fault> {
+    fn spring_trap(&mut self, request: &ZkRequest) -> Option<Fault> {
         let target = match request {
-            Request::Stat => Target::Stat,
-            Request::Get => Target::Get,
-            Request::Create { .. } => Target::Create,
-            Request::Set { .. } => Target::Set,
-            Request::Delete { .. } | Request::DeleteTogether { .. } => Target::Delete,
+            ZkRequest::Stat => Target::Stat,
+            ZkRequest::Get => Target::Get,
+            ZkRequest::Create { .. } => Target::Create,
+            ZkRequest::Set { .. } => Target::Set,
+            ZkRequest::Delete { .. } | ZkRequest::DeleteTogether { .. } => Target::Delete,
             _ => Target::Any,
         };
         let due = self.traps.iter_mut().position(|trap| {
@@ -511,7 +512,7 @@ impl MemoryLink {
     fn exchange(
         &self,
         server: &mut Server,
-        requests: &[(String, Request)],
+        requests: &[(String, ZkRequest)],
         fault: Option<Fault>,
     ) -> Option<Outcome> {
         if !self.is_up(server) {
@@ -589,14 +590,14 @@ fn znode(data: Vec<u8>, stat: Stat) -> Znode {
 }
 
 /// Returns the outcome of a request whose operation at `index` has failed.
-fn rejection(path: &str, request: &Request, index: usize, error: NodeError) -> Outcome {
+fn rejection(path: &str, request: &ZkRequest, index: usize, error: NodeError) -> Outcome {
     let path = match request {
-        Request::DeleteTogether { before, .. } if index < before.len() => before[index].clone(),
+        ZkRequest::DeleteTogether { before, .. } if index < before.len() => before[index].clone(),
         _ => path.to_owned(),
     };
     match (error, request) {
-        (NodeError::NodeExists, _) => Ok(Response::Created(CreateOutcome::Exists)),
-        (NodeError::NoNode, Request::Delete { .. }) => Ok(Response::Deleted(false)),
+        (NodeError::NodeExists, _) => Ok(ZkResponse::Created(CreateOutcome::Exists)),
+        (NodeError::NoNode, ZkRequest::Delete { .. }) => Ok(ZkResponse::Deleted(false)),
         (NodeError::NoNode, _) => Err(ZkError::NoNode { path }),
         (NodeError::BadVersion, _) => Err(ZkError::BadVersion { path }),
         (NodeError::NotEmpty, _) => Err(ZkError::NotEmpty { path }),

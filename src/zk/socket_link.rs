@@ -11,18 +11,18 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError, Session
 
 use crate::cluster::BrokerAddress;
 use crate::zk::access::Access;
-use crate::zk::connection_error::{AttemptError, OpenError};
 use crate::zk::link::{Link, Pipeline};
+use crate::zk::link_error::{AttemptError, OpenError};
 #[cfg(feature = "security")]
 use crate::zk::login::{connect, uses_tls};
-use crate::zk::request::{Request, Response};
+use crate::zk::request::{ZkRequest, ZkResponse};
 use crate::zk::session::ZkSession;
 use crate::zk::watch_request::WatchRequests;
 use crate::zk::watches::Watches;
 use crate::zk::znode::{CreateOutcome, NodeLifetime, Znode};
 
 /// A [`Link`] over a socket.
-pub(super) struct Connection {
+pub(super) struct SocketLink {
     pub(super) client: Client,
     generation: u64,
     executor: Arc<Executor<'static>>,
@@ -32,11 +32,11 @@ pub(super) struct Connection {
 }
 
 /// A connection with the parts that only the supervisor owns.
-pub(super) struct OwnedConnection {
-    pub(super) link: Arc<Connection>,
+pub(super) struct OwnedLink {
+    pub(super) link: Arc<SocketLink>,
     /// The task that serves the socket.
     ///
-    /// Dropping it closes the socket and keeps the session. If it ends after the last [`Connection`] is
+    /// Dropping it closes the socket and keeps the session. If it ends after the last [`SocketLink`] is
     /// dropped, it closes the session.
     pub(super) service: Task<()>,
     /// A time at which the session was alive.
@@ -52,7 +52,7 @@ pub(super) async fn open(
     info: Option<SessionInfo>,
     generation: u64,
     connect_timeout: Duration,
-) -> Result<OwnedConnection, OpenError> {
+) -> Result<OwnedLink, OpenError> {
     let opened = Instant::now();
     // Servers 3.4 close the connection at any request of a later version.
     let mut connector = Client::connector()
@@ -79,7 +79,7 @@ pub(super) async fn open(
     let Some(service) = spawner.into_spawned() else {
         return Err(OpenError::Failed("no service task".into()));
     };
-    let link = Connection {
+    let link = SocketLink {
         generation,
         executor: Arc::clone(&session.executor),
         watches: Arc::clone(&session.watches),
@@ -87,7 +87,7 @@ pub(super) async fn open(
         client,
         access,
     };
-    Ok(OwnedConnection {
+    Ok(OwnedLink {
         link: Arc::new(link),
         service,
         opened,
@@ -104,7 +104,7 @@ async fn connect(
     Ok((connector.connect(&cluster).await?, Access::default()))
 }
 
-impl Link for Connection {
+impl Link for SocketLink {
     fn generation(&self) -> u64 {
         self.generation
     }
@@ -124,9 +124,9 @@ impl Link for Connection {
 }
 
 /// The response to a request that was sent.
-type Sent<'a> = Pin<Box<dyn Future<Output = Result<Response, AttemptError>> + Send + 'a>>;
+type Sent<'a> = Pin<Box<dyn Future<Output = Result<ZkResponse, AttemptError>> + Send + 'a>>;
 
-impl Connection {
+impl SocketLink {
     /// Restores the watches of the session, and reports changes since the last connection.
     pub(super) async fn restore_watches(self: Arc<Self>) {
         self.watch_requests().restore().await;
@@ -158,45 +158,47 @@ impl Connection {
     /// Sends a request before it returns, so that a pipeline stays in order.
     ///
     /// `WatchChildren` is never part of a pipeline, and is sent at the first poll.
-    fn start<'a>(&'a self, path: &'a str, request: &'a Request) -> Sent<'a> {
+    fn start<'a>(&'a self, path: &'a str, request: &'a ZkRequest) -> Sent<'a> {
         let client = &self.client;
         match request {
-            Request::Get => respond(path, client.get_data(path), |got| match got {
-                Ok((data, stat)) => Ok(Response::Node(Some(Znode::new(data, &stat)))),
-                Err(Error::NoNode) => Ok(Response::Node(None)),
+            ZkRequest::Get => respond(path, client.get_data(path), |got| match got {
+                Ok((data, stat)) => Ok(ZkResponse::Node(Some(Znode::new(data, &stat)))),
+                Err(Error::NoNode) => Ok(ZkResponse::Node(None)),
                 Err(error) => Err(error),
             }),
-            Request::Stat => respond(path, client.check_stat(path), |stat| {
-                Ok(Response::Node(stat?.map(|it| Znode::new(Vec::new(), &it))))
+            ZkRequest::Stat => respond(path, client.check_stat(path), |stat| {
+                Ok(ZkResponse::Node(
+                    stat?.map(|it| Znode::new(Vec::new(), &it)),
+                ))
             }),
-            Request::Children => respond(path, client.list_children(path), |names| match names {
-                Err(Error::NoNode) => Ok(Response::Children(None)),
-                names => Ok(Response::children_of(Some(names?))),
+            ZkRequest::Children => respond(path, client.list_children(path), |names| match names {
+                Err(Error::NoNode) => Ok(ZkResponse::Children(None)),
+                names => Ok(ZkResponse::children_of(Some(names?))),
             }),
-            Request::WatchData => {
+            ZkRequest::WatchData => {
                 let watch = self.watch_requests().watch_data(path);
-                let read = self.start(path, &Request::Get);
+                let read = self.start(path, &ZkRequest::Get);
                 Box::pin(async move {
                     watch.await?;
                     read.await
                 })
             }
-            Request::WatchChildren => Box::pin(async move {
+            ZkRequest::WatchChildren => Box::pin(async move {
                 let names = self.watch_requests().watch_children(path).await;
-                names.map(Response::children_of)
+                names.map(ZkResponse::children_of)
             }),
-            Request::Create { data, lifetime } => self.create(path, data, *lifetime),
-            Request::Set { data, version } => {
+            ZkRequest::Create { data, lifetime } => self.create(path, data, *lifetime),
+            ZkRequest::Set { data, version } => {
                 let sent = client.set_data(path, data, *version);
-                respond(path, sent, |stat| Ok(Response::Set(stat?.version)))
+                respond(path, sent, |stat| Ok(ZkResponse::Set(stat?.version)))
             }
-            Request::Delete { version, .. } => {
+            ZkRequest::Delete { version, .. } => {
                 respond(path, client.delete(path, Some(*version)), |it| match it {
-                    Err(Error::NoNode) => Ok(Response::Deleted(false)),
-                    deleted => deleted.map(|()| Response::Deleted(true)),
+                    Err(Error::NoNode) => Ok(ZkResponse::Deleted(false)),
+                    deleted => deleted.map(|()| ZkResponse::Deleted(true)),
                 })
             }
-            Request::DeleteTogether { before, .. } => self.delete_together(before, path),
+            ZkRequest::DeleteTogether { before, .. } => self.delete_together(before, path),
         }
     }
 
@@ -210,8 +212,8 @@ impl Connection {
             .client
             .create(path, data, &mode.with_acls(Acls::new(&acl)));
         respond(path, sent, |created| match created {
-            Err(Error::NodeExists) => Ok(Response::Created(CreateOutcome::Exists)),
-            created => created.map(|_| Response::Created(CreateOutcome::Created)),
+            Err(Error::NodeExists) => Ok(ZkResponse::Created(CreateOutcome::Exists)),
+            created => created.map(|_| ZkResponse::Created(CreateOutcome::Created)),
         })
     }
 
@@ -228,7 +230,7 @@ impl Connection {
         let sent = added.map(|()| writer.commit());
         Box::pin(async move {
             match sent?.await {
-                Ok(_) => Ok(Response::Deleted(true)),
+                Ok(_) => Ok(ZkResponse::Deleted(true)),
                 Err(MultiWriteError::RequestFailed { source }) => Err(AttemptError::new(
                     before.first().map_or(last, String::as_str),
                     source,
@@ -254,7 +256,7 @@ impl Connection {
 fn respond<'a, T>(
     path: &'a str,
     sent: impl Future<Output = T> + Send + 'a,
-    convert: impl FnOnce(T) -> Result<Response, Error> + Send + 'a,
+    convert: impl FnOnce(T) -> Result<ZkResponse, Error> + Send + 'a,
 ) -> Sent<'a> {
     Box::pin(async move { convert(sent.await).map_err(|error| AttemptError::new(path, error)) })
 }

@@ -1,19 +1,28 @@
 //! The stored offsets of a group: `/consumers/<group>/offsets`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::coordination::group_registry::GroupRegistry;
-use crate::coordination::redo::{redo, reread};
+use crate::coordination::owner_registry::OwnerRegistry;
+use crate::coordination::redo::{create_all, redo, reread};
 use crate::coordination::topic_registry::TopicRegistry;
 use crate::error::Error;
-use crate::zk::{CreateOutcome, NodeLifetime, ZkError, Znode};
+use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
 
 /// The next offset to consume, or `None` if nothing is stored. The error describes an invalid value.
 pub(crate) type StoredOffset = Result<Option<i64>, String>;
 
 /// The most characters of an invalid value that an error shows.
 const SHOWN: usize = 40;
+
+/// The offset nodes of one group.
+pub(crate) struct OffsetRegistry {
+    zk: Arc<ZkClient>,
+    path: String,
+    /// Decides whether a member may overwrite a changed node.
+    owners: Arc<OwnerRegistry>,
+}
 
 /// An offset node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,18 +64,35 @@ pub(crate) struct WrittenOffset {
     pub(crate) replaced: Option<StoredOffset>,
 }
 
-impl GroupRegistry {
+impl OffsetRegistry {
+    /// `group` is the node of the group.
+    pub(super) fn new(zk: Arc<ZkClient>, group: &str) -> Self {
+        Self {
+            owners: Arc::new(OwnerRegistry::new(Arc::clone(&zk), group)),
+            zk,
+            path: format!("{group}/offsets"),
+        }
+    }
+
+    /// Returns the offset node of a partition.
+    pub(crate) fn path_of(&self, partition: &TopicPartition) -> String {
+        format!("{}/{partition}", self.path)
+    }
+
+    /// Returns the parent of the offset nodes of a topic.
+    pub(super) fn parent_of(&self, topic: &str) -> String {
+        format!("{}/{topic}", self.path)
+    }
+
     /// Returns the stored offset of each partition, in one round trip.
-    pub(crate) fn offsets(
+    pub(crate) fn read(
         &self,
         partitions: &[TopicPartition],
     ) -> Result<HashMap<TopicPartition, SeenOffset>, Error> {
-        let paths: Vec<String> = partitions.iter().map(|p| self.offset_path(p)).collect();
+        let paths: Vec<String> = partitions.iter().map(|p| self.path_of(p)).collect();
         let topics: BTreeSet<&str> = partitions.iter().map(TopicPartition::topic).collect();
         let topic_paths = topics.iter().map(|topic| TopicRegistry::path_of(topic));
-        let parent_paths = topics
-            .iter()
-            .map(|topic| format!("{}/offsets/{topic}", self.path));
+        let parent_paths = topics.iter().map(|topic| self.parent_of(topic));
         // Read the topics after the offsets, or offsets could seem to belong to a topic that was created in between.
         let all_paths: Vec<String> = paths
             .iter()
@@ -112,17 +138,14 @@ impl GroupRegistry {
     /// Stores offsets unconditionally and returns the versions of the nodes, in the same order.
     ///
     /// Takes one round trip, and a few more for partitions without a node.
-    pub(crate) fn store_offsets(
-        &self,
-        offsets: &[(TopicPartition, i64)],
-    ) -> Vec<Result<i32, Error>> {
+    pub(crate) fn store(&self, offsets: &[(TopicPartition, i64)]) -> Vec<Result<i32, Error>> {
         let nodes: Vec<(String, Vec<u8>)> = offsets
             .iter()
-            .map(|(partition, offset)| (self.offset_path(partition), offset.to_string().into()))
+            .map(|(partition, offset)| (self.path_of(partition), offset.to_string().into()))
             .collect();
         let mut stored = self.overwrite(&nodes);
         redo(&nodes, &mut stored, is_missing, |new| {
-            let created = self.create_all(new, NodeLifetime::Persistent).into_iter();
+            let created = create_all(&self.zk, new, NodeLifetime::Persistent).into_iter();
             created.map(first_version).collect()
         });
         // Another client has created the node in between.
@@ -141,16 +164,20 @@ impl GroupRegistry {
     /// # Errors
     ///
     /// [`Error::OffsetFenced`] if the session no longer owns the partition.
-    pub(crate) fn store_owned_offsets(
+    pub(crate) fn store_owned(
         &self,
         session: i64,
         offsets: &[OwnedOffset],
     ) -> Vec<Result<WrittenOffset, Error>> {
-        let owner = self.in_session(session);
+        let owner = Self {
+            zk: self.zk.in_session(session),
+            path: self.path.clone(),
+            owners: Arc::clone(&self.owners),
+        };
         let nodes: Vec<Write> = offsets
             .iter()
             .map(|offset| Write {
-                path: self.offset_path(&offset.partition),
+                path: self.path_of(&offset.partition),
                 data: offset.offset.to_string().into(),
                 over: offset.node,
             })
@@ -186,11 +213,11 @@ impl GroupRegistry {
         }
         let paths: Vec<String> = offsets
             .iter()
-            .map(|it| self.offset_path(&it.partition))
+            .map(|it| self.path_of(&it.partition))
             .collect();
         let mut found = self.zk.get_all(&paths);
         reread(&self.zk, &paths, &mut found, |data| parse(data).is_ok());
-        let owner_paths = self.owner_paths(offsets.iter().map(|it| &it.partition));
+        let owner_paths = self.owners.paths_of(offsets.iter().map(|it| &it.partition));
         let owners = self.zk.get_all(&owner_paths);
         let checked = offsets
             .iter()
@@ -241,7 +268,7 @@ impl GroupRegistry {
             }
         }
         let mut set = self.zk.set_all(&sets).into_iter();
-        let created = self.create_all(&creates, NodeLifetime::Persistent);
+        let created = create_all(&self.zk, &creates, NodeLifetime::Persistent);
         let mut created = created.into_iter().map(first_version);
         let results = nodes.iter().map(|node| {
             let result = match node.over {

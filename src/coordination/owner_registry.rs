@@ -1,16 +1,22 @@
 //! The owners of partitions: `/consumers/<group>/owners`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::coordination::consumer_id::ConsumerThreadId;
-use crate::coordination::group_registry::GroupRegistry;
-use crate::coordination::redo::{redo, replace};
+use crate::coordination::redo::{create_all, redo, replace};
 use crate::error::Error;
-use crate::zk::{CreateOutcome, NodeLifetime, ZkError, Znode};
+use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
 
 /// Attempts to claim a partition whose owner node disappears in between.
 const VANISHED_LIMIT: usize = 3;
+
+/// The owner nodes of one group.
+pub(crate) struct OwnerRegistry {
+    zk: Arc<ZkClient>,
+    path: String,
+}
 
 /// The result of claiming one partition.
 #[derive(Debug)]
@@ -45,14 +51,37 @@ pub(crate) struct Owner {
     pub(crate) is_mine: bool,
 }
 
-impl GroupRegistry {
+impl OwnerRegistry {
+    /// `group` is the node of the group.
+    pub(super) fn new(zk: Arc<ZkClient>, group: &str) -> Self {
+        Self {
+            zk,
+            path: format!("{group}/owners"),
+        }
+    }
+
+    /// Returns the owner node of a partition.
+    pub(crate) fn path_of(&self, partition: &TopicPartition) -> String {
+        format!("{}/{partition}", self.path)
+    }
+
+    /// Returns the parent of the owner nodes of a topic.
+    pub(super) fn parent_of(&self, topic: &str) -> String {
+        format!("{}/{topic}", self.path)
+    }
+
+    /// Reports the next change of an owner node as an event. Returns `false` if it does not exist.
+    pub(crate) fn watch(&self, path: &str) -> Result<bool, Error> {
+        Ok(self.zk.watch_data(path)?.is_some())
+    }
+
     /// Claims each partition and returns the results in the same order.
     ///
     /// Takes one round trip if all are free, and a few more for conflicts and missing parents.
     pub(crate) fn claim(&self, claims: &[(TopicPartition, ConsumerThreadId)]) -> Vec<Claim> {
         let nodes: Vec<(String, Vec<u8>)> = claims
             .iter()
-            .map(|(partition, thread)| (self.owner_path(partition), thread.as_str().into()))
+            .map(|(partition, thread)| (self.path_of(partition), thread.as_str().into()))
             .collect();
         let Some(session) = self.zk.session_id() else {
             return claims
@@ -61,7 +90,10 @@ impl GroupRegistry {
                 .collect();
         };
         // In a later session, a node that was read as this member's can belong to another one.
-        let owner = self.in_session(session);
+        let owner = Self {
+            zk: self.zk.in_session(session),
+            path: self.path.clone(),
+        };
         let mut states = owner.try_claim(&nodes);
         for _ in 0..VANISHED_LIMIT {
             let vanished = |state: &ClaimState| matches!(state, ClaimState::Vanished);
@@ -84,30 +116,24 @@ impl GroupRegistry {
     ///
     /// Returns for each partition whether its node was deleted.
     pub(crate) fn release(&self, partitions: &[TopicPartition]) -> Vec<Result<bool, Error>> {
-        let deleted = self.zk.delete_own(&self.owner_paths(partitions));
+        let deleted = self.zk.delete_own(&self.paths_of(partitions));
         deleted.into_iter().map(|it| Ok(it?)).collect()
     }
 
     /// Returns the owners of the partitions of `topics`, in two round trips.
-    pub(crate) fn owners(
-        &self,
-        topics: &[String],
-    ) -> Result<BTreeMap<TopicPartition, Owner>, Error> {
-        let parents: Vec<String> = topics
-            .iter()
-            .map(|topic| format!("{}/owners/{topic}", self.path))
-            .collect();
+    pub(crate) fn read(&self, topics: &[String]) -> Result<BTreeMap<TopicPartition, Owner>, Error> {
+        let parents: Vec<String> = topics.iter().map(|topic| self.parent_of(topic)).collect();
         let mut partitions = Vec::new();
         for (topic, names) in topics.iter().zip(self.zk.children_all(&parents)) {
             let names = names?.unwrap_or_default();
             let numbers = names.iter().filter_map(|name| name.parse().ok());
             partitions.extend(numbers.map(|n| TopicPartition::new(topic.as_str(), n)));
         }
-        let nodes = self.zk.get_all(&self.owner_paths(&partitions));
+        let nodes = self.zk.get_all(&self.paths_of(&partitions));
         let mut owners = BTreeMap::new();
         for (partition, node) in partitions.into_iter().zip(nodes) {
             if let Some(node) = node? {
-                let is_mine = self.is_ours(&node);
+                let is_mine = self.zk.owns(&node);
                 owners.insert(
                     partition,
                     Owner {
@@ -121,8 +147,7 @@ impl GroupRegistry {
     }
 
     fn try_claim(&self, nodes: &[(String, Vec<u8>)]) -> Vec<ClaimState> {
-        let mut states: Vec<ClaimState> = self
-            .create_all(nodes, NodeLifetime::Ephemeral)
+        let mut states: Vec<ClaimState> = create_all(&self.zk, nodes, NodeLifetime::Ephemeral)
             .into_iter()
             .map(|outcome| match outcome {
                 Ok(CreateOutcome::Created) => ClaimState::Settled(Claim::Created),
@@ -144,7 +169,7 @@ impl GroupRegistry {
             .zip(self.zk.get_all(&paths))
             .map(|((_, wanted), node)| match node {
                 Ok(None) => ClaimState::Vanished,
-                Ok(Some(node)) if !self.is_ours(&node) => {
+                Ok(Some(node)) if !self.zk.owns(&node) => {
                     let owner = text(&node);
                     ClaimState::Settled(Claim::Conflict { owner })
                 }
@@ -183,12 +208,12 @@ impl GroupRegistry {
         replace(states, stale, results.collect());
     }
 
-    pub(super) fn owner_paths<'a>(
+    pub(super) fn paths_of<'a>(
         &self,
         of: impl IntoIterator<Item = &'a TopicPartition>,
     ) -> Vec<String> {
         of.into_iter()
-            .map(|partition| self.owner_path(partition))
+            .map(|partition| self.path_of(partition))
             .collect()
     }
 }
@@ -210,6 +235,6 @@ impl ClaimState {
     }
 }
 
-pub(in crate::coordination) fn text(node: &Znode) -> String {
+pub(super) fn text(node: &Znode) -> String {
     String::from_utf8_lossy(&node.data).into_owned()
 }
