@@ -4,13 +4,13 @@
 
 #[cfg(test)]
 pub(crate) use crate::tests::simulation::{
-    AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, await_any, now,
-    receive, thread_id,
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, now, receive,
+    receive_or_stop, thread_id,
 };
 #[cfg(not(test))]
 pub(crate) use {
     parking_lot::{Condvar, Mutex, MutexGuard},
-    real::{await_any, now, receive, thread_id},
+    real::{now, receive, receive_or_stop, thread_id},
     std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64},
 };
 
@@ -35,9 +35,26 @@ pub(crate) mod real {
         from.recv_deadline(deadline)
     }
 
-    /// Waits until one of several channels is ready. Returns `false` at the deadline.
-    pub(crate) fn await_any(channels: &mut Select<'_>, deadline: Instant) -> bool {
-        channels.ready_deadline(deadline).is_ok()
+    /// As [`receive`], but also times out as soon as one of `stops` disconnects.
+    pub(crate) fn receive_or_stop<T, S>(
+        from: &Receiver<T>,
+        stops: &[&Receiver<S>],
+        deadline: Instant,
+    ) -> Result<T, RecvTimeoutError> {
+        let mut channels = Select::new();
+        for stop in stops {
+            channels.recv(stop);
+        }
+        channels.recv(from);
+        let ready = channels
+            .select_deadline(deadline)
+            .map_err(|_| RecvTimeoutError::Timeout)?;
+        let Some(stop) = stops.get(ready.index()) else {
+            return ready.recv(from).map_err(|_| RecvTimeoutError::Disconnected);
+        };
+        // A selected operation panics unless it is completed.
+        let _ = ready.recv(stop);
+        Err(RecvTimeoutError::Timeout)
     }
 
     #[inline]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Select, TryRecvError};
+use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use crate::context::Context;
 use crate::coordination::{BrokerRegistry, TopicRegistry};
@@ -164,15 +164,11 @@ impl ZooKeeperRebalancer {
                 .max(sync::now() + SHORTEST_BACKOFF)
                 .min(self.lease_end());
         }
-        let mut channels = Select::new();
-        channels.recv(&self.zk_events);
-        channels.recv(self.stop.receiver());
-        sync::await_any(&mut channels, until);
-        match self.zk_events.try_recv() {
+        match sync::receive_or_stop(&self.zk_events, &[self.stop.receiver()], until) {
             Ok(event) => self.handle(event),
             // A closed client must not cause a busy loop.
-            Err(TryRecvError::Disconnected) => _ = self.stop.pause_until(until),
-            Err(TryRecvError::Empty) => {}
+            Err(RecvTimeoutError::Disconnected) => _ = self.stop.pause_until(until),
+            Err(RecvTimeoutError::Timeout) => {}
         }
         while let Ok(event) = self.zk_events.try_recv() {
             self.handle(event);

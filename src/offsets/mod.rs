@@ -38,3 +38,5 @@ pub(crate) use kafka_offsets::KafkaOffsets;
 pub(crate) use owned_partitions::OwnedPartitions;
 pub(crate) use starting_positions::{Share, StartingPositions};
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;
+#[cfg(all(test, feature = "embedded"))]
+pub(crate) use zookeeper_offsets::ZooKeeperOffsets;

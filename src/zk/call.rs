@@ -1,8 +1,6 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crossbeam_channel::{Select, TryRecvError};
-
 use crate::sync;
 use crate::zk::error::ZkError;
 use crate::zk::link::{Link, PendingOutcomes, Pipeline};
@@ -147,25 +145,14 @@ fn wait(
     deadline: Instant,
 ) -> Result<(), AbortReason> {
     let cancelled = session.cancel_signal();
-    loop {
-        if cancelled.is_stopped() || caller.stop.is_stopped() {
-            return Err(AbortReason::Cancelled);
-        }
-        if matches!(pending.ended.try_recv(), Err(TryRecvError::Disconnected)) {
-            // A link that fails each request at once must not extend the call.
-            return if sync::now() < deadline {
-                Ok(())
-            } else {
-                Err(AbortReason::Deadline)
-            };
-        }
-        let mut select = Select::new();
-        for signal in [&pending.ended, cancelled.receiver(), caller.stop.receiver()] {
-            select.recv(signal);
-        }
-        if !sync::await_any(&mut select, deadline) {
-            return Err(AbortReason::Deadline);
-        }
+    let stops = [cancelled.receiver(), caller.stop.receiver()];
+    let _ = sync::receive_or_stop(&pending.ended, &stops, deadline);
+    if cancelled.is_stopped() || caller.stop.is_stopped() {
+        Err(AbortReason::Cancelled)
+    } else if sync::now() >= deadline {
+        Err(AbortReason::Deadline)
+    } else {
+        Ok(())
     }
 }
 

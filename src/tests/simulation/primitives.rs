@@ -5,7 +5,7 @@ use std::sync::atomic;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Select, TryRecvError};
+use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
 
 use crate::sync::real;
 use crate::tests::simulation::scheduler::{is_simulated, switch, wait_for};
@@ -113,24 +113,30 @@ impl Condvar {
     }
 }
 
-/// Waits until one of several channels is ready. Returns `false` at the deadline.
-pub(crate) fn await_any(channels: &mut Select<'_>, deadline: Instant) -> bool {
+/// Waits for a message until `deadline`.
+pub(crate) fn receive<T>(from: &Receiver<T>, deadline: Instant) -> Result<T, RecvTimeoutError> {
     if is_simulated() {
-        wait_for(Some(deadline), || channels.try_ready().is_ok())
+        receive_or_stop::<T, ()>(from, &[], deadline)
     } else {
-        real::await_any(channels, deadline)
+        real::receive(from, deadline)
     }
 }
 
-/// Waits for a message until `deadline`.
-pub(crate) fn receive<T>(from: &Receiver<T>, deadline: Instant) -> Result<T, RecvTimeoutError> {
+/// As [`receive`], but also times out as soon as one of `stops` disconnects.
+pub(crate) fn receive_or_stop<T, S>(
+    from: &Receiver<T>,
+    stops: &[&Receiver<S>],
+    deadline: Instant,
+) -> Result<T, RecvTimeoutError> {
     if !is_simulated() {
-        return real::receive(from, deadline);
+        return real::receive_or_stop(from, stops, deadline);
     }
+    let is_stopped =
+        |stop: &&Receiver<S>| matches!(stop.try_recv(), Err(TryRecvError::Disconnected));
     let mut received = Err(RecvTimeoutError::Timeout);
     wait_for(Some(deadline), || {
         received = match from.try_recv() {
-            Err(TryRecvError::Empty) => return false,
+            Err(TryRecvError::Empty) => return stops.iter().any(is_stopped),
             other => other.map_err(|_| RecvTimeoutError::Disconnected),
         };
         true

@@ -154,7 +154,10 @@ impl Order {
     fn count_step(&mut self) {
         self.steps += 1;
         assert!(self.steps != MAX_STEPS, "a thread is in a busy loop");
-        self.waiting.clear();
+        // Clearing an empty map is slow without optimisation, and this runs at each step.
+        if !self.waiting.is_empty() {
+            self.waiting.clear();
+        }
     }
 
     fn wait(&mut self, deadline: Option<Instant>) {

@@ -1,0 +1,193 @@
+//! The steps of a history, and their random choice.
+
+use std::fmt;
+
+use crate::support::Random;
+use crate::zk::tests::in_memory::{Fault, Target, Trap};
+
+/// The members are numbered in the order in which they get partitions.
+pub(super) const MEMBERS: usize = 3;
+
+/// What happens to a group. Afterwards, the faults end and the members read on.
+#[derive(Clone, Debug)]
+pub(super) struct History {
+    /// The number of partitions at the start.
+    pub(super) partitions: usize,
+    /// `stop.at.end`.
+    pub(super) is_job: bool,
+    /// Whether a member stays in the group after its stream has ended.
+    pub(super) lingers: bool,
+    /// Whether the first rebalance gives up after a few attempts.
+    pub(super) gives_up: bool,
+    pub(super) is_round_robin: bool,
+    pub(super) steps: Vec<Step>,
+}
+
+/// One step. It has no effect if it does not apply, so every part of a history is a history.
+///
+/// Times are in milliseconds. Steps without a `Wait` between them run at the same time.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step {
+    Join(usize),
+    Leave(usize),
+    Crash(usize),
+    /// The member processes one message of each partition. A job also checks for the end of its stream.
+    Consume(usize),
+    Commit(usize),
+    /// A later request of the member fails.
+    Arm(usize, Trap),
+    /// The member's connection breaks between two requests.
+    Disconnect {
+        member: usize,
+        silence: u64,
+        outage: u64,
+    },
+    /// A session outside the group holds the owner node, if that is free.
+    Occupy {
+        partition: usize,
+        time: u64,
+    },
+    AddPartition,
+    Wait(u64),
+}
+
+impl History {
+    pub(super) fn new(partitions: usize, steps: &[Step]) -> Self {
+        Self {
+            partitions,
+            is_job: false,
+            lingers: false,
+            gives_up: false,
+            is_round_robin: false,
+            steps: steps.to_vec(),
+        }
+    }
+
+    pub(super) fn random(seed: u64) -> Self {
+        // The scheduler draws from the same seed.
+        let random = &mut Random::new(!seed);
+        let mut steps = Vec::new();
+        for _ in 0..1 + random.below(2) {
+            steps.extend([Step::Join(random.below(MEMBERS)), Step::Wait(1)]);
+        }
+        let is_job = random.is_one_in(4);
+        for _ in 0..2 + random.below(8) {
+            add_steps(&mut steps, is_job, random);
+            if !random.is_one_in(3) {
+                steps.push(Step::Wait(pick(random, &[1, 1, 1, 20, 60, 150, 400])));
+            }
+        }
+        Self {
+            partitions: 1 + random.below(3),
+            is_job,
+            lingers: random.is_one_in(4),
+            gives_up: random.is_one_in(4),
+            is_round_robin: random.is_one_in(4),
+            steps,
+        }
+    }
+}
+
+fn add_steps(steps: &mut Vec<Step>, is_job: bool, random: &mut Random) {
+    // Most steps concern a member that has joined, or they would have no effect.
+    let joined = steps.iter().filter_map(|step| match step {
+        Step::Join(member) => Some(*member),
+        _ => None,
+    });
+    let member = pick(random, &joined.collect::<Vec<_>>());
+    let join = Step::Join(random.below(MEMBERS));
+    match random.below(20) {
+        0..3 => steps.push(join),
+        // The partitions move after a stream has ended.
+        5..9 if is_job => {
+            let change = pick(random, &[Step::AddPartition, Step::AddPartition, join]);
+            steps.extend(read(member).into_iter().chain([change]));
+        }
+        3 => steps.push(Step::Leave(member)),
+        4 => steps.push(Step::Crash(member)),
+        5..8 => steps.push(Step::Consume(member)),
+        8 => steps.extend([Step::Consume(member), Step::Commit(member)]),
+        // All members move on, so that a late commit of one of them would go back.
+        9 => steps.extend(
+            (0..MEMBERS).flat_map(|it| [Step::Consume(it), Step::Consume(it), Step::Commit(it)]),
+        ),
+        10..12 => steps.push(Step::Arm(member, trap(random))),
+        // A fault needs requests to happen to.
+        12..15 => steps.extend([Step::Arm(member, trap(random)), join]),
+        15..17 => steps.extend([
+            Step::Arm(member, trap(random)),
+            Step::Consume(member),
+            Step::Commit(member),
+        ]),
+        17 => {
+            let (silence, outage) = interruption(random);
+            steps.push(Step::Disconnect {
+                member,
+                silence,
+                outage,
+            });
+        }
+        18 => steps.push(Step::AddPartition),
+        _ => steps.push(Step::Occupy {
+            partition: random.below(3),
+            time: pick(random, &[30, 300]),
+        }),
+    }
+}
+
+/// Returns the steps with which a member of a job reads its partitions to their ends.
+pub(super) fn read(member: usize) -> [Step; 4] {
+    [
+        Step::Consume(member),
+        Step::Wait(1),
+        Step::Consume(member),
+        Step::Wait(1),
+    ]
+}
+
+fn trap(random: &mut Random) -> Trap {
+    use Target::*;
+    let target = pick(random, &[Any, Any, Get, Stat, Create, Set, Delete]);
+    let (silence, outage) = interruption(random);
+    Trap {
+        target,
+        skip: random.below(if matches!(target, Any | Get) { 16 } else { 2 }),
+        fault: match random.below(8) {
+            0..4 => Fault::Break {
+                applied: pick(random, &[0, 1, 1, 9]),
+                silence,
+                outage,
+            },
+            4..6 => Fault::Expire {
+                stall: pick(random, &[0, 10, 200]),
+            },
+            6 => Fault::Reject,
+            _ => Fault::Delay(pick(random, &[10, 120])),
+        },
+    }
+}
+
+/// Returns a silence and an outage. Together they end within the lease, after it, or after the session.
+fn interruption(random: &mut Random) -> (u64, u64) {
+    (
+        pick(random, &[0, 0, 200]),
+        pick(random, &[0, 10, 120, 300, 500, 700]),
+    )
+}
+
+fn pick<T: Copy>(random: &mut Random, from: &[T]) -> T {
+    *random.choice(from).unwrap()
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let settings = Self {
+            steps: Vec::new(),
+            ..*self
+        };
+        writeln!(f, "{settings:?}")?;
+        self.steps
+            .iter()
+            .try_for_each(|step| writeln!(f, "    {step:?},"))
+    }
+}

@@ -1,0 +1,29 @@
+//! Runs real members on a ZooKeeper in memory, and searches histories of a group for a broken rule.
+//!
+//! 1. One member delivers a partition at a time: the one whose session has the owner node.
+//! 2. A stored offset never goes back.
+//! 3. A stored offset is never ahead of the messages that the members have processed.
+//! 4. When the faults end, every partition gets an owner, and a shutdown stores the owner's position.
+//! 5. With `stop.at.end`, every stream ends, and the job has read everything unless a member has failed.
+//!
+//! ```text
+//!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Committer, ZkClient
+//!                           |                                                             |
+//!                         Ledger <------------ after each request ------------- MemoryZooKeeper
+//! ```
+//!
+//! - `search`: the test of random histories, which shrinks a failure
+//! - `rules`: what the members have delivered and stored, and the rules
+//! - `history`: the steps of a history, and their random choice
+//! - `group`: runs the steps
+//! - `process`: one member, with a model of its fetchers and its application
+//! - `examples`: histories with a name
+//!
+//! The fetchers, the sockets, the restoration of watches and the supervisor of a session are models.
+
+mod examples;
+mod group;
+mod history;
+mod process;
+mod rules;
+mod search;
