@@ -35,7 +35,7 @@ pub(crate) mod real {
         from.recv_deadline(deadline)
     }
 
-    /// As [`receive`], but also times out as soon as one of `stops` disconnects.
+    /// As [`receive`], but also times out when any of `stops` disconnects.
     pub(crate) fn receive_or_stop<T, S>(
         from: &Receiver<T>,
         stops: &[&Receiver<S>],

@@ -9,7 +9,7 @@ use async_net::TcpStream;
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
 
 use crate::cluster::BrokerAddress;
-use crate::zk::link_error::OpenError;
+use crate::zk::error::OpenError;
 
 /// A Kafka metadata request for an illegal topic, whose name ends with an empty line.
 ///

@@ -1,3 +1,5 @@
+use zookeeper_client::Error as ClientError;
+
 use crate::error::Error;
 
 /// Why a call to ZooKeeper failed. Paths are relative to the chroot.
@@ -71,6 +73,78 @@ impl From<ZkError> for Error {
                 source: Box::new(error),
             },
         }
+    }
+}
+
+/// Why a connection could not be opened.
+#[cfg_attr(not(feature = "security"), expect(dead_code))]
+pub(super) enum OpenError {
+    /// The server does not know the session.
+    SessionRefused,
+    /// An old server closed the connection at a request that the next attempt omits.
+    Interrupted,
+    /// The cause needs a diagnosis.
+    Failed(String),
+    /// The cause is known, and a retry may succeed.
+    Diagnosed(String),
+    /// The TLS handshake or the login failed, so retries need a pause.
+    Rejected(String),
+}
+
+impl From<ClientError> for OpenError {
+    fn from(error: ClientError) -> Self {
+        match error {
+            ClientError::SessionExpired => Self::SessionRefused,
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+/// Why a request over one connection failed.
+pub(super) enum AttemptError {
+    /// No response. Another attempt may succeed.
+    Lost,
+    /// The ACL denies the request to this client.
+    NoAuth { path: String },
+    /// An error for which retries are useless.
+    Refused(ZkError),
+}
+
+impl AttemptError {
+    pub(super) fn new(path: &str, error: ClientError) -> Self {
+        let path = String::from(path);
+        let error = match error {
+            ClientError::NoNode => ZkError::NoNode { path },
+            ClientError::BadVersion => ZkError::BadVersion { path },
+            ClientError::NotEmpty => ZkError::NotEmpty { path },
+            ClientError::NoAuth => return Self::NoAuth { path },
+            // All of these mean a broken connection. The supervisor checks whether the session has expired too.
+            ClientError::ConnectionLoss
+            | ClientError::Custom(_)
+            | ClientError::UnexpectedError(_)
+            | ClientError::Timeout
+            | ClientError::ClientClosed
+            | ClientError::SessionExpired
+            | ClientError::SessionMoved
+            | ClientError::NotReadOnly
+            | ClientError::Throttled => return Self::Lost,
+            // ConnectionLoss and OperationTimeout, which a server returns if it loses the leader.
+            ClientError::UnexpectedErrorCode(-4 | -7) => return Self::Lost,
+            error => ZkError::Other {
+                path,
+                source: Box::new(error),
+            },
+        };
+        Self::Refused(error)
+    }
+}
+
+/// Converts [`ZkError::NoNode`] into `None`.
+pub(super) fn optional<T>(result: Result<T, AttemptError>) -> Result<Option<T>, AttemptError> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(AttemptError::Refused(ZkError::NoNode { .. })) => Ok(None),
+        Err(failure) => Err(failure),
     }
 }
 

@@ -14,7 +14,7 @@ use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions, TlsOptions};
 use crate::cluster::BrokerAddress;
 use crate::security::{Secret, TlsSettings, ZooKeeperCredentials, provider, to_pem};
 use crate::zk::access::Access;
-use crate::zk::link_error::OpenError;
+use crate::zk::error::OpenError;
 use crate::zk::session::ZkSession;
 
 /// A version that no ACL has, so that a request with it changes nothing.

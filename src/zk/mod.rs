@@ -17,12 +17,12 @@
 //! - `session`: what the calls and the supervisor share: the link, the session and its lease
 //! - `link`: the trait of a connection, which tests replace by a server in memory
 //! - `supervisor`, `socket_link`: keeps a session, and sends requests over one socket
-//! - `link_error`, `diagnosis`: why a connection failed, or could not be opened
+//! - `diagnosis`: why no connection could be opened
 //! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests
 //! - `watches`, `watch_request`: the watches of a session, over any number of links
 //! - `event`, `event_queue`: changes of nodes and sessions, and their delivery without blocking
 //! - `bell`: wakes the supervisor
-//! - `error`: why a call failed
+//! - `error`: why a call, a request or a connection failed
 //!
 //! Only this layer uses the crate `zookeeper-client`, with one client per connection.
 //! Reconnection in that crate backs off without limit, cannot restore more than 128 KiB of watches,
@@ -40,7 +40,6 @@ mod error;
 mod event;
 mod event_queue;
 mod link;
-mod link_error;
 #[cfg(feature = "security")]
 mod login;
 mod request;

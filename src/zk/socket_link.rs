@@ -11,8 +11,8 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError, Session
 
 use crate::cluster::BrokerAddress;
 use crate::zk::access::Access;
+use crate::zk::error::{AttemptError, OpenError};
 use crate::zk::link::{Link, Pipeline};
-use crate::zk::link_error::{AttemptError, OpenError};
 #[cfg(feature = "security")]
 use crate::zk::login::{connect, uses_tls};
 use crate::zk::request::{ZkRequest, ZkResponse};

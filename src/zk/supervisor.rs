@@ -9,9 +9,9 @@ use zookeeper_client::{SessionInfo, SessionState};
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::zk::diagnosis::ConnectFailures;
+use crate::zk::error::OpenError;
 use crate::zk::event::{SessionEvent, ZkEvent};
 use crate::zk::link::Link;
-use crate::zk::link_error::OpenError;
 use crate::zk::session::ZkSession;
 use crate::zk::socket_link::{OwnedLink, open};
 

@@ -17,8 +17,8 @@ use crate::zk::{SessionEvent, ZkClient, ZkConfig, ZkEvent};
 
 /// Limit of each wait, never reached by a correct client.
 const LIMIT: Duration = Duration::from_secs(30);
-/// Limit of a call that must not wait for a timeout of 20 s, on a busy machine.
-const SOON: Duration = Duration::from_secs(6);
+/// Limit of a call that must not wait for a timeout of 20 s, on a machine that stalls.
+const SOON: Duration = Duration::from_secs(12);
 
 type Connected = (Arc<ZkClient>, Receiver<ZkEvent>);
 

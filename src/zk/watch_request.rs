@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use zookeeper_client::{Client, Error, OneshotWatcher, Stat};
 
-use crate::zk::link_error::{AttemptError, optional};
+use crate::zk::error::{AttemptError, optional};
 use crate::zk::watches::{Seen, WatchKey, WatchedAspect, Watches};
 
 /// Attempts to watch the children of a node that is created and deleted all the time.

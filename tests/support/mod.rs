@@ -39,4 +39,4 @@ pub use random::Random;
 pub use relay::Relay;
 pub use servers::*;
 pub use tools::*;
-pub use wait::{LIMIT, POLL, wait_for, wait_until};
+pub use wait::{LIMIT, POLL, repeat_after_stall, wait_for, wait_until};

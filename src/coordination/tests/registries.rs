@@ -25,10 +25,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 
 scenarios! {
     std::convert::identity;
-    a_member_is_registered_until_its_session_ends,
     only_the_own_session_can_unregister_a_member,
-    registration_waits_for_the_end_of_a_crashed_session,
-    a_member_id_in_a_live_session_is_an_error,
     a_stop_ends_the_wait_for_a_member_id,
     an_invalid_registration_does_not_affect_other_members,
     a_new_member_is_reported_as_an_event,
@@ -46,6 +43,10 @@ scenarios! {
     unusable_live_brokers_are_listed,
     partitions_are_read_and_changes_reported,
     leaders_are_read_from_usable_state_nodes,
+    [timed]
+    a_member_is_registered_until_its_session_ends,
+    registration_waits_for_the_end_of_a_crashed_session,
+    a_member_id_in_a_live_session_is_an_error,
 }
 
 /// A separate chroot on a shared server, with a client under test and another client.
@@ -60,7 +61,7 @@ struct Fixture {
 
 impl Fixture {
     fn new(kind: ServerKind) -> Self {
-        Self::with_session(kind, Duration::from_secs(10))
+        Self::with_session(kind, Duration::from_secs(20))
     }
 
     fn with_session(kind: ServerKind, session_timeout: Duration) -> Self {

@@ -79,6 +79,33 @@ fn releases_claimed_partitions_after_an_error() {
 }
 
 #[test]
+fn change_ends_the_pause_between_attempts() {
+    // KAFKA-1139: events waited until the rebalance ended. The pause is longer than a group may take to settle.
+    let conflict = Occupy {
+        partition: 1,
+        time: 100,
+    };
+    for failure in [
+        vec![conflict, AddPartition],
+        vec![
+            arm(0, Target::Create, Fault::Reject),
+            AddPartition,
+            Wait(100),
+            AddPartition,
+        ],
+    ] {
+        let history = History::new(1, &[vec![Join(0), Wait(1)], failure].concat());
+        assert_eq!(
+            errors(History {
+                backoff: 600_000,
+                ..history
+            }),
+            [""; 0]
+        );
+    }
+}
+
+#[test]
 fn start_waits_for_the_session_of_a_crashed_member() {
     // All attempts together take 0.3 s, but the owner node lasts 3 s.
     let history = History::new(
@@ -187,7 +214,11 @@ fn job(partitions: usize, steps: &[Step]) -> History {
 /// Returns the errors that the applications get, which must be the same in all orders.
 #[track_caller]
 fn errors(history: History) -> Vec<String> {
-    let of_order = |seed| run(&history, seed).unwrap().errors;
+    let of_order = |seed| {
+        let ledger = run(&history, seed).unwrap();
+        assert!(!ledger.has_unused_faults);
+        ledger.errors
+    };
     let errors = of_order(0);
     (1..ORDERS).for_each(|seed| assert_eq!(of_order(seed), errors, "seed {seed}"));
     errors

@@ -96,7 +96,10 @@ impl Group {
 
     /// Ends the faults, lets the group settle, and shuts it down.
     fn finish(mut self) -> Ledger {
-        self.zookeeper.with(|server| server.disarm());
+        // The last steps may have caused requests that a fault waits for.
+        self.wait(Duration::from_millis(1));
+        let has_unused_faults = self.zookeeper.with(|server| server.disarm());
+        self.ledger.lock().has_unused_faults = has_unused_faults;
         let is_job = self.history.is_job;
         let is_settled = self.wait_until(if is_job {
             Self::read_on

@@ -8,6 +8,8 @@ use crate::zk::tests::in_memory::{Fault, Target, Trap};
 /// The members are numbered in the order in which they get partitions.
 pub(super) const MEMBERS: usize = 3;
 
+const BACKOFF: u64 = 150;
+
 /// What happens to a group. Afterwards, the faults end and the members read on.
 #[derive(Clone, Debug)]
 pub(super) struct History {
@@ -20,6 +22,8 @@ pub(super) struct History {
     /// Whether the first rebalance gives up after a few attempts.
     pub(super) gives_up: bool,
     pub(super) is_round_robin: bool,
+    /// `rebalance.backoff.ms`.
+    pub(super) backoff: u64,
     pub(super) steps: Vec<Step>,
 }
 
@@ -59,6 +63,7 @@ impl History {
             lingers: false,
             gives_up: false,
             is_round_robin: false,
+            backoff: BACKOFF,
             steps: steps.to_vec(),
         }
     }
@@ -83,6 +88,7 @@ impl History {
             lingers: random.is_one_in(4),
             gives_up: random.is_one_in(4),
             is_round_robin: random.is_one_in(4),
+            backoff: BACKOFF,
             steps,
         }
     }

@@ -82,7 +82,7 @@ impl Process {
                 "partition.assignment.strategy",
                 either(history.is_round_robin, "roundrobin", "range"),
             ),
-            ("rebalance.backoff.ms", "150"),
+            ("rebalance.backoff.ms", &history.backoff.to_string()),
             ("offsets.channel.backoff.ms", "50"),
             ("offsets.commit.max.retries", "2"),
         ]);
@@ -271,7 +271,7 @@ impl Fetchers for ModelFetchers {
         let process = self.0.upgrade().unwrap();
         let session = process.delivery().owned().session.unwrap();
         for info in infos {
-            info.ending().set_offset(LOG_END);
+            info.update(|state| state.on_end(state.ticket(), LOG_END));
             let reader = Reader {
                 member: process.id(),
                 process: process.number,

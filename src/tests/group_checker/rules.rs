@@ -142,6 +142,8 @@ pub(super) struct Ledger {
     pub(super) has_job_failed: bool,
     /// The errors of the streams and of the first rebalances.
     pub(super) errors: Vec<String>,
+    /// Whether a fault has waited for its request in vain.
+    pub(super) has_unused_faults: bool,
     /// The first broken rule.
     pub(super) failure: Option<String>,
 }

@@ -122,7 +122,7 @@ pub(crate) fn receive<T>(from: &Receiver<T>, deadline: Instant) -> Result<T, Rec
     }
 }
 
-/// As [`receive`], but also times out as soon as one of `stops` disconnects.
+/// As [`receive`], but also times out when any of `stops` disconnects.
 pub(crate) fn receive_or_stop<T, S>(
     from: &Receiver<T>,
     stops: &[&Receiver<S>],

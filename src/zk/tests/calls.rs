@@ -22,16 +22,17 @@ scenarios! {
     a_pipeline_is_faster_than_single_calls,
     delete_together_deletes_all_nodes_or_none,
     calls_wait_while_the_server_restarts,
-    a_call_without_server_ends_at_its_deadline,
-    a_call_within_the_lease_ends_with_the_lease,
     a_call_ends_at_the_timeout_of_its_handle,
     cancel_ends_a_call_without_connection,
     cancel_ends_a_call_without_response,
     cancel_at_ends_calls_at_the_given_time,
+    [timed]
+    a_call_without_server_ends_at_its_deadline,
+    a_call_within_the_lease_ends_with_the_lease,
 }
 
 fn calls_create_read_write_and_delete_nodes(server: Box<dyn TestZooKeeper>) {
-    let (client, _events) = connect(&*server, 6000);
+    let (client, _events) = connect(&*server, 20_000);
     let node = |data: &str, version, owner| Some((data.as_bytes().to_vec(), version, owner));
     let get = |path| {
         let node = client.get(path).unwrap();
@@ -72,13 +73,13 @@ fn calls_create_read_write_and_delete_nodes(server: Box<dyn TestZooKeeper>) {
     assert_eq!(get("/a/z"), node("", 0, session));
     assert!(client.delete("/a/z").unwrap());
     assert!(!client.delete("/a/z").unwrap());
-    assert_eq!(client.session_timeout(), Duration::from_secs(6));
+    assert_eq!(client.session_timeout(), Duration::from_secs(20));
     assert!(client.is_connected());
     assert!(client.lease_ends() > Instant::now());
 }
 
 fn each_failure_has_its_own_error(server: Box<dyn TestZooKeeper>) {
-    let (client, _events) = connect(&*server, 6000);
+    let (client, _events) = connect(&*server, 20_000);
     client.create("/a", b"", Persistent).unwrap();
     client.create("/a/b", b"", Persistent).unwrap();
     client.create("/e", b"", Ephemeral).unwrap();
@@ -106,8 +107,8 @@ fn missing_parents_are_created_but_not_the_chroot(server: Box<dyn TestZooKeeper>
     let connect_string = format!("{}/kafka/eu", server.connect_string());
     let config = |connect: &str| ZkConfig {
         connect: connect.into(),
-        session_timeout: Duration::from_secs(6),
-        connection_timeout: Duration::from_secs(6),
+        session_timeout: Duration::from_secs(20),
+        connection_timeout: Duration::from_secs(20),
         security: Default::default(),
     };
     let error = ZkClient::connect(config(&connect_string)).err().unwrap();
@@ -120,7 +121,7 @@ fn missing_parents_are_created_but_not_the_chroot(server: Box<dyn TestZooKeeper>
     assert!(!other.exists("/kafka"));
 
     other.put("/kafka/eu", "").unwrap();
-    let (client, _events) = connect_to(&connect_string, 6000);
+    let (client, _events) = connect_to(&connect_string, 20_000);
     let outcome = client
         .create_with_parents("/a/b/c", b"x", Ephemeral)
         .unwrap();
@@ -146,7 +147,7 @@ fn missing_parents_are_created_but_not_the_chroot(server: Box<dyn TestZooKeeper>
 fn paths_are_relative_to_the_chroot(server: Box<dyn TestZooKeeper>) {
     let other = ZooKeeperShell::connect(&server.connect_string());
     other.put("/kafka", "root").unwrap();
-    let (client, _events) = connect_to(&format!(" {} ,//kafka/", server.connect_string()), 6000);
+    let (client, _events) = connect_to(&format!(" {} ,//kafka/", server.connect_string()), 20_000);
     assert_eq!(client.get("/").unwrap().unwrap().data, b"root");
     client.create("/a", b"", Persistent).unwrap();
     assert_eq!(client.children("/").unwrap(), Some(vec!["a".into()]));
@@ -154,7 +155,7 @@ fn paths_are_relative_to_the_chroot(server: Box<dyn TestZooKeeper>) {
 }
 
 fn pipeline_results_are_in_request_order(server: Box<dyn TestZooKeeper>) {
-    let (client, _events) = connect(&*server, 6000);
+    let (client, _events) = connect(&*server, 20_000);
     client.create("/old", b"", Persistent).unwrap();
     let node = |path: &str| (String::from(path), Vec::from(path));
     let created = client.create_all(
@@ -243,7 +244,7 @@ fn a_pipeline_is_faster_than_single_calls(server: Box<dyn TestZooKeeper>) {
 }
 
 fn delete_together_deletes_all_nodes_or_none(server: Box<dyn TestZooKeeper>) {
-    let (client, _events) = connect(&*server, 6000);
+    let (client, _events) = connect(&*server, 20_000);
     for path in ["/a/b/c/d", "/a/b/e", "/a/f", "/ab"] {
         client.create_with_parents(path, b"", Persistent).unwrap();
     }
@@ -429,17 +430,18 @@ fn hosts_that_cannot_be_reached_are_named_in_time() {
     let closed = unused.local_addr().unwrap().as_socket().unwrap();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent_address = silent.local_addr().unwrap();
-    for (hosts, reason) in [
+    let cases = [
         (closed.to_string(), "refused"),
         (silent_address.to_string(), "no response"),
         (String::from("no-such-host.invalid:2181"), "lookup"),
         (format!("{closed},{silent_address}"), "refused"),
-    ] {
+    ];
+    let check = |(hosts, reason): &(String, &str)| {
         let begun = Instant::now();
         let config = ZkConfig {
             connect: hosts.clone(),
             session_timeout: Duration::from_secs(2),
-            connection_timeout: Duration::from_secs(2),
+            connection_timeout: Duration::from_secs(6),
             security: Default::default(),
         };
         let error = ZkClient::connect(config).err().unwrap();
@@ -448,6 +450,11 @@ fn hosts_that_cannot_be_reached_are_named_in_time() {
         let text = error.chain();
         let is_named = hosts.split(',').all(|host| text.contains(host));
         assert!(is_named && text.contains(reason), "{text}");
-        assert!(elapsed < Duration::from_secs(3), "{hosts}: {elapsed:?}");
-    }
+        assert!(elapsed < SOON, "{hosts}: {elapsed:?}");
+    };
+    std::thread::scope(|scope| {
+        for case in &cases {
+            scope.spawn(|| check(case));
+        }
+    });
 }

@@ -10,11 +10,12 @@ use crate::zk::{SessionEvent, ZkClient, ZkConfig, ZkError};
 
 scenarios! {
     crate::zk::tests::servers::ServerKind::start;
+    close_without_server_is_bounded,
+    close_with_a_hanging_server_is_bounded,
+    [timed]
     close_deletes_ephemeral_nodes_at_once,
     close_works_after_cancel_and_twice,
     close_reconnects_to_end_the_session,
-    close_without_server_is_bounded,
-    close_with_a_hanging_server_is_bounded,
     close_after_expiry_is_bounded,
     a_closed_client_frees_its_session,
     connect_and_close_leak_no_threads_or_files,
@@ -130,15 +131,15 @@ fn connect_and_close_leak_no_threads_or_files(mut server: Box<dyn TestZooKeeper>
     }
     let missing = format!("{}/missing", server.connect_string());
     let round = || {
-        let (client, _events) = connect(&*server, 6000);
+        let (client, _events) = connect(&*server, 20_000);
         client.create("/mine", b"", Ephemeral).unwrap();
         client.watch_data("/mine").unwrap();
         client.watch_children("/missing").unwrap();
         drop(client);
         let refused = ZkClient::connect(ZkConfig {
             connect: missing.clone(),
-            session_timeout: Duration::from_secs(6),
-            connection_timeout: Duration::from_secs(6),
+            session_timeout: Duration::from_secs(20),
+            connection_timeout: Duration::from_secs(20),
             security: Default::default(),
         });
         assert!(refused.is_err());
@@ -151,7 +152,7 @@ fn connect_and_close_leak_no_threads_or_files(mut server: Box<dyn TestZooKeeper>
     wait_until(LIMIT, "threads and files to go", || {
         count("task") <= threads && count("fd") <= files
     });
-    let (client, _events) = connect(&*server, 2000);
+    let (client, _events) = connect(&*server, 20_000);
     server.pause();
     drop(client);
     server.resume();

@@ -134,7 +134,7 @@ impl MemoryZooKeeper {
         assert!(self.observer.set(Box::new(observer)).is_ok());
     }
 
-    /// Runs `action` as one step, which must not reach a point where the thread can change.
+    /// Runs `action` under the lock. It must not reach a point where the thread can change.
     pub(crate) fn with<T>(&self, action: impl FnOnce(&mut Server) -> T) -> T {
         let mut server = self.server.lock();
         let result = action(&mut server);
@@ -261,7 +261,7 @@ impl Server {
         }
     }
 
-    /// Creates an ephemeral node in a session of its own. Returns the session, or `None` if the node exists.
+    /// Creates an ephemeral node in a new session. Returns the session, or `None` if the node exists.
     pub(crate) fn occupy(&mut self, path: &str, data: &str) -> Option<i64> {
         let session = self.database.open_session(None, 0);
         self.create(session, path, data, CreateMode::Ephemeral)
@@ -294,9 +294,11 @@ impl Server {
         })
     }
 
-    /// Removes all faults that have not happened yet.
-    pub(crate) fn disarm(&mut self) {
+    /// Removes all faults that have not happened yet. Returns whether there were any.
+    pub(crate) fn disarm(&mut self) -> bool {
+        let was_armed = self.is_armed();
         self.peers.iter_mut().for_each(|peer| peer.traps.clear());
+        was_armed
     }
 
     /// Breaks the connection of a client, as [`Fault::Break`] does.

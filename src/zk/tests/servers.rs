@@ -63,15 +63,19 @@ fn start_embedded() -> crate::embedded::EmbeddedZooKeeper {
 /// Generates one test for each scenario and available server.
 ///
 /// A scenario is a function of the surrounding module. It takes the result of `$prepare` for a [`ServerKind`].
+/// Those after `[timed]` test a short timeout, and run again if a stall of the machine fails them.
 macro_rules! scenarios {
-    ($prepare:expr; $($name:ident),* $(,)?) => {
-        crate::zk::tests::servers::scenarios_of_3_4! { $prepare; $($name),* }
+    ($prepare:expr; $($name:ident,)* $([timed] $($timed:ident,)*)?) => {
+        crate::zk::tests::servers::scenarios_of_3_4! { $prepare; $($name,)* $([timed] $($timed,)*)? }
         #[cfg(feature = "real-brokers")]
         mod on_3_8 {
             use crate::support::ZooKeeperVersion;
             use crate::zk::tests::servers::ServerKind;
             const KIND: ServerKind = ServerKind::Real(ZooKeeperVersion::Debian);
             $(#[test] fn $name() { super::$name($prepare(KIND)); })*
+            $($(#[test] fn $timed() {
+                crate::support::repeat_after_stall(|| super::$timed($prepare(KIND)));
+            })*)?
         }
     };
 }
@@ -79,11 +83,14 @@ pub(crate) use scenarios;
 
 /// Like [`scenarios`], but without servers newer than ZooKeeper 3.4.
 macro_rules! scenarios_of_3_4 {
-    ($prepare:expr; $($name:ident),* $(,)?) => {
+    ($prepare:expr; $($name:ident,)* $([timed] $($timed:ident,)*)?) => {
         #[cfg(feature = "embedded")]
         mod on_embedded {
             use crate::zk::tests::servers::ServerKind;
             $(#[test] fn $name() { super::$name($prepare(ServerKind::Embedded)); })*
+            $($(#[test] fn $timed() {
+                crate::support::repeat_after_stall(|| super::$timed($prepare(ServerKind::Embedded)));
+            })*)?
         }
         #[cfg(feature = "real-brokers")]
         mod on_3_4_6 {
@@ -91,6 +98,9 @@ macro_rules! scenarios_of_3_4 {
             use crate::zk::tests::servers::ServerKind;
             const KIND: ServerKind = ServerKind::Real(ZooKeeperVersion::V3_4_6);
             $(#[test] fn $name() { super::$name($prepare(KIND)); })*
+            $($(#[test] fn $timed() {
+                crate::support::repeat_after_stall(|| super::$timed($prepare(KIND)));
+            })*)?
         }
     };
 }

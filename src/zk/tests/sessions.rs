@@ -12,15 +12,16 @@ use crate::zk::{CreateOutcome, SessionEvent, ZkError, ZkEvent};
 
 scenarios! {
     crate::zk::tests::servers::ServerKind::start;
-    a_session_survives_an_outage_shorter_than_its_lease,
-    a_new_session_follows_an_outage_beyond_the_timeout,
-    a_hanging_server_ends_the_session,
     a_new_session_follows_one_closed_by_another_client,
-    lease_ends_a_quarter_of_the_timeout_early,
-    a_write_does_not_move_to_the_next_session,
     a_repeated_write_finds_out_whether_the_first_succeeded,
     short_disconnects_only_delay_calls,
     dead_hosts_only_delay_a_reconnect,
+    [timed]
+    a_session_survives_an_outage_shorter_than_its_lease,
+    a_new_session_follows_an_outage_beyond_the_timeout,
+    a_hanging_server_ends_the_session,
+    lease_ends_a_quarter_of_the_timeout_early,
+    a_write_does_not_move_to_the_next_session,
 }
 
 fn a_session_survives_an_outage_shorter_than_its_lease(server: Box<dyn TestZooKeeper>) {
@@ -108,7 +109,7 @@ fn a_hanging_server_ends_the_session(mut server: Box<dyn TestZooKeeper>) {
 }
 
 fn a_new_session_follows_one_closed_by_another_client(server: Box<dyn TestZooKeeper>) {
-    let (client, events) = connect(&*server, 10_000);
+    let (client, events) = connect(&*server, 20_000);
     let other = ZooKeeperShell::connect(&server.connect_string());
     let mut session = client.session_id().unwrap();
     for _ in 0..2 {

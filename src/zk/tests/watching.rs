@@ -22,12 +22,13 @@ scenarios! {
     event_paths_are_relative_to_the_chroot,
     watches_report_changes_during_a_restart,
     more_than_128_kib_of_watches_survive_a_restart,
-    dropping_a_client_keeps_the_watches_of_others,
     frequent_disconnects_lose_no_change,
+    [timed]
+    dropping_a_client_keeps_the_watches_of_others,
 }
 
 fn a_watch_fires_once(server: Box<dyn TestZooKeeper>) {
-    let (client, events) = connect(&*server, 6000);
+    let (client, events) = connect(&*server, 20_000);
     client.create("/a", b"one", Persistent).unwrap();
     assert_eq!(client.watch_data("/a").unwrap().unwrap().data, b"one");
     assert_eq!(client.watch_children("/a").unwrap(), Some(vec![]));
@@ -49,7 +50,7 @@ fn a_watch_fires_once(server: Box<dyn TestZooKeeper>) {
 }
 
 fn a_watch_on_a_missing_node_reports_its_creation(server: Box<dyn TestZooKeeper>) {
-    let (client, events) = connect(&*server, 6000);
+    let (client, events) = connect(&*server, 20_000);
     assert_eq!(client.watch_data("/a").unwrap(), None);
     assert_eq!(client.watch_children("/b").unwrap(), None);
     assert_eq!(client.watch_data("/c").unwrap(), None);
@@ -74,7 +75,7 @@ fn a_watch_on_a_missing_node_reports_its_creation(server: Box<dyn TestZooKeeper>
 }
 
 fn a_watch_reports_the_deletion_of_its_node(server: Box<dyn TestZooKeeper>) {
-    let (client, events) = connect(&*server, 6000);
+    let (client, events) = connect(&*server, 20_000);
     for path in ["/a", "/b"] {
         client.create(path, b"", Persistent).unwrap();
     }
@@ -90,7 +91,7 @@ fn a_watch_reports_the_deletion_of_its_node(server: Box<dyn TestZooKeeper>) {
 }
 
 fn a_repeated_watch_fires_once(server: Box<dyn TestZooKeeper>) {
-    let (client, events) = connect(&*server, 6000);
+    let (client, events) = connect(&*server, 20_000);
     client.create("/a", b"", Persistent).unwrap();
     for _ in 0..10 {
         client.watch_data("/a").unwrap();
@@ -108,7 +109,7 @@ fn a_repeated_watch_fires_once(server: Box<dyn TestZooKeeper>) {
 fn event_paths_are_relative_to_the_chroot(server: Box<dyn TestZooKeeper>) {
     let other = ZooKeeperShell::connect(&server.connect_string());
     other.put("/kafka", "").unwrap();
-    let (client, events) = connect_to(&format!("{}/kafka", server.connect_string()), 6000);
+    let (client, events) = connect_to(&format!("{}/kafka", server.connect_string()), 20_000);
     client.watch_children("/").unwrap();
     client.watch_data("/a").unwrap();
     other.create("/kafka/a", "").unwrap();
@@ -237,11 +238,11 @@ fn more_than_128_kib_of_watches_survive_a_restart(mut server: Box<dyn TestZooKee
 }
 
 fn dropping_a_client_keeps_the_watches_of_others(server: Box<dyn TestZooKeeper>) {
-    let (client, events) = connect(&*server, 6000);
+    let (client, events) = connect(&*server, 20_000);
     client.create("/a", b"", Persistent).unwrap();
     client.watch_data("/a").unwrap();
     client.watch_children("/a").unwrap();
-    let (other, other_events) = connect(&*server, 6000);
+    let (other, other_events) = connect(&*server, 20_000);
     other.create("/theirs", b"", Ephemeral).unwrap();
     other.watch_data("/a").unwrap();
     other.watch_children("/a").unwrap();

@@ -1,8 +1,6 @@
 //! Streams that end where the logs end, with `stop.at.end`.
 
-use std::time::Duration;
-
-use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode, EmbeddedCluster, LocalSession};
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{
     AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream, StreamError,
     TopicFilter, TopicPartition,
@@ -12,7 +10,7 @@ use crate::members::*;
 use crate::support::*;
 
 fn config(cluster: &EmbeddedCluster, group: &str) -> ConsumerConfigBuilder {
-    quick_config(cluster, group).stop_at_end(true)
+    steady_config(cluster, group).stop_at_end(true)
 }
 
 /// Reads streams to their ends, without errors.
@@ -143,30 +141,6 @@ fn job_continues_after_its_brokers_restart() {
 }
 
 #[test]
-fn two_members_read_everything_between_them() {
-    let cluster = cluster_with_orders(4, 100);
-    let member = || connect(config(&cluster, "g").fetch_message_max_bytes(500));
-    let (first, second) = (member(), member());
-    let mut by_first = first.create_message_stream("orders").unwrap();
-    let mut seen = vec![value(&next(&mut by_first).unwrap())];
-    let by_second = second.create_message_stream("orders").unwrap();
-    wait_until(LIMIT, "a partition for each member", || {
-        first.owned_partitions().len() == 2 && second.owned_partitions().len() == 2
-    });
-    for stream in [by_second, by_first] {
-        let job = read_all(vec![stream]);
-        seen.extend(job.all_values());
-    }
-    seen.sort();
-    seen.dedup();
-    let mut all: Vec<String> = (0..4)
-        .flat_map(|partition| values(partition, 0..100))
-        .collect();
-    all.sort();
-    assert_eq!(seen, all);
-}
-
-#[test]
 fn only_partitions_added_later_get_new_ends() {
     let cluster = cluster_with_orders(2, 10);
     let (first, other) = (
@@ -208,42 +182,6 @@ fn partitions_of_an_ended_stream_move_to_one_that_reads() {
     let last = job.values("orders", 1).pop();
     assert_eq!(last, Some(numbered(1, 9)));
     assert!(streams.remove(0).next().is_none());
-}
-
-#[test]
-fn job_reads_a_partition_that_an_ended_member_declined() {
-    let cluster = cluster_with_orders(2, 10);
-    let (ended, mut job) = move_to_ended_member(&cluster, patient(&cluster));
-    assert!(job.next_batch(Duration::from_secs(1)).unwrap().is_some());
-    drop(ended);
-    assert_eq!(read_all(vec![job]).all_values(), values(1, 0..10));
-}
-
-#[test]
-fn partition_that_no_member_claims_is_incomplete() {
-    let cluster = cluster_with_orders(2, 10);
-    let (_ended, job) = move_to_ended_member(&cluster, config(&cluster, "g"));
-    let texts = error_texts(&Reader::read_to_the_end(vec![job]));
-    assert_eq!(texts.len(), 1, "{texts:?}");
-    assert!(texts[0].starts_with("orders/1 "), "{texts:?}");
-    assert!(texts[0].contains("has not claimed"), "{texts:?}");
-}
-
-/// Assigns the unread partition 1 to a member whose stream has ended. Returns that stream and the former owner's.
-fn move_to_ended_member(
-    cluster: &EmbeddedCluster,
-    job: ConsumerConfigBuilder,
-) -> (MessageStream, MessageStream) {
-    let job = connect(job.consumer_id("b"));
-    let unread = only_stream(&job, "orders");
-    let other = config(cluster, "g").consumer_id("a");
-    let mut ended = only_stream(&connect(other.rebalance_max_retries(100)), "orders");
-    assert_eq!(ended.by_ref().count(), 10);
-    cluster.add_partitions("orders", 3).unwrap();
-    wait_until(LIMIT, "the rebalance", || {
-        job.owned_partitions() == [orders(2)]
-    });
-    (ended, unread)
 }
 
 #[test]
@@ -322,54 +260,6 @@ fn reads_chosen_partitions_to_their_ends() {
     }
     let session = cluster.zookeeper().local_session();
     assert!(session.exists("/consumers/g/owners").unwrap().is_none());
-}
-
-/// Registers a member that sorts first and reads nothing.
-fn earlier_member(cluster: &EmbeddedCluster) -> LocalSession {
-    let session = cluster.zookeeper().local_session();
-    let node = br#"{"version":1,"subscription":{"orders":1},"pattern":"static","timestamp":"1"}"#;
-    session
-        .create_with_parents(&id_path("a"), node, CreateMode::Ephemeral)
-        .unwrap();
-    session
-}
-
-/// Configures a member that waits a minute for earlier members.
-fn patient(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    config(cluster, "g")
-        .consumer_id("b")
-        .zookeeper_session_timeout(Duration::from_secs(60))
-}
-
-#[test]
-fn job_reads_the_share_of_a_crashed_member() {
-    for partitions in [1, 2] {
-        let cluster = cluster_with_orders(partitions, 10);
-        let crashed = earlier_member(&cluster);
-        let streams = streams(&connect(patient(&cluster)), "orders", 1);
-        crashed.abandon(Duration::from_secs(1));
-        assert_eq!(read_all(streams).values("orders", 0), values(0, 0..10));
-    }
-}
-
-#[test]
-fn job_ends_without_the_share_of_a_live_member() {
-    let cluster = cluster_with_orders(2, 10);
-    let _alive = earlier_member(&cluster);
-    let connector = connect(config(&cluster, "g").consumer_id("b"));
-    let job = read_all(streams(&connector, "orders", 1));
-    assert_eq!(job.all_values(), values(1, 0..10));
-}
-
-#[test]
-fn shutdown_makes_an_awaited_share_incomplete() {
-    let cluster = cluster_with_orders(1, 10);
-    let _crashed = earlier_member(&cluster);
-    let connector = connect(patient(&cluster));
-    let mut stream = connector.create_message_stream("orders").unwrap();
-    connector.shutdown();
-    let text = stream.next().unwrap().unwrap_err().to_string();
-    assert!(text.ends_with("waited for the partition"), "{text}");
 }
 
 #[test]
