@@ -64,7 +64,9 @@ impl Connection {
     fn handshake(&mut self, input: &mut impl Read) -> Option<AfterResponse> {
         let mut length = [0; 4];
         input.read_exact(&mut length).ok()?;
-        if let Some(response) = four_letter_word::respond(&self.server, length) {
+        let connections = self.server.connection_infos();
+        let response = four_letter_word::respond(length, &connections, &self.server.database());
+        if let Some(response) = response {
             if self.outbox.admit_request() {
                 self.outbox.push(response.into_bytes());
             }

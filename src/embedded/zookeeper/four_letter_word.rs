@@ -4,31 +4,35 @@ use std::fmt::Write;
 
 use crate::embedded::zookeeper::data::database::Database;
 use crate::embedded::zookeeper::outbox::ConnectionInfo;
-use crate::embedded::zookeeper::server::Server;
 
 const VERSION: &str = "3.4.6-embedded, built on demand";
 
 /// Responds to a four-letter word, which a client sends instead of a frame length.
-pub(crate) fn respond(server: &Server, word: [u8; 4]) -> Option<String> {
+pub(crate) fn respond(
+    word: [u8; 4],
+    connections: &[ConnectionInfo],
+    database: &Database,
+) -> Option<String> {
     Some(match &word {
         b"ruok" => String::from("imok"),
         b"isro" => String::from("rw"),
-        b"srvr" => format!("Zookeeper version: {VERSION}\n{}", state(server)),
+        b"srvr" => format!(
+            "Zookeeper version: {VERSION}\n{}",
+            state(connections, database)
+        ),
         b"stat" => format!(
             "Zookeeper version: {VERSION}\nClients:\n{}\n{}",
-            clients(server),
-            state(server)
+            clients(connections),
+            state(connections, database)
         ),
-        b"cons" => clients(server),
-        b"dump" => dump(&server.database()),
+        b"cons" => clients(connections),
+        b"dump" => dump(database),
         _ => return None,
     })
 }
 
-fn state(server: &Server) -> String {
-    let connections = server.connection_infos();
+fn state(connections: &[ConnectionInfo], database: &Database) -> String {
     let sum = |count: fn(&ConnectionInfo) -> u64| connections.iter().map(count).sum::<u64>();
-    let database = server.database();
     format!(
         "Latency min/avg/max: 0/0/0\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: 0\n\
          Zxid: {:#x}\nMode: standalone\nNode count: {}\n",
@@ -41,9 +45,9 @@ fn state(server: &Server) -> String {
     )
 }
 
-fn clients(server: &Server) -> String {
+fn clients(connections: &[ConnectionInfo]) -> String {
     let mut text = String::new();
-    for connection in server.connection_infos() {
+    for connection in connections {
         // Writing to a string does not fail.
         let _ = writeln!(
             text,

@@ -1,20 +1,18 @@
 //! Sessions without a connection.
 
-use std::collections::VecDeque;
-use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Sender, bounded};
-use parking_lot::Mutex;
+use crossbeam_channel::Receiver;
 
 use crate::embedded::zookeeper::data::database::Database;
+use crate::embedded::zookeeper::data::local_event::{LocalEvent, LocalEvents};
 use crate::embedded::zookeeper::data::node::{Node, Stat};
 use crate::embedded::zookeeper::data::session::EventSink;
 use crate::embedded::zookeeper::data::transaction::{
     CreateMode, NodeError, Operation, WriteOutcome,
 };
-use crate::embedded::zookeeper::data::watch_manager::{EventKind, WatchType, WatcherId};
+use crate::embedded::zookeeper::data::watch_manager::{WatchType, WatcherId};
 use crate::embedded::zookeeper::server::Server;
 
 /// A ZooKeeper session without a connection, and therefore without a timeout or network faults.
@@ -129,7 +127,7 @@ impl LocalSession {
 
     /// Returns a channel that receives a message when there are new events, for use in `select!`.
     pub fn events_ready(&self) -> &Receiver<()> {
-        &self.events.ready
+        self.events.ready()
     }
 
     /// Removes and returns all events, in order.
@@ -141,10 +139,10 @@ impl LocalSession {
     pub fn next_event(&self, limit: Duration) -> Option<LocalEvent> {
         let deadline = Instant::now() + limit;
         loop {
-            if let Some(event) = self.events.events.lock().pop_front() {
+            if let Some(event) = self.events.pop() {
                 return Some(event);
             }
-            self.events.ready.recv_deadline(deadline).ok()?;
+            self.events.ready().recv_deadline(deadline).ok()?;
         }
     }
 
@@ -205,61 +203,5 @@ fn optional<T>(found: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
         Ok(found) => Ok(Some(found)),
         Err(NodeError::NoNode) => Ok(None),
         Err(error) => Err(error),
-    }
-}
-
-/// An event of a [`LocalSession`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum LocalEvent {
-    /// A watched node was created.
-    NodeCreated(String),
-    /// A watched node was deleted.
-    NodeDeleted(String),
-    /// The data of a watched node was written.
-    DataChanged(String),
-    /// A child of a watched node was created or deleted.
-    ChildrenChanged(String),
-    /// The session expired, and its ephemeral nodes were deleted.
-    Expired,
-}
-
-impl LocalEvent {
-    pub(crate) fn new(kind: EventKind, path: String) -> Self {
-        match kind {
-            EventKind::NodeCreated => Self::NodeCreated(path),
-            EventKind::NodeDeleted => Self::NodeDeleted(path),
-            EventKind::DataChanged => Self::DataChanged(path),
-            EventKind::ChildrenChanged => Self::ChildrenChanged(path),
-        }
-    }
-}
-
-/// The event queue of a local session. Never longer than the number of its watches.
-#[derive(Debug)]
-pub(crate) struct LocalEvents {
-    events: Mutex<VecDeque<LocalEvent>>,
-    notify: Sender<()>,
-    ready: Receiver<()>,
-}
-
-impl LocalEvents {
-    pub(crate) fn new() -> Self {
-        let (notify, ready) = bounded(1);
-        Self {
-            events: Mutex::default(),
-            notify,
-            ready,
-        }
-    }
-
-    pub(crate) fn take(&self) -> Vec<LocalEvent> {
-        mem::take(&mut *self.events.lock()).into()
-    }
-
-    pub(crate) fn push(&self, event: LocalEvent) {
-        self.events.lock().push_back(event);
-        // Full if the session has a notification already.
-        let _ = self.notify.try_send(());
     }
 }

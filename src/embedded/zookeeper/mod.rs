@@ -13,7 +13,7 @@
 //! access lists. One lock orders all requests, so a watch event arrives before the response to the write that caused
 //! it.
 //!
-//! - `embedded_zookeeper`, `local_session`: the public types
+//! - `embedded_zookeeper`, `options`, `local_session`: the public types
 //! - `server`: accepts connections and expires sessions
 //! - `connection`, `outbox`: the two threads of a connection
 //! - `four_letter_word`: the commands for monitoring
@@ -27,23 +27,26 @@ mod embedded_zookeeper;
 mod faults;
 mod four_letter_word;
 mod local_session;
+mod options;
 mod outbox;
 mod server;
 mod wire;
 
+pub use data::local_event::LocalEvent;
 pub use data::node::Stat;
 pub use data::session::SessionInfo;
 pub use data::transaction::{CreateMode, NodeError};
-pub use embedded_zookeeper::{EmbeddedZooKeeper, EmbeddedZooKeeperOptions};
-pub use local_session::{LocalEvent, LocalSession};
+pub use embedded_zookeeper::EmbeddedZooKeeper;
+pub use local_session::LocalSession;
+pub use options::EmbeddedZooKeeperOptions;
 
 #[cfg(test)]
 pub(crate) use {
     data::database::Database,
+    data::local_event::LocalEvents,
     data::session::EventSink,
     data::transaction::{Operation, WriteOutcome},
     data::watch_manager::WatchType,
-    local_session::LocalEvents,
 };
 
 #[cfg(test)]

@@ -11,10 +11,10 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::embedded::zookeeper::connection::Connection;
 use crate::embedded::zookeeper::data::database::Database;
+use crate::embedded::zookeeper::data::local_event::LocalEvent;
 use crate::embedded::zookeeper::data::session::{EventSink, OpenSession};
-use crate::embedded::zookeeper::embedded_zookeeper::EmbeddedZooKeeperOptions;
 use crate::embedded::zookeeper::faults::Faults;
-use crate::embedded::zookeeper::local_session::LocalEvent;
+use crate::embedded::zookeeper::options::EmbeddedZooKeeperOptions;
 use crate::embedded::zookeeper::outbox::{ConnectionInfo, Outbox};
 use crate::thread::{ShutdownableThread, StopSignal};
 

@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use crate::embedded::zookeeper::data::data_tree::DataTree;
 use crate::embedded::zookeeper::data::journal::Journal;
+use crate::embedded::zookeeper::data::local_event::LocalEvent;
 use crate::embedded::zookeeper::data::node::{Node, Stat};
 use crate::embedded::zookeeper::data::session::{
     EventSink, OpenSession, SessionInfo, first_id, password_of,
 };
 use crate::embedded::zookeeper::data::transaction::{
-    Change, Moment, NodeError, Operation, WriteOutcome,
+    Change, Moment, NodeError, Operation, Rejected, WriteOutcome,
 };
 use crate::embedded::zookeeper::data::watch_manager::{
-    EventKind, WatchManager, WatchType, WatcherId,
+    EventKind, KnownWatches, WatchManager, WatchType, WatcherId,
 };
-use crate::embedded::zookeeper::local_session::LocalEvent;
 use crate::embedded::zookeeper::outbox::Outbox;
 use crate::embedded::zookeeper::wire::reply;
 
@@ -38,22 +38,6 @@ pub(crate) struct Database {
     journal: Option<Journal>,
     /// The frozen state of isolated connections, by watcher. See [`isolate`](Self::isolate).
     isolated: HashMap<WatcherId, Database>,
-}
-
-/// The failure of one operation in a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Rejected {
-    pub(crate) index: usize,
-    pub(crate) error: NodeError,
-}
-
-/// The watches that a client sets again after a reconnect, and the last transaction it has seen.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct KnownWatches {
-    pub(crate) zxid: i64,
-    pub(crate) data: Vec<String>,
-    pub(crate) exists: Vec<String>,
-    pub(crate) children: Vec<String>,
 }
 
 impl Database {

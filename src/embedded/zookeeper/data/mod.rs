@@ -6,10 +6,12 @@
 //! - `journal`: a file with the persistent nodes
 //! - `session`: the sessions and their timeouts
 //! - `watch_manager`: the watches of all clients
+//! - `local_event`: the events of sessions without a connection
 
 pub(crate) mod data_tree;
 pub(crate) mod database;
 mod journal;
+pub(crate) mod local_event;
 pub(crate) mod node;
 mod node_path;
 pub(crate) mod session;

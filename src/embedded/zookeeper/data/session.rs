@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::embedded::clock::milliseconds_now;
+use crate::embedded::zookeeper::data::local_event::LocalEvents;
 use crate::embedded::zookeeper::data::watch_manager::WatcherId;
-use crate::embedded::zookeeper::local_session::LocalEvents;
 use crate::embedded::zookeeper::outbox::Outbox;
 
 /// A session of an [`EmbeddedZooKeeper`](crate::embedded::EmbeddedZooKeeper).

@@ -89,6 +89,13 @@ pub(crate) enum WriteOutcome {
     Checked,
 }
 
+/// The failure of one operation in a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Rejected {
+    pub(crate) index: usize,
+    pub(crate) error: NodeError,
+}
+
 /// The kind of a new node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CreateMode {

@@ -34,6 +34,15 @@ pub(crate) enum WatchType {
     Children,
 }
 
+/// The watches that a client sets again after a reconnect, and the last transaction it has seen.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct KnownWatches {
+    pub(crate) zxid: i64,
+    pub(crate) data: Vec<String>,
+    pub(crate) exists: Vec<String>,
+    pub(crate) children: Vec<String>,
+}
+
 /// The watches of all connections and local sessions. Each watch fires once.
 #[derive(Debug, Default)]
 pub(crate) struct WatchManager {

@@ -3,9 +3,8 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
-use crate::embedded::zookeeper::data::database::Rejected;
 use crate::embedded::zookeeper::data::session::password_of;
-use crate::embedded::zookeeper::data::transaction::WriteOutcome;
+use crate::embedded::zookeeper::data::transaction::{Rejected, WriteOutcome};
 use crate::embedded::zookeeper::data::watch_manager::EventKind;
 use crate::embedded::zookeeper::wire::jute::RecordWriter;
 use crate::embedded::zookeeper::wire::request::op_code;

@@ -1,7 +1,7 @@
 //! Decodes requests.
 
-use crate::embedded::zookeeper::data::database::KnownWatches;
 use crate::embedded::zookeeper::data::transaction::Operation;
+use crate::embedded::zookeeper::data::watch_manager::KnownWatches;
 use crate::embedded::zookeeper::wire::jute::{MalformedRecord, RecordReader};
 
 /// Types of requests, and of operations in a multi.
