@@ -84,6 +84,8 @@ impl Group {
             Step::Occupy { partition, time } => {
                 let session = zookeeper.with(|it| it.occupy(OWNERS[partition], "a stranger"));
                 let end = now() + Duration::from_millis(time);
+                // To a job, this is a member that claims a partition and crashes.
+                self.ledger.lock().has_job_failed |= session.is_some();
                 self.strangers.extend(session.map(|it| (it, end)));
             }
             Step::AddPartition => {

@@ -71,11 +71,11 @@ impl History {
     pub(super) fn random(seed: u64) -> Self {
         // The scheduler draws from the same seed.
         let random = &mut Random::new(!seed);
+        let is_job = random.is_one_in(4);
         let mut steps = Vec::new();
-        for _ in 0..1 + random.below(2) {
+        for _ in 0..if is_job { 2 } else { 1 + random.below(2) } {
             steps.extend([Step::Join(random.below(MEMBERS)), Step::Wait(1)]);
         }
-        let is_job = random.is_one_in(4);
         for _ in 0..2 + random.below(8) {
             add_steps(&mut steps, is_job, random);
             if !random.is_one_in(3) {
@@ -85,7 +85,7 @@ impl History {
         Self {
             partitions: 1 + random.below(3),
             is_job,
-            lingers: random.is_one_in(4),
+            lingers: is_job && random.is_one_in(2),
             gives_up: random.is_one_in(4),
             is_round_robin: random.is_one_in(4),
             backoff: BACKOFF,
@@ -104,8 +104,12 @@ fn add_steps(steps: &mut Vec<Step>, is_job: bool, random: &mut Random) {
     let join = Step::Join(random.below(MEMBERS));
     match random.below(20) {
         0..3 => steps.push(join),
+        // The job starts again after a crash.
+        4 | 19 if is_job => {
+            steps.extend((0..MEMBERS).map(Step::Crash).chain([Step::Wait(1), join]));
+        }
         // The partitions move after a stream has ended.
-        5..9 if is_job => {
+        5..10 if is_job => {
             let change = pick(random, &[Step::AddPartition, Step::AddPartition, join]);
             steps.extend(read(member).into_iter().chain([change]));
         }
