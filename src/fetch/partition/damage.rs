@@ -101,7 +101,7 @@ struct Search {
     position: i64,
     /// The last offset whose fetch is known to return the damaged entry.
     inside: i64,
-    /// The first offset whose fetch is known to skip it.
+    /// The first offset whose fetch has not returned it.
     after: i64,
 }
 
@@ -110,7 +110,7 @@ struct Search {
 pub(super) enum Passage {
     /// The part from byte `begin` on is a valid response to a fetch at `position`.
     Open { position: i64, begin: usize },
-    /// There are no messages from `position` to `end`, where the log ends.
+    /// There are no valid messages from `position` to `end`, and none are known after it.
     End { position: i64, end: i64 },
     /// The response is not usable. Fetch at this offset next.
     Search(i64),
@@ -126,9 +126,13 @@ impl SkippedEntry {
                 return Passage::Open { position, begin };
             }
             search.inside = search.inside.max(offset);
-        } else if !set.is_empty() {
+        } else {
+            // An empty response proves nothing, but only leads the search to lower offsets, which skips nothing.
             search.after = search.after.min(offset);
-            if search.is_over() {
+            if search.is_over() && set.is_empty() {
+                let end = offset;
+                return Passage::End { position, end };
+            } else if search.is_over() {
                 return Passage::Open { position, begin: 0 };
             }
         }
