@@ -73,7 +73,7 @@ pub(crate) use partition_topic_info::PartitionTopicInfo;
 #[cfg(test)]
 pub(crate) use {
     fetch_round::FetchRound,
-    fetcher_thread::{Fetcher, Pause},
+    fetcher_thread::Fetcher,
     leader_connection::LeaderConnection,
     partition::{Next, Ticket},
     reminders::due_reminders,

@@ -1,15 +1,19 @@
 //! Tests across all layers.
 //!
+//! - `checker`: searches the orders of one member's operations and threads
 //! - `group_checker`: histories of a group, on a ZooKeeper in memory
 //! - `memory_bound`: the memory formula of `queued.max.bytes`
 //! - `mutated_bytes`: damaged input for all decoders
 //! - `own_process`: measures the memory of a test in another process
+//! - `search`: the seeds of the checkers, and the shrinking of a failure
 //! - `simulation`: runs threads in an order that a seed chooses
 
+mod checker;
 #[cfg(feature = "embedded")]
 mod group_checker;
 #[cfg(all(feature = "embedded", feature = "zstd"))]
 mod memory_bound;
 pub(crate) mod mutated_bytes;
 mod own_process;
+mod search;
 pub(crate) mod simulation;

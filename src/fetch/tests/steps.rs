@@ -93,3 +93,16 @@ impl<'a> PlannedFetch<'a> {
         result.map(|_| self.round.lock().take_failed().len())
     }
 }
+
+/// Returns the handles of fetchers in a cluster without brokers.
+pub(crate) fn unconnected_context(connector: Context) -> FetchContext {
+    let options = ClusterMetadataOptions::of(&connector.config);
+    let directory = Arc::new(ScriptedDirectory(Arc::default()));
+    FetchContext {
+        connector,
+        pool: BufferPool::new(1_000_000),
+        metadata: Arc::new(ClusterMetadata::new(directory, options)),
+        leaderless: LeaderlessPartitions::new(),
+        positions_found: bounded(1).0,
+    }
+}

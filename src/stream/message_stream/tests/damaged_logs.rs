@@ -6,16 +6,10 @@ mod small_parts;
 use std::ops::Range;
 use std::{env, process};
 
-use crate::config::BrokerAddressMap;
-use crate::error::Error;
-use crate::fetch::tests::PlannedFetch;
-use crate::fetch::{FetchContext, LeaderlessPartitions};
-use crate::net::{
-    Absence, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers,
-};
-use crate::security::Security;
+use crate::fetch::FetchContext;
+use crate::fetch::tests::{PlannedFetch, unconnected_context};
+use crate::net::Absence;
 use crate::support::Random;
-use crate::thread::StopSignal;
 
 use super::*;
 use damaged_log::DamagedLog;
@@ -113,7 +107,11 @@ fn read(
         ("fetch.message.max.bytes", fetch_size.as_str()),
     ];
     let mut harness = StreamHarness::with_end(0, is_job.then_some(log.end), &properties);
-    let context = context(&harness);
+    let connector = Context {
+        events: event_channel().0,
+        ..harness.stream.reader.parts.context.clone()
+    };
+    let context = unconnected_context(connector);
     let mut received = StreamOutput::default();
     for _ in 0..MOST_REQUESTS {
         let is_over = receive(&mut harness, &mut received);
@@ -204,45 +202,5 @@ fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
     match rest.first() {
         None => Ok(()),
         Some(next) => Err(format!("{next:?} comes again, or out of order: {errors:?}")),
-    }
-}
-
-fn context(harness: &StreamHarness) -> FetchContext {
-    let config = Arc::clone(&harness.stream.reader.parts.context.config);
-    let options = ClusterMetadataOptions {
-        client_id: String::new(),
-        socket_timeout: Duration::ZERO,
-        backoff: Duration::ZERO,
-        max_age: Duration::ZERO,
-        address_map: BrokerAddressMap::default(),
-        security: Security::default(),
-    };
-    FetchContext {
-        connector: Context {
-            config,
-            stats: Arc::default(),
-            events: event_channel().0,
-        },
-        pool: Arc::clone(&harness.pool),
-        metadata: Arc::new(ClusterMetadata::new(Arc::new(Nowhere), options)),
-        leaderless: LeaderlessPartitions::new(),
-        positions_found: bounded(1).0,
-    }
-}
-
-/// A directory without brokers.
-struct Nowhere;
-
-impl BrokerDirectory for Nowhere {
-    fn brokers(&self, _stop: &StopSignal) -> Result<RegisteredBrokers, Error> {
-        Ok(RegisteredBrokers::in_version(1, Vec::new()))
-    }
-
-    fn existing_topics(
-        &self,
-        _topics: &[String],
-        _stop: &StopSignal,
-    ) -> Result<Vec<String>, Error> {
-        Ok(Vec::new())
     }
 }

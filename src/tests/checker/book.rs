@@ -1,0 +1,260 @@
+//! What the application may expect of a partition. This is the reference for most rules.
+
+use std::ops::Range;
+
+use crate::protocol::MessageFormat;
+use crate::tests::checker::log::{Content, Log};
+use crate::tests::checker::setup::Setup;
+
+/// The text of a broken rule, which begins with its name.
+pub(super) type Checked = Result<(), String>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Duty {
+    /// The message must be delivered before any later one, and no commit may cover it.
+    Owed,
+    /// It is delivered and not processed. No commit may cover it.
+    Held,
+    /// It is processed, or the application has given it up.
+    Done,
+}
+
+/// One offset of the log.
+#[derive(Debug)]
+pub(super) struct Line {
+    /// The value. An offset is used again after a cut, but this number is not.
+    id: u32,
+    pub(super) content: Content,
+    pub(super) duty: Duty,
+    /// How many repeats have a cause.
+    spare: u32,
+    /// Compaction has removed it, so it may come or not.
+    is_compacted: bool,
+    /// The application has committed a later offset itself.
+    is_waived: bool,
+}
+
+impl Line {
+    fn is_visible(&self) -> bool {
+        !matches!(self.content, Content::Aborted | Content::Control(_))
+    }
+
+    fn is_open(&self) -> bool {
+        self.duty != Duty::Done && self.is_visible() && !self.is_compacted
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Book {
+    pub(super) log: Log,
+    /// By offset.
+    pub(super) lines: Vec<Line>,
+    ids: u32,
+    pub(super) stored: Option<i64>,
+    /// The lowest offset that a commit may store. `None` while a concurrent seek allows any.
+    pub(super) floor: Option<i64>,
+    /// The highest offset that the application has committed itself.
+    pub(super) given: i64,
+    /// The log was cut and the member cannot know yet. No client could notice messages that are appended now.
+    pub(super) is_blind: bool,
+    /// Whether the log was cut, or two responses were damaged. Then any message can look bad.
+    pub(super) is_disturbed: bool,
+    pub(super) was_garbled: bool,
+    pub(super) is_paused: bool,
+    /// Whether `auto.offset.reset` must still choose the first position.
+    pub(super) lacks_start: bool,
+    /// Increases when returned messages stop counting: at a seek and at a release.
+    pub(super) stamp: u32,
+}
+
+impl Book {
+    pub(super) fn deliver(&mut self, offset: i64, id: u32) -> Checked {
+        let missed = self.first_open(offset, |line| line.duty == Duty::Owed);
+        // A message that was fetched before a cut may still be delivered.
+        let Some(line) = self.line(offset, id) else {
+            return Ok(());
+        };
+        match (missed, line.duty) {
+            _ if !line.is_visible() => return Err(format!("hidden: {offset} was delivered")),
+            (Some(missed), _) => return Err(format!("gap: {offset} came before {missed}")),
+            (_, Duty::Owed) => {}
+            _ if line.spare > 0 => line.spare -= 1,
+            _ => return Err(format!("repeat: {offset} came again without a cause")),
+        }
+        line.duty = Duty::Held;
+        Ok(())
+    }
+
+    pub(super) fn commit(&mut self, offset: i64) -> Checked {
+        let floor = self.floor;
+        (self.stored, self.floor) = (Some(offset), floor.and(Some(offset)));
+        match self.first_open(offset, |line| !line.is_waived) {
+            Some(open) => Err(format!("ahead: the commit of {offset} covers {open}")),
+            None if Some(offset) < floor => {
+                Err(format!("back: {offset} is committed after {floor:?}"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Ends the member's ownership. After a last commit, only what follows an unprocessed message may come again.
+    pub(super) fn release(&mut self, is_committed: bool) -> Checked {
+        let stored = self.stored.unwrap_or(0);
+        let lost = self.first_open(stored, |line| !line.is_waived);
+        let is_unfinished = |line: &Line| line.duty != Duty::Done && line.is_visible();
+        let open = self
+            .range(0..i64::MAX)
+            .find(|(_, line)| is_unfinished(line));
+        let open = open.map_or(i64::MAX, |(offset, _)| offset);
+        for (offset, line) in self.range(0..i64::MAX) {
+            line.spare += u32::from(offset >= if is_committed { open } else { stored });
+            line.duty = match line.duty {
+                // Without a last commit, a seek or a reset may be lost with the partition.
+                _ if offset < stored => Duty::Done,
+                Duty::Held => Duty::Owed,
+                duty => duty,
+            };
+        }
+        (self.floor, self.stamp) = (Some(stored), self.stamp + 1);
+        match lost.filter(|_| is_committed) {
+            Some(lost) => Err(format!(
+                "ahead: the last commit, of {stored}, covers {lost}"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn append(&mut self, setup: &Setup, content: Content) {
+        let is_legacy = setup.format == MessageFormat::V0;
+        match content {
+            Content::Messages if is_legacy && !setup.is_compressed => {
+                (0..2).for_each(|_| self.append_entry(setup, content, 1));
+            }
+            Content::Messages => self.append_entry(setup, content, 2),
+            Content::Bad => self.append_entry(setup, content, 1),
+            _ if is_legacy => {}
+            _ => {
+                self.append_entry(setup, content, 2);
+                self.append_entry(setup, Content::Control(content == Content::Committed), 1);
+            }
+        }
+    }
+
+    fn append_entry(&mut self, setup: &Setup, content: Content, count: u32) {
+        let ids: Vec<u32> = (self.ids..self.ids + count).collect();
+        self.ids += count;
+        self.log.append(setup, content, &ids);
+        self.lines.extend(ids.into_iter().map(|id| Line {
+            id,
+            content,
+            duty: Duty::Owed,
+            spare: 0,
+            is_compacted: false,
+            is_waived: false,
+        }));
+    }
+
+    pub(super) fn compact(&mut self, from_end: usize) {
+        let removed = self.log.compact(from_end).unwrap_or(0..0);
+        self.range(removed)
+            .for_each(|(_, line)| line.is_compacted = true);
+    }
+
+    pub(super) fn cut(&mut self) {
+        if self.log.cut() {
+            self.lines.truncate(usize::try_from(self.log.end).unwrap());
+            (self.is_blind, self.is_disturbed) = (true, true);
+        }
+    }
+
+    pub(super) fn process(&mut self, offset: i64, id: u32) {
+        if let Some(line) = self.line(offset, id) {
+            line.duty = Duty::Done;
+        }
+    }
+
+    /// Records the report of a bad message, which the application may give up.
+    pub(super) fn give_up(&mut self, offset: i64) -> Checked {
+        let (entry, is_disturbed) = (self.log.entry_at(offset), self.is_disturbed);
+        if offset < self.log.start && !is_disturbed {
+            return Ok(());
+        }
+        // After a gap, the report names an offset before the entry. That can also be before an entry that was skipped.
+        let is_skipped = self.first_open(entry.end, |_| true).is_none();
+        let next = self
+            .first_open(i64::MAX, |_| true)
+            .map(|it| self.log.entry_at(it));
+        let next = next.filter(|it| {
+            self.range(it.clone())
+                .all(|(_, line)| line.content == Content::Bad)
+        });
+        let entry = next.filter(|_| is_skipped).unwrap_or(entry);
+        self.range(entry).try_for_each(|(_, line)| {
+            (line.duty, line.spare) = (Duty::Done, line.spare + 1);
+            match line.content {
+                Content::Bad => Ok(()),
+                _ if is_disturbed => Ok(()),
+                _ => Err(format!("error: the valid message {offset} was reported")),
+            }
+        })
+    }
+
+    pub(super) fn seek(&mut self, offset: i64) {
+        for (at, line) in self.range(0..i64::MAX) {
+            line.duty = if at < offset { Duty::Done } else { Duty::Owed };
+            (line.spare, line.is_waived) = (0, false);
+        }
+        self.floor = self.floor.min(Some(offset));
+        (self.lacks_start, self.stamp) = (false, self.stamp + 1);
+    }
+
+    /// Records that the application commits `offset` itself.
+    pub(super) fn waive(&mut self, offset: i64) {
+        self.range(0..offset)
+            .for_each(|(_, line)| line.is_waived = true);
+        self.given = self.given.max(offset);
+    }
+
+    /// Records the first position of a partition without a stored offset.
+    pub(super) fn begin_at(&mut self, start: i64) {
+        self.skip(0..start);
+        self.lacks_start = false;
+    }
+
+    /// Records that `auto.offset.reset` has skipped these offsets.
+    pub(super) fn skip(&mut self, offsets: Range<i64>) {
+        for (_, line) in self.range(offsets) {
+            line.spare += 1;
+            if line.duty == Duty::Owed {
+                line.duty = Duty::Done;
+            }
+        }
+    }
+
+    /// Records that a reported reset or truncation has moved the member back to `fetched` and `consumed`.
+    pub(super) fn go_back(&mut self, fetched: i64, consumed: i64) {
+        self.range(fetched..i64::MAX)
+            .for_each(|(_, line)| line.spare += 1);
+        self.floor = self.floor.min(Some(consumed));
+        self.is_blind &= fetched > self.log.end;
+    }
+
+    /// Returns the first message of the log before `end` that the application has not processed, and that `counts`.
+    pub(super) fn first_open(&mut self, end: i64, counts: impl Fn(&Line) -> bool) -> Option<i64> {
+        let mut lines = self.range(self.log.start..end);
+        lines
+            .find(|(_, line)| line.is_open() && counts(line))
+            .map(|(offset, _)| offset)
+    }
+
+    pub(super) fn range(&mut self, offsets: Range<i64>) -> impl Iterator<Item = (i64, &mut Line)> {
+        (0..)
+            .zip(&mut self.lines)
+            .filter(move |(offset, _)| offsets.contains(offset))
+    }
+
+    fn line(&mut self, offset: i64, id: u32) -> Option<&mut Line> {
+        let line = self.lines.get_mut(usize::try_from(offset).unwrap());
+        line.filter(|line| line.id == id)
+    }
+}

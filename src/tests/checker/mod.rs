@@ -1,0 +1,41 @@
+//! Runs one real member without sockets, and searches the orders of its operations and threads for a broken rule.
+//!
+//! | rule | what must hold |
+//! |---|---|
+//! | gap | no message is left out without a seek, a skip or a reported reset |
+//! | repeat | no message comes again without a cause |
+//! | hidden | no control record and no aborted message is delivered |
+//! | stopped | no message comes during a pause or a rebalance |
+//! | ahead | no commit covers a message that the application has not processed |
+//! | back | no commit goes back without a seek, a reported reset or a reported truncation |
+//! | drain | a rebalance waits for the messages in flight, and no longer |
+//! | end | a stream ends only after all messages, or names the partitions that it has not read |
+//! | error | no valid message is reported as bad |
+//! | stall | when the faults end, every message arrives |
+//! | wake | no thread needs a timer to notice what another one has done |
+//! | leak | in the end, no bytes are in a queue, and no message is in flight |
+//!
+//! `Fetcher`, `MessageStream`, `Committer`, `Delivery` and everything between them are real.
+//! The brokers, the offset store, the session and the leader finder are models.
+//!
+//! - `sequences`: the search through orders of operations, in one thread
+//! - `threads`: the search through orders of threads
+//! - `examples`: sequences with a name
+//! - `world`: runs a sequence
+//! - `operation`: the operations of a sequence
+//! - `rig`: the member
+//! - `setup`: its settings
+//! - `servers`: the brokers, the offset store and the session
+//! - `log`: the log of a partition
+//! - `book`: what the application may expect of a partition
+
+mod book;
+mod examples;
+mod log;
+mod operation;
+mod rig;
+mod sequences;
+mod servers;
+mod setup;
+mod threads;
+mod world;

@@ -1,0 +1,116 @@
+//! The operations of a sequence, and their random choice.
+
+use std::mem::discriminant;
+
+use crate::support::Random;
+use crate::tests::checker::log::Content;
+use crate::tests::checker::servers::{Point, Reply};
+
+/// One step of a broker, the member or the application. The first number is a partition, or the stream that reads it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Op {
+    /// The next thread that reaches the point waits there until [`Continue`](Self::Continue).
+    WaitAt(Point),
+    Continue,
+
+    Append(usize, Content),
+    Expire(usize),
+    /// Removes the entry with this distance from the end.
+    Compact(usize, usize),
+    /// The other broker becomes the leader.
+    Elect(usize),
+    /// The same with the loss of the last entry.
+    Cut(usize),
+    /// The leader finder takes the partition from its fetcher, and gives it to that of the leader.
+    Move(usize),
+    /// The fetcher of the partition takes one step.
+    Fetch(usize, Reply),
+
+    Next(usize),
+    Peek(usize),
+    /// With the number of messages.
+    Batch(usize, usize),
+    FullBatch(usize, usize),
+    Visit(usize, usize),
+    StreamCommit(usize),
+
+    /// Acknowledges the held message with this index.
+    Ack(usize),
+    Seek(usize, i64),
+    Pause(usize),
+    Resume(usize),
+    Skip(usize),
+    Commit,
+    /// Calls `commit_offsets_for`.
+    CommitAt(usize, i64),
+
+    /// Revokes the partitions if the member has them, and assigns them otherwise.
+    Rebalance,
+    Lose,
+    Shutdown,
+    Lease(bool),
+    RefuseCommits(usize),
+    FailListener,
+}
+
+/// Returns a sequence. It lacks some kinds of operations, so that the others meet more often.
+pub(super) fn random_sequence(random: &mut Random, partitions: usize) -> Vec<Op> {
+    let omitted: Vec<_> = (0..random.below(30))
+        .map(|_| discriminant(&random_op(random, 1)))
+        .collect();
+    let is_kept = |op: &Op| {
+        matches!(op, Op::Fetch(..) | Op::Continue) || !omitted.contains(&discriminant(op))
+    };
+    let ops = (0..80).map(|_| random_op(random, partitions));
+    let mut ops: Vec<Op> = ops.filter(is_kept).collect();
+    // An early shutdown would waste the rest.
+    ops.insert(ops.len() - random.below(6), Op::Shutdown);
+    ops.retain(|op| *op != Op::Shutdown || random.is_one_in(4));
+    ops
+}
+
+fn random_op(random: &mut Random, partitions: usize) -> Op {
+    use Content::{Aborted, Bad, Committed, Messages};
+    use Point::{Commit, Lease, Listener, Lookup, Part, Response, Stop, Visit};
+    let (p, count) = (random.below(partitions), 1 + random.below(3));
+    let offset = i64::try_from(random.below(9)).unwrap();
+    let points = [
+        Response, Response, Part, Lookup, Lookup, Lease, Visit, Stop, Listener, Commit,
+    ];
+    let contents = [
+        Messages, Messages, Messages, Messages, Bad, Bad, Committed, Aborted,
+    ];
+    match random.below(62) {
+        0..5 => Op::WaitAt(points[random.below(points.len())]),
+        5..8 => Op::Continue,
+        8..13 => Op::Append(p, contents[random.below(contents.len())]),
+        13 => Op::Expire(p),
+        14 => Op::Compact(p, count - 1),
+        15 => Op::Elect(p),
+        16 => Op::Cut(p),
+        17..19 => Op::Move(p),
+        19..31 => Op::Fetch(p, Reply::Entries(1 + random.below(4))),
+        31..34 => Op::Fetch(
+            p,
+            [Reply::Garbled, Reply::Broken, Reply::Withheld][count - 1],
+        ),
+        34..38 => Op::Next(p),
+        38 => Op::Peek(p),
+        39..41 => Op::Batch(p, 2 * count),
+        41 => Op::FullBatch(p, 3 * count),
+        42..44 => Op::Visit(p, 2 * count),
+        44 => Op::StreamCommit(p),
+        45..48 => Op::Ack(count - 1),
+        48..50 => Op::Seek(p, offset),
+        50 => Op::Pause(p),
+        51 => Op::Resume(p),
+        52 => Op::Skip(p),
+        53 => Op::Commit,
+        54 => Op::CommitAt(p, offset),
+        55..58 => Op::Rebalance,
+        58 => Op::Lose,
+        59 => Op::Lease(count > 1),
+        60 => Op::RefuseCommits(count),
+        _ => Op::FailListener,
+    }
+}

@@ -1,0 +1,252 @@
+//! The member under test.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crossbeam_channel::{Receiver, bounded};
+use parking_lot::Mutex;
+
+use crate::cluster::{Broker, TopicPartition};
+use crate::context::Context;
+use crate::coordination::ConsumerThreadId;
+use crate::error::Error;
+use crate::events::{Events, event_channel};
+use crate::fetch::tests::unconnected_context;
+use crate::fetch::{FetchContext, FetchRound, Fetcher, Fetchers, PartitionTopicInfo};
+use crate::group::Delivery;
+use crate::stream::{Message, MessageStream, StreamQueues};
+use crate::sync;
+use crate::tests::checker::servers::{ModelBroker, Point, Servers, address, reach};
+use crate::tests::simulation::{JoinHandle, spawn, wait_for};
+use crate::thread::Stopper;
+
+pub(super) struct Rig {
+    pub(super) servers: Arc<Servers>,
+    pub(super) delivery: Delivery,
+    pub(super) fetchers: Arc<ModelFetchers>,
+    pub(super) events: Events,
+    /// Receives the requests for the thread `auto-commit`.
+    pub(super) positions_found: Receiver<()>,
+}
+
+impl Rig {
+    /// Creates a member that owns nothing yet. With `has_threads`, its fetchers run by themselves.
+    pub(super) fn new(servers: Servers, has_threads: bool) -> (Self, Vec<MessageStream>) {
+        let servers = Arc::new(servers);
+        let (sender, events) = event_channel();
+        let context = Context {
+            config: servers.setup.settings.config(),
+            stats: Arc::default(),
+            events: sender,
+        };
+        let (found, positions_found) = bounded(1);
+        let fetchers = Arc::new(ModelFetchers {
+            context: FetchContext {
+                positions_found: found,
+                ..unconnected_context(context.clone())
+            },
+            servers: Arc::clone(&servers),
+            has_threads,
+            generation: Mutex::default(),
+        });
+        let queues = StreamQueues::of_all_topics(servers.setup.streams, &context.config);
+        let delivery = Delivery::new(context, servers.clone(), servers.clone(), fetchers.clone());
+        let streams = queues.streams(&delivery.stream_parts(None));
+        delivery.set_queues(queues);
+        let of_listener = Arc::clone(&servers);
+        delivery.listener.set(Box::new(move |_, _| {
+            reach(Point::Listener);
+            let fails = std::mem::take(&mut of_listener.faults.lock().listener_fails);
+            if fails {
+                Err("on purpose".into())
+            } else {
+                Ok(())
+            }
+        }));
+        let rig = Self {
+            servers,
+            delivery,
+            fetchers,
+            events,
+            positions_found,
+        };
+        (rig, streams.into_values().flatten().collect())
+    }
+
+    /// Assigns all partitions to the member.
+    pub(super) fn start(&self) -> Result<(), Error> {
+        let setup = &self.servers.setup;
+        let with_thread = |number| {
+            (
+                partition(number),
+                ConsumerThreadId::new("g_m", number % setup.streams),
+            )
+        };
+        let assigned: Vec<_> = (0..setup.partitions).map(with_thread).collect();
+        self.delivery.start(&assigned, Some(1), &BTreeSet::new())
+    }
+
+    pub(super) fn info(&self, number: usize) -> Option<Arc<PartitionTopicInfo>> {
+        self.delivery.owned().info(&partition(number)).cloned()
+    }
+
+    pub(super) fn commit(&self) {
+        // Commits can fail on purpose.
+        let _ = self.delivery.committer.commit_owned(2, &self.delivery.stop);
+    }
+
+    pub(super) fn shut_down(&self) {
+        self.delivery.begin_shutdown();
+        self.delivery.shut_down();
+    }
+
+    /// Checks that nothing is left, after the shutdown and the drop of the streams.
+    pub(super) fn check_leaks(&self) {
+        for queue in self.delivery.queues().all() {
+            self.servers
+                .require(queue.bytes() == 0, "leak: a queue counts bytes");
+            self.servers.require(
+                !queue.in_flight().is_any(&[]),
+                "leak: a message is in flight",
+            );
+        }
+    }
+}
+
+/// Takes the place of the `FetcherManager` and the leader finder, with one real fetcher for each broker.
+pub(super) struct ModelFetchers {
+    context: FetchContext,
+    servers: Arc<Servers>,
+    has_threads: bool,
+    generation: Mutex<Option<Arc<Generation>>>,
+}
+
+/// The fetchers between a start and a stop.
+pub(super) struct Generation {
+    /// By broker. `None` while it runs.
+    pub(super) fetchers: Mutex<[Option<Fetcher>; 2]>,
+    pub(super) stop: Stopper,
+    rounds: [Arc<sync::Mutex<FetchRound>>; 2],
+    /// The last broker of each partition.
+    pub(super) places: Mutex<[usize; 2]>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+    context: FetchContext,
+    servers: Arc<Servers>,
+}
+
+impl ModelFetchers {
+    pub(super) fn generation(&self) -> Option<Arc<Generation>> {
+        self.generation.lock().clone()
+    }
+}
+
+impl Fetchers for ModelFetchers {
+    fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
+        let [(first, of_first), (second, of_second)] = [0, 1].map(|id| {
+            let connection = Arc::new(ModelBroker {
+                id,
+                servers: Arc::clone(&self.servers),
+            });
+            Fetcher::new(
+                Broker {
+                    id: 0,
+                    address: address(),
+                },
+                connection,
+                self.context.clone(),
+            )
+        });
+        let generation = Arc::new(Generation {
+            fetchers: Mutex::new([Some(first), Some(second)]),
+            stop: Stopper::new(),
+            rounds: [of_first, of_second],
+            places: Mutex::default(),
+            threads: Mutex::default(),
+            context: self.context.clone(),
+            servers: Arc::clone(&self.servers),
+        });
+        self.context.leaderless.add(infos);
+        if self.has_threads {
+            generation.spawn_threads();
+        }
+        *self.generation.lock() = Some(generation);
+        Ok(())
+    }
+
+    fn stop(&self) {
+        reach(Point::Stop);
+        let Some(generation) = self.generation.lock().take() else {
+            return;
+        };
+        generation.stop.stop();
+        generation
+            .rounds
+            .iter()
+            .for_each(|round| round.lock().wake());
+        let threads = std::mem::take(&mut *generation.threads.lock());
+        threads
+            .into_iter()
+            .for_each(|thread| thread.join().unwrap());
+        generation
+            .rounds
+            .iter()
+            .for_each(|round| drop(round.lock().take_partitions()));
+        self.context.leaderless.clear();
+    }
+}
+
+impl Generation {
+    /// Gives each leaderless partition to the fetcher of its leader.
+    pub(super) fn find_leaders(&self) {
+        for info in self.context.leaderless.snapshot() {
+            self.context.leaderless.remove(&info);
+            let of = info.topic_partition();
+            let leader = self.servers.book(of).log.leader;
+            let former = std::mem::replace(&mut self.places.lock()[number(of)], leader);
+            self.rounds[former].lock().remove(of);
+            self.rounds[leader].lock().add(info);
+        }
+    }
+
+    /// Takes a partition from its fetcher, as the leader finder does if a broker is silent.
+    pub(super) fn move_away(&self, info: Arc<PartitionTopicInfo>) {
+        self.context.leaderless.add([info]);
+    }
+
+    fn spawn_threads(self: &Arc<Self>) {
+        let fetchers = std::mem::take(&mut *self.fetchers.lock());
+        let mut threads = Vec::new();
+        for fetcher in fetchers.into_iter().flatten() {
+            let stop = self.stop.signal();
+            threads.push(spawn(move || fetcher.run(&stop)));
+        }
+        let (generation, stop) = (Arc::clone(self), self.stop.signal());
+        threads.push(spawn(move || {
+            while !stop.is_stopped() {
+                generation.find_leaders();
+                let leaderless = &generation.context.leaderless;
+                wait_for(None, || {
+                    stop.is_stopped() || !leaderless.snapshot().is_empty()
+                });
+            }
+        }));
+        *self.threads.lock() = threads;
+    }
+}
+
+pub(super) fn partition(number: usize) -> TopicPartition {
+    TopicPartition::new("t", i32::try_from(number).unwrap())
+}
+
+pub(super) fn number(of: &TopicPartition) -> usize {
+    usize::try_from(of.partition()).unwrap()
+}
+
+/// Returns the number that identifies the line of a message.
+pub(super) fn id(message: &Message) -> u32 {
+    message
+        .value()
+        .unwrap()
+        .try_into()
+        .map_or(u32::MAX, u32::from_be_bytes)
+}

@@ -1,0 +1,69 @@
+//! Searches the orders of operations for a broken rule.
+
+use std::time::Instant;
+
+use crate::support::Random;
+use crate::tests::checker::log::Content;
+use crate::tests::checker::operation::{Op, random_sequence};
+use crate::tests::checker::servers::Reply;
+use crate::tests::checker::setup::{Settings, Setup};
+use crate::tests::checker::world::run;
+use crate::tests::search::{seeds, shrink};
+
+#[test]
+fn random_sequences_break_no_rule() {
+    let (began, seeds) = (Instant::now(), seeds(5_000));
+    for seed in seeds.clone() {
+        let mut random = Random::new(seed);
+        let setup = Setup::random(&mut random);
+        let ops = random_sequence(&mut random, setup.partitions);
+        if run(setup, &ops).is_err() {
+            let time = began.elapsed();
+            panic!("seed {seed}, after {time:.1?}: {}", describe(setup, ops));
+        }
+    }
+    println!("{} sequences in {:.1?}", seeds.count(), began.elapsed());
+}
+
+#[test]
+fn no_sequence_of_three_operations_breaks_a_rule() {
+    use Op::*;
+    let (fetch, append) = (Fetch(0, Reply::Entries(1)), Append(0, Content::Messages));
+    let ops = [
+        fetch,
+        append,
+        Next(0),
+        Batch(0, 3),
+        Ack(1),
+        Seek(0, 1),
+        Pause(0),
+        Rebalance,
+        Expire(0),
+        Cut(0),
+    ];
+    for consumed_on in ["next", "ack", "return"] {
+        let settings = Settings {
+            consumed_on,
+            ..Settings::PLAIN
+        };
+        let setup = Setup {
+            settings,
+            ..Setup::PLAIN
+        };
+        for number in 0..1000 {
+            let three = [1, 10, 100].map(|place| ops[number / place % 10]);
+            // Each begins with a full queue.
+            let ops = [&[fetch; 2], &three[..]].concat();
+            assert!(run(setup, &ops).is_ok(), "{}", describe(setup, ops));
+        }
+    }
+}
+
+/// Shrinks a sequence that breaks a rule, and describes the result.
+fn describe(mut setup: Setup, mut ops: Vec<Op>) -> String {
+    for _ in 0..2 {
+        ops = shrink(ops, |ops| run(setup, ops).is_err());
+        setup = setup.simplified(|setup| run(setup, &ops).is_err());
+    }
+    format!("{}\n{ops:?}\n{setup:?}", run(setup, &ops).unwrap_err())
+}

@@ -1,0 +1,378 @@
+//! The brokers, the offset store and the session of the member.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::cluster::{BrokerAddress, TopicPartition};
+use crate::coordination::TopicPartitions;
+use crate::error::{Error, ErrorCode};
+use crate::fetch::LeaderConnection;
+use crate::net::{Absence, FetchSession};
+use crate::offsets::GroupSession;
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
+use crate::protocol::{
+    ArrivingSet, EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchSink,
+    IsolationLevel, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime,
+    PartitionHeader, Reader, read_fetch_response,
+};
+use crate::tests::checker::book::{Book, Checked};
+use crate::tests::checker::log::PRODUCER;
+use crate::tests::checker::setup::{FETCH_SIZE, Setup};
+use crate::tests::simulation;
+use crate::thread::{StopSignal, Stopper};
+
+/// A place where a thread of the member waits, so that others can act.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Point {
+    /// The response to a fetch is on its way.
+    Response,
+    /// A part of a message set has arrived.
+    Part,
+    /// The response with offsets is on its way.
+    Lookup,
+    /// A stream opens a chunk, or a rebalance waits for messages in flight. Both check the lease.
+    Lease,
+    /// `visit_batch` lends a message.
+    Visit,
+    /// A rebalance stops the fetchers.
+    Stop,
+    Listener,
+    /// The store has written offsets, and its response is on its way.
+    Commit,
+}
+
+/// Runs what happens at a point.
+pub(super) type Interlude = Rc<dyn Fn(Point)>;
+
+thread_local!(pub(super) static INTERLUDE: RefCell<Option<Interlude>> = const { RefCell::new(None) });
+
+pub(super) fn reach(point: Point) {
+    match INTERLUDE.with_borrow(Clone::clone) {
+        Some(interlude) => interlude(point),
+        None => simulation::switch(),
+    }
+}
+
+/// How a broker responds to the next fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reply {
+    /// With up to this many entries of each partition.
+    Entries(usize),
+    /// With one entry, which is damaged on its way.
+    Garbled,
+    /// With a response that breaks off before its last bytes.
+    Broken,
+    /// Without messages if it has tiered storage.
+    Withheld,
+}
+
+/// What goes wrong next.
+pub(super) struct Faults {
+    pub(super) reply: Reply,
+    pub(super) is_leased: bool,
+    /// Whether the member has found the lease missing.
+    pub(super) has_lacked_lease: bool,
+    /// The number of commits to refuse.
+    pub(super) commits: usize,
+    pub(super) listener_fails: bool,
+}
+
+impl Faults {
+    pub(super) fn end(&mut self) {
+        (self.is_leased, self.commits, self.listener_fails) = (true, 0, false);
+    }
+}
+
+/// The books, and the first broken rule. None of these locks is held while the member runs.
+pub(super) struct Servers {
+    pub(super) setup: Setup,
+    pub(super) books: Vec<Mutex<Book>>,
+    pub(super) faults: Mutex<Faults>,
+    pub(super) broken: Mutex<Option<String>>,
+    cancel: Stopper,
+}
+
+impl Servers {
+    pub(super) fn new(setup: Setup) -> Self {
+        let book = |_| {
+            let mut book = Book::default();
+            (book.stored, book.floor) = (setup.stored, Some(0));
+            Mutex::new(book)
+        };
+        Self {
+            setup,
+            books: (0..setup.partitions).map(book).collect(),
+            faults: Mutex::new(Faults {
+                reply: Reply::Entries(3),
+                is_leased: true,
+                has_lacked_lease: false,
+                commits: 0,
+                listener_fails: false,
+            }),
+            broken: Mutex::default(),
+            cancel: Stopper::new(),
+        }
+    }
+
+    pub(super) fn check(&self, checked: Checked) {
+        if let Err(broken) = checked {
+            self.broken.lock().get_or_insert(broken);
+        }
+    }
+
+    /// Records that the rule `broken` is broken, unless `holds`.
+    pub(super) fn require(&self, holds: bool, broken: &str) {
+        self.check(if holds {
+            Ok(())
+        } else {
+            Err(broken.to_owned())
+        });
+    }
+
+    pub(super) fn book(&self, of: &TopicPartition) -> MutexGuard<'_, Book> {
+        self.books[usize::try_from(of.partition()).unwrap()].lock()
+    }
+}
+
+impl OffsetStore for Servers {
+    fn fetch(
+        &self,
+        partitions: &[TopicPartition],
+        _: &OffsetCall,
+    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        let stored =
+            |of: &TopicPartition| Some((of.clone(), StartOffset::At(self.book(of).stored?)));
+        Ok(partitions.iter().filter_map(stored).collect())
+    }
+
+    fn commit(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        _: &OffsetCall,
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        let refusals = self.faults.lock().commits;
+        self.faults.lock().commits = refusals.saturating_sub(1);
+        // Every second refused commit is stored nevertheless, as after a lost response.
+        if refusals % 2 == 0 {
+            offsets
+                .iter()
+                .for_each(|(of, offset)| self.check(self.book(of).commit(*offset)));
+        }
+        reach(Point::Commit);
+        let result = |(of, _): &(TopicPartition, i64)| match refusals {
+            0 => Ok(()),
+            _ => Err(refusal(of, ErrorCode::RequestTimedOut)),
+        };
+        Ok(offsets.iter().map(result).collect())
+    }
+}
+
+impl GroupSession for Servers {
+    fn id(&self) -> Option<i64> {
+        Some(1)
+    }
+
+    fn is_leased(&self, _: i64) -> bool {
+        reach(Point::Lease);
+        let mut faults = self.faults.lock();
+        faults.has_lacked_lease |= !faults.is_leased;
+        faults.is_leased
+    }
+
+    fn topics(&self, _: &StopSignal) -> Result<Vec<String>, Error> {
+        Ok(Vec::new())
+    }
+
+    fn partitions(&self, _: &[String], _: &StopSignal) -> Result<TopicPartitions, Error> {
+        Ok(TopicPartitions::default())
+    }
+
+    fn cancel_at(&self, _: Instant) {}
+
+    fn cancel_later(&self) {}
+
+    fn cancel_signal(&self) -> StopSignal {
+        self.cancel.signal()
+    }
+
+    fn cancel_reason(&self) -> &'static str {
+        "cancelled"
+    }
+
+    fn close(&self) {}
+}
+
+/// One of two brokers. It computes each response at once, and the response can then be late.
+pub(super) struct ModelBroker {
+    pub(super) id: usize,
+    pub(super) servers: Arc<Servers>,
+}
+
+impl ModelBroker {
+    /// Appends a partition of a response in version 4 to `body`. Returns whether it has an error or messages.
+    fn respond(&self, wanted: &FetchPartition, reply: Reply, body: &mut Vec<u8>) -> bool {
+        let mut book = self.servers.book(&wanted.topic_partition);
+        let error: i16 = match book.log.contains(wanted.fetch_offset) {
+            _ if book.log.leader != self.id => 6,
+            is_within => i16::from(!is_within),
+        };
+        let count = match reply {
+            _ if error != 0 => 0,
+            Reply::Withheld if self.servers.setup.is_tiered => 0,
+            Reply::Entries(count) => count,
+            Reply::Garbled => 1,
+            Reply::Broken | Reply::Withheld => 4,
+        };
+        let (mut set, aborted) = book.log.read(wanted.fetch_offset, count);
+        if let Some(last) = set.last_mut().filter(|_| reply == Reply::Garbled) {
+            *last ^= 2;
+            book.is_disturbed |= std::mem::replace(&mut book.was_garbled, true);
+        }
+        body.extend(wanted.topic_partition.partition().to_be_bytes());
+        body.extend(error.to_be_bytes());
+        body.extend(book.log.end.to_be_bytes().repeat(2));
+        body.extend(length(&aborted));
+        for first in aborted {
+            body.extend([PRODUCER.to_be_bytes(), first.to_be_bytes()].concat());
+        }
+        body.extend(length(&set));
+        body.extend_from_slice(&set);
+        error != 0 || !set.is_empty()
+    }
+}
+
+impl LeaderConnection for ModelBroker {
+    fn fetch_into(
+        &self,
+        _: &mut FetchSession,
+        request: &mut FetchRequest,
+        sink: &mut dyn FetchSink,
+    ) -> Result<Absence, Error> {
+        let reply = self.servers.faults.lock().reply;
+        // The throttle time, and the topic `t`.
+        let mut body = [
+            &b"\0\0\0\0\0\0\0\x01\0\x01t"[..],
+            &length(&request.partitions),
+        ]
+        .concat();
+        let mut has_data = false;
+        for wanted in &request.partitions {
+            has_data |= self.respond(wanted, reply, &mut body);
+        }
+        if !has_data {
+            simulation::sleep(request.max_wait);
+        }
+        reach(Point::Response);
+        let size = body.len();
+        let arrived = &body[..size - if reply == Reply::Broken { 3 } else { 0 }];
+        let mut sink = PartsSink {
+            sink,
+            has_parts: self.servers.setup.has_parts,
+        };
+        let read = read_fetch_response(
+            4,
+            FETCH_SIZE,
+            &mut Reader::of_frame(arrived, size),
+            &mut sink,
+        );
+        read.map(|_| Absence::Failed).map_err(|_| Error::Closed)
+    }
+
+    fn list_offsets(
+        &self,
+        partitions: &[&TopicPartition],
+        time: OffsetTime,
+        _: IsolationLevel,
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
+        let offset = |of: &&TopicPartition| match &self.servers.book(of).log {
+            log if log.leader != self.id => Err(refusal(of, ErrorCode::NotLeaderOrFollower)),
+            log if time == OffsetTime::Earliest => Ok(log.start),
+            log => Ok(log.end),
+        };
+        let offsets = partitions.iter().map(offset).collect();
+        reach(Point::Lookup);
+        Ok(offsets)
+    }
+
+    fn epoch_end_offsets(
+        &self,
+        request: &OffsetForLeaderEpochRequest,
+    ) -> Result<OffsetForLeaderEpochResponse, Error> {
+        let end = |wanted: &EpochOfPartition| {
+            let log = &self.servers.book(&wanted.topic_partition).log;
+            EpochEndOffset {
+                topic_partition: wanted.topic_partition.clone(),
+                error: (log.leader != self.id).then_some(ErrorCode::NotLeaderOrFollower),
+                leader_epoch: Some(wanted.leader_epoch),
+                end_offset: Some(log.end_of_leader_epoch(wanted.leader_epoch)),
+            }
+        };
+        let partitions = request.partitions.iter().map(end).collect();
+        reach(Point::Lookup);
+        Ok(OffsetForLeaderEpochResponse {
+            throttle_time: None,
+            partitions,
+        })
+    }
+
+    fn needs_connection(&self) -> bool {
+        false
+    }
+
+    fn may_have_tiered_storage(&self) -> bool {
+        self.servers.setup.is_tiered
+    }
+}
+
+/// Makes the parts of message sets so small that the sets of the checker have some.
+struct PartsSink<'a> {
+    sink: &'a mut dyn FetchSink,
+    has_parts: bool,
+}
+
+impl FetchSink for PartsSink<'_> {
+    fn buffer(
+        &mut self,
+        topic: &str,
+        number: i32,
+        header: &PartitionHeader,
+        size: usize,
+    ) -> ArrivingSet {
+        let mut set = self.sink.buffer(topic, number, header, size);
+        if self.has_parts {
+            set.part_size = set.part_size.and(Some(90));
+        }
+        set
+    }
+
+    fn part(&mut self, topic: &str, number: i32, header: &PartitionHeader, set: &mut ArrivingSet) {
+        self.sink.part(topic, number, header, set);
+        reach(Point::Part);
+    }
+
+    fn partition(&mut self, topic: &str, number: i32, header: PartitionHeader, set: ArrivingSet) {
+        self.sink.partition(topic, number, header, set);
+    }
+}
+
+fn length<T>(items: &[T]) -> [u8; 4] {
+    u32::try_from(items.len()).unwrap().to_be_bytes()
+}
+
+pub(super) fn address() -> BrokerAddress {
+    BrokerAddress::new("broker", 9092)
+}
+
+fn refusal(of: &TopicPartition, code: ErrorCode) -> Error {
+    Error::Partition {
+        address: address(),
+        api: "any",
+        topic_partition: of.clone(),
+        code,
+    }
+}

@@ -1,0 +1,153 @@
+//! The settings of the member and its cluster.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crate::config::ConsumerConfig;
+use crate::context::Context;
+use crate::protocol::MessageFormat;
+use crate::support::Random;
+
+/// `fetch.message.max.bytes`.
+pub(super) const FETCH_SIZE: usize = 1000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Setup {
+    pub(super) settings: Settings,
+    pub(super) format: MessageFormat,
+    pub(super) is_compressed: bool,
+    /// Whether bad messages are too large, which the fetcher finds. The stream finds a wrong checksum.
+    pub(super) has_large: bool,
+    /// Whether message sets arrive in parts.
+    pub(super) has_parts: bool,
+    /// Whether the brokers have tiered storage instead of compaction.
+    pub(super) is_tiered: bool,
+    pub(super) partitions: usize,
+    pub(super) streams: usize,
+    pub(super) stored: Option<i64>,
+}
+
+/// The values of the keys in [`Settings::config`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Settings {
+    pub(super) consumed_on: &'static str,
+    pub(super) reset: &'static str,
+    pub(super) on_bad: &'static str,
+    pub(super) chunks: u32,
+    pub(super) bytes: u32,
+    pub(super) pending_acks: u32,
+    pub(super) stops_at_end: bool,
+    /// Whether `next` waits for a message.
+    pub(super) waits: bool,
+}
+
+impl Setup {
+    pub(super) const PLAIN: Self = Self {
+        settings: Settings::PLAIN,
+        format: MessageFormat::V2,
+        is_compressed: false,
+        has_large: false,
+        has_parts: false,
+        is_tiered: false,
+        partitions: 1,
+        streams: 1,
+        stored: Some(0),
+    };
+
+    pub(super) fn random(random: &mut Random) -> Self {
+        let partitions = 1 + random.below(2);
+        Self {
+            settings: Settings {
+                consumed_on: ["next", "next", "ack", "ack", "return"][random.below(5)],
+                reset: ["smallest", "smallest", "largest"][random.below(3)],
+                on_bad: ["fail", "skip"][random.below(2)],
+                chunks: [1, 2, 10][random.below(3)],
+                bytes: [1000, 100_000, 100_000][random.below(3)],
+                pending_acks: [1, 3, 100][random.below(3)],
+                stops_at_end: random.is_one_in(4),
+                waits: false,
+            },
+            format: [MessageFormat::V0, MessageFormat::V2][random.below(2)],
+            is_compressed: random.is_one_in(3),
+            has_large: random.is_one_in(2),
+            has_parts: random.is_one_in(2),
+            is_tiered: random.is_one_in(4),
+            partitions,
+            streams: 1 + random.below(partitions),
+            stored: (!random.is_one_in(4)).then_some(0),
+        }
+    }
+
+    /// Replaces settings by plain ones as long as the result `fails`.
+    pub(super) fn simplified(mut self, mut fails: impl FnMut(Self) -> bool) -> Self {
+        macro_rules! simplify {
+            ($($($field:ident).+),*) => {$(
+                let mut simpler = self;
+                simpler.$($field).+ = Self::PLAIN.$($field).+;
+                if simpler != self && fails(simpler) {
+                    self = simpler;
+                }
+            )*};
+        }
+        simplify!(
+            settings.consumed_on,
+            settings.reset,
+            settings.on_bad,
+            settings.chunks
+        );
+        simplify!(
+            settings.bytes,
+            settings.pending_acks,
+            settings.stops_at_end,
+            format
+        );
+        simplify!(
+            is_compressed,
+            has_large,
+            has_parts,
+            is_tiered,
+            streams,
+            stored
+        );
+        self
+    }
+}
+
+impl Settings {
+    pub(super) const PLAIN: Self = Self {
+        consumed_on: "next",
+        reset: "smallest",
+        on_bad: "fail",
+        chunks: 10,
+        bytes: 100_000,
+        pending_acks: 100,
+        stops_at_end: false,
+        waits: false,
+    };
+
+    pub(super) fn config(self) -> Arc<ConsumerConfig> {
+        // Building a configuration takes as long as a whole sequence.
+        thread_local!(static KNOWN: RefCell<HashMap<Settings, Arc<ConsumerConfig>>> = RefCell::default());
+        KNOWN.with_borrow_mut(|known| Arc::clone(known.entry(self).or_insert_with(|| self.build())))
+    }
+
+    fn build(self) -> Arc<ConsumerConfig> {
+        let (context, _) = Context::with(&[
+            ("consumed.on", self.consumed_on),
+            ("auto.offset.reset", self.reset),
+            ("on.bad.message", self.on_bad),
+            ("queued.max.message.chunks", &self.chunks.to_string()),
+            ("queued.max.bytes", &self.bytes.to_string()),
+            ("ack.max.pending", &self.pending_acks.to_string()),
+            ("stop.at.end", &self.stops_at_end.to_string()),
+            ("consumer.timeout.ms", if self.waits { "-1" } else { "0" }),
+            ("fetch.message.max.bytes", &FETCH_SIZE.to_string()),
+            ("fetch.wait.max.ms", "5"),
+            ("isolation.level", "read_committed"),
+            ("drain.timeout.ms", "300"),
+            ("offsets.commit.max.retries", "1"),
+        ]);
+        context.config
+    }
+}

@@ -1,0 +1,450 @@
+//! Searches the orders of threads for a broken rule. The thread can change at each lock and each atomic operation.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::error::StreamError;
+use crate::events::Event;
+use crate::stream::{BatchLimits, Message, MessageStream};
+use crate::support::Random;
+use crate::sync;
+use crate::tests::checker::book::{Checked, Duty};
+use crate::tests::checker::log::Content;
+use crate::tests::checker::rig::{Rig, id, number, partition};
+use crate::tests::checker::servers::{Reply, Servers};
+use crate::tests::checker::setup::{Settings, Setup};
+use crate::tests::search::{seeds, shrink};
+use crate::tests::simulation::{explore, spawn, switch, wait_for};
+
+#[test]
+fn random_orders_of_threads_break_no_rule() {
+    search(1_000, Scenario::random);
+}
+
+#[test]
+fn a_seek_is_not_undone_by_the_skip_of_a_bad_message() {
+    search(100, |random| {
+        let settings = Settings {
+            on_bad: "skip",
+            ..Settings::PLAIN
+        };
+        let setup = Setup {
+            settings,
+            has_large: random.is_one_in(2),
+            ..Setup::PLAIN
+        };
+        Scenario {
+            has_bad: true,
+            ..Scenario::of(setup, &[Step::first(2, Action::Rewind(0))])
+        }
+    });
+}
+
+#[test]
+fn a_resume_or_a_seek_wakes_the_fetcher_at_any_moment() {
+    search(100, |random| {
+        let action = [Action::PauseAndResume(0), Action::Rewind(0)][random.below(2)];
+        let settings = Settings {
+            chunks: 1,
+            ..Settings::PLAIN
+        };
+        let steps = [0, 1].map(|_| Step::first(random.below(3), action));
+        Scenario::of(
+            Setup {
+                settings,
+                ..Setup::PLAIN
+            },
+            &steps,
+        )
+    });
+}
+
+/// Runs `count` scenarios, each in one order.
+fn search(count: u64, scenario: impl Fn(&mut Random) -> Scenario) {
+    let (began, seeds) = (Instant::now(), seeds(count));
+    for seed in seeds.clone() {
+        let scenario = scenario(&mut Random::new(!seed));
+        let Err(mut broken) = run(&scenario, seed) else {
+            continue;
+        };
+        let (time, mut order) = (began.elapsed(), seed);
+        // The same seed chooses another order for fewer steps.
+        let steps = shrink(scenario.steps.clone(), |steps| {
+            let scenario = Scenario {
+                steps: steps.to_vec(),
+                ..scenario.clone()
+            };
+            let failure = (seed..seed + 200).find_map(|it| Some((it, run(&scenario, it).err()?)));
+            failure.map(|failure| (order, broken) = failure).is_some()
+        });
+        let scenario = Scenario { steps, ..scenario };
+        panic!(
+            "seed {seed}, after {time:.1?}: {broken}\nin the order of seed {order}: {scenario:?}"
+        );
+    }
+    println!(
+        "{} orders of threads in {:.1?}",
+        seeds.count(),
+        began.elapsed()
+    );
+}
+
+/// A member that reads logs of four messages, while two more threads act.
+#[derive(Clone, Debug)]
+struct Scenario {
+    setup: Setup,
+    reading: Reading,
+    /// Whether each log has a bad message in its middle.
+    has_bad: bool,
+    steps: Vec<Step>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reading {
+    Next,
+    Peek,
+    Batch,
+    FullBatch,
+    Visit,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Step {
+    /// 0 or 1. Only the first thread rebalances.
+    thread: usize,
+    /// The number of deliveries to wait for.
+    after: usize,
+    action: Action,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    /// Seeks to offset 0, so that it excuses no gap.
+    Rewind(usize),
+    PauseAndResume(usize),
+    Expire(usize),
+    /// The leader finder moves the partition to a new leader.
+    Move(usize),
+    Commit,
+    Rebalance,
+    Lose,
+}
+
+impl Step {
+    fn first(after: usize, action: Action) -> Self {
+        Self {
+            thread: 0,
+            after,
+            action,
+        }
+    }
+}
+
+impl Scenario {
+    fn of(setup: Setup, steps: &[Step]) -> Self {
+        Self {
+            setup,
+            reading: Reading::Next,
+            has_bad: false,
+            steps: steps.to_vec(),
+        }
+    }
+
+    fn random(random: &mut Random) -> Self {
+        use Action::*;
+        let mut setup = Setup::random(random);
+        (setup.settings.reset, setup.settings.on_bad) = ("smallest", "skip");
+        let step = |_| {
+            let (thread, p) = (random.below(2), random.below(setup.partitions));
+            let all = [
+                Rewind(p),
+                PauseAndResume(p),
+                Expire(p),
+                Move(p),
+                Commit,
+                Rebalance,
+                Rebalance,
+                Lose,
+            ];
+            let action = all[random.below([8, 5][thread])];
+            Step {
+                thread,
+                after: random.below(4),
+                action,
+            }
+        };
+        let steps = (0..3).map(step).collect();
+        let readings = [
+            Reading::Next,
+            Reading::Peek,
+            Reading::Batch,
+            Reading::FullBatch,
+            Reading::Visit,
+        ];
+        Self {
+            setup,
+            reading: readings[random.below(5)],
+            has_bad: random.is_one_in(3),
+            steps,
+        }
+    }
+
+    fn has(&self, action: Action) -> bool {
+        self.steps.iter().any(|step| step.action == action)
+    }
+}
+
+/// The shortest timer of the member, except for long polls.
+const TIMER: Duration = Duration::from_millis(100);
+
+fn run(scenario: &Scenario, seed: u64) -> Checked {
+    let mut scenario = scenario.clone();
+    scenario.setup.settings.waits = true;
+    explore(seed, move || {
+        let (run, streams) = Run::new(scenario.clone());
+        let (run, began) = (Arc::new(run), sync::now());
+        let in_thread = |body: Box<dyn FnOnce(&Run) + Send>| {
+            let run = Arc::clone(&run);
+            spawn(move || body(&run))
+        };
+        run.rig.start().unwrap();
+        let readers = streams
+            .into_iter()
+            .map(|stream| in_thread(Box::new(|run| run.read(stream))));
+        let mut others: Vec<_> = readers.collect();
+        others.push(in_thread(Box::new(Run::acknowledge)));
+        let actors = [0, 1].map(|thread| in_thread(Box::new(move |run| run.act(thread))));
+        actors.into_iter().for_each(|actor| actor.join().unwrap());
+        run.await_end(began);
+        run.rig.shut_down();
+        run.seen.lock().is_over = true;
+        others.into_iter().for_each(|thread| thread.join().unwrap());
+        run.rig.check_leaks();
+        let has_timed_out = run.rig.events.clone().any(|it| it == Event::DrainTimedOut);
+        run.rig
+            .servers
+            .require(!has_timed_out, "drain: it waited until its timeout");
+        run.rig.servers.broken.lock().take().map_or(Ok(()), Err)
+    })
+}
+
+struct Run {
+    rig: Rig,
+    scenario: Scenario,
+    seen: Mutex<Seen>,
+}
+
+/// What the application has received.
+#[derive(Default)]
+struct Seen {
+    /// Each delivery and each report of a bad message, as partition and offset.
+    offsets: Vec<(usize, i64)>,
+    /// Where in `offsets` the last seek of each partition began. Everything must come again after it.
+    rewound: [usize; 2],
+    unacknowledged: Vec<Message>,
+    ended_streams: usize,
+    is_over: bool,
+}
+
+impl Run {
+    fn new(scenario: Scenario) -> (Self, Vec<MessageStream>) {
+        let (setup, servers) = (scenario.setup, Servers::new(scenario.setup));
+        servers.faults.lock().reply = Reply::Entries(if setup.has_parts { 4 } else { 1 });
+        for book in &servers.books {
+            let mut book = book.lock();
+            book.append(&setup, Content::Messages);
+            if scenario.has_bad {
+                book.append(&setup, Content::Bad);
+            }
+            book.append(&setup, Content::Messages);
+            // A commit may cover these before the application sees them.
+            let is_early =
+                |content| content == Content::Bad || setup.settings.consumed_on == "return";
+            let early = book.lines.iter_mut().filter(|line| is_early(line.content));
+            early.for_each(|line| line.duty = Duty::Done);
+        }
+        let (rig, streams) = Rig::new(servers, true);
+        (
+            Self {
+                rig,
+                scenario,
+                seen: Mutex::default(),
+            },
+            streams,
+        )
+    }
+
+    fn act(&self, thread: usize) {
+        let (rig, servers) = (&self.rig, &self.rig.servers);
+        for step in self
+            .scenario
+            .steps
+            .iter()
+            .filter(|step| step.thread == thread)
+        {
+            let deadline = Some(sync::now() + TIMER / 10);
+            wait_for(deadline, || self.seen.lock().offsets.len() >= step.after);
+            match step.action {
+                Action::Rewind(p) => {
+                    let before = self.seen.lock().offsets.len();
+                    servers.books[p].lock().floor = None;
+                    if rig.info(p).is_some_and(|info| info.seek(0)) {
+                        let last = &mut self.seen.lock().rewound[p];
+                        *last = before.max(*last);
+                    }
+                }
+                Action::PauseAndResume(p) => {
+                    // Both fail while the member owns nothing.
+                    let _ = rig.delivery.pause(&[partition(p)]);
+                    let _ = rig.delivery.resume(&[partition(p)]);
+                }
+                Action::Expire(p) => servers.books[p].lock().log.expire(),
+                Action::Move(p) => {
+                    servers.books[p].lock().log.leader ^= 1;
+                    if let Some((generation, info)) = rig.fetchers.generation().zip(rig.info(p)) {
+                        generation.move_away(info);
+                    }
+                }
+                Action::Commit => rig.commit(),
+                Action::Rebalance => rig.delivery.revoke().and_then(|()| rig.start()).unwrap(),
+                Action::Lose => {
+                    rig.delivery.lose();
+                    rig.start().unwrap();
+                }
+            }
+        }
+    }
+
+    fn read(&self, mut stream: MessageStream) {
+        let limits = BatchLimits {
+            wait: Duration::from_secs(1),
+            fill: self.scenario.reading == Reading::FullBatch,
+            messages: Some(3),
+            ..BatchLimits::default()
+        };
+        let handle = |message: &Message| {
+            self.see(number(message.topic_partition()), message.offset(), false);
+            switch();
+            match self.scenario.setup.settings.consumed_on {
+                "ack" => self.seen.lock().unacknowledged.push(message.clone()),
+                _ => self.process(message),
+            }
+        };
+        let next = |stream: &mut MessageStream| Ok(stream.next().transpose()?.as_ref().map(handle));
+        loop {
+            let outcome = match self.scenario.reading {
+                Reading::Next => next(&mut stream),
+                Reading::Peek => stream.peek().map(drop).and_then(|()| next(&mut stream)),
+                Reading::Visit => stream.visit_batch(limits, handle).map(|it| it.map(drop)),
+                Reading::Batch | Reading::FullBatch => {
+                    let batch = stream.next_batch(limits);
+                    batch.map(|it| it.map(|batch| batch.iter().for_each(handle)))
+                }
+            };
+            match outcome {
+                Ok(Some(())) | Err(StreamError::Incomplete { .. }) => {}
+                Ok(None) => return self.seen.lock().ended_streams += 1,
+                Err(
+                    StreamError::Corrupt {
+                        topic_partition,
+                        offset,
+                        ..
+                    }
+                    | StreamError::TooLarge {
+                        topic_partition,
+                        offset,
+                        ..
+                    },
+                ) => self.see(number(&topic_partition), offset, true),
+                Err(error) => self.rig.servers.check(Err(format!("error: {error}"))),
+            }
+        }
+    }
+
+    /// Records a delivery or the report of a bad message.
+    fn see(&self, p: usize, offset: i64, is_bad: bool) {
+        let (scenario, servers) = (&self.scenario, &self.rig.servers);
+        let (seen, book) = (&mut self.seen.lock().offsets, servers.books[p].lock());
+        // With `consumed.on=return`, a rebalance does not wait.
+        let is_awaited = scenario.setup.settings.consumed_on != "return";
+        let may_repeat = is_bad
+            || scenario.has(Action::Rewind(p))
+            || scenario.has(Action::Lose)
+            || (scenario.has(Action::Rebalance) && !is_awaited);
+        let content = book.lines[usize::try_from(offset).unwrap()].content;
+        servers.check(
+            if offset > book.log.start && !seen.contains(&(p, offset - 1)) {
+                Err(format!("gap: {offset} came before {}", offset - 1))
+            } else if !may_repeat && seen.contains(&(p, offset)) {
+                Err(format!("repeat: {offset} came again without a cause"))
+            } else if is_bad && content != Content::Bad {
+                Err(format!("error: the valid message {offset} was reported"))
+            } else {
+                Ok(())
+            },
+        );
+        seen.push((p, offset));
+    }
+
+    fn process(&self, message: &Message) {
+        let mut book = self.rig.servers.book(message.topic_partition());
+        book.process(message.offset(), id(message));
+    }
+
+    /// Acknowledges the newest message first.
+    fn acknowledge(&self) {
+        let has_work = |seen: &Seen| seen.is_over || !seen.unacknowledged.is_empty();
+        while wait_for(None, || has_work(&self.seen.lock())) {
+            let Some(message) = self.seen.lock().unacknowledged.pop() else {
+                return;
+            };
+            self.process(&message);
+            message.ack();
+        }
+    }
+
+    /// Waits until all messages have come, and with `stop.at.end` until the streams have ended.
+    fn await_end(&self, began: Instant) {
+        let (Scenario { setup, reading, .. }, servers) = (&self.scenario, &self.rig.servers);
+        let is_over = || match setup.settings.stops_at_end {
+            true => self.seen.lock().ended_streams == setup.streams,
+            false => self.missing().is_none(),
+        };
+        let rule = if wait_for(Some(began + 50 * TIMER), is_over) {
+            "end"
+        } else {
+            "stall"
+        };
+        if let Some(missing) = self.missing() {
+            let seen = &self.seen.lock().offsets;
+            servers.check(Err(format!(
+                "{rule}: {missing:?} never came after {seen:?}"
+            )));
+        }
+        servers.require(is_over(), "stall: a stream never ends");
+        // Turns between partitions, full batches and failed requests have timers of their own.
+        let has_timers = setup.partitions > 1 || *reading == Reading::FullBatch;
+        let can_fail = self.scenario.has(Action::Expire(0)) || self.scenario.has(Action::Move(0));
+        let is_prompt = sync::now() - began < TIMER;
+        servers.require(
+            is_prompt || has_timers || can_fail,
+            "wake: a thread waited for its timer",
+        );
+    }
+
+    /// Returns a message that has not come since the last seek.
+    fn missing(&self) -> Option<(usize, i64)> {
+        let (seen, scenario) = (self.seen.lock(), &self.scenario);
+        // A seek is lost together with the partition, and after the end of the stream.
+        let keeps_seeks = !scenario.has(Action::Lose) && !scenario.setup.settings.stops_at_end;
+        (0..scenario.setup.partitions).find_map(|p| {
+            let seen = &seen.offsets[if keeps_seeks { seen.rewound[p] } else { 0 }..];
+            let log = &self.rig.servers.books[p].lock().log;
+            (log.start..log.end)
+                .map(|offset| (p, offset))
+                .find(|it| !seen.contains(it))
+        })
+    }
+}

@@ -1,0 +1,551 @@
+//! Runs a sequence of operations in one thread.
+//!
+//! Where a thread of the member would wait, the next operations run within its call. So a response can be late.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::error::StreamError;
+use crate::events::Event;
+use crate::fetch::Next;
+use crate::fetch::tests::PartitionSteps;
+use crate::stream::{BatchLimits, Message, MessageStream};
+use crate::tests::checker::book::Checked;
+use crate::tests::checker::log::Content;
+use crate::tests::checker::operation::Op;
+use crate::tests::checker::rig::{Rig, id, number, partition};
+use crate::tests::checker::servers::{INTERLUDE, Point, Reply, Servers, reach};
+use crate::tests::checker::setup::Setup;
+use crate::tests::simulation;
+
+/// Runs `ops` on logs of four messages, and then lets the member finish without faults.
+pub(super) fn run(setup: Setup, ops: &[Op]) -> Checked {
+    simulation::alone(|| {
+        let servers = Servers::new(setup);
+        for book in &servers.books {
+            (0..2).for_each(|_| book.lock().append(&setup, Content::Messages));
+        }
+        let (rig, streams) = Rig::new(servers, false);
+        let world = Rc::new(World::new(rig, streams, ops));
+        let of_interlude = Rc::clone(&world);
+        INTERLUDE.set(Some(Rc::new(move |point| of_interlude.wait_at(point))));
+        let ran = catch_unwind(AssertUnwindSafe(|| {
+            world.apply(Op::Rebalance);
+            while !world.ops.borrow().is_empty() {
+                world.apply_until_continue();
+            }
+            world.settle();
+        }));
+        INTERLUDE.set(None);
+        world.servers().require(ran.is_ok(), "panic: see above");
+        world.servers().broken.lock().take().map_or(Ok(()), Err)
+    })
+}
+
+/// The thread that an operation stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Actor {
+    Fetcher,
+    /// A stream that returns its messages at the end of the call.
+    Batch,
+    Stream,
+    Group,
+    /// Holds the lock of the committer.
+    Commit,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Released,
+    Owning,
+    Releasing,
+    ShutDown,
+}
+
+struct World {
+    rig: Rig,
+    ops: RefCell<VecDeque<Op>>,
+    /// The points at which the next thread waits.
+    armed: RefCell<Vec<Point>>,
+    /// The threads that are within a call, the running one last.
+    actors: RefCell<Vec<Actor>>,
+    phase: Cell<Phase>,
+    /// `None` during a call, and after the end.
+    streams: RefCell<Vec<Option<MessageStream>>>,
+    /// What the application has not processed, with its stream and the stamp of its partition.
+    held: RefCell<Vec<(Message, usize, u32)>>,
+    /// Whether the current release may store less than the application has processed.
+    is_commit_incomplete: Cell<bool>,
+    has_drain_timed_out: Cell<bool>,
+}
+
+impl World {
+    fn apply(&self, op: Op) {
+        let (rig, servers) = (&self.rig, self.servers());
+        let book = |p: usize| servers.books[p].lock();
+        match op {
+            _ if !self.allows(op) => {}
+            Op::WaitAt(point) => self.armed.borrow_mut().push(point),
+            Op::Continue => {}
+            Op::Append(p, content) => self.append(p, content),
+            Op::Expire(p) => book(p).log.expire(),
+            Op::Compact(p, from_end) => book(p).compact(from_end),
+            Op::Elect(p) => book(p).log.leader ^= 1,
+            Op::Cut(p) => self.cut(p),
+            Op::Move(p) => self.move_to_leader(p),
+            Op::Fetch(p, reply) => self.fetch(p, reply),
+            Op::Next(p) | Op::Peek(p) | Op::StreamCommit(p) => self.read(p, op),
+            Op::Batch(p, _) | Op::FullBatch(p, _) | Op::Visit(p, _) => self.read(p, op),
+            Op::Ack(index) => self.acknowledge(index),
+            Op::Seek(p, offset) => self.seek(p, offset),
+            Op::Pause(p) if rig.delivery.pause(&[partition(p)]).is_ok() => book(p).is_paused = true,
+            Op::Resume(p) if rig.delivery.resume(&[partition(p)]).is_ok() => {
+                book(p).is_paused = false
+            }
+            Op::Pause(_) | Op::Resume(_) => {}
+            Op::Skip(p) => _ = rig.info(p).map(|info| info.update(|state| state.skip())),
+            Op::Commit => rig.commit(),
+            Op::CommitAt(p, offset) => self.commit_at(p, offset),
+            Op::Rebalance if self.phase.get() == Phase::Released => self.start(),
+            Op::Rebalance | Op::Lose | Op::Shutdown => self.release(op),
+            Op::Lease(holds) => servers.faults.lock().is_leased = holds,
+            Op::RefuseCommits(count) => servers.faults.lock().commits = count,
+            Op::FailListener => servers.faults.lock().listener_fails = true,
+        }
+    }
+
+    /// Whether `op` can run now. The thread for it may be waiting, or the books could not follow it.
+    fn allows(&self, op: Op) -> bool {
+        let is_in = |actor| self.actors.borrow().contains(&actor);
+        let setup = &self.servers().setup;
+        match op {
+            _ if self.phase.get() == Phase::ShutDown => false,
+            Op::Compact(..) => !setup.is_tiered,
+            // A stream commits after it has ended, which no seek can undo.
+            Op::Seek(..) => !(is_in(Actor::Commit) && setup.settings.stops_at_end),
+            Op::Append(..) | Op::Fetch(..) | Op::WaitAt(_) => true,
+            // The books learn of a batch only at its end.
+            _ if is_in(Actor::Batch) => false,
+            Op::Commit | Op::CommitAt(..) | Op::StreamCommit(_) => !is_in(Actor::Commit),
+            // A stream commits at its end.
+            Op::Next(_) | Op::Peek(_) | Op::Batch(..) | Op::FullBatch(..) | Op::Visit(..) => {
+                !(is_in(Actor::Commit) && setup.settings.stops_at_end)
+            }
+            Op::Rebalance | Op::Lose | Op::Shutdown => self
+                .actors
+                .borrow()
+                .iter()
+                .all(|actor| *actor == Actor::Fetcher),
+            _ => true,
+        }
+    }
+
+    fn new(rig: Rig, streams: Vec<MessageStream>, ops: &[Op]) -> Self {
+        Self {
+            rig,
+            ops: RefCell::new(ops.iter().copied().collect()),
+            armed: RefCell::default(),
+            actors: RefCell::default(),
+            phase: Cell::new(Phase::Released),
+            streams: RefCell::new(streams.into_iter().map(Some).collect()),
+            held: RefCell::default(),
+            is_commit_incomplete: Cell::new(false),
+            has_drain_timed_out: Cell::new(false),
+        }
+    }
+
+    fn servers(&self) -> &Servers {
+        &self.rig.servers
+    }
+
+    fn apply_until_continue(&self) {
+        let next = || self.ops.borrow_mut().pop_front();
+        while let Some(op) = next().filter(|op| *op != Op::Continue) {
+            self.apply(op);
+        }
+    }
+
+    fn wait_at(&self, point: Point) {
+        let position = self.armed.borrow().iter().position(|it| *it == point);
+        let Some(position) = position else {
+            return;
+        };
+        self.armed.borrow_mut().remove(position);
+        if point == Point::Commit {
+            self.is_commit_incomplete.set(true);
+            self.act_as(Actor::Commit, || self.apply_until_continue());
+        } else {
+            self.apply_until_continue();
+        }
+    }
+
+    fn act_as<T>(&self, actor: Actor, action: impl FnOnce() -> T) -> T {
+        self.actors.borrow_mut().push(actor);
+        let result = action();
+        self.actors.borrow_mut().pop();
+        result
+    }
+
+    /// Appends to a log, unless an offset from before a cut would then skip the new messages without a trace.
+    fn append(&self, p: usize, content: Content) {
+        let is_fetching = self.actors.borrow().contains(&Actor::Fetcher);
+        let info = self
+            .rig
+            .info(p)
+            .filter(|it| !is_fetching && it.next_step() != Next::Wait);
+        let stats = info.map(|info| info.stats());
+        let mut book = self.servers().books[p].lock();
+        let offsets = stats.map(|it| [it.fetched, it.position, book.stored, Some(book.given)]);
+        let is_before_end = |offsets: [_; 4]| offsets.iter().all(|it| *it <= Some(book.log.end));
+        book.is_blind &= !offsets.is_some_and(is_before_end);
+        if !book.is_blind {
+            book.append(&self.servers().setup, content);
+        }
+    }
+
+    fn cut(&self, p: usize) {
+        let mut book = self.servers().books[p].lock();
+        book.cut();
+        book.log.leader ^= 1;
+    }
+
+    fn move_to_leader(&self, p: usize) {
+        if let Some((generation, info)) = self.rig.fetchers.generation().zip(self.rig.info(p)) {
+            generation.move_away(info);
+            generation.find_leaders();
+        }
+    }
+
+    fn fetch(&self, p: usize, reply: Reply) {
+        let Some(generation) = self.rig.fetchers.generation() else {
+            return;
+        };
+        generation.find_leaders();
+        let broker = generation.places.lock()[p];
+        let Some(mut fetcher) = generation.fetchers.lock()[broker].take() else {
+            return;
+        };
+        self.servers().faults.lock().reply = reply;
+        self.act_as(Actor::Fetcher, || fetcher.step(&generation.stop.signal()));
+        generation.fetchers.lock()[broker] = Some(fetcher);
+        self.follow_events();
+        // As the thread `auto-commit` does.
+        if self.allows(Op::Commit) && self.rig.positions_found.try_recv().is_ok() {
+            self.rig.commit();
+        }
+    }
+
+    /// Enters the causes of gaps and repeats that the member has reported.
+    fn follow_events(&self) {
+        while let Some(event) = self.rig.events.next_timeout(Duration::ZERO) {
+            match event {
+                Event::OffsetReset {
+                    topic_partition,
+                    from,
+                    to,
+                } if to > from => {
+                    self.servers().book(&topic_partition).skip(from..to);
+                }
+                Event::OffsetReset {
+                    topic_partition, ..
+                }
+                | Event::LogTruncated {
+                    topic_partition, ..
+                } => {
+                    let stats = self.rig.info(number(&topic_partition)).unwrap().stats();
+                    let mut book = self.servers().book(&topic_partition);
+                    book.go_back(stats.fetched.unwrap(), stats.consumed.unwrap());
+                }
+                Event::CommitFailed { .. } | Event::ListenerFailed { .. } => {
+                    self.is_commit_incomplete.set(true);
+                }
+                Event::DrainTimedOut => self.has_drain_timed_out.set(true),
+                _ => {}
+            }
+        }
+        // The first position of a partition without a stored offset has no event.
+        for (p, book) in self.servers().books.iter().enumerate() {
+            if book.lock().lacks_start
+                && let Some(start) = self.rig.info(p).and_then(|info| info.stats().fetched)
+            {
+                book.lock().begin_at(start);
+            }
+        }
+    }
+
+    fn seek(&self, p: usize, offset: i64) {
+        let offset = offset.min(self.servers().books[p].lock().log.end);
+        if self.rig.info(p).is_some_and(|info| info.seek(offset)) {
+            self.servers().books[p].lock().seek(offset);
+        }
+    }
+
+    fn commit_at(&self, p: usize, offset: i64) {
+        let offset = offset.min(self.servers().books[p].lock().log.end);
+        self.servers().books[p].lock().waive(offset);
+        let delivery = &self.rig.delivery;
+        // The committer can refuse the offset.
+        let _ = delivery
+            .committer
+            .commit(&[(partition(p), offset)], 1, &delivery.stop);
+    }
+
+    fn start(&self) {
+        for book in &self.servers().books {
+            let mut book = book.lock();
+            book.lacks_start = book.stored.is_none();
+        }
+        self.phase.set(Phase::Owning);
+        if self.act_as(Actor::Group, || self.rig.start()).is_err() {
+            self.end_ownership(false, Phase::Released);
+        }
+    }
+
+    fn release(&self, op: Op) {
+        let was_owning = self.phase.replace(Phase::Releasing) == Phase::Owning;
+        self.follow_events();
+        self.is_commit_incomplete.set(false);
+        self.has_drain_timed_out.set(false);
+        let (delivery, losses) = (
+            &self.rig.delivery,
+            &self.rig.delivery.context.stats.sessions_lost,
+        );
+        let (losses_before, was_held) = (losses.get(), self.holds_messages());
+        let is_revoked = self.act_as(Actor::Group, || match op {
+            Op::Rebalance => delivery.revoke().is_ok(),
+            Op::Lose => {
+                delivery.lose();
+                false
+            }
+            _ => {
+                self.rig.shut_down();
+                losses.get() == losses_before
+            }
+        });
+        self.follow_events();
+        if op == Op::Rebalance && is_revoked {
+            let (is_held, has_waited) = (self.holds_messages(), self.has_drain_timed_out.get());
+            let may_skip = self.servers().faults.lock().has_lacked_lease;
+            self.servers().require(
+                !is_held || has_waited || may_skip,
+                "drain: it ended too early",
+            );
+            let is_idle = !was_held && self.servers().setup.settings.consumed_on == "ack";
+            self.servers()
+                .require(!(is_idle && has_waited), "drain: it waited for nothing");
+        } else {
+            self.servers()
+                .books
+                .iter()
+                .for_each(|book| book.lock().is_paused = false);
+        }
+        let next = if op == Op::Shutdown {
+            Phase::ShutDown
+        } else {
+            Phase::Released
+        };
+        self.end_ownership(
+            was_owning && is_revoked && !self.is_commit_incomplete.get(),
+            next,
+        );
+    }
+
+    fn end_ownership(&self, is_committed: bool, next: Phase) {
+        for book in &self.servers().books {
+            self.servers().check(book.lock().release(is_committed));
+        }
+        self.phase.set(next);
+    }
+
+    /// Whether the application has a message that counts, and has not processed it.
+    fn holds_messages(&self) -> bool {
+        let held = self.held.borrow();
+        held.iter()
+            .any(|(it, _, stamp)| self.servers().book(it.topic_partition()).stamp == *stamp)
+    }
+
+    fn read(&self, p: usize, op: Op) {
+        let index = p % self.servers().setup.streams;
+        let Some(mut stream) = self.streams.borrow_mut()[index].take() else {
+            return;
+        };
+        if self.servers().setup.settings.consumed_on == "next" {
+            let held: Vec<_> = self
+                .held
+                .borrow_mut()
+                .extract_if(.., |it| it.1 == index)
+                .collect();
+            held.iter()
+                .for_each(|(message, _, stamp)| self.process(message, *stamp));
+        }
+        let actor = if matches!(op, Op::Batch(..) | Op::FullBatch(..)) {
+            Actor::Batch
+        } else {
+            Actor::Stream
+        };
+        match self.act_as(actor, || self.call(&mut stream, index, op)) {
+            Ok(Some(())) | Err(StreamError::Timeout) => {}
+            Ok(None) => return self.check_end(index, &[]),
+            Err(first @ StreamError::Incomplete { .. }) => {
+                let errors: Vec<_> = stream.filter_map(Result::err).chain([first]).collect();
+                return self.check_end(index, &errors);
+            }
+            Err(
+                StreamError::Corrupt {
+                    topic_partition,
+                    offset,
+                    ..
+                }
+                | StreamError::TooLarge {
+                    topic_partition,
+                    offset,
+                    ..
+                },
+            ) => self
+                .servers()
+                .check(self.servers().book(&topic_partition).give_up(offset)),
+            Err(error) => self.servers().check(Err(format!("error: {error}"))),
+        }
+        self.streams.borrow_mut()[index] = Some(stream);
+    }
+
+    /// Calls the stream. Returns `None` at its end.
+    fn call(
+        &self,
+        stream: &mut MessageStream,
+        index: usize,
+        op: Op,
+    ) -> Result<Option<()>, StreamError> {
+        let limits = |count, fill| BatchLimits {
+            wait: Duration::from_millis(u64::from(fill)),
+            messages: Some(count),
+            fill,
+            ..BatchLimits::default()
+        };
+        let receive = |message: &Message| self.receive(message, index);
+        match op {
+            Op::Next(_) => Ok(stream.next().transpose()?.as_ref().map(receive)),
+            Op::Peek(_) => Ok(stream.peek()?.map(drop)),
+            Op::Batch(_, count) | Op::FullBatch(_, count) => {
+                let batch = stream.next_batch(limits(count, matches!(op, Op::FullBatch(..))))?;
+                Ok(batch.map(|batch| batch.iter().for_each(receive)))
+            }
+            Op::Visit(_, count) => {
+                let visit = |message: &Message| {
+                    receive(message);
+                    reach(Point::Visit);
+                };
+                Ok(stream.visit_batch(limits(count, false), visit)?.map(drop))
+            }
+            _ => Ok(Some(drop(stream.commit()))),
+        }
+    }
+
+    fn receive(&self, message: &Message, stream: usize) {
+        let mut book = self.servers().book(message.topic_partition());
+        let (offset, stamp) = (message.offset(), book.stamp);
+        self.servers().check(match self.phase.get() {
+            Phase::Owning if !book.is_paused => book.deliver(offset, id(message)),
+            _ => Err(format!(
+                "stopped: {offset} came during a pause or a rebalance"
+            )),
+        });
+        drop(book);
+        match self.servers().setup.settings.consumed_on {
+            "return" => self.process(message, stamp),
+            _ => self
+                .held
+                .borrow_mut()
+                .push((message.clone(), stream, stamp)),
+        }
+    }
+
+    fn process(&self, message: &Message, stamp: u32) {
+        let mut book = self.servers().book(message.topic_partition());
+        if book.stamp == stamp {
+            book.process(message.offset(), id(message));
+        }
+    }
+
+    fn acknowledge(&self, index: usize) {
+        if self.servers().setup.settings.consumed_on == "ack" && index < self.held.borrow().len() {
+            let (message, _, stamp) = self.held.borrow_mut().remove(index);
+            self.process(&message, stamp);
+            message.ack();
+        }
+    }
+
+    /// Checks a stream that has ended with these errors.
+    fn check_end(&self, index: usize, errors: &[StreamError]) {
+        let servers = self.servers();
+        servers.require(
+            self.phase.get() == Phase::Owning,
+            "end: it came during a rebalance",
+        );
+        let queues = self.rig.delivery.queues();
+        let (owned, queue) = (self.rig.delivery.owned(), queues.all().nth(index).unwrap());
+        for info in owned.infos_of(queue) {
+            let is_named = errors.iter().any(|error| {
+                matches!(error, StreamError::Incomplete { topic_partition: of, .. } if of == info.topic_partition())
+            });
+            let end = info.update(|state| state.end.limit());
+            let mut book = servers.book(info.topic_partition());
+            let has_bad = book.lines.iter().any(|line| line.content == Content::Bad);
+            let may_fail = has_bad || book.is_disturbed || servers.setup.is_tiered;
+            servers.require(
+                may_fail || !is_named,
+                "end: it is incomplete without a cause",
+            );
+            if let Some(open) = book.first_open(end, |_| !is_named) {
+                servers.check(Err(format!("end: it came before {open}")));
+            }
+        }
+    }
+
+    /// Ends the faults. Then each message must be processed, or the streams must end.
+    fn settle(&self) {
+        let (servers, partitions) = (self.servers(), 0..self.servers().setup.partitions);
+        self.armed.borrow_mut().clear();
+        servers.faults.lock().end();
+        if self.phase.get() == Phase::Released {
+            self.apply(Op::Rebalance);
+        }
+        let first_open = || {
+            servers
+                .books
+                .iter()
+                .find_map(|it| it.lock().first_open(i64::MAX, |_| true))
+        };
+        let is_over = || match servers.setup.settings.stops_at_end {
+            _ if self.phase.get() == Phase::ShutDown || servers.broken.lock().is_some() => true,
+            true => self.streams.borrow().iter().all(Option::is_none),
+            false => first_open().is_none(),
+        };
+        for _ in (0..100).take_while(|_| !is_over()) {
+            simulation::sleep(Duration::from_millis(250));
+            for p in partitions.clone() {
+                let ops = [
+                    Op::Resume(p),
+                    Op::Fetch(p, Reply::Entries(4)),
+                    Op::Batch(p, 20),
+                    Op::Skip(p),
+                ];
+                ops.into_iter().for_each(|op| self.apply(op));
+            }
+            let held = self.held.borrow().len();
+            (0..held).for_each(|_| self.apply(Op::Ack(0)));
+        }
+        if !is_over() {
+            servers.check(Err(format!(
+                "stall: {:?} or the end never came",
+                first_open()
+            )));
+        }
+        self.apply(Op::Shutdown);
+        self.streams.borrow_mut().clear();
+        self.rig.check_leaks();
+    }
+}
