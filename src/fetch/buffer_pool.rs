@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::protocol::{Checked, Marks};
+use crate::protocol::{Checked, Hints};
 
 /// The time after which an idle buffer is freed.
 const LONGEST_IDLE: Duration = Duration::from_secs(1);
 
-/// The number of message sets whose marks are kept.
-const IDLE_MARKS: usize = 4;
+/// The number of message sets whose hints are kept.
+const IDLE_HINTS: usize = 4;
 
-/// The largest marks to keep, in bytes.
-const LARGEST_IDLE_MARKS: usize = 512 * 1024;
+/// The largest hints to keep, in bytes.
+const LARGEST_IDLE_HINTS: usize = 512 * 1024;
 
 /// Idle buffers for the next message sets.
 ///
@@ -23,7 +23,7 @@ const LARGEST_IDLE_MARKS: usize = 512 * 1024;
 #[derive(Debug)]
 pub(crate) struct BufferPool {
     idle: Mutex<Idle>,
-    /// Maximum capacity in bytes, of buffers in use and idle ones. No buffer is kept beyond it. Marks do not count.
+    /// Maximum capacity in bytes, of buffers in use and idle ones. No buffer is kept beyond it. Hints do not count.
     max_bytes: usize,
 }
 
@@ -34,7 +34,7 @@ struct Idle {
     bytes: usize,
     /// Capacity of all existing [`PooledBuffer`]s.
     bytes_in_use: usize,
-    marks: Vec<Marks>,
+    hints: Vec<Hints>,
 }
 
 impl Idle {
@@ -71,15 +71,15 @@ impl BufferPool {
         buffer
     }
 
-    /// Returns idle memory for marks. Empty if there is none.
-    pub(crate) fn take_marks(&self) -> Marks {
-        self.idle.lock().marks.pop().unwrap_or_default()
+    /// Returns idle memory for hints. Empty if there is none.
+    pub(crate) fn take_hints(&self) -> Hints {
+        self.idle.lock().hints.pop().unwrap_or_default()
     }
 
-    pub(crate) fn give_back_marks(&self, marks: Marks) {
+    pub(crate) fn give_back_hints(&self, hints: Hints) {
         let mut idle = self.idle.lock();
-        if idle.marks.len() < IDLE_MARKS && (1..=LARGEST_IDLE_MARKS).contains(&marks.bytes()) {
-            idle.marks.push(marks);
+        if idle.hints.len() < IDLE_HINTS && (1..=LARGEST_IDLE_HINTS).contains(&hints.bytes()) {
+            idle.hints.push(hints);
         }
     }
 
@@ -88,12 +88,12 @@ impl BufferPool {
         let Idle {
             buffers,
             bytes,
-            marks,
+            hints,
             ..
         } = &mut *self.idle.lock();
         for (buffer, _) in buffers.extract_if(.., |(_, since)| now - *since > LONGEST_IDLE) {
             *bytes -= buffer.capacity();
-            marks.clear();
+            hints.clear();
         }
     }
 
@@ -157,7 +157,7 @@ impl PooledBuffer {
         std::mem::take(&mut self.checked)
     }
 
-    pub(crate) fn bytes_with_marks(&self) -> usize {
+    pub(crate) fn bytes_with_hints(&self) -> usize {
         self.len().saturating_add(self.checked.bytes())
     }
 

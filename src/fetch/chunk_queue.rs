@@ -354,7 +354,7 @@ impl Chunk {
 
     /// Returns the size before decompression.
     pub(crate) fn bytes(&self) -> usize {
-        let bytes = self.message_set.bytes_with_marks();
+        let bytes = self.message_set.bytes_with_hints();
         bytes.saturating_add(self.aborted.bytes())
     }
 }

@@ -274,7 +274,7 @@ impl<'a> ResponseSink<'a> {
         }
     }
 
-    /// Records the memory for the current message set, after adding `more` bytes for marks and transactions.
+    /// Records the memory for the current message set, after adding `more` bytes for hints and transactions.
     fn record_memory(&mut self, info: &Arc<PartitionTopicInfo>, more: usize) {
         if self.parts.size() > 0 {
             let memory = self.parts.add_memory(more);
@@ -346,7 +346,7 @@ impl FetchSink for ResponseSink<'_> {
         let part_size = is_ordinary.then_some(PART_SIZE);
         let capacity = size.min(fetch_size).min(part_size.unwrap_or(usize::MAX));
         let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
-        arrival.reuse(self.context.pool.take_marks());
+        arrival.reuse(self.context.pool.take_hints());
         if fetch_size > configured {
             // Otherwise it would depend on timing whether a message is too large.
             arrival.limit_entries(configured);
@@ -381,12 +381,12 @@ impl FetchSink for ResponseSink<'_> {
         }
         let requested = RequestedPartition {
             info: Arc::clone(&rest.info),
-            charge: rest.charge.split_off(part.bytes_with_marks()),
+            charge: rest.charge.split_off(part.bytes_with_hints()),
             ..*rest
         };
         rest.ticket.offset = next;
         drop(round);
-        self.record_memory(&requested.info, part.bytes_with_marks() - part.len());
+        self.record_memory(&requested.info, part.bytes_with_hints() - part.len());
         let (chunk, is_continued) = (chunk(requested, part, header, next), true);
         self.deliver(
             Chunk {

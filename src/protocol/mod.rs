@@ -100,6 +100,6 @@ pub use message_set::{
     MessageFormat, MessageSet, MessageSetBuilder, Messages, NewMessage, Timestamp, TimestampType,
 };
 pub(crate) use message_set::{
-    AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead, Marks,
+    AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead, Hints,
     OuterEntries, RawMessage, RawWrapper, SetEnd, Visitor, convert,
 };

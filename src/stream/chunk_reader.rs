@@ -376,7 +376,7 @@ impl ChunkReader {
 
 impl Drop for ChunkReader {
     fn drop(&mut self) {
-        self.pool.give_back_marks(self.outer.cursor.take_marks());
+        self.pool.give_back_hints(self.outer.cursor.take_hints());
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) struct SetParts {
     size: usize,
     /// The bytes after the parts that were split off.
     rest: usize,
-    /// The size, plus the memory for the marks and transactions so far.
+    /// The size, plus the memory for the hints and transactions so far.
     memory: usize,
     /// Whether the first part has reserved room for all parts.
     pub(super) has_room: bool,
@@ -52,7 +52,7 @@ impl SetParts {
         self.rest < self.size
     }
 
-    /// Adds `bytes` for marks and transactions. Returns the memory that the set needs so far.
+    /// Adds `bytes` for hints and transactions. Returns the memory that the set needs so far.
     pub(super) fn add_memory(&mut self, bytes: usize) -> usize {
         self.memory = self.memory.saturating_add(bytes);
         self.memory
@@ -60,9 +60,9 @@ impl SetParts {
 
     /// Estimates the memory of the whole set from its first part.
     pub(super) fn expected_memory(&self, first: &PooledBuffer) -> usize {
-        let marks = first.bytes_with_marks() - first.len();
-        let marks = marks.saturating_mul(self.size / first.len().max(1));
-        self.size.saturating_add(marks)
+        let hints = first.bytes_with_hints() - first.len();
+        let hints = hints.saturating_mul(self.size / first.len().max(1));
+        self.size.saturating_add(hints)
     }
 
     /// Splits off the checked front of `set`. Returns it, and the offset after it.
@@ -79,7 +79,7 @@ impl SetParts {
             set.part_size = Some(size.saturating_mul(2));
             return None;
         };
-        arrival.reuse(pool.take_marks());
+        arrival.reuse(pool.take_hints());
         self.rest = self.rest.saturating_sub(front.bytes);
         let buffer = pool.take(PADDING + size.min(self.rest));
         let (bytes, range) = set.split_off(front.bytes, buffer);

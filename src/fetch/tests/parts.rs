@@ -43,7 +43,7 @@ fn a_broken_response_keeps_its_complete_parts() {
 }
 
 #[test]
-fn a_short_last_part_reserves_few_marks() {
+fn a_short_last_part_reserves_few_hints() {
     let fetcher = OnePartition::new(None);
     fetcher.receive(&response(&set(0..11_000, 100), false)[..]);
     let last = fetcher.chunks().last().unwrap();
@@ -52,8 +52,8 @@ fn a_short_last_part_reserves_few_marks() {
 }
 
 #[test]
-fn marks_beyond_the_reservation_take_room() {
-    // The first part predicts few marks, and the smallest entries that get marks follow.
+fn hints_beyond_the_reservation_take_room() {
+    // The first part predicts few hints, and the smallest entries that get hints follow.
     let fetcher = OnePartition::with_room(10 * MIB, None);
     let set = [set(0..110, ENTRY), set(110..180_000, 40)].concat();
     fetcher.receive(&response(&set, false)[..]);

@@ -1,6 +1,6 @@
 //! Checks a fetched message set while it arrives.
 
-use crate::protocol::message_set::checked::{Checked, Marks};
+use crate::protocol::message_set::checked::{Checked, Hints};
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::framing::magic_at;
 use crate::protocol::message_set::legacy_record;
@@ -30,8 +30,8 @@ pub(crate) struct Arrival {
     /// The outline of the set if an entry has damaged offsets.
     before_damaged: Option<Outline>,
     checked: Checked,
-    /// The memory of earlier marks, until the first message needs a mark.
-    spare: Marks,
+    /// The memory of earlier hints, until the first message needs a hint.
+    spare: Hints,
 }
 
 /// The intact entries at the front of a message set that is still arriving.
@@ -55,7 +55,7 @@ impl Arrival {
             last: None,
             before_damaged: None,
             checked: Checked::default(),
-            spare: Marks::default(),
+            spare: Hints::default(),
         }
     }
 
@@ -64,9 +64,9 @@ impl Arrival {
         self.largest_entry = bytes;
     }
 
-    /// Offers the memory of earlier marks for the next ones.
-    pub(crate) fn reuse(&mut self, marks: Marks) {
-        self.spare = marks;
+    /// Offers the memory of earlier hints for the next ones.
+    pub(crate) fn reuse(&mut self, hints: Hints) {
+        self.spare = hints;
     }
 
     /// Starts the checks again, for the part of the set from `offset` on.
@@ -102,10 +102,10 @@ impl Arrival {
         if self.before_damaged.is_some() {
             return;
         }
-        if self.position == self.checked.marked_end() {
+        if self.position == self.checked.hinted_end() {
             match magic_at(set, 0) {
-                Some(0) => self.mark::<0>(set),
-                _ => self.mark::<1>(set),
+                Some(0) => self.add_hints::<0>(set),
+                _ => self.add_hints::<1>(set),
             }
         }
         for entry in OuterEntries::at(set, self.position) {
@@ -125,10 +125,10 @@ impl Arrival {
         }
     }
 
-    /// Checks and marks uncompressed messages of format `FORMAT`, up to the first other or doubtful entry.
+    /// Checks uncompressed messages of format `FORMAT` and adds hints, up to the first other or doubtful entry.
     #[inline(never)]
-    fn mark<const FORMAT: u8>(&mut self, set: &[u8]) {
-        // Local variables, because the compiler would reload the fields after each mark.
+    fn add_hints<const FORMAT: u8>(&mut self, set: &[u8]) {
+        // Local variables, because the compiler would reload the fields after each hint.
         let (mut position, mut next, mut last) = (self.position, self.next, self.last);
         while let Some((message, end)) = legacy_record::uncompressed::<FORMAT>(set, position, false)
             && end - position <= self.largest_entry
@@ -136,7 +136,7 @@ impl Arrival {
             && let Some(after) = message.offset.checked_add(1)
             && self
                 .checked
-                .mark(&message, end, self.size, &mut self.spare)
+                .add_hint(&message, end, self.size, &mut self.spare)
                 .is_some()
         {
             last = Some((position, next));
@@ -235,18 +235,18 @@ mod tests {
     }
 
     #[test]
-    fn reuses_marks_unless_they_are_too_large() {
+    fn reuses_hints_unless_they_are_too_large() {
         let set = messages(MessageFormat::V1);
-        let check = |size, marks| {
+        let check = |size, hints| {
             let mut arrival = Arrival::new(3, Some(9), size);
-            arrival.reuse(marks);
+            arrival.reuse(hints);
             arrival.finish(&set).1
         };
-        let marks = |size| check(size, Marks::default()).take_marks();
+        let hints = |size| check(size, Hints::default()).take_hints();
         let expected = read(&set, EntryCursor::outer());
         for (earlier, capacity) in [(400, 10_000), (11_000, 11_000), (20_000, 10_000)] {
-            let checked = check(10_000, marks(earlier));
-            assert_eq!(checked.bytes(), marks(capacity).bytes());
+            let checked = check(10_000, hints(earlier));
+            assert_eq!(checked.bytes(), hints(capacity).bytes());
             assert_eq!(read(&set, EntryCursor::outer().trusting(checked)), expected);
         }
     }

@@ -9,42 +9,42 @@ use crate::protocol::message_set::outline::OuterEntry;
 use crate::protocol::message_set::raw_message::{RawMessage, Span, Visitor};
 use crate::protocol::message_set::timestamp::Timestamp;
 
-/// The minimum average size of marked entries. Marks take up at most half as much memory as their entries.
-const LEAST_MARKED: usize = 2 * size_of::<Mark>();
+/// The minimum average size of hinted entries. Hints take up at most half as much memory as their entries.
+const LEAST_HINTED: usize = 2 * size_of::<Hint>();
 
 /// The first entries of a message set, whose checksums the fetcher has verified.
 ///
-/// The stream does not verify them again. It reads the marked ones without their headers, which are no longer in the
+/// The stream does not verify them again. It reads the hinted ones without their headers, which are no longer in the
 /// CPU's cache.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Checked {
     /// The end of the verified entries.
     end: usize,
-    /// The marks of the first entries, which have the same format.
-    marks: Vec<Mark>,
-    base: MarkBase,
+    /// The hints of the first entries, which have the same format.
+    hints: Vec<Hint>,
+    base: HintBase,
 }
 
-/// The memory of marks that were read. Reusing it avoids the page faults of a new allocation.
+/// The memory of hints that were read. Reusing it avoids the page faults of a new allocation.
 #[derive(Debug, Default)]
-pub(crate) struct Marks(Vec<Mark>);
+pub(crate) struct Hints(Vec<Hint>);
 
-impl Marks {
+impl Hints {
     pub(crate) fn bytes(&self) -> usize {
-        Mark::bytes_of(self.0.capacity())
+        Hint::bytes_of(self.0.capacity())
     }
 }
 
-/// The fields of the first entry, to which marks are relative.
+/// The fields of the first entry, to which hints are relative.
 #[derive(Clone, Copy, Debug, Default)]
-struct MarkBase {
+struct HintBase {
     offset: i64,
     timestamp: Option<Timestamp>,
 }
 
 /// An uncompressed message, as positions in its set.
 #[derive(Clone, Copy, Debug)]
-struct Mark {
+struct Hint {
     /// The end of the key's [`Span`].
     key_end: u32,
     /// The start of the value's [`Span`].
@@ -60,7 +60,7 @@ struct Mark {
 impl Checked {
     /// The memory in use.
     pub(crate) fn bytes(&self) -> usize {
-        Mark::bytes_of(self.marks.capacity())
+        Hint::bytes_of(self.hints.capacity())
     }
 
     /// Whether the entry at `position` has the correct checksum.
@@ -69,18 +69,18 @@ impl Checked {
         position < self.end
     }
 
-    /// The end of the marked entries.
-    pub(super) fn marked_end(&self) -> usize {
-        self.marks.last().map_or(0, |mark| mark.end as usize)
+    /// The end of the hinted entries.
+    pub(super) fn hinted_end(&self) -> usize {
+        self.hints.last().map_or(0, |hint| hint.end as usize)
     }
 
-    /// The number of marked messages.
+    /// The number of hinted messages.
     #[inline]
-    pub(super) fn marked(&self) -> usize {
-        self.marks.len()
+    pub(super) fn hinted(&self) -> usize {
+        self.hints.len()
     }
 
-    /// Passes the unread marked messages to `visitor`. Advances the count `read` and the `position` in the set.
+    /// Passes the unread hinted messages to `visitor`. Advances the count `read` and the `position` in the set.
     #[inline(always)]
     pub(super) fn visit<const FORMAT: u8, V: Visitor>(
         &self,
@@ -88,16 +88,16 @@ impl Checked {
         position: &mut usize,
         visitor: &mut V,
     ) -> ControlFlow<V::Break> {
-        let mut unread = self.marks.get(*read..).unwrap_or_default().iter();
+        let mut unread = self.hints.get(*read..).unwrap_or_default().iter();
         let (mut start, base) = (*position, self.base);
         let mut flow = ControlFlow::Continue(());
         while flow.is_continue()
-            && let Some(mark) = unread.next()
+            && let Some(hint) = unread.next()
         {
-            flow = visitor.visit(mark.message::<FORMAT>(start, base));
-            start = mark.end as usize;
+            flow = visitor.visit(hint.message::<FORMAT>(start, base));
+            start = hint.end as usize;
         }
-        *read = self.marks.len() - unread.len();
+        *read = self.hints.len() - unread.len();
         *position = start;
         flow
     }
@@ -110,21 +110,21 @@ impl Checked {
         }
     }
 
-    /// Marks the next message, which is verified and ends at `end`. `None` if it cannot have a mark.
+    /// Adds a hint for the next message, which is verified and ends at `end`. `None` if it cannot have one.
     ///
-    /// The set will have about `set_size` bytes. The first mark takes the memory of `spare` unless that is too large.
+    /// The set will have about `set_size` bytes. The first hint takes the memory of `spare` unless that is too large.
     #[inline(always)]
-    pub(super) fn mark(
+    pub(super) fn add_hint(
         &mut self,
         message: &RawMessage,
         end: usize,
         set_size: usize,
-        spare: &mut Marks,
+        spare: &mut Hints,
     ) -> Option<()> {
-        if self.marks.len() == self.marks.capacity() {
+        if self.hints.len() == self.hints.capacity() {
             self.reserve(message.offset, message.timestamp, end, set_size, spare)?;
         }
-        self.marks.push(Mark {
+        self.hints.push(Hint {
             key_end: message.key.end,
             value_start: message.value.start,
             end: Span::new(0..end).end,
@@ -135,7 +135,7 @@ impl Checked {
         Some(())
     }
 
-    /// Reserves marks for the rest of the set. `None` if the entries up to `end` are too small for marks.
+    /// Reserves hints for the rest of the set. `None` if the entries up to `end` are too small for hints.
     #[cold]
     fn reserve(
         &mut self,
@@ -143,39 +143,39 @@ impl Checked {
         timestamp: Option<Timestamp>,
         end: usize,
         set_size: usize,
-        spare: &mut Marks,
+        spare: &mut Hints,
     ) -> Option<()> {
-        let average = end / (self.marks.len() + 1);
-        if average < LEAST_MARKED {
+        let average = end / (self.hints.len() + 1);
+        if average < LEAST_HINTED {
             return None;
         }
         // A set that is larger than expected must not cause an allocation for each message.
         let more = set_size.checked_sub(end).unwrap_or(end) / average + 1;
-        if self.marks.is_empty() {
-            self.base = MarkBase { offset, timestamp };
+        if self.hints.is_empty() {
+            self.base = HintBase { offset, timestamp };
             // The capacity counts for `queued.max.bytes`.
             if spare.0.capacity() <= more + more / 4 {
-                self.marks = mem::take(&mut spare.0);
+                self.hints = mem::take(&mut spare.0);
             }
         }
-        self.marks.reserve_exact(more);
+        self.hints.reserve_exact(more);
         Some(())
     }
 
-    /// Forgets the marks, and returns their memory.
-    pub(super) fn take_marks(&mut self) -> Marks {
-        self.marks.clear();
-        Marks(mem::take(&mut self.marks))
+    /// Forgets the hints, and returns their memory.
+    pub(super) fn take_hints(&mut self) -> Hints {
+        self.hints.clear();
+        Hints(mem::take(&mut self.hints))
     }
 
     /// Forgets the entries after `end`, which are cut off.
     pub(super) fn truncate(&mut self, end: usize) {
         self.end = self.end.min(end);
-        while self.marks.pop_if(|mark| mark.end as usize > end).is_some() {}
+        while self.hints.pop_if(|hint| hint.end as usize > end).is_some() {}
     }
 }
 
-impl MarkBase {
+impl HintBase {
     /// Returns the time from the first entry to `timestamp`. `None` if it is too long, or if their types differ.
     #[inline(always)]
     fn millis_until(&self, timestamp: Option<Timestamp>) -> Option<i32> {
@@ -189,14 +189,14 @@ impl MarkBase {
     }
 }
 
-impl Mark {
+impl Hint {
     fn bytes_of(count: usize) -> usize {
         count.saturating_mul(size_of::<Self>())
     }
 
     /// Returns the message, whose entry starts at position `start` of its set.
     #[inline(always)]
-    fn message<const FORMAT: u8>(&self, start: usize, base: MarkBase) -> RawMessage {
+    fn message<const FORMAT: u8>(&self, start: usize, base: HintBase) -> RawMessage {
         let key_start = start + FRAMING + header_size(FORMAT) + size_of::<i32>();
         RawMessage {
             offset: base.offset.wrapping_add(i64::from(self.offset)),

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::protocol::message_set::aborted_transactions::AbortedTransactions;
-use crate::protocol::message_set::checked::{Checked, Marks};
+use crate::protocol::message_set::checked::{Checked, Hints};
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::{CorruptMessage, CorruptReason};
 use crate::protocol::message_set::entry::{Content, Entry, RawWrapper};
@@ -31,8 +31,8 @@ pub(crate) struct EntryCursor {
     after_batch: i64,
     aborted: AbortedTransactions,
     checked: Checked,
-    /// The number of marked messages that were read.
-    marks_read: usize,
+    /// The number of hinted messages that were read.
+    hints_read: usize,
 }
 
 /// The nesting level of the buffer.
@@ -77,9 +77,9 @@ impl EntryCursor {
         Self { checked, ..self }
     }
 
-    /// Forgets the fetcher's marks, and returns their memory.
-    pub(crate) fn take_marks(&mut self) -> Marks {
-        self.checked.take_marks()
+    /// Forgets the fetcher's hints, and returns their memory.
+    pub(crate) fn take_hints(&mut self) -> Hints {
+        self.checked.take_hints()
     }
 
     /// Decompresses a wrapper of `set` to the start of `out`. Returns the cursor for the content, and its size.
@@ -142,8 +142,8 @@ impl EntryCursor {
         if self.batch.is_some() {
             return self.visit_records(set, visitor);
         }
-        if self.marks_read < self.checked.marked() {
-            let (read, position) = (&mut self.marks_read, &mut self.position);
+        if self.hints_read < self.checked.hinted() {
+            let (read, position) = (&mut self.hints_read, &mut self.position);
             return match magic_at(set, 0) {
                 Some(0) => self.checked.visit::<0, V>(read, position, visitor),
                 _ => self.checked.visit::<1, V>(read, position, visitor),
@@ -265,7 +265,7 @@ impl EntryCursor {
             after_batch: -1,
             aborted: AbortedTransactions::default(),
             checked: Checked::default(),
-            marks_read: 0,
+            hints_read: 0,
         }
     }
 

@@ -69,7 +69,7 @@ fn after_panic(set: &MessageSet, offset: i64, consumed_on: &str) -> StreamHarnes
 fn sets() -> Vec<MessageSet> {
     let mut sets = vec![compressed(0..6)];
     for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
-        // Only the longer messages get marks.
+        // Only the longer messages get hints.
         for value in [&[7; 1][..], &[7; 100]] {
             let mut set = MessageSetBuilder::new().in_format(format);
             for offset in 0..6 {
