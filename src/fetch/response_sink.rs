@@ -183,10 +183,13 @@ impl<'a> ResponseSink<'a> {
             state.on_log_end(requested.ticket, header.high_watermark, readable);
             state.pass_damage(requested.ticket, set, readable)
         });
-        // A search continues without a pause, unless the broker has sent nothing.
         self.has_data |= self.parts.size() > 0;
         match start {
             SetStart::At(ticket, begin) => return Some((ticket, begin)),
+            SetStart::Searching if set.is_empty() => {
+                self.empty
+                    .push((Arc::clone(&requested.info), requested.ticket));
+            }
             SetStart::Searching => {}
             SetStart::Misplaced(ticket, reason) => {
                 stop_at_damage(&requested.info, ticket, &[], reason)

@@ -55,6 +55,12 @@ impl Damage {
         self.misplaced.as_ref().map(|(_, reason)| reason.clone())
     }
 
+    /// Whether a fetch at `offset` is a step of the search, so that valid messages may be before it.
+    pub(super) fn is_searching_at(&self, offset: i64) -> bool {
+        let search = self.skipped.and_then(|skipped| skipped.search);
+        search.is_some_and(|search| search.position != offset)
+    }
+
     pub(super) fn is_known(&self) -> bool {
         self.skipped.is_some() || self.misplaced.is_some()
     }
@@ -101,7 +107,7 @@ struct Search {
     position: i64,
     /// The last offset whose fetch is known to return the damaged entry.
     inside: i64,
-    /// The first offset whose fetch has not returned it.
+    /// The first offset whose fetch is known to skip it.
     after: i64,
 }
 
@@ -110,7 +116,7 @@ struct Search {
 pub(super) enum Passage {
     /// The part from byte `begin` on is a valid response to a fetch at `position`.
     Open { position: i64, begin: usize },
-    /// There are no valid messages from `position` to `end`, and none are known after it.
+    /// There are no messages from `position` to `end`, where the messages of the log end.
     End { position: i64, end: i64 },
     /// The response is not usable. Fetch at this offset next.
     Search(i64),
@@ -126,13 +132,9 @@ impl SkippedEntry {
                 return Passage::Open { position, begin };
             }
             search.inside = search.inside.max(offset);
-        } else {
-            // An empty response proves nothing, but only leads the search to lower offsets, which skips nothing.
+        } else if !set.is_empty() {
             search.after = search.after.min(offset);
-            if search.is_over() && set.is_empty() {
-                let end = offset;
-                return Passage::End { position, end };
-            } else if search.is_over() {
+            if search.is_over() {
                 return Passage::Open { position, begin: 0 };
             }
         }

@@ -79,23 +79,24 @@ impl ReadingEnd {
         is_after
     }
 
-    /// Records that a fetch at `offset` returned nothing. Returns whether no message is left before the end.
+    /// Records that a fetch at `offset` returned nothing. Returns whether the log has no message from there on.
     ///
     /// A compacted log can end with a gap. One empty response is no evidence of that: the broker reads the log before
     /// the high watermark, and both can grow in between.
     pub(super) fn is_gap(&mut self, offset: i64, response: EmptyResponse) -> bool {
-        if !self.is_wanted || self.ends_before(offset) || response == EmptyResponse::Crowded {
+        if self.ends_before(offset) || response == EmptyResponse::Crowded {
             return false;
         }
         if self.empty_at.replace(offset) != Some(offset) {
             return false;
         }
-        self.cut_short = match response {
+        let doubt = match response {
             _ if self.readable < self.offset => Some(LOST),
             EmptyResponse::Complete => None,
             _ => Some(WITHHELD),
         };
-        self.cut_short.is_none()
+        self.cut_short = doubt.filter(|_| self.is_wanted);
+        doubt.is_none()
     }
 
     /// Allows fetching again after the position has moved.

@@ -225,8 +225,13 @@ impl PartitionState {
 
     /// Records a response without messages. It can show that the log ends with a gap.
     pub(crate) fn on_empty(&mut self, ticket: Ticket, response: EmptyResponse) {
-        if self.awaits(ticket) && self.end.is_gap(ticket.offset, response) {
-            self.jump_to(self.end.limit());
+        if !self.awaits(ticket) || !self.end.is_gap(ticket.offset, response) {
+            return;
+        }
+        if self.damage.is_searching_at(ticket.offset) {
+            self.pass_damage(ticket, &[], Some(ticket.offset));
+        } else if let Some(end) = self.end.offset() {
+            self.jump_to(end);
         }
     }
 

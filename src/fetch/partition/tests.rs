@@ -219,6 +219,39 @@ fn empty_responses_of_tiered_storage_are_no_gap() {
     }
 }
 
+#[test]
+fn an_empty_response_does_not_end_the_search_after_damage() {
+    // The broker returns the damaged entry for the offsets up to 6, and valid messages before 7 may follow it.
+    use EmptyResponse::{Complete, Crowded, MaybeRemote};
+    let damaged = [0xff; 40];
+    for (response, consumed) in [(Complete, 20), (MaybeRemote, 6), (Crowded, 6)] {
+        let mut state = PartitionState::new(Some(5)).with_end(ReadingEnd::new(Some(20)));
+        let at = StoppedAt::before_damaged(5, &damaged);
+        while !state.on_corrupt_entry(at, 5, state.ticket().epoch) {}
+        state.skip().unwrap();
+        let mut requested = Vec::new();
+        while let (Next::Fetch(ticket), ..20) = (state.next(), requested.len()) {
+            requested.push(ticket.offset);
+            state.on_log_end(ticket, Some(20), Some(20));
+            if ticket.offset == 6 {
+                state.pass_damage(ticket, &damaged, Some(20));
+            } else {
+                // In a fetch session, the response lacks the partition.
+                state.on_empty(ticket, response);
+            }
+            if let Some(Marker::Reposition(offset)) = state.take_marker() {
+                assert!(requested.contains(&7), "{requested:?}");
+                state.on_marks(Some(offset), Some(offset));
+            }
+        }
+        assert_eq!(
+            state.committable(),
+            Some(consumed),
+            "{response:?}: {requested:?}"
+        );
+    }
+}
+
 fn partition() -> TopicPartition {
     TopicPartition::new("orders", 3)
 }
