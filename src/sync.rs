@@ -14,11 +14,13 @@ pub(crate) use {
     std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64},
 };
 
-/// Identifies a running thread. Unlike the id of the standard library, it is cheap enough for each message.
+/// Identifies a thread. Unlike the id of the standard library, it is cheap enough for each message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ThreadId(pub(crate) usize);
 
 pub(crate) mod real {
+    use std::cell::Cell;
+    use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Instant;
 
     use crossbeam_channel::{Receiver, RecvTimeoutError, Select};
@@ -59,7 +61,22 @@ pub(crate) mod real {
 
     #[inline]
     pub(crate) fn thread_id() -> ThreadId {
-        thread_local!(static PLACE: u8 = const { 0 });
-        PLACE.with(|place| ThreadId(std::ptr::from_ref(place).addr()))
+        static LAST: AtomicUsize = AtomicUsize::new(0);
+        thread_local!(static ID: Cell<usize> = const { Cell::new(0) });
+        if ID.get() == 0 {
+            ID.set(LAST.fetch_add(1, Ordering::Relaxed) + 1);
+        }
+        ThreadId(ID.get())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_thread_does_not_get_the_id_of_an_ended_one() {
+        let [first, second] = [0, 1].map(|_| std::thread::spawn(thread_id).join().unwrap());
+        assert_ne!(first, second);
     }
 }
