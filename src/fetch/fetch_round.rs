@@ -231,6 +231,12 @@ impl FetchRound {
         self.wake();
     }
 
+    pub(super) fn record_new_leader(&self) {
+        for slot in self.slots.values() {
+            slot.info.update(|state| state.on_new_leader());
+        }
+    }
+
     pub(crate) fn remove(&mut self, partition: &TopicPartition) {
         self.slots.swap_remove(partition);
     }

@@ -129,10 +129,7 @@ impl Fetcher {
     fn detect_restart(&mut self) {
         // The fetch after a verification may need a connection, too. Another verification would delay it forever.
         if !mem::take(&mut self.has_verified) && self.consumer.needs_connection() {
-            let infos = self.round.lock().partitions();
-            infos
-                .iter()
-                .for_each(|info| info.update(|state| state.on_new_leader()));
+            self.round.lock().record_new_leader();
         }
     }
 
