@@ -280,6 +280,8 @@ impl Delivery {
     fn commit_and_release(&self, before_commit: impl FnOnce()) -> Result<(), Error> {
         let owned = self.owned();
         if !self.is_leased(&owned) {
+            // The release waits for a running commit.
+            before_commit();
             self.lose();
             return Err(Error::SessionExpired);
         }
