@@ -20,7 +20,7 @@ use crate::sync::{self, AtomicU64, Condvar, Mutex};
 /// A bounded first-in, first-out queue of fetched message sets ("chunks"), from any number of fetchers to one stream.
 ///
 /// A fetcher reserves room before it sends a request, and leaves out partitions whose queue is full. So a slow stream
-/// holds back only its own partitions. A request with several of them may exceed the chunk limit by their number.
+/// holds back only its own partitions. One response can exceed the chunk limit by one chunk for each partition.
 #[derive(Debug)]
 pub(crate) struct ChunkQueue {
     state: Mutex<QueueState>,
@@ -51,6 +51,7 @@ impl ChunkQueue {
             // Dropping the entry needs the lock.
             return drop(state);
         }
+        // A large message set arrives in several entries, and counts once.
         if entry.ends_set() {
             state.room.add_chunk(sync::now());
         }

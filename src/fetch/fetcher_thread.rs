@@ -1,6 +1,6 @@
 //! Fetches from one broker, the leader of the fetcher's partitions.
 //!
-//! Each broker has its own thread, because a request blocks until the broker has messages. So a slow or dead broker
+//! Each thread serves one broker, because a request blocks until the broker has messages. So a slow or dead broker
 //! delays only its own partitions.
 
 use std::collections::BTreeMap;

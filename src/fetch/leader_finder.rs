@@ -1,6 +1,7 @@
 //! Finds the leader of each partition, and gives the partition to the fetcher of that broker.
 //!
 //! Only one broker, the leader, serves a partition, and the cluster can choose another one at any time.
+//! Any broker can name the leaders.
 
 use std::collections::{BTreeMap, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -25,7 +26,7 @@ type FetcherKey = (i32, usize);
 /// The body of the thread `leader-finder`. It starts and stops the fetcher threads.
 pub(super) struct LeaderFinder {
     context: FetchContext,
-    /// All partitions of the generation.
+    /// All partitions that the member owns.
     infos: Vec<Arc<PartitionTopicInfo>>,
     fetchers: HashMap<FetcherKey, FetcherThread>,
     /// The last fetcher of each partition. Prevents two fetchers for one partition.
@@ -37,7 +38,8 @@ pub(super) struct LeaderFinder {
 impl LeaderFinder {
     /// Waits for partitions without a known leader, and gives each one to the fetcher of its leader.
     ///
-    /// At first, all partitions are leaderless. Later, a fetcher returns those whose request has failed.
+    /// At first, all partitions are leaderless. Later, a fetcher returns those whose request has failed, for example
+    /// because its broker responds that it is not the leader. Their offsets and queued messages stay.
     pub(super) fn run(mut self, stop: &StopSignal) {
         self.context.leaderless.add(self.infos.iter().cloned());
         while !stop.is_stopped() {

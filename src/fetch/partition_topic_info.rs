@@ -55,12 +55,11 @@ impl PartitionTopicInfo {
     /// Puts `chunk` into the queue and moves the fetch offset to `next`. Returns `false` if it did neither.
     pub(crate) fn enqueue(self: &Arc<Self>, mut chunk: Chunk, next: i64) -> bool {
         self.update(|state| {
-            let Some(begins_entry) = state.on_messages(chunk.ticket, &chunk.message_set, next)
-            else {
+            chunk.begins_entry = state.is_entry_start(chunk.ticket.offset);
+            if !state.on_messages(chunk.ticket, &chunk.message_set, next) {
                 return false;
-            };
+            }
             state.raise_high_watermark(chunk.high_watermark);
-            chunk.begins_entry = begins_entry;
             // Under the lock, so that a marker follows the chunk.
             self.queue.push(QueueEntry::Messages(chunk));
             true

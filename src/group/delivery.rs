@@ -1,4 +1,9 @@
 //! Starts and stops the delivery of partitions, however they were assigned.
+//!
+//! A *partition* is a log of messages on a server, the *broker*. An *offset* is the position of a message in it.
+//! The *members* of a group share the partitions, and a *rebalance* assigns them again when a member joins or leaves.
+//! A *commit* stores how far the application has come, in ZooKeeper or on a broker, so that the next owner continues
+//! there. A member commits at intervals, and before it releases a partition.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +30,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// A partition of this member, and the consumer thread that reads it. Each such thread has one stream.
 pub(crate) type ThreadPartition = (TopicPartition, ConsumerThreadId);
 
-/// Fetches the partitions of this member into the queues of its streams, and commits them at the end.
+/// Fetches the partitions of this member into the queues of its streams, and commits their offsets at the end.
 ///
 /// A connector has one. Only one thread at a time may start, revoke, lose or shut down.
 pub(crate) struct Delivery {
@@ -51,7 +56,8 @@ impl Delivery {
     /// Starts to fetch the partitions that a rebalance has assigned to this member.
     ///
     /// Reads the offset that the group has stored for each partition, and creates a [`PartitionTopicInfo`] that
-    /// starts there. The fetchers then fill the queue of the partition's stream.
+    /// starts there. Without one, `auto.offset.reset` chooses the start or the end of the log. The fetchers then fill
+    /// the queue of the partition's stream.
     ///
     /// The member owns the partitions as long as `session` lasts; `None` is for partitions outside a group.
     /// `renewed_topics` were deleted and created again, so their stored offsets are invalid.
@@ -64,7 +70,9 @@ impl Delivery {
     ) -> Result<(), Error> {
         let shares = self.find_queues(assigned)?;
         let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
-        let stored_offsets = self.committer.fetch(&partitions, session, &self.stop)?;
+        let stored_offsets = self
+            .committer
+            .stored_offsets(&partitions, session, &self.stop)?;
         let positions = StartingPositions {
             context: &self.context,
             before: &self.owned(),

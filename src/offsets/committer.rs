@@ -48,7 +48,7 @@ impl Committer {
     }
 
     /// Returns the stored offsets. `session` holds the owner nodes of the partitions, if there are any.
-    pub(crate) fn fetch(
+    pub(crate) fn stored_offsets(
         &self,
         partitions: &[TopicPartition],
         session: Option<i64>,

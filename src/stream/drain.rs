@@ -40,7 +40,7 @@ impl Drain {
 
     /// Waits until no message of these streams is in flight, until `is_over`, or for `drain.timeout.ms`.
     ///
-    /// Their partitions must be draining. Called by one thread at a time. Returns whether the wait timed out.
+    /// The delivery must have stopped. Called by one thread at a time. Returns whether the wait timed out.
     pub(crate) fn wait<'a>(
         &self,
         queues: impl Iterator<Item = &'a Arc<ChunkQueue>>,

@@ -29,7 +29,7 @@ use crate::stream::stream_parts::StreamParts;
 ///
 /// A message counts as consumed, so that a commit covers it, when the application requests more from the same
 /// stream or calls its [`commit`](Self::commit). Other messages are delivered again after a crash, a rebalance or a
-/// shutdown. With `consumed.on=return`, a message counts as soon as it is returned, as in the original. Messages
+/// shutdown. With `consumed.on=return`, a message counts as soon as it is returned, as in Kafka 0.8. Messages
 /// for other threads or async tasks need `consumed.on=ack`, and count once they are [acknowledged](Message::ack).
 pub struct MessageStream {
     reader: QueueReader,
@@ -45,13 +45,16 @@ impl Iterator for MessageStream {
     fn next(&mut self) -> Option<Self::Item> {
         // The application is done with the previous message, so the consumed offset moves past it.
         self.reader.mark_consumed();
+        // A shutdown waits for the thread that has a message, so it must know that thread.
         self.reader.follow_thread();
-        // Most messages come from the chunk that the stream has open. After its last one, take the next from the queue.
+        // Most messages come from the chunk that the stream has open. `keep` stops the visit at its next message.
         let mut next = None;
-        if self.reader.visit_chunk(&mut keep(&mut next)).is_stopped {
+        let has_message = self.reader.visit_chunk(&mut keep(&mut next)).is_stopped;
+        if has_message {
             self.returned.add(1);
             return next.map(Ok);
         }
+        // Take the next chunk from the queue, or wait until a fetcher has pushed one.
         self.wait_for_next()
     }
 }

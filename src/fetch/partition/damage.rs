@@ -26,9 +26,8 @@ impl Damage {
         self.suspect.replace(offset) == Some(offset)
     }
 
-    /// Records the entries from `offset` to `next`. Returns whether one is known to begin at `offset`.
-    pub(super) fn pass_entries(&mut self, offset: i64, next: i64) -> bool {
-        self.entry_start.replace(next) == Some(offset)
+    pub(super) fn is_entry_start(&self, offset: i64) -> bool {
+        self.entry_start == Some(offset)
     }
 
     /// Evaluates the response to a fetch at `offset`, which may begin with the skipped entry.

@@ -62,6 +62,8 @@ pub(crate) struct PartitionState {
 }
 
 /// The next step of a fetcher for a partition.
+///
+/// A ticket is a copy of the position. The fetcher shows it with the response, so that a late one changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     /// Request the messages from the ticket's offset on.
@@ -70,7 +72,7 @@ pub(crate) enum Next {
     FindStart(LookupTicket),
     /// First request the end of the log, for `stop.at.end`.
     FindEnd(LookupTicket),
-    /// First verify that a new leader has everything before the fetch offset.
+    /// First compare the log of a new leader. If it lacks fetched messages, the partition goes back to its end.
     Verify(UnverifiedPosition),
     /// Everything up to the end has been fetched.
     AtEnd,
@@ -99,20 +101,20 @@ impl PartitionState {
         }
     }
 
-    /// Moves the fetch offset to `next`, the offset after the fetched message set. The consumed offset stays.
+    /// Moves the fetch offset to `next`, the offset after a fetched message set. The consumed offset stays.
     ///
-    /// Returns `None` if the fetcher must drop the set. Otherwise the fetcher queues it, and the result is whether the
-    /// set is known to begin exactly at the requested offset.
-    pub(crate) fn on_messages(&mut self, ticket: Ticket, set: &[u8], next: i64) -> Option<bool> {
+    /// Returns whether the fetcher may queue the set. If not, it drops the set, and later fetches it again.
+    pub(crate) fn on_messages(&mut self, ticket: Ticket, set: &[u8], next: i64) -> bool {
         if !self.awaits(ticket) || self.is_paused {
-            return None;
+            return false;
         }
         if self.end.ends_before(ticket.offset) || !self.leaders.accept(set) {
-            return None;
+            return false;
         }
         self.fetched = Some(next);
+        self.damage.set_entry_start(Some(next));
         self.stop_at_end(next);
-        Some(self.damage.pass_entries(ticket.offset, next))
+        true
     }
 
     /// Whether the response to a request with `ticket` still applies. Each response must pass this guard.
@@ -479,6 +481,11 @@ impl PartitionState {
     /// Whether the log is not known to have messages from `offset` on.
     pub(crate) fn is_caught_up(&self, offset: i64) -> bool {
         self.high_watermark <= Some(offset)
+    }
+
+    /// Whether an entry of the log is known to begin at `offset`.
+    pub(crate) fn is_entry_start(&self, offset: i64) -> bool {
+        self.damage.is_entry_start(offset)
     }
 
     /// Whether the next response may begin with a known damaged entry, or after one.

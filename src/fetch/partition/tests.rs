@@ -22,7 +22,7 @@ fn a_late_response_changes_nothing() {
         let (ticket, lookup) = (fetch(&mut state), state.ticket());
         change(&mut state);
         let before = format!("{state:?}");
-        assert_eq!(state.on_messages(ticket, &[], 9), None);
+        assert!(!state.on_messages(ticket, &[], 9));
         assert!(!state.on_start(lookup, 0));
         assert!(!state.on_no_offset(lookup, StreamError::Timeout));
         assert!(!state.on_truncation(ticket, 2));
@@ -278,7 +278,7 @@ fn position(state: &mut PartitionState) -> (i64, u64) {
 /// Fetches the messages before `next`.
 fn receive(state: &mut PartitionState, next: i64) {
     let ticket = fetch(state);
-    assert!(state.on_messages(ticket, &[], next).is_some());
+    assert!(state.on_messages(ticket, &[], next));
 }
 
 fn stopped_at_5() -> PartitionState {
@@ -294,7 +294,7 @@ fn fetch_batch(state: &mut PartitionState) -> Ticket {
     let mut batch = [&5_i64.to_be_bytes()[..], &length_epoch_and_magic].concat();
     batch.resize(61, 0);
     let ticket = fetch(state);
-    assert!(state.on_messages(ticket, &batch, 9).is_some());
+    assert!(state.on_messages(ticket, &batch, 9));
     state.on_new_leader();
     let Next::Verify(position) = state.next() else {
         panic!("the leader epoch of the last batch is known");
