@@ -262,6 +262,7 @@ impl StreamMark {
 mod tests {
     use crate::fetch::tests::PartitionSteps;
     use crate::fetch::{BufferPool, Next, PooledBuffer, Taken};
+    use crate::tests::simulation::{explore, interrupt_after, spawn};
 
     use super::*;
 
@@ -329,6 +330,24 @@ mod tests {
         assert_eq!(info.consumed(), Some(50));
         info.mark_consumed(51, 1);
         assert_eq!(info.consumed(), Some(51));
+    }
+
+    #[test]
+    fn a_commit_never_reads_a_mark_from_before_a_seek() {
+        for seed in 0..200 {
+            let consumed = explore(seed, || {
+                let info = info();
+                info.mark_consumed(9, 0);
+                info.seek(2);
+                let of_stream = Arc::clone(&info);
+                let stream = spawn(move || of_stream.mark_consumed(3, 1));
+                interrupt_after(3);
+                let consumed = info.consumed();
+                stream.join().unwrap();
+                consumed
+            });
+            assert!(matches!(consumed, Some(2 | 3)), "seed {seed}: {consumed:?}");
+        }
     }
 
     #[test]

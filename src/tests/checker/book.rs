@@ -19,6 +19,15 @@ pub(super) enum Duty {
     Done,
 }
 
+/// The commit before a release, from the worst to the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum LastCommit {
+    None,
+    /// The application may have processed more messages during it.
+    Slow,
+    Prompt,
+}
+
 /// One offset of the log.
 #[derive(Debug)]
 pub(super) struct Line {
@@ -97,8 +106,8 @@ impl Book {
         }
     }
 
-    /// Ends the member's ownership. After a last commit, only what follows an unprocessed message may come again.
-    pub(super) fn release(&mut self, is_committed: bool) -> Checked {
+    /// Ends the member's ownership. After a prompt last commit, only what follows an unprocessed message may come again.
+    pub(super) fn release(&mut self, commit: LastCommit) -> Checked {
         let stored = self.stored.unwrap_or(0);
         let lost = self.first_open(stored, |line| !line.is_waived);
         let is_unfinished = |line: &Line| line.duty != Duty::Done && line.is_visible();
@@ -107,7 +116,14 @@ impl Book {
             .find(|(_, line)| is_unfinished(line));
         let open = open.map_or(i64::MAX, |(offset, _)| offset);
         for (offset, line) in self.range(0..i64::MAX) {
-            line.spare += u32::from(offset >= if is_committed { open } else { stored });
+            line.spare += u32::from(
+                offset
+                    >= if commit == LastCommit::Prompt {
+                        open
+                    } else {
+                        stored
+                    },
+            );
             line.duty = match line.duty {
                 // Without a last commit, a seek or a reset may be lost with the partition.
                 _ if offset < stored => Duty::Done,
@@ -116,7 +132,7 @@ impl Book {
             };
         }
         (self.floor, self.stamp) = (Some(stored), self.stamp + 1);
-        match lost.filter(|_| is_committed) {
+        match lost.filter(|_| commit != LastCommit::None) {
             Some(lost) => Err(format!(
                 "ahead: the last commit, of {stored}, covers {lost}"
             )),

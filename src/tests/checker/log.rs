@@ -31,6 +31,8 @@ pub(super) struct Log {
     pub(super) end: i64,
     /// The broker that leads the partition.
     pub(super) leader: usize,
+    /// The bytes of an entry with ordinary messages.
+    pub(super) entry_size: usize,
     /// Where the leader epochs from 1 on begin.
     leader_epochs: Vec<i64>,
 }
@@ -73,6 +75,9 @@ impl Log {
         }
         if content == Content::Bad && !setup.has_large {
             *bytes.last_mut().unwrap() ^= 1;
+        }
+        if content == Content::Messages {
+            self.entry_size = bytes.len();
         }
         let offsets = first..self.end;
         self.entries.push(Entry {

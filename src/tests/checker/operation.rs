@@ -21,7 +21,7 @@ pub(super) enum Op {
     Elect(usize),
     /// The same with the loss of the last entry.
     Cut(usize),
-    /// The leader finder takes the partition from its fetcher, and gives it to that of the leader.
+    /// An election, after which the leader finder takes the partition from its fetcher, as from a silent broker.
     Move(usize),
     /// The fetcher of the partition takes one step.
     Fetch(usize, Reply),
@@ -61,12 +61,43 @@ pub(super) fn random_sequence(random: &mut Random, partitions: usize) -> Vec<Op>
     let is_kept = |op: &Op| {
         matches!(op, Op::Fetch(..) | Op::Continue) || !omitted.contains(&discriminant(op))
     };
-    let ops = (0..80).map(|_| random_op(random, partitions));
-    let mut ops: Vec<Op> = ops.filter(is_kept).collect();
+    let mut ops = Vec::new();
+    if random.is_one_in(4) {
+        ops.extend(lead_to(Point::Lookup, 0, random));
+    }
+    while ops.len() < 50 {
+        let (op, p) = (random_op(random, partitions), random.below(partitions));
+        match op {
+            _ if !is_kept(&op) => {}
+            Op::WaitAt(point) => ops.extend(lead_to(point, p, random)),
+            // Little can happen while the member owns nothing.
+            Op::Rebalance | Op::Lose if random.is_one_in(2) => ops.extend([op, Op::Rebalance]),
+            op => ops.push(op),
+        }
+    }
     // An early shutdown would waste the rest.
-    ops.insert(ops.len() - random.below(6), Op::Shutdown);
-    ops.retain(|op| *op != Op::Shutdown || random.is_one_in(4));
+    if random.is_one_in(4) {
+        ops.insert(ops.len() - random.below(6), Op::Shutdown);
+    }
     ops
+}
+
+/// Returns operations after which a thread probably waits at `point`.
+fn lead_to(point: Point, p: usize, random: &mut Random) -> Vec<Op> {
+    let (wait, fetch) = (Op::WaitAt(point), |entries| {
+        Op::Fetch(p, Reply::Entries(entries))
+    });
+    let is_first = random.is_one_in(2);
+    match point {
+        Point::Lookup if is_first => vec![wait, fetch(4), Op::Move(p)],
+        Point::Response | Point::Part | Point::Lookup => vec![wait, fetch(4)],
+        Point::Visit => vec![wait, Op::Visit(p, 4)],
+        Point::Lease if is_first => {
+            vec![fetch(1), fetch(1), Op::Next(p), wait, Op::FullBatch(p, 6)]
+        }
+        Point::Commit if is_first => vec![wait, Op::Commit],
+        Point::Lease | Point::Stop | Point::Listener | Point::Commit => vec![wait, Op::Rebalance],
+    }
 }
 
 fn random_op(random: &mut Random, partitions: usize) -> Op {

@@ -228,7 +228,10 @@ impl ModelBroker {
             Reply::Garbled => 1,
             Reply::Broken | Reply::Withheld => 4,
         };
-        let (mut set, aborted) = book.log.read(wanted.fetch_offset, count);
+        let has_parts = self.servers.setup.has_parts && count > 1;
+        let (mut set, aborted) = book
+            .log
+            .read(wanted.fetch_offset, if has_parts { 20 } else { count });
         if let Some(last) = set.last_mut().filter(|_| reply == Reply::Garbled) {
             *last ^= 2;
             book.is_disturbed |= std::mem::replace(&mut book.was_garbled, true);
@@ -270,10 +273,10 @@ impl LeaderConnection for ModelBroker {
         reach(Point::Response);
         let size = body.len();
         let arrived = &body[..size - if reply == Reply::Broken { 3 } else { 0 }];
-        let mut sink = PartsSink {
-            sink,
-            has_parts: self.servers.setup.has_parts,
-        };
+        // A part is split off only if less than an eighth of it must be copied.
+        let has_parts = self.servers.setup.has_parts;
+        let part_size = has_parts.then(|| 9 * self.servers.books[0].lock().log.entry_size);
+        let mut sink = PartsSink { sink, part_size };
         let read = read_fetch_response(
             4,
             FETCH_SIZE,
@@ -332,7 +335,7 @@ impl LeaderConnection for ModelBroker {
 /// Makes the parts of message sets so small that the sets of the checker have some.
 struct PartsSink<'a> {
     sink: &'a mut dyn FetchSink,
-    has_parts: bool,
+    part_size: Option<usize>,
 }
 
 impl FetchSink for PartsSink<'_> {
@@ -344,9 +347,7 @@ impl FetchSink for PartsSink<'_> {
         size: usize,
     ) -> ArrivingSet {
         let mut set = self.sink.buffer(topic, number, header, size);
-        if self.has_parts {
-            set.part_size = set.part_size.and(Some(90));
-        }
+        set.part_size = set.part_size.map(|usual| self.part_size.unwrap_or(usual));
         set
     }
 

@@ -71,11 +71,20 @@ impl Setup {
             format: [MessageFormat::V0, MessageFormat::V2][random.below(2)],
             is_compressed: random.is_one_in(3),
             has_large: random.is_one_in(2),
-            has_parts: random.is_one_in(2),
+            has_parts: random.is_one_in(6),
             is_tiered: random.is_one_in(4),
             partitions,
             streams: 1 + random.below(partitions),
             stored: (!random.is_one_in(4)).then_some(0),
+        }
+    }
+
+    /// Returns how many pairs of messages a log has at the start. A part needs nine entries.
+    pub(super) fn appends(&self) -> usize {
+        match self.format {
+            _ if !self.has_parts => 2,
+            MessageFormat::V0 if !self.is_compressed => 6,
+            _ => 10,
         }
     }
 

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 
 use crate::error::StreamError;
 use crate::events::Event;
+use crate::protocol::MessageFormat;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::support::Random;
 use crate::sync;
@@ -16,7 +17,7 @@ use crate::tests::checker::rig::{Rig, id, number, partition};
 use crate::tests::checker::servers::{Reply, Servers};
 use crate::tests::checker::setup::{Settings, Setup};
 use crate::tests::search::{seeds, shrink};
-use crate::tests::simulation::{explore, spawn, switch, wait_for};
+use crate::tests::simulation::{explore, interrupt_after, spawn, switch, wait_for};
 
 #[test]
 fn random_orders_of_threads_break_no_rule() {
@@ -25,7 +26,7 @@ fn random_orders_of_threads_break_no_rule() {
 
 #[test]
 fn a_seek_is_not_undone_by_the_skip_of_a_bad_message() {
-    search(100, |random| {
+    search(200, |random| {
         let settings = Settings {
             on_bad: "skip",
             ..Settings::PLAIN
@@ -37,7 +38,7 @@ fn a_seek_is_not_undone_by_the_skip_of_a_bad_message() {
         };
         Scenario {
             has_bad: true,
-            ..Scenario::of(setup, &[Step::first(2, Action::Rewind(0))])
+            ..Scenario::of(setup, &[Step::new(0, 2, Action::Rewind(0), random)])
         }
     });
 }
@@ -50,7 +51,7 @@ fn a_resume_or_a_seek_wakes_the_fetcher_at_any_moment() {
             chunks: 1,
             ..Settings::PLAIN
         };
-        let steps = [0, 1].map(|_| Step::first(random.below(3), action));
+        let steps = [0, 1].map(|_| Step::new(0, random.below(3), action, random));
         Scenario::of(
             Setup {
                 settings,
@@ -91,12 +92,12 @@ fn search(count: u64, scenario: impl Fn(&mut Random) -> Scenario) {
     );
 }
 
-/// A member that reads logs of four messages, while two more threads act.
+/// A member that reads short logs, while two more threads act.
 #[derive(Clone, Debug)]
 struct Scenario {
     setup: Setup,
     reading: Reading,
-    /// Whether each log has a bad message in its middle.
+    /// Whether each log has a bad message before its last two.
     has_bad: bool,
     steps: Vec<Step>,
 }
@@ -116,6 +117,8 @@ struct Step {
     thread: usize,
     /// The number of deliveries to wait for.
     after: usize,
+    /// The number of steps that other threads take after that.
+    delay: u64,
     action: Action,
 }
 
@@ -133,10 +136,12 @@ enum Action {
 }
 
 impl Step {
-    fn first(after: usize, action: Action) -> Self {
+    fn new(thread: usize, after: usize, action: Action, random: &mut Random) -> Self {
+        let delay = random.number() % [1, 20, 40, 200][random.below(4)];
         Self {
-            thread: 0,
+            thread,
             after,
+            delay,
             action,
         }
     }
@@ -156,6 +161,10 @@ impl Scenario {
         use Action::*;
         let mut setup = Setup::random(random);
         (setup.settings.reset, setup.settings.on_bad) = ("smallest", "skip");
+        if setup.has_parts {
+            // Parts need many entries, and these have the fewest messages.
+            (setup.format, setup.is_compressed) = (MessageFormat::V0, false);
+        }
         let step = |_| {
             let (thread, p) = (random.below(2), random.below(setup.partitions));
             let all = [
@@ -169,11 +178,7 @@ impl Scenario {
                 Lose,
             ];
             let action = all[random.below([8, 5][thread])];
-            Step {
-                thread,
-                after: random.below(4),
-                action,
-            }
+            Step::new(thread, random.below(4), action, random)
         };
         let steps = (0..3).map(step).collect();
         let readings = [
@@ -254,7 +259,7 @@ impl Run {
         servers.faults.lock().reply = Reply::Entries(if setup.has_parts { 4 } else { 1 });
         for book in &servers.books {
             let mut book = book.lock();
-            book.append(&setup, Content::Messages);
+            (1..setup.appends()).for_each(|_| book.append(&setup, Content::Messages));
             if scenario.has_bad {
                 book.append(&setup, Content::Bad);
             }
@@ -286,6 +291,7 @@ impl Run {
         {
             let deadline = Some(sync::now() + TIMER / 10);
             wait_for(deadline, || self.seen.lock().offsets.len() >= step.after);
+            interrupt_after(step.delay);
             match step.action {
                 Action::Rewind(p) => {
                     let before = self.seen.lock().offsets.len();

@@ -13,7 +13,7 @@ use crate::events::Event;
 use crate::fetch::Next;
 use crate::fetch::tests::PartitionSteps;
 use crate::stream::{BatchLimits, Message, MessageStream};
-use crate::tests::checker::book::Checked;
+use crate::tests::checker::book::{Checked, LastCommit};
 use crate::tests::checker::log::Content;
 use crate::tests::checker::operation::Op;
 use crate::tests::checker::rig::{Rig, id, number, partition};
@@ -21,12 +21,12 @@ use crate::tests::checker::servers::{INTERLUDE, Point, Reply, Servers, reach};
 use crate::tests::checker::setup::Setup;
 use crate::tests::simulation;
 
-/// Runs `ops` on logs of four messages, and then lets the member finish without faults.
+/// Runs `ops` on short logs, and then lets the member finish without faults.
 pub(super) fn run(setup: Setup, ops: &[Op]) -> Checked {
     simulation::alone(|| {
         let servers = Servers::new(setup);
         for book in &servers.books {
-            (0..2).for_each(|_| book.lock().append(&setup, Content::Messages));
+            (0..setup.appends()).for_each(|_| book.lock().append(&setup, Content::Messages));
         }
         let (rig, streams) = Rig::new(servers, false);
         let world = Rc::new(World::new(rig, streams, ops));
@@ -77,8 +77,8 @@ struct World {
     streams: RefCell<Vec<Option<MessageStream>>>,
     /// What the application has not processed, with its stream and the stamp of its partition.
     held: RefCell<Vec<(Message, usize, u32)>>,
-    /// Whether the current release may store less than the application has processed.
-    is_commit_incomplete: Cell<bool>,
+    /// Of the current release.
+    last_commit: Cell<LastCommit>,
     has_drain_timed_out: Cell<bool>,
 }
 
@@ -95,7 +95,7 @@ impl World {
             Op::Compact(p, from_end) => book(p).compact(from_end),
             Op::Elect(p) => book(p).log.leader ^= 1,
             Op::Cut(p) => self.cut(p),
-            Op::Move(p) => self.move_to_leader(p),
+            Op::Move(p) => self.move_to_new_leader(p),
             Op::Fetch(p, reply) => self.fetch(p, reply),
             Op::Next(p) | Op::Peek(p) | Op::StreamCommit(p) => self.read(p, op),
             Op::Batch(p, _) | Op::FullBatch(p, _) | Op::Visit(p, _) => self.read(p, op),
@@ -152,7 +152,7 @@ impl World {
             phase: Cell::new(Phase::Released),
             streams: RefCell::new(streams.into_iter().map(Some).collect()),
             held: RefCell::default(),
-            is_commit_incomplete: Cell::new(false),
+            last_commit: Cell::new(LastCommit::None),
             has_drain_timed_out: Cell::new(false),
         }
     }
@@ -175,7 +175,8 @@ impl World {
         };
         self.armed.borrow_mut().remove(position);
         if point == Point::Commit {
-            self.is_commit_incomplete.set(true);
+            self.last_commit
+                .set(self.last_commit.get().min(LastCommit::Slow));
             self.act_as(Actor::Commit, || self.apply_until_continue());
         } else {
             self.apply_until_continue();
@@ -212,8 +213,9 @@ impl World {
         book.log.leader ^= 1;
     }
 
-    fn move_to_leader(&self, p: usize) {
+    fn move_to_new_leader(&self, p: usize) {
         if let Some((generation, info)) = self.rig.fetchers.generation().zip(self.rig.info(p)) {
+            self.apply(Op::Elect(p));
             generation.move_away(info);
             generation.find_leaders();
         }
@@ -260,7 +262,7 @@ impl World {
                     book.go_back(stats.fetched.unwrap(), stats.consumed.unwrap());
                 }
                 Event::CommitFailed { .. } | Event::ListenerFailed { .. } => {
-                    self.is_commit_incomplete.set(true);
+                    self.last_commit.set(LastCommit::None);
                 }
                 Event::DrainTimedOut => self.has_drain_timed_out.set(true),
                 _ => {}
@@ -300,14 +302,14 @@ impl World {
         }
         self.phase.set(Phase::Owning);
         if self.act_as(Actor::Group, || self.rig.start()).is_err() {
-            self.end_ownership(false, Phase::Released);
+            self.end_ownership(LastCommit::None, Phase::Released);
         }
     }
 
     fn release(&self, op: Op) {
         let was_owning = self.phase.replace(Phase::Releasing) == Phase::Owning;
         self.follow_events();
-        self.is_commit_incomplete.set(false);
+        self.last_commit.set(LastCommit::Prompt);
         self.has_drain_timed_out.set(false);
         let (delivery, losses) = (
             &self.rig.delivery,
@@ -347,15 +349,13 @@ impl World {
         } else {
             Phase::Released
         };
-        self.end_ownership(
-            was_owning && is_revoked && !self.is_commit_incomplete.get(),
-            next,
-        );
+        let commit = (was_owning && is_revoked).then(|| self.last_commit.get());
+        self.end_ownership(commit.unwrap_or(LastCommit::None), next);
     }
 
-    fn end_ownership(&self, is_committed: bool, next: Phase) {
+    fn end_ownership(&self, commit: LastCommit, next: Phase) {
         for book in &self.servers().books {
-            self.servers().check(book.lock().release(is_committed));
+            self.servers().check(book.lock().release(commit));
         }
         self.phase.set(next);
     }

@@ -13,5 +13,7 @@ pub(crate) use primitives::{
     AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, receive,
     receive_or_stop,
 };
-pub(crate) use scheduler::{alone, explore, now, sleep, switch, thread_id, wait_for};
+pub(crate) use scheduler::{
+    alone, explore, interrupt_after, now, sleep, switch, thread_id, wait_for,
+};
 pub(crate) use shuttle::thread::{JoinHandle, spawn};

@@ -85,6 +85,18 @@ pub(crate) fn sleep(time: Duration) {
     wait_for(Some(now() + time), || false);
 }
 
+/// Lets the other threads take up to `steps` steps, and then interrupts them. This hits short windows more often.
+pub(crate) fn interrupt_after(steps: u64) {
+    let due = with_order(|order| {
+        order
+            .interruptions
+            .insert(order.current, order.steps + steps);
+        order.steps + steps
+    });
+    let deadline = now() + Duration::from_micros(1);
+    wait_for(Some(deadline), || with_order(|order| order.steps) >= due);
+}
+
 /// Waits within a simulation until `is_ready`. Returns `false` at the deadline.
 pub(crate) fn wait_for(deadline: Option<Instant>, mut is_ready: impl FnMut() -> bool) -> bool {
     switch();
@@ -124,6 +136,8 @@ struct Order {
     steps: u64,
     current: usize,
     priorities: BTreeMap<usize, u64>,
+    /// The steps at which threads get the highest priority.
+    interruptions: BTreeMap<usize, u64>,
     /// The threads whose condition was false after the last step, with their deadlines.
     waiting: BTreeMap<usize, Option<Instant>>,
 }
@@ -137,6 +151,7 @@ impl Order {
             steps: 0,
             current: 0,
             priorities: BTreeMap::new(),
+            interruptions: BTreeMap::new(),
             waiting: BTreeMap::new(),
         }
     }
@@ -144,6 +159,15 @@ impl Order {
     /// Counts a step. Returns whether to choose the next thread.
     fn step(&mut self) -> bool {
         self.count_step();
+        if let Some((&thread, _)) = self
+            .interruptions
+            .iter()
+            .find(|(_, due)| **due <= self.steps)
+        {
+            self.interruptions.remove(&thread);
+            self.priorities.insert(thread, u64::MAX);
+            return true;
+        }
         let changes = self.random.is_one_in(self.steps_per_change);
         if changes {
             self.priorities.remove(&self.current);
