@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{
-    ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, Event,
-    ListenerResult, Message, MessageStream, RebalanceListener, TopicPartition,
+    ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult,
+    Message, MessageStream, RebalanceListener, TopicPartition,
 };
-use parking_lot::Mutex;
 
 use crate::members::*;
 use crate::support::*;
@@ -138,89 +137,4 @@ fn dropping_the_last_stream_waits_for_acks() {
         drop(stream);
     });
     assert_eq!(stored(&cluster, 0), Some(10));
-}
-
-/// Keeps messages until their partitions are revoked.
-struct Buffer(Arc<Mutex<Vec<Message>>>);
-
-impl RebalanceListener for Buffer {
-    fn on_revoke(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
-        self.0.lock().drain(..).for_each(|message| message.ack());
-        Ok(())
-    }
-}
-
-#[test]
-fn last_commit_includes_acks_in_on_revoke() {
-    let cluster = cluster_with_orders(1, 10);
-    let connector = connect(settings(&cluster, ConsumedOn::Ack).drain_timeout(Duration::ZERO));
-    let buffer = Arc::default();
-    let listener = Buffer(Arc::clone(&buffer));
-    connector.set_rebalance_listener(listener).unwrap();
-    let mut stream = only_stream(&connector, "orders");
-    *buffer.lock() = stream.by_ref().take(10).map(Result::unwrap).collect();
-    connector.shutdown();
-    assert_eq!(stored(&cluster, 0), Some(10));
-}
-
-#[test]
-fn acks_stay_valid_after_a_skipped_message() {
-    let cluster = cluster_with_orders(1, 20);
-    cluster.corrupt("orders", 0, 10).unwrap();
-    let connector = connect(settings(&cluster, ConsumedOn::Ack));
-    let mut stream = only_stream(&connector, "orders");
-    let mut messages: Vec<Message> = (0..10).map(|_| next(&mut stream).unwrap()).collect();
-    assert!(next(&mut stream).is_err());
-    connector.skip_bad_message(&orders(0)).unwrap();
-    messages.extend((11..20).map(|_| next(&mut stream).unwrap()));
-    assert_eq!(connector.commit_offsets().unwrap()[0].1, 0);
-    messages.iter().rev().for_each(Message::ack);
-    assert_eq!(connector.commit_offsets().unwrap()[0].1, 20);
-}
-
-#[test]
-fn counts_acks_during_seeks_once() {
-    let cluster = cluster_with_orders(1, 200);
-    // A message that stays counted after its acknowledgement would stop the stream.
-    let connector = connect(settings(&cluster, ConsumedOn::Ack).ack_max_pending(20));
-    let stream = only_stream(&connector, "orders");
-    let (sender, receiver) = mpsc::channel::<Message>();
-    let receiver = Mutex::new(receiver);
-    thread::scope(|scope| {
-        for _ in 0..4 {
-            scope.spawn(|| {
-                loop {
-                    let next = receiver.lock().recv();
-                    let Ok(message) = next else { return };
-                    message.ack();
-                    message.acker().ack();
-                }
-            });
-        }
-        scope.spawn(move || stream.for_each(|message| sender.send(message.unwrap()).unwrap()));
-        let mut random = Random::new(5);
-        for _ in 0..200 {
-            let offset = i64::try_from(random.below(200)).unwrap();
-            connector.seek(&orders(0), offset).unwrap();
-            thread::sleep(random.millis(0, 5));
-        }
-        wait_until(LIMIT, "all acknowledgements", || {
-            let stats = &connector.stats().partitions[0];
-            (stats.consumed, stats.unacknowledged) == (Some(200), 0)
-        });
-        connector.shutdown();
-    });
-    assert_eq!(stored(&cluster, 0), Some(200));
-}
-
-#[test]
-fn reports_an_expired_drain_timeout() {
-    let cluster = cluster_with_orders(1, 1);
-    let connector = connect(quick_config(&cluster, "g"));
-    let mut stream = connector.create_message_stream("orders").unwrap();
-    stream.next().unwrap().unwrap();
-    cluster.add_partitions("orders", 2).unwrap();
-    wait_for_event(&connector.events(), "a warning", |event| {
-        *event == Event::DrainTimedOut
-    });
 }

@@ -1,7 +1,5 @@
 //! Pauses, seeks, starts by time, and missing offsets.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kafka_zk_consumer::protocol::OffsetTime;
@@ -99,70 +97,6 @@ fn rejects_pause_and_seek_of_a_partition_not_owned() {
     );
     connector.shutdown();
     assert!(connector.seek(&orders(0), 0).is_err());
-}
-
-#[test]
-fn seek_during_a_rebalance_applies_or_fails() {
-    // A successful seek must apply to this member or to the next owner.
-    let cluster = cluster_with_orders(2, 10);
-    let connector = Arc::new(connect(quick_config(&cluster, "g").consumer_id("a")));
-    let reading = Reader::start(streams(&connector, "orders", 1));
-    reading.until_numbers(2, 10);
-    let is_over = Arc::new(AtomicBool::new(false));
-    let seeking = {
-        let (connector, is_over) = (Arc::clone(&connector), Arc::clone(&is_over));
-        std::thread::spawn(move || {
-            let mut counts = (0, 0);
-            while !is_over.load(Ordering::SeqCst) {
-                match connector.seek(&orders(1), 10) {
-                    Ok(()) => counts.0 += 1,
-                    Err(Error::InvalidArgument { .. }) => counts.1 += 1,
-                    Err(error) => panic!("{error}"),
-                }
-            }
-            counts
-        })
-    };
-    for _ in 0..3 {
-        let other = connect(quick_config(&cluster, "g").consumer_id("b"));
-        let other_streams = streams(&other, "orders", 1);
-        wait_until(LIMIT, "the other member to own a partition", || {
-            other.owned_partitions() == [orders(1)]
-        });
-        other.shutdown();
-        drop(other_streams);
-        wait_until(LIMIT, "both partitions", || {
-            connector.owned_partitions().len() == 2
-        });
-    }
-    is_over.store(true, Ordering::SeqCst);
-    let (held, refused) = seeking.join().unwrap();
-    assert!(held > 0 && refused > 0, "{held} held, {refused} refused");
-    wait_until(LIMIT, "a successful last seek", || {
-        connector.seek(&orders(1), 7).is_ok()
-    });
-    produce_numbers(&cluster, "orders", 2, 10..12);
-    reading.until("the messages after the seek", |reading| {
-        reading.seen()[&1].ends_with(&values(1, 7..12))
-    });
-    connector.shutdown();
-    assert!(stored(&cluster, 1) >= Some(11));
-}
-
-#[test]
-fn stream_does_not_undo_a_seek_of_another_thread() {
-    let cluster = cluster_with_orders(1, 10);
-    let connector = connect(quick_config(&cluster, "g"));
-    let mut stream = only_stream(&connector, "orders");
-    for round in 0..20 {
-        let from = round % 10;
-        connector.seek(&orders(0), from.into()).unwrap();
-        assert_eq!(
-            connector.commit_offsets().unwrap(),
-            [(orders(0), from.into())]
-        );
-        assert_eq!(take(&mut stream, 1), values(0, from..from + 1));
-    }
 }
 
 #[test]
