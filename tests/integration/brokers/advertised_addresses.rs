@@ -41,7 +41,7 @@ fn reads_through_the_broker_address_map() {
     ] {
         let cluster = cluster(version, host);
         let map = map(&cluster, advertised);
-        let connector = connect(quick_config(&cluster, "mapped").broker_address_map(&map));
+        let connector = connect(steady_config(&cluster, "mapped").broker_address_map(&map));
         let reading = Reader::start(streams(&connector, "orders", 2));
         reading.until_numbers(4, 20);
         // The address of a new leader comes from a metadata response.
@@ -57,7 +57,7 @@ fn reads_through_the_broker_address_map() {
 #[test]
 fn reports_brokers_without_the_configured_listener() {
     let cluster = cluster(BrokerVersion::V0_9_0, NOWHERE);
-    let connector = connect(quick_config(&cluster, "g").broker_listener_name("TUNNEL"));
+    let connector = connect(steady_config(&cluster, "g").broker_listener_name("TUNNEL"));
     let unread = streams(&connector, "orders", 1);
     let mut reports = Vec::new();
     wait_until(LIMIT, "a report for each broker", || {
@@ -77,7 +77,7 @@ fn reports_brokers_without_the_configured_listener() {
     drop(unread);
     drop(connector);
     let map = map(&cluster, "Kafka.Invalid");
-    let by_name = quick_config(&cluster, "g").broker_listener_name("plaintext");
+    let by_name = steady_config(&cluster, "other").broker_listener_name("plaintext");
     let connector = connect(by_name.broker_address_map(&map));
     let reading = Reader::start(streams(&connector, "orders", 1));
     reading.until_numbers(4, 20);

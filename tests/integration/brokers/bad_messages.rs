@@ -102,7 +102,7 @@ fn skips_a_damaged_message_that_no_replica_replaces() {
 }
 
 fn settings(cluster: &EmbeddedCluster, group: &str, choice: OnBadMessage) -> ConsumerConfigBuilder {
-    quick_config(cluster, group)
+    steady_config(cluster, group)
         .fetch_message_max_bytes(FETCH_SIZE)
         .on_bad_message(choice)
 }
@@ -122,7 +122,7 @@ fn assert_stops_and_skips(
 
     let connector = connect(settings(cluster, "fail", OnBadMessage::Fail));
     let mut stream = only_stream(&connector, "orders");
-    let (offsets, errors) = until_silence(&mut stream, 100 + before.len());
+    let (offsets, errors) = until_silence(&mut stream, 100 + before.len() + 1);
     assert_eq!(offsets[0], before);
     assert_eq!(
         offsets[1],
@@ -164,10 +164,11 @@ fn assert_stops_and_skips(
 
     let connector = connect(settings(cluster, "skip", OnBadMessage::Skip));
     let mut stream = only_stream(&connector, "orders");
-    let (offsets, errors) = until_silence(&mut stream, 100 + readable.len());
+    let (offsets, errors) = until_silence(&mut stream, 100 + readable.len() + 1);
     assert_eq!(offsets[0], readable);
     assert_eq!(offsets[1].len(), 100);
     assert!(errors.len() == 1 && is_expected(&errors[0]), "{errors:?}");
+    connector.commit_offsets().unwrap();
     shut_down(&connector);
     let stored = cluster
         .shell()
@@ -176,7 +177,7 @@ fn assert_stops_and_skips(
     assert_eq!(stored, end.to_string());
 }
 
-/// Reads `count` messages, and then until no more arrive. Returns the offsets of both partitions and the errors.
+/// Reads `count` messages or errors, and then until no more arrive. Returns the offsets by partition, and the errors.
 fn until_silence(stream: &mut MessageStream, count: usize) -> ([Vec<i64>; 2], Vec<StreamError>) {
     let (mut offsets, mut errors) = ([Vec::new(), Vec::new()], Vec::new());
     let mut limit = LIMIT;
@@ -190,7 +191,7 @@ fn until_silence(stream: &mut MessageStream, count: usize) -> ([Vec<i64>; 2], Ve
             }
             Err(error) => errors.push(error),
         }
-        if offsets.iter().map(Vec::len).sum::<usize>() >= count {
+        if offsets.iter().map(Vec::len).sum::<usize>() + errors.len() >= count {
             // Wait a little for unexpected messages.
             limit = Duration::from_millis(700);
         }

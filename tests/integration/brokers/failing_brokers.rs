@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_zk_consumer::embedded::{
     Api, ConnectionFault, CreateMode, EmbeddedCluster, ResponseFault,
@@ -21,16 +21,15 @@ fn assert_undisturbed(disturb: impl FnOnce(&EmbeddedCluster)) {
         .start()
         .unwrap();
     produce_numbers(&cluster, "orders", 4, 0..10);
-    let connector = connect(quick_config(&cluster, "g").socket_timeout(Duration::from_millis(500)));
+    let connector =
+        connect(steady_config(&cluster, "g").socket_timeout(Duration::from_millis(500)));
     let reading = Reader::start(streams(&connector, "orders", 2));
     reading.until_numbers(4, 10);
     disturb(&cluster);
     produce_numbers(&cluster, "orders", 4, 10..30);
     reading.until_numbers(4, 30);
     reading.assert_once_in_order(4, 30);
-    let begun = Instant::now();
-    connector.shutdown();
-    assert!(begun.elapsed() < Duration::from_secs(5), "a slow shutdown");
+    shut_down(&connector);
 }
 
 /// Damages responses to one kind of request, one after the other.
@@ -83,7 +82,7 @@ fn assert_start_is_undisturbed(api: Api, faults: &[ResponseFault]) {
     for fault in faults {
         cluster.spoil_response(0, api, *fault).unwrap();
     }
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let reading = Reader::start(streams(&connector, "orders", 2));
     reading.until_numbers(4, 10);
     assert_eq!(cluster.responses_to_spoil(0).unwrap(), 0);
@@ -131,7 +130,7 @@ fn loses_nothing_when_leaders_restart() {
         .topic("orders", 6, 3)
         .start()
         .unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let reading = Reader::start(streams(&connector, "orders", 3));
     produce_numbers(&cluster, "orders", 6, 0..10);
     for round in 1..4 {
@@ -157,7 +156,7 @@ fn keeps_a_position_above_the_high_watermark() {
         .start()
         .unwrap();
     produce_numbers(&cluster, "orders", 1, 0..10);
-    let first = connect(quick_config(&cluster, "g"));
+    let first = connect(steady_config(&cluster, "g"));
     let reading = Reader::start(streams(&first, "orders", 1));
     reading.until_numbers(1, 10);
     cluster.set_replicating(1, false).unwrap();
@@ -202,7 +201,7 @@ fn unstable_broker_fails_no_rebalance() {
             }
         });
         for round in 0..30 {
-            let connector = connect(quick_config(&cluster, &format!("g{round}")));
+            let connector = connect(steady_config(&cluster, &format!("g{round}")));
             let reading = Reader::start(streams(&connector, "orders", 1));
             reading.until_numbers(2, 10);
             let failed = events_so_far(&connector)
@@ -225,7 +224,7 @@ fn slow_metadata_does_not_delay_known_leaders() {
         .start()
         .unwrap();
     produce_numbers(&cluster, "orders", 2, 0..10);
-    let connector = connect(quick_config(&cluster, "g").socket_timeout(Duration::from_secs(600)));
+    let connector = connect(steady_config(&cluster, "g").socket_timeout(Duration::from_secs(600)));
     let reading = Reader::start(streams(&connector, "orders", 1));
     reading.until_numbers(2, 10);
     // With this many silent brokers, a metadata request soon reaches one of them.

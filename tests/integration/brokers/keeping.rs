@@ -52,7 +52,7 @@ fn keeps_topics_and_messages_after_a_restart() {
         0
     );
     produce_numbers(&second, "orders", 2, 50..60);
-    let connector = connect(quick_config(&second, "g"));
+    let connector = connect(steady_config(&second, "g"));
     let reading = Reader::start(streams(&connector, "orders", 1));
     reading.until_numbers(2, 60);
     connector.shutdown();

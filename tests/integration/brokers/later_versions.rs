@@ -41,7 +41,7 @@ fn start_by_time_uses_message_timestamps_if_stored() {
     for version in [BrokerVersion::V0_10_2, BrokerVersion::V2_3] {
         let cluster = cluster(version);
         produce_seconds(&cluster, 30);
-        let connector = connect(quick_config(&cluster, "g"));
+        let connector = connect(steady_config(&cluster, "g"));
         let mut stream = only_stream(&connector, "orders");
         assert_eq!(next(&mut stream).unwrap().offset(), 0);
         for (millis, offset) in [(0, 0), (9_000, 9), (9_001, 10), (29_000, 29), (29_001, 30)] {
@@ -71,7 +71,7 @@ fn start_by_time_uses_file_times_without_timestamps() {
         let builder = quick_cluster().version(version).message_format(format);
         let cluster = builder.topic("orders", 1, 1).start().unwrap();
         produce_seconds(&cluster, 10);
-        let connector = connect(quick_config(&cluster, "g"));
+        let connector = connect(steady_config(&cluster, "g"));
         let mut stream = only_stream(&connector, "orders");
         assert_eq!(next(&mut stream).unwrap().offset(), 0);
         let is_young = OffsetTime::Timestamp(FIRST_TIME);
@@ -94,7 +94,7 @@ fn only_old_brokers_need_a_fetch_size_for_large_messages() {
         cluster.produce("orders", 0, ["first"]).unwrap();
         cluster.produce("orders", 0, [&large]).unwrap();
         cluster.produce("orders", 0, ["last"]).unwrap();
-        let connector = connect(quick_config(&cluster, "g").fetch_message_max_bytes(1_000));
+        let connector = connect(steady_config(&cluster, "g").fetch_message_max_bytes(1_000));
         let mut stream = only_stream(&connector, "orders");
         assert_eq!(next(&mut stream).unwrap().offset(), 0);
         if version < BrokerVersion::V0_10_2 {
@@ -172,7 +172,7 @@ fn check_mixed_log(cluster: &EmbeddedCluster) {
     let description = cluster.describe();
     let partition = description.partition(TOPIC, 0).unwrap();
     let expected: Vec<i64> = (0..partition.log_end).collect();
-    let config = config(&cluster.connect_string(), "all");
+    let config = config(&cluster.connect_string(), "all").zookeeper_session_timeout(STEADY);
     let (connector, reader) = join(config, &[TOPIC]);
     wait_until(LIMIT, "all messages", || {
         reader.offsets(TOPIC, 0).len() >= expected.len()

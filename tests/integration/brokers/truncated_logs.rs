@@ -45,7 +45,7 @@ fn truncation() -> Event {
 #[test]
 fn notices_a_truncated_log_after_a_restart_during_a_pause() {
     let cluster = cluster();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let reading = Reader::start(streams(&connector, "orders", 1));
     reading.until_numbers(1, 100);
     let of = [orders(0)];
@@ -62,7 +62,7 @@ fn notices_a_truncation_although_no_request_fails() {
     let cluster = quick_cluster().version(BrokerVersion::V2_3).brokers(2);
     let cluster = cluster.topic("orders", 1, 2).start().unwrap();
     produce_numbers(&cluster, "orders", 1, 0..100);
-    let connector = connect(quick_config(&cluster, "g").queued_max_message_chunks(1));
+    let connector = connect(steady_config(&cluster, "g").queued_max_message_chunks(1));
     let mut stream = only_stream(&connector, "orders");
     wait_until(LIMIT, "all messages to be fetched", || {
         let partitions = connector.stats().partitions;
@@ -81,7 +81,7 @@ fn notices_a_truncation_although_no_request_fails() {
 fn commits_no_offset_after_the_end_of_a_truncated_log() {
     // The queue holds 60 to 99 when the log ends at 50. Once consumed, they must not be committed.
     let cluster = cluster();
-    let connector = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
     let mut stream = only_stream(&connector, "orders");
     let mut read = |numbers: std::ops::Range<i32>| {
         for number in numbers {
@@ -107,7 +107,7 @@ fn commits_no_offset_after_the_end_of_a_truncated_log() {
 fn commits_immediately_after_a_truncation() {
     // After a crash, the next owner would start at 100 and skip the new messages before it.
     let cluster = cluster();
-    let settings = quick_config(&cluster, "g").auto_commit_interval(Duration::from_secs(3600));
+    let settings = steady_config(&cluster, "g").auto_commit_interval(Duration::from_secs(3600));
     let connector = connect(settings.auto_commit_enable(true));
     let mut stream = only_stream(&connector, "orders");
     take(&mut stream, 100);
@@ -119,7 +119,7 @@ fn commits_immediately_after_a_truncation() {
 #[test]
 fn retries_failed_requests_for_leader_epochs() {
     let cluster = cluster();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let reading = Reader::start(streams(&connector, "orders", 1));
     reading.until_numbers(1, 100);
     let codes = [
@@ -151,7 +151,7 @@ fn fetches_where_acls_forbid_requests_for_leader_epochs() {
         .spoil_response(1, Api::OffsetForLeaderEpoch, refused)
         .unwrap();
     produce_numbers(&cluster, "orders", 1, 0..10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let reading = Reader::start(streams(&connector, "orders", 1));
     reading.until_numbers(1, 10);
     cluster.move_leader("orders", 0, 1).unwrap();

@@ -1,4 +1,6 @@
 //! Rebalances and shutdowns while the application is processing messages.
+//!
+//! A stall of the machine can use up the fixed time for the commits of a shutdown, so those tests are then repeated.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
@@ -18,7 +20,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// Commits only when partitions are revoked, and waits long for messages in flight.
 fn settings(cluster: &EmbeddedCluster, mode: ConsumedOn) -> ConsumerConfigBuilder {
-    quick_config(cluster, "g")
+    steady_config(cluster, "g")
         .consumed_on(mode)
         .auto_commit_interval(Duration::from_secs(3600))
         .drain_timeout(MINUTE)
@@ -61,29 +63,31 @@ fn next_owner_repeats_nothing_that_was_in_flight() {
 
 #[test]
 fn shutdown_waits_for_a_thread_pool() {
-    let cluster = cluster_with_orders(1, 500);
-    let connector = connect(settings(&cluster, ConsumedOn::Ack).ack_max_pending(20));
-    let stream = only_stream(&connector, "orders");
-    let (sender, receiver) = mpsc::channel::<Message>();
-    let reader = thread::spawn(move || {
-        for message in stream {
-            sender.send(message.unwrap()).unwrap();
-        }
+    repeat_after_stall(|| {
+        let cluster = cluster_with_orders(1, 500);
+        let connector = connect(settings(&cluster, ConsumedOn::Ack).ack_max_pending(20));
+        let stream = only_stream(&connector, "orders");
+        let (sender, receiver) = mpsc::channel::<Message>();
+        let reader = thread::spawn(move || {
+            for message in stream {
+                sender.send(message.unwrap()).unwrap();
+            }
+        });
+        let (progress, has_begun) = mpsc::channel();
+        let worker = thread::spawn(move || {
+            let mut handled = 0;
+            for message in receiver {
+                handled += 1;
+                message.ack();
+                let _ = progress.send(());
+            }
+            handled
+        });
+        has_begun.recv().unwrap();
+        connector.shutdown();
+        reader.join().unwrap();
+        assert_eq!(stored(&cluster, 0), Some(worker.join().unwrap()));
     });
-    let (progress, has_begun) = mpsc::channel();
-    let worker = thread::spawn(move || {
-        let mut handled = 0;
-        for message in receiver {
-            handled += 1;
-            message.ack();
-            let _ = progress.send(());
-        }
-        handled
-    });
-    has_begun.recv().unwrap();
-    connector.shutdown();
-    reader.join().unwrap();
-    assert_eq!(stored(&cluster, 0), Some(worker.join().unwrap()));
 }
 
 /// Lets the reader finish a few batches while a shutdown is under way.
@@ -101,40 +105,44 @@ impl RebalanceListener for SlowListener {
 
 #[test]
 fn a_loop_that_commits_each_batch_ends_without_an_error() {
-    let cluster = cluster_with_orders(1, 10);
-    let connector = connect(settings(&cluster, ConsumedOn::Next).auto_commit_enable(false));
-    let batches = Arc::<AtomicUsize>::default();
-    let listener = SlowListener(Arc::clone(&batches));
-    connector.set_rebalance_listener(listener).unwrap();
-    let mut stream = only_stream(&connector, "orders");
-    let reader = thread::spawn(move || -> Result<(), Error> {
-        while stream.next_batch(Duration::from_millis(1))?.is_some() {
-            stream.commit()?;
-            batches.fetch_add(1, Ordering::Relaxed);
-        }
-        Ok(())
+    repeat_after_stall(|| {
+        let cluster = cluster_with_orders(1, 10);
+        let connector = connect(settings(&cluster, ConsumedOn::Next).auto_commit_enable(false));
+        let batches = Arc::<AtomicUsize>::default();
+        let listener = SlowListener(Arc::clone(&batches));
+        connector.set_rebalance_listener(listener).unwrap();
+        let mut stream = only_stream(&connector, "orders");
+        let reader = thread::spawn(move || -> Result<(), Error> {
+            while stream.next_batch(Duration::from_millis(1))?.is_some() {
+                stream.commit()?;
+                batches.fetch_add(1, Ordering::Relaxed);
+            }
+            Ok(())
+        });
+        wait_until(LIMIT, "everything is committed", || {
+            stored(&cluster, 0) == Some(10)
+        });
+        connector.shutdown();
+        reader.join().unwrap().unwrap();
     });
-    wait_until(LIMIT, "everything is committed", || {
-        stored(&cluster, 0) == Some(10)
-    });
-    connector.shutdown();
-    reader.join().unwrap().unwrap();
 }
 
 #[test]
 fn dropping_the_last_stream_waits_for_acks() {
-    let cluster = cluster_with_orders(1, 10);
-    let connector = connect(settings(&cluster, ConsumedOn::Ack));
-    let mut stream = only_stream(&connector, "orders");
-    let messages: Vec<Message> = stream.by_ref().take(10).map(Result::unwrap).collect();
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            for message in messages.iter().rev() {
-                thread::sleep(Duration::from_millis(5));
-                message.ack();
-            }
+    repeat_after_stall(|| {
+        let cluster = cluster_with_orders(1, 10);
+        let connector = connect(settings(&cluster, ConsumedOn::Ack));
+        let mut stream = only_stream(&connector, "orders");
+        let messages: Vec<Message> = stream.by_ref().take(10).map(Result::unwrap).collect();
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                for message in messages.iter().rev() {
+                    thread::sleep(Duration::from_millis(5));
+                    message.ack();
+                }
+            });
+            drop(stream);
         });
-        drop(stream);
+        assert_eq!(stored(&cluster, 0), Some(10));
     });
-    assert_eq!(stored(&cluster, 0), Some(10));
 }

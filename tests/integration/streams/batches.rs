@@ -41,7 +41,7 @@ fn one_stream_reads_several_topics_in_order() {
         .unwrap();
     produce_numbers(&cluster, "orders", 3, 0..100);
     produce_numbers(&cluster, "payments", 2, 0..100);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let topics = vec!["orders", "payments"];
     let mut stream = connector.create_message_stream(topics).unwrap();
     let seen = read(&mut stream, 500);
@@ -58,7 +58,7 @@ fn one_stream_reads_the_topics_of_a_filter() {
     cluster.create_topic("bills", 1, 1).unwrap();
     produce_numbers(&cluster, "orders-eu", 2, 0..10);
     produce_numbers(&cluster, "bills", 1, 0..10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g").drain_timeout(STEADY));
     let filter = TopicFilter::whitelist("orders-.*").unwrap();
     let mut stream = connector.create_message_stream(&filter).unwrap();
     assert_eq!(read(&mut stream, 20).len(), 2);
@@ -71,7 +71,7 @@ fn one_stream_reads_the_topics_of_a_filter() {
 #[test]
 fn rejects_a_stream_without_topics() {
     let cluster = quick_cluster().start().unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let refused = connector.create_message_stream([""; 0]).unwrap_err();
     assert!(refused.to_string().contains("no topic"), "{refused}");
     connector.create_message_stream("orders").unwrap();
@@ -80,7 +80,7 @@ fn rejects_a_stream_without_topics() {
 #[test]
 fn any_partition_wakes_a_waiting_batch() {
     let cluster = quick_cluster().topic("orders", 4, 1).start().unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let mut stream = connector.create_message_stream("orders").unwrap();
     for partition in [3, 0, 2, 1] {
         let text = format!("for {partition}");
@@ -96,7 +96,7 @@ fn any_partition_wakes_a_waiting_batch() {
 fn fetches_while_the_application_processes_a_batch() {
     let cluster = cluster_with_orders(1, 100);
     let connector = connect(
-        quick_config(&cluster, "g")
+        steady_config(&cluster, "g")
             .queued_max_message_chunks(1)
             .fetch_message_max_bytes(400),
     );
@@ -120,7 +120,7 @@ fn seeks_and_pauses_apply_to_the_next_batch() {
         .unwrap();
     produce_numbers(&cluster, "orders", 1, 0..20);
     produce_numbers(&cluster, "payments", 1, 0..20);
-    let connector = connect(quick_config(&cluster, "g").max_poll_records(5));
+    let connector = connect(steady_config(&cluster, "g").max_poll_records(5));
     let topics = ["orders", "payments"];
     let mut stream = connector.create_message_stream(topics).unwrap();
     connector.pause(&[orders(0)]).unwrap();
@@ -150,7 +150,7 @@ fn seeks_and_pauses_apply_to_the_next_batch() {
 fn limits_batches_by_messages_and_bytes() {
     let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
     produce_numbers(&cluster, "orders", 1, 10..60);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let mut stream = connector.create_message_stream("orders").unwrap();
     let by_number = BatchLimits {
         fill: true,
@@ -178,7 +178,7 @@ fn limits_batches_by_messages_and_bytes() {
 #[test]
 fn minimum_batch_size_waits_until_the_timeout() {
     let cluster = cluster_with_orders(1, 1);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let mut stream = connector.create_message_stream("orders").unwrap();
     let two = BatchLimits {
         fill: true,

@@ -15,7 +15,7 @@ fn chosen_partitions_survive_a_new_leader_and_session() {
         .start()
         .unwrap();
     produce_numbers(&cluster, "orders", 4, 0..10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let streams = connector
         .create_message_streams_for([orders(0), orders(1), orders(2)], 2)
         .unwrap();
@@ -74,7 +74,7 @@ fn chosen_partitions_survive_a_new_leader_and_session() {
 #[test]
 fn chosen_partitions_start_at_stored_offsets_or_a_seek() {
     let cluster = cluster_with_orders(2, 10);
-    let first = connect(quick_config(&cluster, "g").auto_commit_enable(false));
+    let first = connect(steady_config(&cluster, "g").auto_commit_enable(false));
     first.commit_offsets_for([(orders(0), 6)]).unwrap();
     let mut stream = first
         .create_message_streams_for([orders(0)], 1)
@@ -87,7 +87,7 @@ fn chosen_partitions_start_at_stored_offsets_or_a_seek() {
     first.shutdown();
     assert!(stream.next().is_none());
 
-    let second = connect(quick_config(&cluster, "g"));
+    let second = connect(steady_config(&cluster, "g"));
     let mut streams = second
         .create_message_streams_for([orders(0), orders(1)], 3)
         .unwrap();
@@ -100,7 +100,7 @@ fn chosen_partitions_start_at_stored_offsets_or_a_seek() {
 #[test]
 fn rejects_an_unknown_partition_and_allows_a_retry() {
     let cluster = cluster_with_orders(2, 1);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let missing = connector.create_message_streams_for([orders(0), orders(2)], 1);
     let error = missing.unwrap_err();
     assert_eq!(

@@ -19,7 +19,7 @@ fn paused(connector: &ConsumerConnector) -> Vec<TopicPartition> {
 #[test]
 fn paused_partition_delivers_nothing_even_if_queued() {
     let cluster = cluster_with_orders(1, 10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let mut stream = only_stream(&connector, "orders");
     assert_eq!(take(&mut stream, 3), values(0, 0..3));
     connector.pause(&[orders(0)]).unwrap();
@@ -54,7 +54,7 @@ fn pause_survives_a_killed_leader() {
         .start()
         .unwrap();
     produce_numbers(&cluster, "orders", 2, 0..10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let reading = Reader::start(streams(&connector, "orders", 1));
     reading.until_numbers(2, 10);
     let leader = cluster.describe().partition("orders", 0).unwrap().leader;
@@ -74,7 +74,7 @@ fn pause_survives_a_killed_leader() {
 #[test]
 fn rejects_pause_and_seek_of_a_partition_not_owned() {
     let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let _streams = streams(&connector, "orders", 1);
     let both = [orders(0), orders(1)];
     for refused in [
@@ -103,7 +103,7 @@ fn rejects_pause_and_seek_of_a_partition_not_owned() {
 fn missing_offset_without_reset_needs_a_seek() {
     let cluster = cluster_with_orders(2, 10);
     cluster.set_log_start("orders", 0, 2).unwrap();
-    let settings = quick_config(&cluster, "g").auto_offset_reset(AutoOffsetReset::None);
+    let settings = steady_config(&cluster, "g").auto_offset_reset(AutoOffsetReset::None);
     let connector = connect(settings);
     connector.commit_offsets_for([(orders(1), 77)]).unwrap();
     let mut stream = only_stream(&connector, "orders");
@@ -153,7 +153,7 @@ fn missing_offset_without_reset_needs_a_seek() {
 fn unusable_stored_offset_stops_only_its_partition() {
     // Invalid content was treated as missing, so `largest` skipped to the end and the next commit replaced it.
     let cluster = cluster_with_orders(6, 10);
-    let tool = connect(quick_config(&cluster, "g"));
+    let tool = connect(steady_config(&cluster, "g"));
     let all = (0..6).map(|partition| (orders(partition), 4));
     tool.commit_offsets_for(all).unwrap();
     let zookeeper = cluster.zookeeper().local_session();
@@ -165,7 +165,7 @@ fn unusable_stored_offset_stops_only_its_partition() {
     }
 
     let connector =
-        connect(quick_config(&cluster, "g").auto_offset_reset(AutoOffsetReset::Largest));
+        connect(steady_config(&cluster, "g").auto_offset_reset(AutoOffsetReset::Largest));
     let reading = Reader::start(streams(&connector, "orders", 2));
     reading.until("five errors and the messages of one partition", |reading| {
         reading.errors().len() == 5 && reading.seen().get(&5).is_some_and(|seen| seen.len() == 6)
@@ -191,6 +191,7 @@ fn unusable_stored_offset_stops_only_its_partition() {
     reading.until("the messages after the seek", |reading| {
         reading.seen().get(&0).is_some_and(|seen| seen.len() == 3)
     });
+    connector.commit_offsets().unwrap();
     connector.shutdown();
     assert_eq!(reading.seen()[&0], values(0, 7..10));
     assert!(
@@ -206,7 +207,7 @@ fn unusable_stored_offset_stops_only_its_partition() {
 #[test]
 fn reports_a_missing_offset_again_after_a_pause() {
     let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
-    let settings = quick_config(&cluster, "g").auto_offset_reset(AutoOffsetReset::None);
+    let settings = steady_config(&cluster, "g").auto_offset_reset(AutoOffsetReset::None);
     let connector = connect(settings);
     let mut stream = only_stream(&connector, "orders");
     let is_reported = |event: Option<Event>| matches!(event, Some(Event::NoOffset { .. }));
@@ -228,7 +229,7 @@ fn start_by_time_includes_all_messages_of_that_time() {
         .log_segment_bytes(200)
         .start()
         .unwrap();
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let mut stream = only_stream(&connector, "orders");
     let at_start = now();
     produce_numbers(&cluster, "orders", 2, 0..20);
@@ -279,7 +280,7 @@ fn start_by_time_finds_a_moved_leader() {
         .start()
         .unwrap();
     produce_numbers(&cluster, "orders", 1, 0..10);
-    let connector = connect(quick_config(&cluster, "g"));
+    let connector = connect(steady_config(&cluster, "g"));
     let end = [(orders(0), OffsetTime::Latest)];
     for leader in [1, 0, 1] {
         cluster.move_leader("orders", 0, leader).unwrap();
