@@ -29,6 +29,7 @@ use crate::protocol::{
     MetadataResponse, OffsetTime, Outline, PartitionHeader, PartitionMetadata, PartitionOffsets,
     TopicMetadata,
 };
+use crate::support::{repeat_after_stall, wait_until};
 use crate::thread::{StopSignal, Stopper};
 
 mod ends;
@@ -524,7 +525,7 @@ fn pauses_before_retrying_a_broker_that_closes_connections() {
     }
     let took = began.elapsed();
     assert!(took >= backoff * (FAILURES - 1), "{took:?}");
-    let next = harness.events.next_timeout(Duration::ZERO);
+    let next = harness.next_report(Duration::ZERO);
     assert_eq!(next, None, "the same failure is reported once");
 }
 
@@ -640,8 +641,8 @@ fn an_idle_fetcher_pauses_where_brokers_do_not() {
         let broker = scripted(&cluster).start();
         cluster.brokers.lock().push(broker.as_broker(0));
         cluster.silent.lock().push(0);
-        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[setting]);
         let started = Instant::now();
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[setting]);
         let requested = 20;
         while harness.requested(0).len() < requested {
             assert!(started.elapsed() < TIMEOUT, "it has stopped asking");

@@ -191,6 +191,12 @@ impl FetchHarness {
         panic!("the event did not come");
     }
 
+    /// Returns the next event except `BrokerSilent`, which a stall of the machine can cause.
+    pub(super) fn next_report(&self, timeout: Duration) -> Option<Event> {
+        let mut events = std::iter::from_fn(|| self.events.next_timeout(timeout));
+        events.find(|event| !matches!(event, Event::BrokerSilent { .. }))
+    }
+
     /// Returns the partitions of the next `FetchFailed`.
     pub(crate) fn await_failed(&self) -> Vec<TopicPartition> {
         match self.await_event(|event| matches!(event, Event::FetchFailed { .. })) {

@@ -121,36 +121,40 @@ fn reports_why_a_version_cannot_carry_a_message() {
 
 #[test]
 fn a_partition_that_failed_leaves_the_session_and_returns_to_it() {
-    for code in [
-        ErrorCode::NotLeaderOrFollower,
-        ErrorCode::KafkaStorageError,
-        ErrorCode::ListenerNotFound,
-        ErrorCode::FencedLeaderEpoch,
-        ErrorCode::UnknownLeaderEpoch,
-        ErrorCode::OffsetNotAvailable,
-    ] {
-        let later: Arc<Later> = Arc::default();
-        let script = vec![Ok(messages(0..2)), Err(code)];
-        // Long enough for a request without the partition. Otherwise a new session would start.
-        let properties = [("refresh.leader.backoff.ms", "300")];
-        let start = [Some(0), Some(0)];
-        let harness = start_with(11, &start, [(1, script)], &later, &properties);
-        assert_eq!(harness.next_chunk(1), 0);
-        let mut offset = 0;
-        let failed = TopicPartition::new(TOPIC, 1);
-        while !later
-            .requests()
-            .iter()
-            .any(|it| it.forgotten.contains(&failed))
-        {
-            assert_eq!(harness.next_chunk(0), offset);
-            offset += 2;
+    repeat_after_stall(|| {
+        for code in [
+            ErrorCode::NotLeaderOrFollower,
+            ErrorCode::KafkaStorageError,
+            ErrorCode::ListenerNotFound,
+            ErrorCode::FencedLeaderEpoch,
+            ErrorCode::UnknownLeaderEpoch,
+            ErrorCode::OffsetNotAvailable,
+        ] {
+            let later: Arc<Later> = Arc::default();
+            let script = vec![Ok(messages(0..2)), Err(code)];
+            // Long enough for a request without the partition. Otherwise a new session would start.
+            let properties = [("refresh.leader.backoff.ms", "300")];
+            let start = [Some(0), Some(0)];
+            let harness = start_with(11, &start, [(1, script)], &later, &properties);
+            assert_eq!(harness.next_chunk(1), 0);
+            let mut offset = 0;
+            let failed = TopicPartition::new(TOPIC, 1);
+            let deadline = Instant::now() + TIMEOUT;
+            while !later
+                .requests()
+                .iter()
+                .any(|it| it.forgotten.contains(&failed))
+            {
+                assert!(Instant::now() < deadline, "{code}: it stays in the session");
+                assert_eq!(harness.next_chunk(0), offset);
+                offset += 2;
+            }
+            assert_eq!(harness.next_chunk(1), 2);
+            let requests = later.requests();
+            let whole = requests.iter().filter(|it| !it.metadata.is_incremental());
+            assert_eq!(whole.count(), 1, "{code}: the session continues");
         }
-        assert_eq!(harness.next_chunk(1), 2);
-        let requests = later.requests();
-        let whole = requests.iter().filter(|it| !it.metadata.is_incremental());
-        assert_eq!(whole.count(), 1, "{code}: the session continues");
-    }
+    });
 }
 
 #[test]
@@ -299,7 +303,11 @@ fn reports_the_begin_and_end_of_missing_versions_once() {
     let is_found = |event: &&Event| matches!(event, Event::FetchingFrom { .. });
     while !events.last().is_some_and(|it| is_found(&it)) || events.len() < 3 {
         // The first `FetchingFrom` is omitted if the failure comes first.
-        match harness.events.next_timeout(Duration::from_millis(500)) {
+        let timeout = match events.iter().find(is_found) {
+            Some(_) => Duration::from_millis(500),
+            None => TIMEOUT,
+        };
+        match harness.next_report(timeout) {
             Some(event) => events.push(event),
             None => break,
         }

@@ -6,11 +6,21 @@ use super::*;
 fn waits_for_a_silent_broker_that_is_still_the_leader() {
     // Brokers up to 1.1 delay the response to a client that is over its quota.
     let cluster = Arc::new(ScriptedCluster::default());
-    let of_fetch = Arc::clone(&cluster);
+    let (of_metadata, of_fetch) = (Arc::clone(&cluster), Arc::clone(&cluster));
+    let lookups = Arc::new(AtomicI64::new(0));
+    let counted = Arc::clone(&lookups);
     let broker = scripted(&cluster)
+        .respond(move |_: MetadataRequest| {
+            counted.fetch_add(1, Ordering::SeqCst);
+            of_metadata.metadata()
+        })
         .on::<FetchRequest>(move |received, stream| {
             if received.before == 0 {
-                std::thread::sleep(Duration::from_secs(6));
+                // Each check of a silent broker requests the leaders.
+                let later = lookups.load(Ordering::SeqCst) + 2;
+                wait_until(TIMEOUT, "two checks", || {
+                    lookups.load(Ordering::SeqCst) >= later
+                });
             }
             received.send(stream, &of_fetch.fetch(&received.decode()));
             Then::Continue

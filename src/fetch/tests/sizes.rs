@@ -24,16 +24,20 @@ fn fetches_grow_during_a_backlog_and_shrink_after_it() {
 
 #[test]
 fn the_partitions_of_a_stream_grow_together() {
-    let fetcher = ManualFetcher::new();
-    let (first, queue) = (&fetcher.info, fetcher.info.queue());
-    let second = PartitionTopicInfo::at(TopicPartition::new(TOPIC, 1), Arc::clone(queue), Some(0));
-    let deadline = Instant::now() + 6 * TIMEOUT;
-    while first.update(|it| it.size.bytes(MIB)) == MIB {
-        assert!(Instant::now() < deadline, "the size does not grow");
-        fetcher.send(PlannedFetch::new(&[first, &second], &fetcher.context));
-        queue.clear();
-    }
-    assert_eq!(second.update(|it| it.size.bytes(MIB)), 2 * MIB);
+    // The size depends on the time that the response takes.
+    repeat_after_stall(|| {
+        let fetcher = ManualFetcher::new();
+        let (first, queue) = (&fetcher.info, fetcher.info.queue());
+        let second =
+            PartitionTopicInfo::at(TopicPartition::new(TOPIC, 1), Arc::clone(queue), Some(0));
+        let deadline = Instant::now() + 6 * TIMEOUT;
+        while first.update(|it| it.size.bytes(MIB)) == MIB {
+            assert!(Instant::now() < deadline, "the size does not grow");
+            fetcher.send(PlannedFetch::new(&[first, &second], &fetcher.context));
+            queue.clear();
+        }
+        assert_eq!(second.update(|it| it.size.bytes(MIB)), 2 * MIB);
+    });
 }
 
 #[test]

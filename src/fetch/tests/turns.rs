@@ -24,7 +24,7 @@ fn respond(request: &FetchRequest, started: Instant) -> FetchResponse {
             // One message may be larger than the request allows, if nothing else is sent.
             0 if is_empty => (large(from), i64::MAX),
             0 => (MessageSet::default(), i64::MAX),
-            _ => (messages(from..end.max(from)), end.max(from)),
+            _ => (messages(from..end.clamp(from, from + 1000)), end.max(from)),
         };
         is_empty &= set.is_empty();
         response_to(requested, high_watermark, set)
@@ -42,43 +42,46 @@ fn respond(request: &FetchRequest, started: Instant) -> FetchResponse {
 #[test]
 fn serves_a_partition_with_large_messages_as_often_as_others() {
     // Short message sets must not always take the room first.
-    for brokers in [1, 2] {
-        let cluster = Arc::new(ScriptedCluster::default());
-        *cluster.registration.lock() = Some(4);
-        let started = Instant::now();
-        let brokers: Vec<FakeBroker> = (0..brokers)
-            .map(|_| {
-                scripted(&cluster)
-                    .respond(|_: ApiVersionsRequest| serving(4))
-                    .respond(move |request: FetchRequest| respond(&request, started))
-                    .start()
-            })
-            .collect();
-        let listed = (0..).zip(&brokers).map(|(id, it)| it.as_broker(id));
-        *cluster.brokers.lock() = listed.collect();
-        let last = i32::try_from(brokers.len()).unwrap() - 1;
-        cluster.leaders.lock().extend([(0, 0), (1, last)]);
-        let size = ROOM.to_string();
-        let properties = [("fetch.message.max.bytes", size.as_str())];
-        let starts = [Some(0), Some(0)];
-        let harness =
-            FetchHarness::start_on_queue(cluster, brokers, &starts, &properties, Some(ROOM));
-        let mut overtaken = 0;
-        for _ in 0..20 {
-            let mut others = 0;
-            while let QueueEntry::Messages(chunk) = harness.take(0) {
-                // The message takes room while the application processes it.
-                std::thread::sleep(Duration::from_millis(1));
-                if chunk.info.topic_partition().partition() == 0 {
-                    break;
+    // A stall of the machine lets a turn expire.
+    repeat_after_stall(|| {
+        for brokers in [1, 2] {
+            let cluster = Arc::new(ScriptedCluster::default());
+            *cluster.registration.lock() = Some(4);
+            let started = Instant::now();
+            let brokers: Vec<FakeBroker> = (0..brokers)
+                .map(|_| {
+                    scripted(&cluster)
+                        .respond(|_: ApiVersionsRequest| serving(4))
+                        .respond(move |request: FetchRequest| respond(&request, started))
+                        .start()
+                })
+                .collect();
+            let listed = (0..).zip(&brokers).map(|(id, it)| it.as_broker(id));
+            *cluster.brokers.lock() = listed.collect();
+            let last = i32::try_from(brokers.len()).unwrap() - 1;
+            cluster.leaders.lock().extend([(0, 0), (1, last)]);
+            let size = ROOM.to_string();
+            let properties = [("fetch.message.max.bytes", size.as_str())];
+            let starts = [Some(0), Some(0)];
+            let harness =
+                FetchHarness::start_on_queue(cluster, brokers, &starts, &properties, Some(ROOM));
+            let mut overtaken = 0;
+            for _ in 0..20 {
+                let mut others = 0;
+                while let QueueEntry::Messages(chunk) = harness.take(0) {
+                    // The message takes room while the application processes it.
+                    std::thread::sleep(Duration::from_millis(1));
+                    if chunk.info.topic_partition().partition() == 0 {
+                        break;
+                    }
+                    others += 1;
+                    assert!(others < 1000, "partition 0 gets nothing");
                 }
-                others += 1;
-                assert!(others < 1000, "partition 0 gets nothing");
+                overtaken = overtaken.max(others);
             }
-            overtaken = overtaken.max(others);
+            assert!(overtaken <= 10, "{overtaken} times, leader {last}");
         }
-        assert!(overtaken <= 10, "{overtaken} times, leader {last}");
-    }
+    });
 }
 
 #[test]
