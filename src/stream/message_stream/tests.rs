@@ -24,7 +24,7 @@ use crate::protocol::{
 };
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::stream_queues::max_unacknowledged;
-use crate::tests::simulation::{explore, sleep, spawn};
+use crate::tests::simulation::{explore, now, sleep, spawn, wait_for};
 use crate::thread::Stopper;
 
 use super::*;
@@ -753,12 +753,14 @@ fn a_kept_message_keeps_only_its_own_set() {
 #[test]
 fn closing_the_queue_ends_a_blocked_stream() {
     // Kafka 0.8.2.2: streams without a topic blocked after the shutdown.
-    let harness = StreamHarness::new(0);
-    let queue = Arc::clone(harness.info.queue());
-    let mut stream = harness.stream;
-    let blocked = thread::spawn(move || stream.next().is_none());
-    queue.close();
-    assert!(blocked.join().unwrap());
+    in_many_orders(|| {
+        let harness = StreamHarness::new(0);
+        let queue = Arc::clone(harness.info.queue());
+        let mut stream = harness.stream;
+        let blocked = spawn(move || stream.next().is_none());
+        queue.close();
+        assert!(blocked.join().unwrap());
+    });
 }
 
 #[test]

@@ -56,17 +56,14 @@ fn clones_and_ackers_acknowledge_the_same_message() {
 
 #[test]
 fn an_acknowledgement_wakes_a_stream_at_its_limit() {
-    let mut harness = harness(0..2, &[("ack.max.pending", "1")]);
-    let first = harness.stream.next().unwrap().unwrap();
-    let mut stream = harness.stream;
-    let (reads, is_reading) = bounded(0);
-    let reader = thread::spawn(move || {
-        reads.send(()).unwrap();
-        stream.next().unwrap().unwrap().offset()
+    in_many_orders(|| {
+        let mut harness = harness(0..2, &[("ack.max.pending", "1")]);
+        let first = harness.stream.next().unwrap().unwrap();
+        let mut stream = harness.stream;
+        let reader = spawn(move || stream.next().unwrap().unwrap().offset());
+        first.ack();
+        assert_eq!(reader.join().unwrap(), 1);
     });
-    is_reading.recv().unwrap();
-    first.ack();
-    assert_eq!(reader.join().unwrap(), 1);
 }
 
 #[test]
@@ -178,22 +175,19 @@ fn an_overdue_message_is_reported_every_minute() {
 
 #[test]
 fn a_stream_ends_after_the_last_acknowledgement() {
-    let mut harness = StreamHarness::with_end(0, Some(2), &[ACK]);
-    harness.fetch(plain(0..2), 2);
-    let received = messages(&mut harness, 10);
-    received[1].ack();
-    assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
-    let mut stream = harness.stream;
-    let (reads, is_reading) = bounded(0);
-    let reader = thread::spawn(move || {
-        reads.send(()).unwrap();
-        stream.next().is_none()
+    in_many_orders(|| {
+        let mut harness = StreamHarness::with_end(0, Some(2), &[ACK]);
+        harness.fetch(plain(0..2), 2);
+        let received = messages(&mut harness, 10);
+        received[1].ack();
+        assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
+        let mut stream = harness.stream;
+        let reader = spawn(move || stream.next().is_none());
+        received[0].ack();
+        assert!(reader.join().unwrap());
+        let committed = harness.store.0.lock().last().cloned();
+        assert_eq!(committed.map(|(_, offset)| offset), Some(2));
     });
-    is_reading.recv().unwrap();
-    received[0].ack();
-    assert!(reader.join().unwrap());
-    let committed = harness.store.0.lock().last().cloned();
-    assert_eq!(committed.map(|(_, offset)| offset), Some(2));
 }
 
 #[test]

@@ -34,28 +34,29 @@ fn harness(mode: &str) -> StreamHarness {
 
 #[test]
 fn waits_until_a_message_is_consumed_and_delivers_no_more() {
-    for mode in ["next", "ack"] {
-        let StreamHarness {
-            info, mut stream, ..
-        } = harness(mode);
-        let message = stream.next().unwrap().unwrap();
-        let steps = Mutex::new(Vec::new());
-        thread::scope(|scope| {
+    in_many_orders(|| {
+        for mode in ["next", "ack"] {
+            let StreamHarness {
+                info, mut stream, ..
+            } = harness(mode);
+            let message = stream.next().unwrap().unwrap();
+            let is_processed = Arc::new(Mutex::new(false));
+            let of_reader = Arc::clone(&is_processed);
             stop_delivery(&info);
-            scope.spawn(|| {
-                steps.lock().push("consumed");
+            let reader = spawn(move || {
+                *of_reader.lock() = true;
                 if mode == "ack" {
                     message.ack();
                 }
                 assert!(stream.next().is_none());
             });
             drain(&info);
-            steps.lock().push("drained");
+            assert!(*is_processed.lock(), "{mode}");
             assert_eq!(info.consumed(), Some(1));
             info.queue().close();
-        });
-        assert_eq!(steps.into_inner(), ["consumed", "drained"]);
-    }
+            reader.join().unwrap();
+        }
+    });
 }
 
 #[test]
@@ -122,46 +123,42 @@ fn without_time_it_does_not_wait() {
 
 #[test]
 fn a_batch_that_is_still_collected_is_discarded() {
-    for mode in ["next", "ack"] {
-        let StreamHarness {
-            info, mut stream, ..
-        } = harness(mode);
-        let limits = BatchLimits {
-            wait: HOUR,
-            fill: true,
-            ..BatchLimits::default()
-        };
-        thread::scope(|scope| {
-            let reader = scope.spawn(move || stream.next_batch(limits));
-            while info.queue().entries() > 0 {
-                thread::yield_now();
-            }
+    in_many_orders(|| {
+        for mode in ["next", "ack"] {
+            let StreamHarness {
+                info, mut stream, ..
+            } = harness(mode);
+            let limits = BatchLimits {
+                wait: HOUR,
+                fill: true,
+                ..BatchLimits::default()
+            };
+            let reader = spawn(move || stream.next_batch(limits));
+            wait_for(None, || info.queue().entries() == 0);
             stop_delivery(&info);
             drain(&info);
             assert_eq!(info.consumed(), Some(0), "{mode}");
             info.queue().close();
             assert!(reader.join().unwrap().unwrap().is_none());
-        });
-    }
+        }
+    });
 }
 
 #[test]
 fn a_batch_does_not_mix_messages_of_two_assignments() {
     // Without time to drain, the same messages can come before the stream has noticed the rebalance.
-    let limits = BatchLimits {
-        wait: HOUR,
-        fill: true,
-        messages: Some(4),
-        ..BatchLimits::default()
-    };
-    for _ in 0..200 {
+    in_many_orders(|| {
+        let limits = BatchLimits {
+            wait: HOUR,
+            fill: true,
+            messages: Some(4),
+            ..BatchLimits::default()
+        };
         let mut harness = harness("next");
         let queue = Arc::clone(harness.info.queue());
         let mut stream = harness.another_stream();
-        let reader = thread::spawn(move || stream.next_batch(limits).unwrap().unwrap());
-        while queue.entries() > 0 {
-            thread::yield_now();
-        }
+        let reader = spawn(move || stream.next_batch(limits).unwrap().unwrap());
+        wait_for(None, || queue.entries() == 0);
         stop_delivery(&harness.info);
         let partition = harness.info.topic_partition().clone();
         harness.info = PartitionTopicInfo::at(partition, queue, Some(0));
@@ -169,7 +166,7 @@ fn a_batch_does_not_mix_messages_of_two_assignments() {
         let batch = reader.join().unwrap();
         let offsets: Vec<i64> = batch.iter().map(Message::offset).collect();
         assert_eq!(offsets, [0, 1, 2, 3]);
-    }
+    });
 }
 
 #[test]
@@ -186,23 +183,23 @@ fn markers_of_a_revoked_partition_do_not_count_as_consumed() {
 
 #[test]
 fn keeps_a_batch_while_one_of_its_partitions_delivers() {
-    let mut harness = harness("next");
-    let queue = Arc::clone(harness.info.queue());
-    let other = TopicPartition::new("orders", 1);
-    harness.info = PartitionTopicInfo::at(other, Arc::clone(&queue), Some(0));
-    harness.fetch(plain(0..1), 1);
-    let limits = BatchLimits {
-        fill: true,
-        ..HOUR.into()
-    };
-    let reader = thread::spawn(move || harness.stream.next_batch(limits));
-    while harness.info.stats().position != Some(1) {
-        thread::yield_now();
-    }
-    harness.info.stop_delivery();
-    queue.close();
-    let batch = reader.join().unwrap().unwrap();
-    assert_eq!(batch.map(|batch| batch.len()), Some(4));
+    in_many_orders(|| {
+        let mut harness = harness("next");
+        let queue = Arc::clone(harness.info.queue());
+        let other = TopicPartition::new("orders", 1);
+        harness.info = PartitionTopicInfo::at(other, Arc::clone(&queue), Some(0));
+        harness.fetch(plain(0..1), 1);
+        let limits = BatchLimits {
+            fill: true,
+            ..HOUR.into()
+        };
+        let reader = spawn(move || harness.stream.next_batch(limits));
+        wait_for(None, || harness.info.stats().position == Some(1));
+        harness.info.stop_delivery();
+        queue.close();
+        let batch = reader.join().unwrap().unwrap();
+        assert_eq!(batch.map(|batch| batch.len()), Some(4));
+    });
 }
 
 #[test]

@@ -153,7 +153,12 @@ impl StreamHarness {
 
     /// Returns the next buffered message.
     pub(super) fn try_next(&mut self) -> Option<Result<Message, StreamError>> {
+        let began = Instant::now();
         let batch = self.stream.next_batch(up_to(1)).transpose()?;
+        // A stall of the machine uses up the time for unpacking.
+        if batch.as_ref().is_ok_and(Vec::is_empty) && began.elapsed() > Duration::from_secs(1) {
+            return self.try_next();
+        }
         Some(batch.and_then(|batch| batch.into_iter().next().ok_or(StreamError::Timeout)))
     }
 
@@ -169,6 +174,18 @@ impl StreamHarness {
     /// Returns the offsets of all buffered messages.
     pub(super) fn drain(&mut self) -> Vec<i64> {
         std::iter::from_fn(|| self.next()?.ok()).collect()
+    }
+}
+
+/// Runs `test` in many orders of its threads. No wait may last for a minute of the simulated clock.
+pub(super) fn in_many_orders(test: fn()) {
+    for seed in 0..100 {
+        println!("seed {seed}");
+        explore(seed, move || {
+            let began = now();
+            test();
+            assert!(now() - began < Duration::from_secs(60), "a lost wake-up");
+        });
     }
 }
 
