@@ -48,7 +48,7 @@ pub(crate) struct FetchHarness {
     pub(super) events: Events,
     pub(super) infos: Vec<Arc<PartitionTopicInfo>>,
     /// Dropped last.
-    pub(super) _brokers: Vec<FakeBroker>,
+    pub(super) brokers: Vec<FakeBroker>,
 }
 
 impl FetchHarness {
@@ -144,7 +144,7 @@ impl FetchHarness {
             context,
             events,
             infos,
-            _brokers: brokers,
+            brokers,
         }
     }
 

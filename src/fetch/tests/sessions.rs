@@ -1,7 +1,6 @@
 //! Tests fetch sessions and response limits, which later brokers support.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
 use crate::fetch::partition::SetSize;
@@ -281,12 +280,12 @@ fn reports_the_begin_and_end_of_missing_versions_once() {
     let cluster = Arc::new(ScriptedCluster::default());
     *cluster.registration.lock() = Some(4);
     cluster.scripts.lock().insert(0, vec![Ok(messages(0..2))]);
-    let questions = Arc::new(AtomicUsize::new(0));
-    let requested = Arc::clone(&questions);
+    let is_too_new = Arc::new(Mutex::new(true));
+    let of_broker = Arc::clone(&is_too_new);
     let broker = scripted(&cluster)
         .respond(move |_: ApiVersionsRequest| {
             let mut response = serving(11);
-            if requested.fetch_add(1, Ordering::Relaxed) < 10 {
+            if *of_broker.lock() {
                 let fetch = response.api_versions.first_mut().unwrap();
                 (fetch.min_version, fetch.max_version) = (12, 18);
             }
@@ -296,8 +295,11 @@ fn reports_the_begin_and_end_of_missing_versions_once() {
     cluster.brokers.lock().push(broker.as_broker(0));
     let properties = [("refresh.leader.backoff.ms", "10")];
     let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &properties);
+    harness.await_errors(10);
+    // A client requests the versions once per connection, and a broker changes them by a restart.
+    *is_too_new.lock() = false;
+    harness.brokers[0].hang_up();
     assert_eq!(harness.next_chunk(0), 0);
-    assert!(questions.load(Ordering::Relaxed) > 10);
     let text = "supports Fetch v12-v18, this client supports v0-v11";
     let mut events = Vec::new();
     let is_found = |event: &&Event| matches!(event, Event::FetchingFrom { .. });
@@ -308,6 +310,8 @@ fn reports_the_begin_and_end_of_missing_versions_once() {
             None => TIMEOUT,
         };
         match harness.next_report(timeout) {
+            // The restart can interrupt a request for metadata.
+            Some(Event::LeaderLookupFailed { .. }) => {}
             Some(event) => events.push(event),
             None => break,
         }
