@@ -26,7 +26,7 @@ pub(crate) fn run(
     workload.fill(cluster);
     let name = format!("calls, {}", workload.name);
     for round in 0..arguments.rounds {
-        let member = |call| connector(cluster, &format!("{call}-{round}"));
+        let member = |call| connector(cluster, &format!("{call}-{round}"), "next");
         let visit = nanoseconds(&member("visit_batch"), &workload, |stream| {
             stream.visit_batch(WAIT, read).unwrap().unwrap()
         });
@@ -39,10 +39,18 @@ pub(crate) fn run(
             read(&stream.next().unwrap().unwrap());
             1
         });
+        let acknowledging = connector(cluster, &format!("ack-{round}"), "ack");
+        let ack = nanoseconds(&acknowledging, &workload, |stream| {
+            let message = stream.next().unwrap().unwrap();
+            read(&message);
+            message.ack();
+            1
+        });
         let mut add = |figure, value| report.add(&name, figure, Goal::Any, value);
         add("CPU ns, visit_batch", visit);
         add("CPU, next_batch / visit_batch", batch / visit);
         add("CPU, next / visit_batch", next / visit);
+        add("CPU, next and ack / visit_batch", ack / visit);
     }
 }
 

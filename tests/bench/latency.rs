@@ -39,7 +39,7 @@ pub(crate) fn run(cluster: &RealCluster, arguments: &Arguments, report: &mut Rep
 ///
 /// A latency is negative if the reader has the message before the producer has the acknowledgement.
 fn measure(cluster: &RealCluster, topics: &[String; 2], messages: usize) -> [Vec<f64>; 2] {
-    let connector = connector(cluster, &topics[0]);
+    let connector = connector(cluster, &topics[0], "next");
     let stream = connector.create_message_stream(topics[0].as_str()).unwrap();
     let mut fetcher = FetchLoop::connect(&cluster.broker_list(), &topics[1], 1);
     let start = Instant::now();

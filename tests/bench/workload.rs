@@ -180,10 +180,15 @@ impl Workload {
 }
 
 /// Returns a member of a new `group`, which begins at the oldest message.
-pub(crate) fn connector(cluster: &RealCluster, group: &str) -> ConsumerConnector {
+pub(crate) fn connector(
+    cluster: &RealCluster,
+    group: &str,
+    consumed_on: &str,
+) -> ConsumerConnector {
     let config = ConsumerConfig::builder()
         .zookeeper_connect(cluster.connect_string())
         .group_id(group)
+        .set("consumed.on", consumed_on)
         .set("auto.offset.reset", "smallest");
     ConsumerConnector::connect(config.build().unwrap()).unwrap()
 }
