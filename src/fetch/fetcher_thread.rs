@@ -100,7 +100,7 @@ impl Fetcher {
         } else if response.has_data || has_failed {
             Pause::None
         } else {
-            // An empty response that came back early must not start a busy loop.
+            // An early empty response must not start a busy loop.
             Pause::Idle(idle_pause.unwrap_or(request.max_wait.saturating_sub(response.took)))
         }
     }

@@ -159,7 +159,7 @@ impl LeaderFinder {
         }
     }
 
-    /// Moves partitions away from silent brokers, and reports those that wait for the application.
+    /// Moves partitions away from silent brokers, and repeats the reports of waiting partitions.
     fn check_partitions(&mut self, stop: &StopSignal) {
         self.silent_brokers
             .check(self.fetchers.values(), &self.context, stop);

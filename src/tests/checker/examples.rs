@@ -1,1 +1,106 @@
-//! Sequences with a name.
+//! Shrunk sequences that have shown a fault.
+
+use crate::protocol::MessageFormat;
+use crate::tests::checker::log::Content::{Bad, Messages};
+use crate::tests::checker::operation::Op::*;
+use crate::tests::checker::servers::Point;
+use crate::tests::checker::servers::Reply::{Entries, Withheld};
+use crate::tests::checker::setup::{Settings, Setup};
+use crate::tests::checker::world::run;
+
+const JOB: Setup = Setup {
+    settings: Settings {
+        stops_at_end: true,
+        ..Settings::PLAIN
+    },
+    ..Setup::PLAIN
+};
+
+#[test]
+fn a_reset_backwards_survives_a_pause_and_a_rebalance() {
+    // Without leader epochs, the member finds the cut only when its offset is out of range.
+    let setup = Setup {
+        format: MessageFormat::V0,
+        ..Setup::PLAIN
+    };
+    let fetch = Fetch(0, Entries(4));
+    let reset = [
+        fetch,
+        Batch(0, 3),
+        Cut(0),
+        Cut(0),
+        fetch,
+        fetch,
+        Append(0, Messages),
+    ];
+    for then in [[Pause(0), Next(0)], [StreamCommit(0), Rebalance]] {
+        assert_eq!(run(setup, &[&reset[..], &then].concat()), Ok(()));
+    }
+}
+
+#[test]
+fn a_late_start_offset_of_the_former_leader_is_ignored() {
+    let (setup, fetch) = (
+        Setup {
+            stored: None,
+            ..Setup::PLAIN
+        },
+        Fetch(0, Entries(4)),
+    );
+    let ops = [
+        WaitAt(Point::Lookup),
+        fetch,
+        Move(0),
+        fetch,
+        fetch,
+        Batch(0, 4),
+        StreamCommit(0),
+        Continue,
+    ];
+    assert_eq!(run(setup, &ops), Ok(()));
+}
+
+#[test]
+fn a_seek_during_the_last_commit_is_refused() {
+    for release in [Rebalance, Shutdown] {
+        let ops = [
+            Fetch(0, Entries(4)),
+            Batch(0, 4),
+            Next(0),
+            WaitAt(Point::Commit),
+            release,
+            Seek(0, 0),
+        ];
+        assert_eq!(run(Setup::PLAIN, &ops), Ok(()));
+    }
+}
+
+#[test]
+fn a_batch_does_not_continue_across_a_seek() {
+    let fetch = Fetch(0, Entries(1));
+    let ops = [
+        fetch,
+        fetch,
+        Next(0),
+        WaitAt(Point::Lease),
+        FullBatch(0, 6),
+        Seek(0, 1),
+        fetch,
+    ];
+    assert_eq!(run(Setup::PLAIN, &ops), Ok(()));
+}
+
+#[test]
+fn a_job_skips_nothing_that_tiered_storage_withholds() {
+    let setup = Setup {
+        is_tiered: true,
+        ..JOB
+    };
+    assert_eq!(run(setup, &[Fetch(0, Withheld); 3]), Ok(()));
+}
+
+#[test]
+fn a_job_ends_at_a_gap_after_a_damaged_entry() {
+    let ops = [Append(0, Bad), Append(0, Messages), Compact(0, 0)];
+    assert_eq!(run(JOB, &ops), Ok(()));
+}

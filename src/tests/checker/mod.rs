@@ -20,7 +20,7 @@
 //!
 //! - `sequences`: the search through orders of operations, in one thread
 //! - `threads`: the search through orders of threads
-//! - `examples`: sequences with a name
+//! - `examples`: shrunk sequences that have shown a fault
 //! - `world`: runs a sequence
 //! - `operation`: the operations of a sequence
 //! - `rig`: the member

@@ -45,7 +45,7 @@ pub(super) fn run(setup: Setup, ops: &[Op]) -> Checked {
     })
 }
 
-/// The thread that an operation stands for.
+/// The thread of the member that would run an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Actor {
     Fetcher,
