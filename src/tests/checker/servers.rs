@@ -158,7 +158,7 @@ impl OffsetStore for Servers {
         let refusals = self.faults.lock().commits;
         self.faults.lock().commits = refusals.saturating_sub(1);
         // Every second refused commit is stored nevertheless, as after a lost response.
-        if refusals % 2 == 0 {
+        if refusals.is_multiple_of(2) {
             offsets
                 .iter()
                 .for_each(|(of, offset)| self.check(self.book(of).commit(*offset)));

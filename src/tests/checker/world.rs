@@ -440,7 +440,8 @@ impl World {
                 };
                 Ok(stream.visit_batch(limits(count, false), visit)?.map(drop))
             }
-            _ => Ok(Some(drop(stream.commit()))),
+            // A commit can fail on purpose.
+            _ => Ok(stream.commit().map(drop).ok().or(Some(()))),
         }
     }
 
