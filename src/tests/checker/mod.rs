@@ -8,7 +8,7 @@
 //! | stopped | no message comes during a pause or a rebalance |
 //! | ahead | no commit covers a message that the application has not processed |
 //! | back | no commit goes back without a seek, a reported reset or a reported truncation |
-//! | drain | a rebalance waits for the messages in flight, and no longer |
+//! | drain | a rebalance or a shutdown waits for the messages in flight, and no longer |
 //! | end | a stream ends only after all messages, or names the partitions that it has not read |
 //! | error | no valid message is reported as bad |
 //! | stall | when the faults end, every message arrives |

@@ -133,6 +133,8 @@ enum Action {
     Commit,
     Rebalance,
     Lose,
+    /// The last step of its thread.
+    Shutdown,
 }
 
 impl Step {
@@ -180,7 +182,10 @@ impl Scenario {
             let action = all[random.below([8, 5][thread])];
             Step::new(thread, random.below(4), action, random)
         };
-        let steps = (0..3).map(step).collect();
+        let mut steps: Vec<Step> = (0..3).map(step).collect();
+        if random.is_one_in(5) {
+            steps.push(Step::new(0, random.below(4), Shutdown, random));
+        }
         let readings = [
             Reading::Next,
             Reading::Peek,
@@ -194,6 +199,11 @@ impl Scenario {
             has_bad: random.is_one_in(3),
             steps,
         }
+    }
+
+    /// Whether a rebalance or a shutdown waits for messages in flight.
+    fn awaits_messages(&self) -> bool {
+        self.setup.settings.consumed_on != "return"
     }
 
     fn has(&self, action: Action) -> bool {
@@ -222,10 +232,13 @@ fn run(scenario: &Scenario, seed: u64) -> Checked {
         others.push(in_thread(Box::new(Run::acknowledge)));
         let actors = [0, 1].map(|thread| in_thread(Box::new(move |run| run.act(thread))));
         actors.into_iter().for_each(|actor| actor.join().unwrap());
-        run.await_end(began);
-        run.rig.shut_down();
+        if !scenario.has(Action::Shutdown) {
+            run.await_end(began);
+            run.rig.shut_down();
+        }
         run.seen.lock().is_over = true;
         others.into_iter().for_each(|thread| thread.join().unwrap());
+        run.check_last_commit();
         run.rig.check_leaks();
         let has_timed_out = run.rig.events.clone().any(|it| it == Event::DrainTimedOut);
         run.rig
@@ -314,6 +327,7 @@ impl Run {
                     }
                 }
                 Action::Commit => rig.commit(),
+                Action::Shutdown => rig.shut_down(),
                 Action::Rebalance => rig.delivery.revoke().and_then(|()| rig.start()).unwrap(),
                 Action::Lose => {
                     rig.delivery.lose();
@@ -373,12 +387,10 @@ impl Run {
     fn see(&self, p: usize, offset: i64, is_bad: bool) {
         let (scenario, servers) = (&self.scenario, &self.rig.servers);
         let (seen, book) = (&mut self.seen.lock().offsets, servers.books[p].lock());
-        // With `consumed.on=return`, a rebalance does not wait.
-        let is_awaited = scenario.setup.settings.consumed_on != "return";
         let may_repeat = is_bad
             || scenario.has(Action::Rewind(p))
             || scenario.has(Action::Lose)
-            || (scenario.has(Action::Rebalance) && !is_awaited);
+            || (scenario.has(Action::Rebalance) && !scenario.awaits_messages());
         let content = book.lines[usize::try_from(offset).unwrap()].content;
         servers.check(
             if offset > book.log.start && !seen.contains(&(p, offset - 1)) {
@@ -438,6 +450,19 @@ impl Run {
             is_prompt || has_timers || can_fail,
             "wake: a thread waited for its timer",
         );
+    }
+
+    /// Checks that the shutdown has committed every message that the application has received.
+    fn check_last_commit(&self) {
+        let (scenario, servers) = (&self.scenario, &self.rig.servers);
+        for &(p, offset) in &self.seen.lock().offsets {
+            let may_repeat = scenario.has(Action::Rewind(p)) || scenario.has(Action::Lose);
+            let book = servers.books[p].lock();
+            let is_bad = book.lines[usize::try_from(offset).unwrap()].content == Content::Bad;
+            let is_stored = book.stored > Some(offset);
+            let holds = is_stored || is_bad || may_repeat || !scenario.awaits_messages();
+            servers.require(holds, "drain: the last commit lacks a received message");
+        }
     }
 
     /// Returns a message that has not come since the last seek.
