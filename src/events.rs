@@ -68,6 +68,10 @@ pub struct Events {
 impl Events {
     /// Returns the next event. `None` if there is none within `wait`, and after the shutdown.
     pub fn next_timeout(&self, wait: Duration) -> Option<Event> {
+        if wait.is_zero() {
+            // `recv_timeout` would yield the CPU several times first.
+            return self.receiver.try_recv().ok();
+        }
         self.receiver.recv_timeout(wait).ok()
     }
 }
