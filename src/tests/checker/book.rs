@@ -39,7 +39,7 @@ pub(super) struct Line {
     spare: u32,
     /// Compaction has removed it, so it may come or not.
     is_compacted: bool,
-    /// The application has committed a later offset itself.
+    /// A commit may cover it: the application has committed a later offset itself, or a reset has passed it.
     is_waived: bool,
 }
 
@@ -240,7 +240,8 @@ impl Book {
     /// Records that `auto.offset.reset` has skipped these offsets.
     pub(super) fn skip(&mut self, offsets: Range<i64>) {
         for (_, line) in self.range(offsets) {
-            line.spare += 1;
+            // The next owner would skip a held message, too.
+            (line.spare, line.is_waived) = (line.spare + 1, true);
             if line.duty == Duty::Owed {
                 line.duty = Duty::Done;
             }
