@@ -144,7 +144,12 @@ impl Group {
         if self.live().next().is_none() {
             self.join(0);
         }
-        let is_calm = self.strangers.is_empty() && self.zookeeper.with(|it| it.is_calm());
+        let is_calm = self.zookeeper.with(|server| {
+            // A suspended member has not noticed the end of its session yet.
+            let readers = &self.ledger.lock().readers;
+            server.is_calm() && !readers.iter().any(|it| server.is_cut_short(it.session))
+        });
+        let is_calm = is_calm && self.strangers.is_empty();
         let is_settled = |it: &Arc<Process>| it.is_over() || it.is_consuming();
         is_calm && self.processes.iter().all(is_settled) && self.ledger.lock().is_all_delivered()
     }
