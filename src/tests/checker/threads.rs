@@ -1,5 +1,6 @@
 //! Searches the orders of threads for a broken rule. The thread can change at each lock and each atomic operation.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -217,7 +218,7 @@ const TIMER: Duration = Duration::from_millis(100);
 fn run(scenario: &Scenario, seed: u64) -> Checked {
     let mut scenario = scenario.clone();
     scenario.setup.settings.waits = true;
-    explore(seed, move || {
+    let body = move || {
         let (run, streams) = Run::new(scenario.clone());
         let (run, began) = (Arc::new(run), sync::now());
         let in_thread = |body: Box<dyn FnOnce(&Run) + Send>| {
@@ -245,7 +246,9 @@ fn run(scenario: &Scenario, seed: u64) -> Checked {
             .servers
             .require(!has_timed_out, "drain: it waited until its timeout");
         run.rig.servers.broken.lock().take().map_or(Ok(()), Err)
-    })
+    };
+    let checked = catch_unwind(AssertUnwindSafe(|| explore(seed, body)));
+    checked.unwrap_or_else(|_| Err(String::from("panic: see above")))
 }
 
 struct Run {

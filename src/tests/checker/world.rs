@@ -465,8 +465,12 @@ impl World {
     }
 
     fn process(&self, message: &Message, stamp: u32) {
+        // After a reset, the application can hold a message twice.
+        let is_same = |(other, _, of_other): &(Message, usize, u32)| {
+            (other.partition(), id(other), *of_other) == (message.partition(), id(message), stamp)
+        };
         let mut book = self.servers().book(message.topic_partition());
-        if book.stamp == stamp {
+        if book.stamp == stamp && !self.held.borrow().iter().any(is_same) {
             book.process(message.offset(), id(message));
         }
     }
