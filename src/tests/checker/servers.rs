@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
@@ -268,7 +268,8 @@ impl LeaderConnection for ModelBroker {
             has_data |= self.respond(wanted, reply, &mut body);
         }
         if !has_data {
-            simulation::sleep(request.max_wait);
+            // Without a round trip, a request that does not wait would stop the clock.
+            simulation::sleep(request.max_wait + Duration::from_micros(100));
         }
         reach(Point::Response);
         let size = body.len();

@@ -446,8 +446,9 @@ impl Run {
         }
         servers.require(is_over(), "stall: a stream never ends");
         // Turns between partitions, full batches and failed requests have timers of their own.
-        let has_timers = setup.partitions > 1 || *reading == Reading::FullBatch;
-        let can_fail = self.scenario.has(Action::Expire(0)) || self.scenario.has(Action::Move(0));
+        let has_timers = setup.partitions > setup.streams || *reading == Reading::FullBatch;
+        let is_failure = |step: &Step| matches!(step.action, Action::Expire(_) | Action::Move(_));
+        let can_fail = self.scenario.steps.iter().any(is_failure);
         let is_prompt = sync::now() - began < TIMER;
         servers.require(
             is_prompt || has_timers || can_fail,
