@@ -9,6 +9,8 @@ pub(crate) struct CommitHistory {
     last: Option<(i64, Option<i64>)>,
     /// The last offset that is known to be stored.
     stored: Option<i64>,
+    /// The highest offset from which a reset or a truncation has gone back.
+    replaced_until: Option<i64>,
     /// Set once the topic is deleted. A stored offset would apply to the next topic of the same name.
     successor: Option<Successor>,
 }
@@ -27,6 +29,7 @@ impl CommitHistory {
         Self {
             last: stored.map(|offset| (offset, stored)),
             stored,
+            replaced_until: None,
             successor: None,
         }
     }
@@ -49,17 +52,25 @@ impl CommitHistory {
         partition: &TopicPartition,
         offset: i64,
         consumed: Option<i64>,
+        returned: Option<i64>,
     ) -> Result<(), String> {
         match self.least(consumed) {
             _ if self.is_deleted() => Err(format!("{partition} was deleted")),
             Some(committed) if committed > offset => Err(format!(
                 "{offset} of {partition} is before the committed {committed}; only a seek goes back"
             )),
+            // The offset may belong to a message that the log has lost, so the next commit must be free to go back.
+            _ if returned < Some(offset) && Some(offset) <= self.replaced_until => Ok(()),
             _ => {
                 self.last = Some((offset, consumed));
                 Ok(())
             }
         }
+    }
+
+    /// Records that the log may have other messages before `fetched` than the application has received.
+    pub(super) fn replace_until(&mut self, fetched: Option<i64>) {
+        self.replaced_until = self.replaced_until.max(fetched);
     }
 
     /// Allows lower commits after the position has moved to `offset`.

@@ -428,7 +428,8 @@ impl PartitionState {
 
     /// Allows the application to commit `offset`, or returns the reason against it.
     pub(crate) fn allow_commit(&mut self, of: &TopicPartition, offset: i64) -> Result<(), String> {
-        self.commits.allow(of, offset, self.committable())
+        self.commits
+            .allow(of, offset, self.committable(), self.returned)
     }
 
     /// Returns the events to repeat at `now`, each once a minute.
@@ -598,6 +599,7 @@ impl PartitionState {
     ///
     /// Drops the queue at once. Otherwise a commit could pass `offset`, and skip the messages that are written there.
     fn go_back_to(&mut self, offset: i64) {
+        self.commits.replace_until(self.fetched);
         self.move_to(self.consumed.map_or(offset, |it| it.min(offset)));
     }
 

@@ -72,6 +72,21 @@ fn a_reset_backwards_acts_at_once() {
 }
 
 #[test]
+fn a_commit_of_a_lost_message_does_not_bind_later_commits() {
+    // The application still has message 89 of the old log when the reset happens.
+    let mut state = PartitionState::new(Some(80));
+    receive(&mut state, 100);
+    state.on_marks(Some(90), Some(89));
+    assert!(state.on_start(state.ticket(), 0));
+    assert_eq!(state.allow_commit(&partition(), 90), Ok(()));
+    assert_eq!(state.next_commit(), Some(0));
+    receive(&mut state, 100);
+    state.on_marks(Some(5), Some(4));
+    assert_eq!(state.allow_commit(&partition(), 5), Ok(()));
+    assert_eq!(state.next_commit(), Some(5));
+}
+
+#[test]
 fn verifies_the_position_once_for_each_leader() {
     let mut state = PartitionState::new(Some(5));
     state.on_new_leader();

@@ -64,6 +64,8 @@ pub(super) struct Book {
     pub(super) floor: Option<i64>,
     /// The highest offset that the application has committed itself.
     pub(super) given: i64,
+    /// The highest offset from which the member has gone back. A commit up to there may be for a lost message.
+    pub(super) replaced_until: i64,
     /// The log was cut and the member cannot know yet. No client could notice messages that are appended now.
     pub(super) is_blind: bool,
     /// Whether the log was cut, or two responses were damaged. Then any message can look bad.
@@ -248,8 +250,9 @@ impl Book {
         }
     }
 
-    /// Records that a reported reset or truncation has moved the member back to `fetched` and `consumed`.
-    pub(super) fn go_back(&mut self, fetched: i64, consumed: i64) {
+    /// Records that a reported reset or truncation has moved the member back `from` an offset.
+    pub(super) fn go_back(&mut self, from: i64, fetched: i64, consumed: i64) {
+        self.replaced_until = self.replaced_until.max(from);
         self.range(fetched..i64::MAX)
             .for_each(|(_, line)| line.spare += 1);
         self.floor = self.floor.min(Some(consumed));

@@ -252,14 +252,18 @@ impl World {
                     self.servers().book(&topic_partition).skip(from..to);
                 }
                 Event::OffsetReset {
-                    topic_partition, ..
+                    topic_partition,
+                    from,
+                    ..
                 }
                 | Event::LogTruncated {
-                    topic_partition, ..
+                    topic_partition,
+                    from,
+                    ..
                 } => {
                     let stats = self.rig.info(number(&topic_partition)).unwrap().stats();
                     let mut book = self.servers().book(&topic_partition);
-                    book.go_back(stats.fetched.unwrap(), stats.consumed.unwrap());
+                    book.go_back(from, stats.fetched.unwrap(), stats.consumed.unwrap());
                 }
                 Event::CommitFailed { .. } | Event::ListenerFailed { .. } => {
                     self.last_commit.set(LastCommit::None);
@@ -288,11 +292,15 @@ impl World {
     fn commit_at(&self, p: usize, offset: i64) {
         let offset = offset.min(self.servers().books[p].lock().log.end);
         self.servers().books[p].lock().waive(offset);
-        let delivery = &self.rig.delivery;
+        let (delivery, floor) = (&self.rig.delivery, self.servers().books[p].lock().floor);
         // The committer can refuse the offset.
         let _ = delivery
             .committer
             .commit(&[(partition(p), offset)], 1, &delivery.stop);
+        let mut book = self.servers().books[p].lock();
+        if offset <= book.replaced_until {
+            book.floor = book.floor.min(floor);
+        }
     }
 
     fn start(&self) {
