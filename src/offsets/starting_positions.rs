@@ -61,6 +61,10 @@ impl StartingPositions<'_> {
                     (None, Some(AutoOffsetReset::Smallest))
                 }
                 Some(StartOffset::Unusable) => (None, Some(AutoOffsetReset::None)),
+                // The partition must know this rule, because it applies even during a pause.
+                None if config.auto_offset_reset() == AutoOffsetReset::Largest => {
+                    (None, Some(AutoOffsetReset::Largest))
+                }
                 None => (None, None),
             };
             let end = ends.get(&partition).copied();

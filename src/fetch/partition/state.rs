@@ -92,6 +92,8 @@ impl PartitionState {
             // Also during a pause, because the end is the one at the time of the assignment.
             _ if self.end.is_unknown() => Next::FindEnd(ticket),
             _ if self.end.is_fetched(self.fetched) => Next::AtEnd,
+            // Also during a pause, or the start would skip the messages that are written until the resume.
+            None if self.rule == Some(AutoOffsetReset::Largest) => Next::FindStart(ticket),
             _ if self.is_paused => Next::Wait,
             None => Next::FindStart(ticket),
             Some(offset) => match self.leaders.unverified(ticket.at(offset)) {

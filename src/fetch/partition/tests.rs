@@ -1,7 +1,7 @@
 use std::time::Instant;
 
 use crate::cluster::TopicPartition;
-use crate::config::OnBadMessage;
+use crate::config::{AutoOffsetReset, OnBadMessage};
 use crate::error::StreamError;
 use crate::events::Event;
 use crate::protocol::MessageSetBuilder;
@@ -56,6 +56,15 @@ fn a_first_position_counts_as_consumed() {
     assert!(state.on_start(state.ticket(), 42));
     assert_eq!(state.committable(), Some(42));
     assert_eq!(position(&mut state), (42, 0));
+}
+
+#[test]
+fn a_pause_does_not_delay_a_start_at_the_end() {
+    let mut state = PartitionState::new(None).with_rule(Some(AutoOffsetReset::Largest));
+    state.set_paused(true);
+    assert_eq!(state.next(), Next::FindStart(state.ticket()));
+    assert!(state.on_start(state.ticket(), 10));
+    assert_eq!((state.next(), state.next_commit()), (Next::Wait, Some(10)));
 }
 
 #[test]
