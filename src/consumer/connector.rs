@@ -247,7 +247,8 @@ impl ConsumerConnector {
     ///
     /// A pause survives a change of leader, and every rebalance in which the member keeps the partition, also a
     /// repeated one. The partition is paused before [`on_assign`](RebalanceListener::on_assign) runs. The pause ends
-    /// when the partition goes to another member, when the session is lost, and when the topic is deleted.
+    /// when the partition goes to another member, when the session is lost, and when the member notices that
+    /// the topic was deleted.
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] if this member does not own one of the partitions, or a rebalance has revoked it.

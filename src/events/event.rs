@@ -252,6 +252,8 @@ events! {
     } = Warn, "no leader of {}: {reason}", Truncated(partitions);
 
     /// The next offset was outside the log, and `auto.offset.reset` chose another one.
+    ///
+    /// After a reset backwards, the partition continues at the consumed offset if that is before `to`.
     OffsetReset {
         /// The partition.
         topic_partition: TopicPartition,
