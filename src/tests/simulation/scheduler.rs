@@ -102,8 +102,13 @@ pub(crate) fn wait_for(deadline: Option<Instant>, mut is_ready: impl FnMut() -> 
     switch();
     let was_polling = IS_POLLING.replace(true);
     let is_ready = loop {
+        let steps = with_order(|order| order.steps);
         if is_ready() {
             break true;
+        }
+        // The condition has waited for a lock, so a part of it may be outdated.
+        if with_order(|order| order.steps) != steps {
+            continue;
         }
         if deadline.is_some_and(|deadline| deadline <= now()) {
             break false;
