@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::fetch::chunk_queue::{Chunk, ChunkQueue, Halt, QueueEntry};
-use crate::fetch::partition::{Marker, Ownership, PartitionState, StreamView};
+use crate::fetch::partition::{Marker, MessageId, Ownership, PartitionState, StreamView};
 use crate::stats::PartitionStats;
-use crate::sync::{self, AtomicI64, AtomicU8, AtomicU64, Mutex};
+use crate::sync::{self, AtomicI64, AtomicU8, AtomicU64, Mutex, MutexGuard};
 
 /// Bits of `hold`: the reasons to deliver nothing. Only a pause ends.
 const PAUSED: u8 = 1;
@@ -34,7 +35,7 @@ impl PartitionTopicInfo {
     /// Reads or changes the state, and passes the effects on to the stream and the fetcher.
     #[inline]
     pub(crate) fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut PartitionState) -> T) -> T {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let epoch = state.ticket().epoch;
         state.on_marks(self.returned.in_epoch(epoch), self.consumed.in_epoch(epoch));
         let before = state.stream_view();
@@ -167,6 +168,31 @@ impl PartitionTopicInfo {
     #[inline]
     pub(crate) fn mark_returned(&self, next: i64, epoch: u64) {
         self.returned.mark(next, epoch);
+    }
+
+    /// See [`PartitionState::on_unacknowledged`].
+    #[inline]
+    pub(crate) fn add_unacknowledged(&self, message: MessageId, epoch: u64, now: Instant) {
+        self.update_acks(|state| state.on_unacknowledged(message, epoch, now));
+    }
+
+    #[inline]
+    pub(crate) fn acknowledge(&self, message: MessageId) {
+        self.update_acks(|state| state.acks.acknowledge(message));
+    }
+
+    /// As [`update`](Self::update), for a change that moves no offset. Faster, because each message needs two.
+    #[inline]
+    fn update_acks(&self, change: impl FnOnce(&mut PartitionState)) {
+        let mut state = self.lock();
+        let before = state.acks.len();
+        change(&mut state);
+        self.count_in_flight(before, state.acks.len());
+    }
+
+    #[inline]
+    fn lock(&self) -> MutexGuard<'_, PartitionState> {
+        self.state.lock()
     }
 
     /// Writes a change of the state to the atomics.

@@ -217,11 +217,11 @@ impl ChunkReader {
         self.visit(&mut |lent, raw| {
             let id = lent.id_at(&raw);
             // Before the visit, because the visitor may acknowledge the message.
-            info.update(|state| state.on_unacknowledged(id, epoch, now));
+            info.add_unacknowledged(id, epoch, now);
             let may_continue = !info.queue().in_flight().is_gated();
             match visit(lent, raw) {
                 Visit::Leave => {
-                    info.update(|state| state.acks.acknowledge(id));
+                    info.acknowledge(id);
                     Visit::Leave
                 }
                 Visit::TakeAndContinue if !may_continue => Visit::TakeAndStop,

@@ -186,7 +186,7 @@ impl Acker {
 
 fn acknowledge(info: &Arc<PartitionTopicInfo>, id: MessageId) {
     if info.queue().in_flight().accept_ack() {
-        info.update(|state| state.acks.acknowledge(id));
+        info.acknowledge(id);
     } else {
         // The stream reports the misuse.
         info.queue().nudge();
