@@ -86,13 +86,13 @@ impl FetchRound {
     /// Plans the next request: missing offsets first, then a fetch of each partition with room in its queue.
     pub(super) fn plan(&mut self, config: &ConsumerConfig, session: &mut FetchSession) -> Plan {
         let (mut starts, mut unverified, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut ready, mut index) = (Vec::with_capacity(self.slots.len()), 0);
-        self.slots.retain(|_, slot| {
+        let mut request = RequestBuilder::new(config, &self.wake);
+        self.slots.retain(|partition, slot| {
             slot.result = PartitionResult::Omitted;
             let info = &slot.info;
             let (next, size, has_backlog) = next_step(info, &self.wake);
             match next {
-                Next::Fetch(ticket) => ready.push((index, ticket, size, has_backlog)),
+                Next::Fetch(ticket) => slot.request = request.add(info, ticket, size, has_backlog),
                 Next::FindStart(ticket) => starts.push((Arc::clone(info), ticket)),
                 Next::Verify(position) => unverified.push((Arc::clone(info), position)),
                 Next::FindEnd(ticket) => ends.push((Arc::clone(info), ticket)),
@@ -101,24 +101,19 @@ impl FetchRound {
                 Next::Wait => {}
                 Next::Leave => return false,
             }
-            index += 1;
-            true
-        });
-        if let Some(lookup) = Lookup::first_of(starts, unverified, ends) {
-            return Plan::LookUp(lookup);
-        }
-        let mut request = RequestBuilder::new(config, &self.wake);
-        for (index, ticket, size, has_backlog) in ready {
-            if let Some(slot) = self.slots.get_index_mut(index).map(|(_, slot)| slot)
-                && let Some(requested) = request.add(&slot.info, ticket, size, has_backlog)
-            {
-                (slot.request, slot.result) = (Some(requested), PartitionResult::Requested);
+            if slot.request.is_some() {
+                slot.result = PartitionResult::Requested;
                 if mem::take(&mut slot.is_new) {
-                    session.restart_for(slot.info.topic_partition());
+                    session.restart_for(partition);
                 }
             }
-        }
-        request.build()
+            true
+        });
+        let Some(lookup) = Lookup::first_of(starts, unverified, ends) else {
+            return request.build();
+        };
+        self.slots.values_mut().for_each(|slot| slot.request = None);
+        Plan::LookUp(lookup)
     }
 
     /// Returns the request of a partition that has no response yet. `None` also if the partition has moved.
@@ -144,10 +139,13 @@ impl FetchRound {
             .take()
     }
 
-    /// Takes the requests of the partitions that the response lacks.
-    pub(super) fn take_requests(&mut self) -> Vec<RequestedPartition> {
-        let slots = self.slots.values_mut();
-        slots.filter_map(|slot| slot.request.take()).collect()
+    /// Returns the partitions that the response lacks, and releases their room.
+    pub(super) fn take_missing(&mut self) -> Wanted<Ticket> {
+        let missing = self
+            .slots
+            .values_mut()
+            .filter_map(|slot| slot.request.take());
+        missing.map(|it| (it.info, it.ticket)).collect()
     }
 
     /// Records the result of a partition, unless it has moved since the request.

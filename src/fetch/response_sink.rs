@@ -130,16 +130,26 @@ impl<'a> ResponseSink<'a> {
     pub(super) fn finish(mut self, absence: Option<Absence>, is_tiered: bool) -> ResponseSummary {
         let took = sync::now() - self.sent;
         self.context.stats().fetch_micros.add_micros(took);
-        let missing = self.round.lock().take_requests();
-        for RequestedPartition { info, ticket, .. } in missing {
-            match absence {
-                Some(Absence::Failed) => {
+        let mut missing = self.round.lock().take_missing();
+        match absence {
+            Some(Absence::Failed) => {
+                for (info, _) in &missing {
                     self.context.metadata.request_refresh();
-                    let failure = "missing in the response".into();
-                    self.set_result(&info, PartitionResult::Failed(failure));
+                    self.set_result(
+                        info,
+                        PartitionResult::Failed("missing in the response".into()),
+                    );
                 }
-                Some(Absence::Unchanged) => self.empty.push((info, ticket)),
-                Some(Absence::Throttled) | None => self.record_size(&info, SetSize::Failed),
+            }
+            Some(Absence::Unchanged) => {
+                // In a fetch session, this is the longer list.
+                missing.append(&mut self.empty);
+                self.empty = missing;
+            }
+            Some(Absence::Throttled) | None => {
+                missing
+                    .iter()
+                    .for_each(|(info, _)| self.record_size(info, SetSize::Failed));
             }
         }
         self.apply_empty(match absence {
