@@ -128,7 +128,7 @@ impl MessageStream {
     /// application requests more or calls [`commit`](Self::commit).
     ///
     /// A [`seek`](crate::ConsumerConnector::seek) by another thread ends the batch, and removes the messages of that
-    /// partition from it.
+    /// partition from it. With `consumed.on=return` they stay, because they count as consumed already.
     ///
     /// ```no_run
     /// # use std::time::Duration;

@@ -77,10 +77,12 @@ impl QueueReader {
 
     /// Removes the messages that a seek or a rebalance has replaced while `batch` was collected.
     pub(super) fn remove_outdated(&mut self, batch: &mut Vec<Message>, demand: &Demand) {
+        // A commit may already cover these messages, so they would be lost with the partition.
+        if self.consumed_on == ConsumedOn::Return {
+            return;
+        }
         // Partitions stop one by one. One that still delivers would continue after its discarded messages.
-        let is_revoked = batch.iter().all(Message::is_revoking);
-        // With `consumed.on=return`, its messages count as consumed already.
-        if is_revoked && self.consumed_on != ConsumedOn::Return {
+        if batch.iter().all(Message::is_revoking) {
             self.handed_out = HandedOut::default();
             batch.drain(..).for_each(|message| message.discard());
         } else if demand.is_interrupted(self.queue.interruptions()) {

@@ -329,8 +329,9 @@ fn a_batch_has_no_message_from_before_a_seek() {
             harness.fetch(plain(1..3), 3);
             reader.join().unwrap()
         });
-        // A visitor has seen its messages before the seek.
-        let expected: &[i64] = if is_visit { &[0, 1, 2] } else { &[1, 2] };
+        // A visitor has seen its messages before the seek, and with `return` a commit may cover them.
+        let is_kept = is_visit || mode == "return";
+        let expected: &[i64] = if is_kept { &[0, 1, 2] } else { &[1, 2] };
         assert_eq!(offsets, expected, "{mode}");
     }
 }

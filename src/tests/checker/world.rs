@@ -124,6 +124,8 @@ impl World {
         match op {
             _ if self.phase.get() == Phase::ShutDown => false,
             Op::Compact(..) => !setup.is_tiered,
+            // These messages count as returned before the seek, but the books learn of them after it.
+            Op::Seek(..) if is_in(Actor::Batch) && setup.settings.consumed_on == "return" => false,
             // A stream commits after it has ended, which no seek can undo.
             Op::Seek(..) => !(is_in(Actor::Commit) && setup.settings.stops_at_end),
             Op::Append(..) | Op::Fetch(..) | Op::WaitAt(_) => true,
