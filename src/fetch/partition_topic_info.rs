@@ -35,7 +35,7 @@ impl PartitionTopicInfo {
     /// Reads or changes the state, and passes the effects on to the stream and the fetcher.
     #[inline]
     pub(crate) fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut PartitionState) -> T) -> T {
-        let mut state = self.lock();
+        let mut state = self.locked();
         let epoch = state.ticket().epoch;
         state.on_marks(self.returned.in_epoch(epoch), self.consumed.in_epoch(epoch));
         let before = state.stream_view();
@@ -184,14 +184,14 @@ impl PartitionTopicInfo {
     /// As [`update`](Self::update), for a change that moves no offset. Faster, because each message needs two.
     #[inline]
     fn update_acks(&self, change: impl FnOnce(&mut PartitionState)) {
-        let mut state = self.lock();
+        let mut state = self.locked();
         let before = state.acks.len();
         change(&mut state);
         self.count_in_flight(before, state.acks.len());
     }
 
     #[inline]
-    fn lock(&self) -> MutexGuard<'_, PartitionState> {
+    fn locked(&self) -> MutexGuard<'_, PartitionState> {
         self.state.lock()
     }
 
