@@ -1,6 +1,7 @@
 //! The errors that callers receive.
 
 mod error_code;
+mod incomplete_reason;
 mod stream_error;
 mod truncated;
 
@@ -11,6 +12,8 @@ use std::{fmt, io};
 use crate::cluster::{BrokerAddress, TopicPartition};
 
 pub use error_code::ErrorCode;
+pub use incomplete_reason::IncompleteReason;
+pub(crate) use incomplete_reason::Shortfall;
 pub use stream_error::StreamError;
 pub(crate) use truncated::Truncated;
 
@@ -210,6 +213,15 @@ pub enum Error {
         owner: String,
     },
 
+    /// A worker of a job lost a partition before it had committed the messages that it consumed.
+    #[error(
+        "a rebalance took {topic_partition} before its commit, so its messages are read again; commit in on_revoke"
+    )]
+    PartitionLost {
+        /// The partition.
+        topic_partition: TopicPartition,
+    },
+
     /// A [`RebalanceListener`](crate::RebalanceListener) failed in `on_assign`.
     #[error("rebalance listener failed in on_assign")]
     Listener {
@@ -397,6 +409,7 @@ impl Error {
             | Self::MissingChroot { .. }
             | Self::MemberIdTaken { .. }
             | Self::OffsetFenced { .. }
+            | Self::PartitionLost { .. }
             | Self::UnknownGroup { .. }
             | Self::GroupRunning { .. }
             | Self::UnknownTopic { .. }

@@ -36,6 +36,7 @@
 //! | read with several threads | [`create_message_streams`](ConsumerConnector::create_message_streams) |
 //! | read batches | [`next_batch`](MessageStream::next_batch) |
 //! | read to the end of the topic and stop | [`stop_at_end`](ConsumerConfigBuilder::stop_at_end), [`StreamError::Incomplete`] |
+//! | read a time window or exact offsets | [`stop_at_time`](ConsumerConfigBuilder::stop_at_time), [`create_message_streams_for_ranges`](ConsumerConnector::create_message_streams_for_ranges) |
 //! | read given partitions without a group | [`create_message_streams_for`](ConsumerConnector::create_message_streams_for) |
 //! | commit manually | [`MessageStream::commit`] |
 //! | change the position | [`seek`](ConsumerConnector::seek), [`offsets_for_times`](ConsumerConnector::offsets_for_times) |
@@ -103,7 +104,7 @@ pub use config::{
 };
 pub use consumer::{ConsumerConnector, RebalanceListener, Topics};
 pub use coordination::TopicFilter;
-pub use error::{Error, ErrorCode, StreamError};
+pub use error::{Error, ErrorCode, IncompleteReason, StreamError};
 pub use events::{Event, Events};
 pub use group::{ConnectorState, ListenerResult};
 pub use offsets::Offsets;

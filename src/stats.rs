@@ -44,6 +44,10 @@ macro_rules! counters {
             pub last_metadata_success: Option<Instant>,
             /// The owned partitions, sorted. After the shutdown, the partitions that were owned last.
             pub partitions: Vec<PartitionStats>,
+            /// Offsets that a job has left, also in the partitions of other workers if it waits for them.
+            ///
+            /// `None` outside a job, and while its ends are unknown. Markers and gaps count as offsets.
+            pub remaining: Option<u64>,
         }
 
         impl Stats {
@@ -57,6 +61,7 @@ macro_rules! counters {
                     last_metadata_try: None,
                     last_metadata_success: None,
                     partitions: Vec::new(),
+                    remaining: None,
                 }
             }
         }
@@ -134,9 +139,19 @@ pub struct PartitionStats {
     pub stopped_at: Option<i64>,
     /// Whether [`pause`](crate::ConsumerConnector::pause) applies to the partition.
     pub paused: bool,
+    /// Offset where a job has begun to read, in this assignment. `None` outside a job.
+    pub start: Option<i64>,
+    /// Offset where a job stops reading. `None` outside a job.
+    pub end: Option<i64>,
+    pub(crate) remaining: Option<u64>,
 }
 
 impl PartitionStats {
+    /// Returns the number of offsets that a job has not consumed. Markers and gaps count as offsets.
+    pub fn remaining(&self) -> Option<u64> {
+        self.remaining
+    }
+
     /// Returns the high watermark minus the fetched offset, at least 0 (`ConsumerLag` in Kafka).
     pub fn lag(&self) -> Option<u64> {
         let lag = self.high_watermark?.saturating_sub(self.fetched?);
@@ -210,6 +225,9 @@ mod tests {
             oldest_unacknowledged: None,
             stopped_at: None,
             paused: false,
+            start: None,
+            end: None,
+            remaining: None,
         };
         assert_eq!(stats.lag(), Some(3));
         stats.high_watermark = Some(6);

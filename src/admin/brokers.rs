@@ -108,7 +108,7 @@ impl Brokers {
             .map(|it| (it.clone(), OffsetTime::Timestamp(time)));
         let options = SimpleConsumerOptions::of(&self.config);
         self.metadata
-            .offsets_for_times(&times.collect(), &options, &self.stopper.signal())
+            .offsets_for_times(&times.collect(), None, &options, &self.stopper.signal())
     }
 
     /// Runs `call` with the group's coordinator, and again while that moves or loads its offsets.

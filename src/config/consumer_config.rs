@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::cluster::BrokerAddress;
+use crate::config::GroupCoordination;
 use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 use crate::config::keys::Values;
 use crate::config::limits::broker_addresses;
@@ -29,7 +30,8 @@ use crate::security::Security;
 pub struct ConsumerConfig {
     pub(super) values: Values,
     pub(super) security: Security,
-    pub(super) is_fetch_size_explicit: bool,
+    /// The known keys that are set.
+    pub(super) explicit_keys: Vec<&'static str>,
     pub(super) unrecognised_keys: Vec<String>,
 }
 
@@ -54,9 +56,28 @@ impl ConsumerConfig {
         &self.security
     }
 
+    /// Returns whether `key` is set, even to its default.
+    pub(crate) fn is_explicit(&self, key: &str) -> bool {
+        self.explicit_keys.contains(&key)
+    }
+
     /// Returns whether `fetch.message.max.bytes` is set. If not, fetches can be larger than its default.
     pub(crate) fn is_fetch_size_explicit(&self) -> bool {
-        self.is_fetch_size_explicit
+        self.is_explicit("fetch.message.max.bytes")
+    }
+
+    /// Returns how long a rebalance waits for messages in flight.
+    pub(crate) fn rebalance_drain_timeout(&self) -> Duration {
+        if self.group_coordination() == GroupCoordination::ZooKeeper
+            || self.is_explicit("drain.timeout.ms")
+        {
+            return self.drain_timeout();
+        }
+        // A member notices the rebalance up to one heartbeat late, and must still call the listener and commit.
+        let left = self
+            .rebalance_timeout()
+            .saturating_sub(self.heartbeat_interval());
+        (left * 4 / 5).max(self.drain_timeout())
     }
 
     /// Returns the maximum number of attempts for an explicit commit.

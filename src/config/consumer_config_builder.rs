@@ -71,7 +71,11 @@ impl ConsumerConfigBuilder {
         let config = ConsumerConfig {
             security,
             values,
-            is_fetch_size_explicit: self.properties.contains_key("fetch.message.max.bytes"),
+            explicit_keys: KEYS
+                .iter()
+                .map(|(key, _)| *key)
+                .filter(|key| self.properties.contains_key(*key))
+                .collect(),
             unrecognised_keys,
         };
         if config.group_coordination() == GroupCoordination::ZooKeeper {

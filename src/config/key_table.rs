@@ -105,6 +105,7 @@ macro_rules! keys {
     (@describe $type:ident $(<$of:ident>)? = $text:literal) => { concat!("default `", $text, "`") };
 
     (@none Option<usize>) => { " `None` is written `-1`." };
+    (@none Option<i64>) => { " `None` is written `-1`." };
     (@none Option<Duration>) => { " `None` is written `-1`." };
     (@none $type:ty) => { "" };
 

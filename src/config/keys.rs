@@ -203,17 +203,11 @@ keys! {
         /// A message is in flight from its return until it is consumed. The next owner of the partition repeats messages
         /// that are still in flight afterwards. Members on the JVM give up a rebalance after `rebalance.max.retries`
         /// pauses of `rebalance.backoff.ms`, so a long time needs more retries there.
-        drain_timeout("drain.timeout.ms"): Duration = (rebalance_backoff, "`rebalance.backoff.ms`");
-
-        /// Ends each stream where the logs of its partitions ended when the member got them, for batch jobs.
         ///
-        /// Before it ends, a stream reports each partition that it could not read to the end, and commits with
-        /// `auto.commit.enable`. Creating the streams fails if a topic does not exist.
-        ///
-        /// Members that were in ZooKeeper before this one may have crashed. While they have partitions, the streams stay
-        /// open, up to `zookeeper.session.timeout.ms` plus 3 s after the join. Without ZooKeeper, only the leader
-        /// waits, up to `session.timeout.ms` plus 3 s.
-        stop_at_end("stop.at.end"): bool = "false";
+        /// Unless this key is set, a rebalance without ZooKeeper waits for four fifths of `rebalance.timeout.ms` minus
+        /// `heartbeat.interval.ms`.
+        drain_timeout("drain.timeout.ms"): Duration
+            = (rebalance_backoff, "`rebalance.backoff.ms`; in a rebalance without ZooKeeper, most of `rebalance.timeout.ms`");
 
         /// Action after a corrupt or too large message: wait for the application, or continue.
         on_bad_message("on.bad.message"): OnBadMessage = "fail";
@@ -276,6 +270,42 @@ keys! {
         /// Must cover `drain.timeout.ms`, the listener's `on_revoke` and the last commit.
         rebalance_timeout("rebalance.timeout.ms"): Duration = "60000", at_least(1);
     }
+
+    "Batch jobs" {
+        /// Time before which a job reads, in milliseconds since 1970; `-1` reads to the end of each log.
+        ///
+        /// Each partition ends at its first message with this timestamp or a later one. Creating the streams fails
+        /// for logs without timestamps, as in brokers before 0.10.1.
+        stop_at_time("stop.at.time"): Option<i64> = "-1";
+
+        /// Makes the member a worker of a batch job, whose streams end where the logs ended at its start.
+        ///
+        /// The streams end without an error only when the group has committed all partitions up to these ends. Until
+        /// then, the worker takes over from members that leave or crash. Otherwise the streams return
+        /// [`StreamError::Incomplete`](crate::StreamError::Incomplete) for each partition that is short.
+        ///
+        /// Without `auto.commit.enable`, the streams end when the worker has consumed its own partitions. Creating the
+        /// streams fails if a topic does not exist.
+        stop_at_end("stop.at.end"): bool = (stop_at_time.is_some(), "`false`; `true` with `stop.at.time`");
+
+        /// Time without progress of the group after which a waiting stream of a job fails.
+        ///
+        /// Must be longer than other members need for a commit, and than the session of a crashed one lasts. Unless
+        /// this key is set, a stream waits without limit for acknowledgements and for its paused partitions.
+        stop_wait("stop.wait.ms"): Duration = (
+            default_stop_wait(auto_commit_interval, match group_coordination {
+                GroupCoordination::ZooKeeper => zookeeper_session_timeout,
+                GroupCoordination::Kafka => session_timeout,
+            }),
+            "`auto.commit.interval.ms` + the session timeout + 3000"
+        ), at_least(1);
+    }
+}
+
+/// Returns the time in which a live member commits, and a crashed one is removed.
+fn default_stop_wait(commit_interval: Duration, session_timeout: Duration) -> Duration {
+    let longest = Duration::from_millis(i32::MAX.unsigned_abs().into());
+    (commit_interval + session_timeout + Duration::from_secs(3)).min(longest)
 }
 
 impl Values {
@@ -350,6 +380,10 @@ impl Values {
         if self.auto_commit_enable && self.auto_commit_interval.is_zero() {
             let reason = "0 is less than 1, with auto.commit.enable true";
             return Err(invalid("auto.commit.interval.ms", reason));
+        }
+        if self.stop_at_time.is_some() && !self.stop_at_end {
+            let reason = "has no effect with stop.at.end=false; remove one of the two keys";
+            return Err(invalid("stop.at.time", reason));
         }
         let (queued, message) = (self.queued_max_bytes, self.fetch_message_max_bytes);
         if queued < i64::from(message) {

@@ -95,6 +95,24 @@ impl Value for Option<Duration> {
     }
 }
 
+/// -1 is `None`.
+impl Value for Option<i64> {
+    fn parse(key: &str, text: &str) -> Result<Self, Error> {
+        match text.parse() {
+            Ok(-1) => Ok(None),
+            Ok(millis @ 0..) => Ok(Some(millis)),
+            _ => Err(invalid(
+                key,
+                format!("`{text}` is neither milliseconds since 1970 nor -1"),
+            )),
+        }
+    }
+
+    fn write(&self) -> String {
+        self.unwrap_or(-1).to_string()
+    }
+}
+
 /// 0 or a negative number is `None`.
 impl Value for Option<usize> {
     fn parse(key: &str, text: &str) -> Result<Self, Error> {

@@ -14,8 +14,10 @@ use crate::thread::StopSignal;
 /// A valid choice of partitions.
 pub(crate) struct ChosenPartitions {
     /// Sorted.
-    partitions: Vec<TopicPartition>,
+    pub(super) partitions: Vec<TopicPartition>,
     streams: usize,
+    /// The name of the argument, for errors.
+    name: &'static str,
 }
 
 impl ChosenPartitions {
@@ -23,10 +25,23 @@ impl ChosenPartitions {
         partitions: impl IntoIterator<Item = TopicPartition>,
         streams: usize,
     ) -> Result<Self, Error> {
-        let refused = |reason| Error::InvalidArgument {
-            name: "partitions",
-            reason,
-        };
+        let chosen = Self::of_argument("partitions", partitions, streams)?;
+        if chosen.partitions.is_empty() {
+            return Err(Error::InvalidArgument {
+                name: chosen.name,
+                reason: String::from("the list is empty"),
+            });
+        }
+        Ok(chosen)
+    }
+
+    /// As [`new`](Self::new), but allows an empty choice.
+    pub(super) fn of_argument(
+        name: &'static str,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        streams: usize,
+    ) -> Result<Self, Error> {
+        let refused = |reason| Error::InvalidArgument { name, reason };
         let mut chosen = BTreeSet::new();
         for partition in partitions {
             check_topic(partition.topic())?;
@@ -39,9 +54,6 @@ impl ChosenPartitions {
                 return Err(refused(format!("{twice} is listed twice")));
             }
         }
-        if chosen.is_empty() {
-            return Err(refused(String::from("the list is empty")));
-        }
         if streams == 0 {
             return Err(refused(String::from("no streams; request at least one")));
         }
@@ -53,6 +65,7 @@ impl ChosenPartitions {
         Ok(Self {
             partitions: chosen.into_iter().collect(),
             streams,
+            name,
         })
     }
 
@@ -84,7 +97,7 @@ impl ChosenPartitions {
                 }
             };
             return Err(Error::InvalidArgument {
-                name: "partitions",
+                name: self.name,
                 reason,
             });
         }

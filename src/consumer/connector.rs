@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::consumer::chosen_partitions::ChosenPartitions;
+use crate::consumer::chosen_ranges::ChosenRanges;
 use crate::consumer::connector_core::ConnectorCore;
 use crate::consumer::member_owner::MemberOwner;
 use crate::consumer::rebalance_listener::{RebalanceListener, with_connector};
@@ -19,7 +21,7 @@ use crate::net::SimpleConsumerOptions;
 use crate::offsets::Offsets;
 use crate::protocol::OffsetTime;
 use crate::stats::StatsSnapshot;
-use crate::stream::{MessageStream, StreamParts, StreamQueues};
+use crate::stream::{MessageStream, StreamEnd, StreamParts, StreamQueues};
 
 /// A member of a consumer group that is coordinated in ZooKeeper, or by a broker.
 ///
@@ -122,6 +124,10 @@ impl ConsumerConnector {
     /// Runs the first rebalance in the calling thread, and later ones in the background. Reads partitions as soon
     /// as they have a leader, and topics as soon as they exist. Without any topic, the member owns nothing.
     ///
+    /// A [job](crate::ConsumerConfigBuilder::stop_at_end) without a listener does not join if the group has committed
+    /// everything. It joins at a call of [`seek`](Self::seek), [`pause`](Self::pause) or
+    /// [`owned_partitions`](Self::owned_partitions) before its streams have ended.
+    ///
     /// # Errors
     /// [`Error::MessageStreamsExist`] at the second call. [`Error::InvalidArgument`] for a topic without streams, with
     /// an illegal name, or named twice. [`Error::RebalanceFailed`] after `rebalance.max.retries` failed attempts.
@@ -187,10 +193,48 @@ impl ConsumerConnector {
         streams: usize,
     ) -> Result<Vec<MessageStream>, Error> {
         let chosen = ChosenPartitions::new(partitions, streams)?;
-        let queues = StreamQueues::of_all_topics(streams, self.core.config());
-        self.core.assign(&chosen, &queues)?;
-        let streams = queues.streams(&self.stream_parts());
-        Ok(streams.into_values().flatten().collect())
+        self.assign(chosen, None, streams)
+    }
+
+    /// Reads exactly these ranges of offsets with a number of streams, which then end.
+    ///
+    /// A range excludes its end, and a partition can have several. The connector does not join the group, ignores its
+    /// offsets, and commits only on request. The streams return
+    /// [`StreamError::Incomplete`](crate::StreamError::Incomplete) for each partition that they cannot finish.
+    ///
+    /// ```no_run
+    /// # use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, TopicPartition};
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let connector = ConsumerConnector::connect(ConsumerConfig::from_properties_file("consumer.properties")?)?;
+    /// let ranges = [(TopicPartition::new("orders", 0), 1400..1500)];
+    /// for message in connector.create_message_streams_for_ranges(ranges, 1)?.into_iter().flatten() {
+    ///     println!("{}", message?.offset());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`create_message_streams_for`](Self::create_message_streams_for), but the list may be empty.
+    /// [`Error::InvalidArgument`] also for a range that is outside its log, overlaps another one, or ends before its
+    /// start. [`Error::NoLeader`] or [`Error::Broker`] if a leader does not respond within `stop.wait.ms`.
+    pub fn create_message_streams_for_ranges(
+        &self,
+        ranges: impl IntoIterator<Item = (TopicPartition, Range<i64>)>,
+        streams: usize,
+    ) -> Result<Vec<MessageStream>, Error> {
+        let ranges = ChosenRanges::new(ranges)?;
+        let chosen = ChosenPartitions::of_argument("ranges", ranges.partitions(), streams)?;
+        self.assign(chosen, Some(&ranges), streams)
+    }
+
+    /// Returns the ranges of offsets that this worker of a job has consumed, sorted. Empty outside a job.
+    ///
+    /// [`create_message_streams_for_ranges`](Self::create_message_streams_for_ranges) reads the same messages again.
+    /// Also works after the shutdown.
+    pub fn ranges_read(&self) -> Vec<(TopicPartition, Range<i64>)> {
+        let job = self.core.delivery.job();
+        job.map(|job| job.ranges_read()).unwrap_or_default()
     }
 
     /// Commits the consumed offsets of all owned partitions, and returns them.
@@ -201,7 +245,9 @@ impl ConsumerConnector {
     /// In a loop that reads a stream, the commit does not cover the current message or batch.
     /// [`MessageStream::commit`](crate::MessageStream::commit) covers it.
     ///
-    /// Does nothing while the member owns nothing, as in a rebalance or after a lost session.
+    /// Does nothing while the member owns nothing, as in a rebalance or after a lost session. But in a job without
+    /// `auto.commit.enable`, it waits for the rebalance, and fails with [`Error::PartitionLost`] for each partition that
+    /// the worker has lost with uncommitted messages.
     ///
     /// # Errors
     /// [`Error::CommitFailed`] with a result for each partition, such as [`Error::OffsetFenced`] if another member owns
@@ -210,7 +256,11 @@ impl ConsumerConnector {
     pub fn commit_offsets(&self) -> Result<Offsets, Error> {
         let stop = self.core.delivery.stop_of_caller()?;
         let attempts = self.core.config().commit_attempts();
-        self.core.delivery.committer.commit_owned(attempts, &stop)
+        let commit = || self.core.delivery.committer.commit_owned(attempts, &stop);
+        match self.core.delivery.job() {
+            Some(job) => job.commit(None, &stop, &commit),
+            None => commit(),
+        }
     }
 
     /// Commits these offsets of partitions that this member owns.
@@ -231,6 +281,7 @@ impl ConsumerConnector {
         let stop = self.core.delivery.stop_of_caller()?;
         let offsets: Offsets = offsets.into_iter().collect();
         offsets.iter().try_for_each(check_offset)?;
+        self.core.join_if_skipped()?;
         let attempts = self.core.config().commit_attempts();
         self.core
             .delivery
@@ -254,6 +305,7 @@ impl ConsumerConnector {
     /// [`Error::InvalidArgument`] if this member does not own one of the partitions, or a rebalance has revoked it.
     /// Then none is paused.
     pub fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        self.core.join_if_skipped()?;
         self.core.delivery.pause(partitions)
     }
 
@@ -264,6 +316,7 @@ impl ConsumerConnector {
     /// # Errors
     /// [`Error::InvalidArgument`] if one of the partitions is neither paused nor owned. Then none is resumed.
     pub fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        self.core.join_if_skipped()?;
         self.core.delivery.resume(partitions)
     }
 
@@ -288,6 +341,7 @@ impl ConsumerConnector {
                 "offset {offset} of {topic_partition} is negative"
             )));
         }
+        self.core.join_if_skipped()?;
         let owned = self.core.delivery.owned();
         if !owned
             .info(topic_partition)
@@ -345,12 +399,16 @@ impl ConsumerConnector {
         let config = self.core.config();
         let options = SimpleConsumerOptions::of(config);
         let metadata = &self.core.metadata;
-        let found = metadata.offsets_for_times(&times, &options, &stop)?;
+        let found = metadata.offsets_for_times(&times, None, &options, &stop)?;
         Ok(found.into_iter().collect())
     }
 
     /// Returns the partitions that this member owns, sorted.
     pub fn owned_partitions(&self) -> Vec<TopicPartition> {
+        if let Err(error) = self.core.join_if_skipped() {
+            // The streams then end with errors.
+            log::warn!("the job cannot join its group: {}", error.chain());
+        }
         let owned = self.core.delivery.owned();
         owned.partitions.keys().cloned().collect()
     }
@@ -373,6 +431,7 @@ impl ConsumerConnector {
             self.state(),
             ConnectorState::Consuming { .. } | ConnectorState::Disconnected
         );
+        stats.remaining = self.core.delivery.job().and_then(|job| job.remaining());
         stats.last_metadata_try = self.core.metadata.last_try();
         stats.last_metadata_success = self.core.metadata.last_success();
         let owned = self.core.delivery.owned();
@@ -424,6 +483,19 @@ impl ConsumerConnector {
             return Ok(HashMap::new());
         }
         Ok(queues.streams(&self.stream_parts()))
+    }
+
+    /// Creates the streams for partitions outside the group.
+    fn assign(
+        &self,
+        chosen: ChosenPartitions,
+        ranges: Option<&ChosenRanges>,
+        streams: usize,
+    ) -> Result<Vec<MessageStream>, Error> {
+        let queues = StreamQueues::of_all_topics(streams, self.core.config());
+        self.core.assign(chosen, ranges, &queues)?;
+        let streams = queues.streams(&self.stream_parts());
+        Ok(streams.into_values().flatten().collect())
     }
 
     fn stream_parts(&self) -> StreamParts {

@@ -3,18 +3,22 @@
 use std::mem;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, bounded, select};
+use crossbeam_channel::{Receiver, Sender, bounded, select};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::config::ConsumerConfig;
 use crate::consumer::chosen_partitions::ChosenPartitions;
+use crate::consumer::chosen_ranges::ChosenRanges;
+use crate::consumer::cluster_logs::{ClusterLogs, JobSelection};
 use crate::consumer::group_backend::GroupBackend;
 use crate::context::Context;
-use crate::coordination::{TopicCount, invalid_filter, member_id, unknown_topic};
+use crate::coordination::{TopicCount, member_id};
 use crate::error::Error;
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::{BufferPool, FetchContext, FetcherManager, LeaderlessPartitions};
-use crate::group::{Delivery, FixedAssignment, Listener, Rebalancer};
+use crate::group::{
+    Delivery, FixedAssignment, Job, JobLogs, JobWatcher, Listener, Proof, Rebalancer,
+};
 use crate::net::ClusterMetadata;
 use crate::offsets::AutoCommit;
 use crate::stream::StreamQueues;
@@ -37,9 +41,22 @@ pub(super) struct ConnectorCore {
 enum Stage {
     /// There are no streams yet.
     Connected(GroupBackend),
-    /// The threads `rebalance` and `auto-commit`. Empty after the shutdown.
-    Started(Vec<ShutdownableThread>),
+    Started {
+        /// The threads `rebalance`, `auto-commit` and `job`. Empty after the shutdown.
+        threads: Vec<ShutdownableThread>,
+        /// The join that a job with nothing to do has skipped.
+        skipped: Option<FirstRebalance>,
+    },
 }
+
+/// A rebalancer that has not run, and the way to its thread.
+struct FirstRebalance {
+    rebalancer: Box<dyn Rebalancer>,
+    thread: Sender<Box<dyn Rebalancer>>,
+}
+
+/// The source of a member's partitions, and their job.
+type Reading = (Box<dyn Rebalancer>, Option<(Arc<Job>, JobWatcher)>);
 
 impl ConnectorCore {
     pub(super) fn connect(config: ConsumerConfig) -> Result<Self, Error> {
@@ -87,18 +104,18 @@ impl ConnectorCore {
     /// Registers the member, runs the first rebalance, and starts the background threads.
     pub(super) fn join(&self, topic_count: TopicCount, queues: &StreamQueues) -> Result<(), Error> {
         self.start(queues, |backend| {
-            if self.config().stop_at_end() {
-                self.check_topics(&topic_count)?;
-            }
+            let selection = JobSelection::Topics(topic_count.clone());
+            let job = self.job(selection, Proof::GroupCommitted, queues)?;
             let (id, delivery) = (self.member_id.clone(), Arc::clone(&self.delivery));
-            Ok(backend.rebalancer(id, topic_count, delivery))
+            Ok((backend.rebalancer(id, topic_count, delivery), job))
         })
     }
 
-    /// Starts to fetch partitions without joining the group. Fails unless they exist.
+    /// Starts to fetch partitions without joining the group. Fails unless they exist, and have the `ranges`.
     pub(super) fn assign(
         &self,
-        chosen: &ChosenPartitions,
+        mut chosen: ChosenPartitions,
+        ranges: Option<&ChosenRanges>,
         queues: &StreamQueues,
     ) -> Result<(), Error> {
         self.start(queues, |backend| {
@@ -106,13 +123,37 @@ impl ConnectorCore {
             let topics = chosen
                 .check_existence(&**session, stop)
                 .map_err(|error| self.metadata.or_denied(error, stop))?;
-            Ok(Box::new(FixedAssignment {
+            let selection = JobSelection::Partitions(chosen.partitions.clone());
+            let job = match ranges {
+                None => self.job(selection, Proof::OwnCommitted, queues)?,
+                Some(ranges) => {
+                    let logs = self.logs(selection);
+                    let ranges = ranges.check(&logs, self.config(), stop)?;
+                    chosen.partitions.retain(|it| ranges.contains_key(it));
+                    Some(self.watched(Job::of_ranges(ranges, queues, self.config()), logs))
+                }
+            };
+            let assignment = FixedAssignment {
                 partitions: chosen.threads(&self.member_id),
                 topics,
                 delivery: Arc::clone(&self.delivery),
                 zk_events: backend.zk_events(),
-            }))
+            };
+            Ok((Box::new(assignment), job))
         })
+    }
+
+    /// Joins the group after all, if a job had nothing to do and its streams have not ended.
+    ///
+    /// Called when the application needs its partitions, for example to read them again.
+    pub(super) fn join_if_skipped(&self) -> Result<(), Error> {
+        if !self.delivery.job().is_some_and(|job| job.end_idleness()) {
+            return Ok(());
+        }
+        match &mut *self.stage.lock() {
+            Stage::Started { skipped, .. } => skipped.take().map_or(Ok(()), FirstRebalance::run),
+            Stage::Connected(_) => Ok(()),
+        }
     }
 
     /// Shuts the member down, or waits for the thread that does.
@@ -141,7 +182,8 @@ impl ConnectorCore {
         }
         // Locked to the end, so that no streams are created.
         let mut stage = self.stage.lock();
-        if let Stage::Started(threads) = &mut *stage {
+        if let Stage::Started { threads, skipped } = &mut *stage {
+            *skipped = None;
             // Dropping a thread joins it.
             drop(mem::take(threads));
         }
@@ -152,24 +194,87 @@ impl ConnectorCore {
     fn start(
         &self,
         queues: &StreamQueues,
-        rebalancer: impl FnOnce(&GroupBackend) -> Result<Box<dyn Rebalancer>, Error>,
+        reading: impl FnOnce(&GroupBackend) -> Result<Reading, Error>,
     ) -> Result<(), Error> {
         self.check_caller()?;
         let mut stage = self.stage.lock();
         self.delivery.stop_of_caller()?;
-        let mut rebalancer = rebalancer(stage.backend()?)?;
-        self.delivery.set_queues(queues.clone());
+        let (rebalancer, job) = reading(stage.backend()?)?;
+        let (job, watcher) = job.unzip();
+        self.delivery.set_streams(queues.clone(), job);
+        // A listener can seek, which the stored offsets do not show.
+        let may_skip = !self.delivery.listener.is_set();
+        let skips = may_skip
+            && watcher
+                .as_ref()
+                .is_some_and(|it| it.skips_join(&self.delivery.stop));
         // Start the threads first, because nothing may fail after the member has joined.
-        let (hand_over, handed_over) = bounded(1);
+        let (thread, handed_over) = bounded(1);
         let mut threads = vec![start_rebalance(handed_over)?];
-        if self.config().auto_commit_enable() {
+        if self.delivery.commits_automatically() {
             threads.push(self.start_auto_commit()?);
         }
-        rebalancer.first()?;
-        // Cannot fail, because the thread waits for it.
-        let _ = hand_over.send(rebalancer);
-        *stage = Stage::Started(threads);
+        if let Some(watcher) = watcher {
+            threads.push(ShutdownableThread::start("job", move |stop| {
+                watcher.run(&stop)
+            })?);
+        }
+        let mut skipped = Some(FirstRebalance { rebalancer, thread });
+        skipped
+            .take_if(|_| !skips)
+            .map_or(Ok(()), FirstRebalance::run)?;
+        *stage = Stage::Started { threads, skipped };
         Ok(())
+    }
+
+    /// Creates the job for `stop.at.end`, and tries to find its ends. Without commits, it cannot have that `proof`.
+    fn job(
+        &self,
+        selection: JobSelection,
+        proof: Proof,
+        queues: &StreamQueues,
+    ) -> Result<Option<(Arc<Job>, JobWatcher)>, Error> {
+        let (config, stop) = (self.config(), &self.delivery.stop);
+        if !config.stop_at_end() {
+            return Ok(None);
+        }
+        let proof = if config.auto_commit_enable() {
+            proof
+        } else {
+            Proof::OwnConsumed
+        };
+        let logs = self.logs(selection);
+        let job = Job::new(proof, logs.partitions(stop)?, queues, config);
+        let (job, mut watcher) = self.watched(job, logs);
+        match watcher.find_ends(stop) {
+            Err(error) if !error.is_retriable() => Err(error),
+            _ => Ok(Some((job, watcher))),
+        }
+    }
+
+    fn watched(&self, job: Job, logs: ClusterLogs) -> (Arc<Job>, JobWatcher) {
+        let (
+            job,
+            Delivery {
+                committer, context, ..
+            },
+        ) = (Arc::new(job), &*self.delivery);
+        let watcher = JobWatcher::new(
+            Arc::clone(&job),
+            Box::new(logs),
+            Arc::clone(committer),
+            context.clone(),
+        );
+        (job, watcher)
+    }
+
+    fn logs(&self, selection: JobSelection) -> ClusterLogs {
+        ClusterLogs {
+            selection,
+            session: Arc::clone(&self.delivery.session),
+            metadata: Arc::clone(&self.metadata),
+            context: self.delivery.context.clone(),
+        }
     }
 
     fn start_auto_commit(&self) -> Result<ShutdownableThread, Error> {
@@ -180,31 +285,6 @@ impl ConnectorCore {
             positions_found: self.positions_found.clone(),
         };
         ShutdownableThread::start("auto-commit", move |stop| commits.run(&stop))
-    }
-
-    /// Fails if a topic does not exist, or if no topic passes the filter.
-    ///
-    /// Otherwise a job with a misspelt topic would end at once, without an error.
-    fn check_topics(&self, topic_count: &TopicCount) -> Result<(), Error> {
-        let stop = &self.delivery.stop_of_caller()?;
-        let existing = self.delivery.session.topics(stop)?;
-        let exclude_internal = self.config().exclude_internal_topics();
-        let unknown = match topic_count.regex() {
-            None => topic_count
-                .topics()
-                .find(|topic| !existing.iter().any(|other| other == topic)),
-            Some(regex) => {
-                let passing = topic_count
-                    .resolve_filter(&existing, exclude_internal, &|| stop.is_stopped())
-                    .map_err(invalid_filter)?;
-                passing.topics().next().is_none().then_some(regex)
-            }
-        };
-        match unknown.map(|topic| unknown_topic(topic, &existing)) {
-            Some(error) if topic_count.regex().is_some() => Err(error),
-            Some(error) => Err(self.metadata.or_denied(error, stop)),
-            None => Ok(()),
-        }
     }
 
     /// Fails in a call from the listener, which would wait for itself.
@@ -221,8 +301,17 @@ impl Stage {
     fn backend(&self) -> Result<&GroupBackend, Error> {
         match self {
             Self::Connected(backend) => Ok(backend),
-            Self::Started(_) => Err(Error::MessageStreamsExist),
+            Self::Started { .. } => Err(Error::MessageStreamsExist),
         }
+    }
+}
+
+impl FirstRebalance {
+    fn run(mut self) -> Result<(), Error> {
+        self.rebalancer.first()?;
+        // Cannot fail, because the thread waits for it.
+        let _ = self.thread.send(self.rebalancer);
+        Ok(())
     }
 }
 

@@ -10,11 +10,15 @@
 //! - `connector_core`: the state that all handles share; starts and joins the member's threads
 //! - `group_backend`: the only place that chooses between ZooKeeper and a coordinating broker
 //! - `chosen_partitions`: reads partitions without a group
+//! - `chosen_ranges`: checks ranges of offsets
+//! - `cluster_logs`: the partitions and offsets that a job requests
 //! - `member_owner`: shuts the member down when the application has dropped its handles
 //! - `rebalance_listener`: the listener that an application implements
 //! - `topics`: the topics of a stream
 
 mod chosen_partitions;
+mod chosen_ranges;
+mod cluster_logs;
 mod connector;
 mod connector_core;
 mod group_backend;

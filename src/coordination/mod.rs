@@ -53,7 +53,9 @@ pub(crate) use broker_registry::BrokerRegistry;
 pub use broker_registry::registered_brokers;
 pub(crate) use consumer_id::{ConsumerThreadId, member_id, unix_millis, utf16_order};
 pub(crate) use group_registry::{GroupRegistry, RegisteredMember};
-pub(crate) use offset_registry::{OffsetRegistry, OwnedOffset, SeenNode, parse as parse_offset};
+pub(crate) use offset_registry::{
+    OffsetRegistry, OwnedOffset, SeenNode, SeenOffset, parse as parse_offset,
+};
 pub(crate) use owner_registry::Claim;
 pub(crate) use range_assignor::RangeAssignor;
 pub(crate) use round_robin_assignor::RoundRobinAssignor;

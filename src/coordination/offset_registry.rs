@@ -139,10 +139,7 @@ impl OffsetRegistry {
     ///
     /// Takes one round trip, and a few more for partitions without a node.
     pub(crate) fn store(&self, offsets: &[(TopicPartition, i64)]) -> Vec<Result<i32, Error>> {
-        let nodes: Vec<(String, Vec<u8>)> = offsets
-            .iter()
-            .map(|(partition, offset)| (self.path_of(partition), offset.to_string().into()))
-            .collect();
+        let nodes = self.nodes_of(offsets);
         let mut stored = self.overwrite(&nodes);
         redo(&nodes, &mut stored, is_missing, |new| {
             let created = create_all(&self.zk, new, NodeLifetime::Persistent).into_iter();
@@ -154,6 +151,21 @@ impl OffsetRegistry {
         });
         let stored = stored.into_iter();
         stored.map(|result| result.map_err(Error::from)).collect()
+    }
+
+    /// Stores the offsets of partitions that have no node, and returns the results in the same order.
+    pub(crate) fn store_missing(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+    ) -> Vec<Result<(), Error>> {
+        let created = create_all(&self.zk, &self.nodes_of(offsets), NodeLifetime::Persistent);
+        created.into_iter().map(|it| Ok(it.map(drop)?)).collect()
+    }
+
+    fn nodes_of(&self, offsets: &[(TopicPartition, i64)]) -> Vec<(String, Vec<u8>)> {
+        let node =
+            |(partition, offset): &(_, i64)| (self.path_of(partition), offset.to_string().into());
+        offsets.iter().map(node).collect()
     }
 
     /// Stores offsets of partitions that `session` owns, and returns the results in the same order.

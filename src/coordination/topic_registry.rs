@@ -22,6 +22,14 @@ pub(crate) struct TopicRegistry {
 }
 
 impl TopicRegistry {
+    /// Returns the error for a topic of a job whose node shows no partitions.
+    pub(crate) fn without_partitions(topic: &str) -> Error {
+        Error::ZooKeeper {
+            doing: format!("reading {}", Self::path_of(topic)),
+            source: "the znode has no usable list of partitions; restore its content".into(),
+        }
+    }
+
     /// The parent of the topics' nodes.
     pub(crate) const PATH: &str = "/brokers/topics";
 

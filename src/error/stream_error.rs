@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::Range;
 
 use crate::cluster::TopicPartition;
+use crate::error::incomplete_reason::IncompleteReason;
 use crate::events::NoOffsetText;
 
 /// An error that a stream returns instead of a message. The stream remains usable.
@@ -67,18 +68,28 @@ pub enum StreamError {
     #[error("a message was acknowledged, but acknowledgements are disabled; set consumed.on=ack")]
     AckDisabled,
 
-    /// A partition was not read to its end, with `stop.at.end`. The stream returns this before it ends.
+    /// A job has not read or not committed a partition up to its end. The stream returns this before it ends.
     #[error("{topic_partition} was read up to {} of {}: {reason}", known(*position), known(*end))]
     Incomplete {
         /// The partition.
         topic_partition: TopicPartition,
         /// The next offset to read. `None` if no offset was found.
         position: Option<i64>,
-        /// The end of the log when the member got the partition. `None` if no leader reported it.
+        /// The end of the job in this partition. `None` if no leader reported it.
         end: Option<i64>,
-        /// The cause.
+        /// The cause as a text. [`incomplete_reason`](Self::incomplete_reason) returns it as a value.
         reason: String,
     },
+}
+
+impl StreamError {
+    /// Returns the cause of an [`Incomplete`](Self::Incomplete) from a stream. `None` for other errors.
+    pub fn incomplete_reason(&self) -> Option<IncompleteReason> {
+        match self {
+            Self::Incomplete { reason, .. } => IncompleteReason::of(reason),
+            _ => None,
+        }
+    }
 }
 
 impl fmt::Debug for StreamError {

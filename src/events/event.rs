@@ -286,6 +286,19 @@ events! {
     } = Warn, "the new leader of {topic_partition} lost {} messages; continuing at {to}",
         from.saturating_sub(*to);
 
+    /// A job with `isolation.level=read_committed` ends before the end of a log, at an open transaction.
+    ///
+    /// If the transaction hangs, each later job reads nothing there and succeeds.
+    OpenTransaction {
+        /// The partition.
+        topic_partition: TopicPartition,
+        /// First offset of the transaction.
+        offset: i64,
+        /// End of the log.
+        high_watermark: i64,
+    } = Warn, "the job ends at offset {offset} of {topic_partition} instead of {high_watermark}, because a \
+               transaction is open; kafka-transactions.sh find-hanging shows whether it hangs";
+
     /// A partition has no usable offset. It waits for a seek. Reported every minute.
     ///
     /// Either `auto.offset.reset` is `none`, or the stored offset is not a number.

@@ -85,7 +85,7 @@ impl FetchRound {
 
     /// Plans the next request: missing offsets first, then a fetch of each partition with room in its queue.
     pub(super) fn plan(&mut self, config: &ConsumerConfig, session: &mut FetchSession) -> Plan {
-        let (mut starts, mut unverified, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut starts, mut unverified) = (Vec::new(), Vec::new());
         let mut request = RequestBuilder::new(config, &self.wake);
         self.slots.retain(|partition, slot| {
             slot.result = PartitionResult::Omitted;
@@ -95,7 +95,6 @@ impl FetchRound {
                 Next::Fetch(ticket) => slot.request = request.add(info, ticket, size, has_backlog),
                 Next::FindStart(ticket) => starts.push((Arc::clone(info), ticket)),
                 Next::Verify(position) => unverified.push((Arc::clone(info), position)),
-                Next::FindEnd(ticket) => ends.push((Arc::clone(info), ticket)),
                 // This may have been the last partition for which the stream waits.
                 Next::AtEnd => info.queue().nudge(),
                 Next::Wait => {}
@@ -109,7 +108,7 @@ impl FetchRound {
             }
             true
         });
-        let Some(lookup) = Lookup::first_of(starts, unverified, ends) else {
+        let Some(lookup) = Lookup::first_of(starts, unverified) else {
             return request.build();
         };
         self.slots.values_mut().for_each(|slot| slot.request = None);

@@ -24,8 +24,6 @@ pub(super) enum Lookup {
     Starts(Wanted<LookupTicket>),
     /// Whether a new leader has lost messages that were fetched from an earlier one (KIP-320).
     Verify(Wanted<UnverifiedPosition>),
-    /// Where the logs end, for `stop.at.end`.
-    Ends(Wanted<LookupTicket>),
 }
 
 impl Lookup {
@@ -33,14 +31,11 @@ impl Lookup {
     pub(super) fn first_of(
         starts: Wanted<LookupTicket>,
         unverified: Wanted<UnverifiedPosition>,
-        ends: Wanted<LookupTicket>,
     ) -> Option<Self> {
         if !starts.is_empty() {
             Some(Self::Starts(starts))
-        } else if !unverified.is_empty() {
-            Some(Self::Verify(unverified))
         } else {
-            (!ends.is_empty()).then_some(Self::Ends(ends))
+            (!unverified.is_empty()).then_some(Self::Verify(unverified))
         }
     }
 }
@@ -58,12 +53,6 @@ impl Lookups<'_> {
         match lookup {
             Lookup::Starts(wanted) => self.find_starts(wanted),
             Lookup::Verify(wanted) => self.verify(wanted),
-            Lookup::Ends(wanted) => {
-                let ends = self.list_offsets(wanted, OffsetTime::Latest);
-                self.apply(wanted, ends, |info, ticket, end| {
-                    end.map(|end| info.update(|state| state.on_end(ticket, end)))
-                })
-            }
         }
     }
 
@@ -101,18 +90,41 @@ impl Lookups<'_> {
                 .or_default()
                 .push((Arc::clone(info), *ticket));
         }
-        let failed = by_rule.iter().flat_map(|(rule, wanted)| {
-            let time = match rule {
-                AutoOffsetReset::Smallest => OffsetTime::Earliest,
-                AutoOffsetReset::Largest => OffsetTime::Latest,
-                AutoOffsetReset::None => return self.report_missing(wanted),
-            };
-            let starts = self.list_offsets(wanted, time);
-            self.apply(wanted, starts, |info, ticket, start| {
-                self.reset(info, ticket, start?)
-            })
+        let failed = by_rule.iter().flat_map(|(rule, wanted)| match rule {
+            AutoOffsetReset::Smallest => {
+                let starts = self.list_offsets(wanted, OffsetTime::Earliest);
+                self.apply(wanted, starts, |info, ticket, start| {
+                    self.reset(info, ticket, start?)
+                })
+            }
+            AutoOffsetReset::Largest => self.find_largest(wanted),
+            AutoOffsetReset::None => self.report_missing(wanted),
         });
         failed.collect()
+    }
+
+    /// Continues at the ends of the logs. A job does not pass its limit, and skips no message after an expired offset.
+    fn find_largest(&self, wanted: &Wanted<LookupTicket>) -> Failures {
+        let limit_of = |info: &Arc<PartitionTopicInfo>| info.update(|state| state.end.offset());
+        let may_have_expired =
+            |(info, ticket): &(_, LookupTicket)| ticket.offset.and(limit_of(info)).is_some();
+        let found = self
+            .list_offsets(wanted, OffsetTime::Latest)
+            .and_then(|ends| {
+                let mut starts = Vec::new();
+                if wanted.iter().any(may_have_expired) {
+                    starts = self.list_offsets(wanted, OffsetTime::Earliest)?;
+                }
+                let mut starts = starts.into_iter();
+                Ok(ends.into_iter().map(|end| (starts.next(), end)).collect())
+            });
+        self.apply(wanted, found, |info, ticket, (start, end)| {
+            let to = match (ticket.offset, start.transpose()?) {
+                (Some(offset), Some(start)) if offset < start => start,
+                _ => end?.min(limit_of(info).unwrap_or(i64::MAX)),
+            };
+            self.reset(info, ticket, to)
+        })
     }
 
     /// Continues at the offset `to`, which `auto.offset.reset` has chosen.

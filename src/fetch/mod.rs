@@ -28,7 +28,7 @@
 //! - `fetch_context`: the handles that all fetchers share
 //! - `fetch_round`: its partitions, and the next request for them
 //! - `leader_connection`: the requests that it can send
-//! - `lookups`: requests where partitions start and end
+//! - `lookups`: requests where partitions start, and compares the logs of leaders
 //! - `response_sink`: checks and queues the message sets of a response
 //!
 //! Refinements:
@@ -68,7 +68,9 @@ pub(crate) use fetch_context::FetchContext;
 pub(crate) use fetcher_manager::{FetcherManager, Fetchers};
 pub(crate) use in_flight::Gate;
 pub(crate) use leaderless_partitions::LeaderlessPartitions;
-pub(crate) use partition::{MessageId, PartitionState, ReadingEnd, StoppedAt, Successor};
+pub(crate) use partition::{
+    MessageId, OffsetRanges, PartitionState, Progress, StoppedAt, Successor,
+};
 pub(crate) use partition_topic_info::PartitionTopicInfo;
 #[cfg(test)]
 pub(crate) use {

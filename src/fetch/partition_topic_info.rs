@@ -113,6 +113,12 @@ impl PartitionTopicInfo {
         self.update(|state| state.seek(offset))
     }
 
+    /// See [`PartitionState::set_limit`].
+    pub(crate) fn set_limit(self: &Arc<Self>, limit: Option<i64>) {
+        self.update(|state| state.set_limit(limit));
+        self.queue.wake_fetchers();
+    }
+
     /// See [`PartitionState::set_paused`].
     pub(crate) fn pause(self: &Arc<Self>) {
         self.update(|state| state.set_paused(true));

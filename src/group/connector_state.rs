@@ -8,7 +8,7 @@ use crate::sync::Mutex;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConnectorState {
-    /// Connected, but not in the group. There are no streams yet.
+    /// Connected, but not in the group. There are no streams yet, or their job has nothing to do.
     Created,
     /// Rebalancing, or waiting for the next attempt.
     Rebalancing {

@@ -5,7 +5,7 @@
 //! A *commit* stores how far the application has come, in ZooKeeper or on a broker, so that the next owner continues
 //! there. A member commits at intervals, and before it releases a partition.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,9 +16,10 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::{Fetchers, PartitionTopicInfo};
 use crate::group::connector_state::{ConnectorState, StateCell};
+use crate::group::job::Job;
 use crate::group::listener_calls::ListenerCalls;
 use crate::group::pauses::Pauses;
-use crate::offsets::offset_store::OffsetStore;
+use crate::offsets::offset_store::{OffsetStore, StartOffset};
 use crate::offsets::{Committer, GroupSession, OwnedPartitions, Share, StartingPositions};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
@@ -45,6 +46,7 @@ pub(crate) struct Delivery {
     fetchers: Arc<dyn Fetchers>,
     /// Empty until the application creates streams.
     queues: Mutex<Arc<StreamQueues>>,
+    job: Mutex<Option<Arc<Job>>>,
     drain: Drain,
     /// Stops `stop`.
     closing: Stopper,
@@ -70,9 +72,7 @@ impl Delivery {
     ) -> Result<(), Error> {
         let shares = self.find_queues(assigned)?;
         let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
-        let stored_offsets = self
-            .committer
-            .stored_offsets(&partitions, session, &self.stop)?;
+        let stored_offsets = self.stored_offsets(&partitions, session)?;
         let positions = StartingPositions {
             context: &self.context,
             before: &self.owned(),
@@ -81,12 +81,13 @@ impl Delivery {
         };
         let owned = Arc::new(positions.create_partitions(shares, stored_offsets));
         self.pauses.restore(&owned, renewed_topics);
+        self.with_job(|job| job.prepare(&owned, renewed_topics));
         // From here on, commits cover the partitions, and the application can seek in them.
         self.committer.publish(Arc::clone(&owned));
         self.call_on_assign(&owned)
             .and_then(|()| self.fetchers.start(owned.infos().cloned().collect()))
             .inspect_err(|_| self.abandon())?;
-        self.wake_streams();
+        self.with_job(|job| job.on_assign(&owned));
         Ok(())
     }
 
@@ -96,12 +97,21 @@ impl Delivery {
     pub(crate) fn revoke(&self) -> Result<(), Error> {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
         self.committer.reset_recreated(&self.stop);
-        self.drain(|| self.stop.is_stopped());
+        self.drain(self.context.config.rebalance_drain_timeout(), || {
+            self.stop.is_stopped()
+        });
         if self.stop.is_stopped() {
             return Err(Error::Closed);
         }
         self.commit_and_release(|| ())
             .inspect_err(|_| self.context.events.send(Event::LeaseEnded))
+    }
+
+    /// Releases all partitions if the streams of a job have ended. The member must then leave instead of rebalancing.
+    ///
+    /// Otherwise the next job would wait for its share. Returns `false` if the application may still commit.
+    pub(super) fn release_after_job(&self) -> bool {
+        self.job().is_some_and(|job| job.is_over()) && self.revoke().is_ok()
     }
 
     /// Releases all partitions without a commit, because the session may have ended.
@@ -136,7 +146,7 @@ impl Delivery {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
         // The application may commit during the wait.
         self.session.cancel_later();
-        self.drain(|| false);
+        self.drain(self.context.config.drain_timeout(), || false);
         self.closed.stop();
         self.limit_requests();
         self.session.await_connection();
@@ -144,7 +154,7 @@ impl Delivery {
         self.session.cancel_later();
         let owned = self.owned();
         if let Err(error) = self.commit_and_release(|| self.limit_requests())
-            && self.context.config.auto_commit_enable()
+            && self.commits_automatically()
             && !owned.partitions.is_empty()
         {
             self.committer.report(&owned, Err(error));
@@ -171,18 +181,35 @@ impl Delivery {
             pauses: Pauses::default(),
             fetchers,
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
-            drain: Drain::new(context.config.drain_timeout()),
+            job: Mutex::default(),
+            drain: Drain::new(),
             closing,
             closed: Stopper::new(),
             context,
         }
     }
 
-    /// Sets the queues of the streams, before their first rebalance.
-    pub(crate) fn set_queues(&self, queues: StreamQueues) {
+    /// Sets the queues of the streams and their job, before their first rebalance.
+    pub(crate) fn set_streams(&self, queues: StreamQueues, job: Option<Arc<Job>>) {
         // An earlier call may have failed, and left the group.
         self.pauses.clear();
         *self.queues.lock() = Arc::new(queues);
+        *self.job.lock() = job;
+    }
+
+    pub(crate) fn job(&self) -> Option<Arc<Job>> {
+        self.job.lock().clone()
+    }
+
+    pub(super) fn with_job(&self, call: impl FnOnce(&Job)) {
+        if let Some(job) = self.job() {
+            call(&job);
+        }
+    }
+
+    /// Returns whether the member commits by itself. Ranges are usually a repetition, which must not move the group.
+    pub(crate) fn commits_automatically(&self) -> bool {
+        self.context.config.auto_commit_enable() && !self.has_ranges()
     }
 
     pub(crate) fn queues(&self) -> Arc<StreamQueues> {
@@ -194,6 +221,7 @@ impl Delivery {
         let session = Arc::clone(&self.session);
         StreamParts {
             member,
+            end: self.job().map(|job| job as _),
             context: self.context.clone(),
             committer: Arc::clone(&self.committer),
             is_leased: Arc::new(move |id| session.is_leased(id)),
@@ -240,14 +268,42 @@ impl Delivery {
         }
     }
 
+    /// Calls `on_lost` for partitions that were released without a commit.
+    pub(super) fn call_on_lost(&self, lost: &OwnedPartitions) {
+        if self.listener.is_set() && !lost.partitions.is_empty() {
+            self.with_job(Job::repeat_uncommitted);
+        }
+        self.listener.lose(lost, &self.stop);
+    }
+
+    fn has_ranges(&self) -> bool {
+        self.job().is_some_and(|job| job.has_ranges())
+    }
+
+    fn stored_offsets(
+        &self,
+        partitions: &[TopicPartition],
+        session: Option<i64>,
+    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        if self.has_ranges() {
+            return Ok(HashMap::new());
+        }
+        self.committer
+            .stored_offsets(partitions, session, &self.stop)
+    }
+
     /// Adds the queue of its stream to each partition.
     fn find_queues(&self, assigned: &[ThreadPartition]) -> Result<Vec<Share>, Error> {
-        let queues = self.queues();
+        let (queues, job) = (self.queues(), self.job());
         let with_queue = |(partition, thread): &ThreadPartition| {
             // Without a queue, another process has changed our registration. The next attempt restores it.
             let queue = queues.of(partition.topic(), thread);
             let queue = queue.ok_or(Error::GroupChanged)?;
-            Ok((partition.clone(), thread.clone(), Arc::clone(queue)))
+            let open = job
+                .as_ref()
+                .map(|job| job.open_queue(partition.topic(), queue));
+            let queue = open.unwrap_or_else(|| Arc::clone(queue));
+            Ok((partition.clone(), thread.clone(), queue))
         };
         assigned.iter().map(with_queue).collect()
     }
@@ -261,11 +317,6 @@ impl Delivery {
         Ok(())
     }
 
-    /// Wakes the streams, so that one without partitions ends with `stop.at.end`.
-    fn wake_streams(&self) {
-        self.queues().all().for_each(|queue| queue.nudge());
-    }
-
     /// Stops the fetchers and drops queued messages, after `stop` was called for each partition.
     fn stop_fetching(&self, stop: impl Fn(&Arc<PartitionTopicInfo>)) {
         self.owned().infos().for_each(stop);
@@ -274,10 +325,11 @@ impl Delivery {
     }
 
     /// Waits until no message is in flight, `is_over`, or the session is lost.
-    fn drain(&self, is_over: impl Fn() -> bool) {
+    fn drain(&self, timeout: Duration, is_over: impl Fn() -> bool) {
         let owned = self.owned();
-        let is_over = || is_over() || !self.is_leased(&owned);
-        if self.drain.wait(self.queues().all(), is_over) {
+        // No commit can cover the messages of partitions that are released already.
+        let is_over = || is_over() || owned.partitions.is_empty() || !self.is_leased(&owned);
+        if self.drain.wait(self.queues().all(), timeout, is_over) {
             self.context.events.send(Event::DrainTimedOut);
         }
     }
@@ -299,11 +351,15 @@ impl Delivery {
         let stop = self.session.cancel_signal();
         let is_ready = self.listener.revoke(&owned, &stop);
         before_commit();
-        if is_ready && self.context.config.auto_commit_enable() {
+        if is_ready && self.commits_automatically() {
             let attempts = self.context.config.commit_attempts();
             self.committer.commit_and_withdraw(attempts, &stop);
+            self.with_job(|job| job.on_release(&owned));
         } else {
-            self.committer.withdraw();
+            self.withdraw(&owned);
+        }
+        if !is_ready {
+            self.with_job(Job::repeat_uncommitted);
         }
         Ok(())
     }
@@ -312,8 +368,14 @@ impl Delivery {
     fn abandon(&self) {
         self.stop_fetching(PartitionTopicInfo::revoke);
         let lost = self.owned();
+        self.withdraw(&lost);
+        self.call_on_lost(&lost);
+    }
+
+    fn withdraw(&self, owned: &Arc<OwnedPartitions>) {
+        // First, so that a commit of the application that finds no partitions knows of their loss.
+        self.with_job(|job| job.on_release(owned));
         self.committer.withdraw();
-        self.listener.lose(&lost, &self.stop);
     }
 
     /// Cancels all requests to ZooKeeper or the coordinator after [`SHUTDOWN_GRACE`].

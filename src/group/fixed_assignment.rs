@@ -33,7 +33,7 @@ impl Rebalancer for FixedAssignment {
 
     fn run(mut self: Box<Self>) {
         let config = &self.delivery.context.config;
-        let checks = if config.stop_at_end() {
+        let checks = if self.delivery.job().is_some() {
             tick(config.rebalance_backoff().max(SHORTEST_BACKOFF))
         } else {
             never()

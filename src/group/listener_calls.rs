@@ -60,6 +60,11 @@ impl ListenerCalls {
         drop(before);
     }
 
+    /// Returns whether there is a listener. Must not be called during one of its calls.
+    pub(crate) fn is_set(&self) -> bool {
+        self.listener.lock().is_some()
+    }
+
     pub(crate) fn clear(&self) {
         let before = self.listener.lock().take();
         drop(before);

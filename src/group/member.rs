@@ -1,23 +1,18 @@
 //! A member of a group, and one attempt to rebalance.
 
-mod earlier_members;
 mod group_view;
-mod unclaimed;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::coordination::{
-    Assignment, BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, unix_millis,
+    BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, unix_millis,
 };
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::delivery::{Delivery, ThreadPartition};
-use crate::group::member::earlier_members::EarlierMembers;
 use crate::group::member::group_view::GroupView;
-use crate::group::member::unclaimed::Unclaimed;
 use crate::zk::ZkClient;
 
 /// A member of a group, with everything that a rebalance needs.
@@ -34,10 +29,6 @@ pub(crate) struct Member {
     /// Partitions whose owner nodes this member may hold, including those of failed attempts. The release skips
     /// nodes of other sessions.
     claimed: BTreeSet<TopicPartition>,
-    /// `None` before the first attempt, and without `stop.at.end`.
-    earlier: Option<EarlierMembers>,
-    /// Empty without `stop.at.end`.
-    unclaimed: Unclaimed,
 }
 
 /// The result of a successful attempt to rebalance.
@@ -71,8 +62,6 @@ impl Member {
             zk,
             delivery,
             claimed: BTreeSet::new(),
-            earlier: None,
-            unclaimed: Unclaimed::default(),
         }
     }
 
@@ -81,48 +70,30 @@ impl Member {
         let session = self.zk.session_id().ok_or(Error::SessionExpired)?;
         self.ensure_registered()?;
         let members = self.group.watch_members()?;
-        self.record_earlier_members(&members);
         if self.brokers.is_empty()? && self.brokers.watch()? {
-            self.await_first_assignment()?;
             return Ok(Rebalanced::NoBrokers);
         }
         let assignment = self.view.assign(&self.group, &members)?;
         self.end_renewed_topics();
         self.view.check_partitions(&assignment)?;
-        if self.owns_already(&self.share(&assignment), session)? {
-            self.await_partitions(&assignment, &[]);
+        let mine = assignment.of_member(&self.id);
+        if self.owns_already(&mine, session)? {
+            self.delivery
+                .with_job(|job| job.on_deleted(self.view.renewed()));
             self.view.settle_renewed();
             return Ok(Rebalanced::Unchanged);
         }
         self.delivery.revoke()?;
-        // A stream may have ended before the revocation. None can end from here to the start.
-        let mine = self.share(&assignment);
         // Other members get the other partitions even if this attempt fails.
         self.delivery
             .pauses
             .keep_only(mine.iter().map(|(it, _)| it));
         self.release_claimed()?;
-        let timeout = self.group.crashed_member_lasts();
-        self.unclaimed.await_claims(&mine, timeout, &self.delivery);
-        self.start(&assignment, &mine, session)
-            .inspect_err(|_| self.unclaimed.add_unstarted(&mine, &self.delivery))?;
-        self.await_partitions(&assignment, &[]);
+        self.claim(&mine)?;
+        self.delivery
+            .start(&mine, Some(session), self.view.renewed())?;
         self.view.settle_renewed();
         Ok(Rebalanced::Changed)
-    }
-
-    /// Claims the partitions and starts their delivery.
-    fn start(
-        &mut self,
-        assignment: &Assignment,
-        mine: &[ThreadPartition],
-        session: i64,
-    ) -> Result<(), Error> {
-        self.claim(mine)?;
-        // Before the revocation, this could end a stream that is about to get more partitions.
-        self.await_partitions(assignment, mine);
-        self.delivery
-            .start(mine, Some(session), self.view.renewed())
     }
 
     /// Registers the member, unless its node exists and is unchanged.
@@ -155,19 +126,6 @@ impl Member {
             return Ok(false);
         }
         Ok(self.first_lost_node()?.is_none())
-    }
-
-    /// Returns the partitions to claim. Omits new ones that no stream would read.
-    fn share(&self, assignment: &Assignment) -> Vec<ThreadPartition> {
-        let owned = self.delivery.owned();
-        let last: BTreeSet<_> = owned
-            .with_former()
-            .map(|info| info.topic_partition())
-            .collect();
-        let queues = self.delivery.queues();
-        let mut mine = assignment.of_member(&self.id);
-        mine.retain(|(it, _)| last.contains(it) || queues.unfinished(it.topic()).is_some());
-        mine
     }
 
     /// Returns the first owner node of this member that is missing or names another thread.
@@ -253,61 +211,5 @@ impl Member {
             let _ = self.release_claimed();
         }
         outcome
-    }
-
-    /// Records the other members at the first attempt to rebalance, with `stop.at.end`.
-    fn record_earlier_members(&mut self, members: &[String]) {
-        if self.earlier.is_none() && self.delivery.context.config.stop_at_end() {
-            let others = members.iter().filter(|id| **id != self.id).cloned();
-            let timeout = self.group.crashed_member_lasts();
-            self.earlier = Some(EarlierMembers::new(others.collect(), timeout));
-        }
-    }
-
-    /// Awaits all partitions, so that a shutdown before the first assignment reports them as incomplete.
-    fn await_first_assignment(&self) -> Result<(), Error> {
-        if self.delivery.context.config.stop_at_end() && self.delivery.owned().generation == 0 {
-            let awaited = self.view.all_partitions()?;
-            self.delivery.queues().set_awaited(&awaited);
-        }
-        Ok(())
-    }
-
-    /// Keeps the streams open for partitions that are `starting` or belong to earlier members.
-    fn await_partitions(&self, assignment: &Assignment, starting: &[ThreadPartition]) {
-        let Some(earlier) = &self.earlier else {
-            return;
-        };
-        let awaited: Vec<TopicPartition> = earlier
-            .partitions(assignment)
-            .chain(starting.iter().map(|(partition, _)| partition.clone()))
-            .filter(|it| self.view.passing().iter().any(|topic| topic == it.topic()))
-            .collect();
-        self.delivery.queues().set_awaited(&awaited);
-    }
-
-    /// Returns when the wait for earlier members ends. `None` if there are none.
-    pub(crate) fn earlier_members_expiry(&self) -> Option<Instant> {
-        self.earlier.as_ref()?.expiry()
-    }
-
-    /// Lets the streams end once the earlier members have outlasted a crashed one.
-    pub(crate) fn trust_earlier_members(&mut self) {
-        let has_expired = self.earlier.as_mut().is_some_and(EarlierMembers::expire);
-        // Without an assignment, the streams also await the partitions of this member.
-        if has_expired && self.delivery.owned().session.is_some() {
-            self.delivery.queues().set_awaited(&[]);
-        }
-    }
-
-    /// Returns whether the streams wait for other members to claim partitions.
-    pub(crate) fn awaits_claims(&self) -> bool {
-        self.unclaimed.is_awaited()
-    }
-
-    /// Stops waiting for partitions that other members have claimed.
-    pub(crate) fn check_claims(&mut self) {
-        let topics = self.view.passing();
-        self.unclaimed.check(&self.group, topics, &self.delivery);
     }
 }

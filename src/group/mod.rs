@@ -14,6 +14,7 @@
 //! - `rebalance_schedule`: when the next attempt is due, as a plain state; `attempts` reports the results
 //! - `member`: the steps of one attempt
 //! - `delivery`: starts and stops the delivery of partitions, and commits
+//! - `job`: decides when the streams of a batch job end
 //! - `pauses`: keeps partitions paused across rebalances
 //! - `listener_calls`: calls the application's listener
 //! - `application_code`: catches panics of the application
@@ -30,6 +31,7 @@ mod connector_state;
 mod delivery;
 mod fixed_assignment;
 mod idle_threads;
+mod job;
 mod listener_calls;
 mod member;
 mod pauses;
@@ -45,6 +47,7 @@ pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
 pub use connector_state::ConnectorState;
 pub(crate) use delivery::{Delivery, ThreadPartition};
 pub(crate) use fixed_assignment::FixedAssignment;
+pub(crate) use job::{Job, JobLogs, JobWatcher, Proof};
 pub use listener_calls::ListenerResult;
 pub(crate) use listener_calls::{Listener, ListenerMethod};
 pub(crate) use member::Member;

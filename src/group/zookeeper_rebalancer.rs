@@ -27,9 +27,6 @@ const TOPICS_PAUSE: Duration = Duration::from_millis(200);
 /// Otherwise a member with thousands of partitions would rebalance all the time while topics change.
 const TOPICS_REST: (u32, Duration) = (4, Duration::from_secs(2));
 
-/// Pause between checks while the streams wait for other members to claim partitions.
-const CLAIMS_PAUSE: Duration = Duration::from_millis(100);
-
 /// Turns ZooKeeper events into rebalances. Events that arrive together cause one rebalance.
 pub(crate) struct ZooKeeperRebalancer {
     member: Member,
@@ -53,6 +50,7 @@ impl Rebalancer for ZooKeeperRebalancer {
         let mut at_least = Duration::ZERO;
         self.trigger("streams were created");
         loop {
+            self.wait();
             let outcome = self.turn();
             if !self.is_pending() {
                 return Ok(());
@@ -72,6 +70,10 @@ impl Rebalancer for ZooKeeperRebalancer {
 
     fn run(mut self: Box<Self>) {
         while !self.stop.is_stopped() {
+            self.wait();
+            if self.is_pending() && self.delivery.release_after_job() {
+                return self.leave();
+            }
             if self.turn().is_err() {
                 self.attempts.report_repeated_failure();
             }
@@ -116,7 +118,7 @@ impl ZooKeeperRebalancer {
         }
     }
 
-    /// Leaves the group after a failed start, so that other members get its partitions.
+    /// Leaves the group after a failed start or a job, so that other members get its partitions.
     fn leave(&mut self) {
         let left = self
             .member
@@ -132,9 +134,8 @@ impl ZooKeeperRebalancer {
         self.delivery.state.set(ConnectorState::Created);
     }
 
-    /// Waits for the next event or deadline, and handles it. Fails if an attempt to rebalance fails.
+    /// Does what is due after a wait. Fails if an attempt to rebalance fails.
     fn turn(&mut self) -> Result<(), Error> {
-        self.wait();
         if self.stop.is_stopped() {
             return Ok(());
         }
@@ -323,18 +324,11 @@ impl ZooKeeperRebalancer {
         if self.member.view.has_unusable_topics() {
             pause = pause.min(self.context.config.rebalance_backoff());
         }
-        if self.member.awaits_claims() {
-            pause = pause.min(CLAIMS_PAUSE);
-        }
-        let next = sync::now() + pause;
-        let expiry = self.member.earlier_members_expiry();
-        self.next_check = expiry.map_or(next, |expiry| expiry.min(next));
+        self.next_check = sync::now() + pause;
     }
 
     /// Checks that the member's nodes still exist, because another process may have deleted them.
     fn check(&mut self) {
-        self.member.trust_earlier_members();
-        self.member.check_claims();
         self.schedule_check();
         match self.member.first_missing_node() {
             Ok(None) => {}

@@ -412,12 +412,15 @@ impl ClusterMetadata {
     /// such message, it is at most the end of the log. Sends each leader one request for all its partitions, in the
     /// calling thread.
     ///
+    /// With `end_for`, the offsets are where a reader with that isolation level must stop, so they are never lower.
+    ///
     /// # Errors
     ///
     /// [`Error::NoLeader`], [`Error::Broker`] or [`Error::Partition`] if the offset of any partition cannot be found.
     pub(crate) fn offsets_for_times(
         &self,
         times: &BTreeMap<TopicPartition, OffsetTime>,
+        end_for: Option<IsolationLevel>,
         options: &SimpleConsumerOptions,
         stop: &StopSignal,
     ) -> Result<OffsetMap, Error> {
@@ -429,7 +432,7 @@ impl ClusterMetadata {
             if missing.is_empty() {
                 break;
             }
-            outcome = self.find_offsets(missing, options, stop, &mut found);
+            outcome = self.find_offsets(missing, end_for, options, stop, &mut found);
             let can_have_moved = match &outcome {
                 Err(Error::Partition { code, .. }) => means_stale(*code),
                 Err(Error::Broker { .. } | Error::Response { .. } | Error::NoLeader { .. }) => true,
@@ -448,6 +451,7 @@ impl ClusterMetadata {
     fn find_offsets(
         &self,
         times: Times,
+        end_for: Option<IsolationLevel>,
         options: &SimpleConsumerOptions,
         stop: &StopSignal,
         found: &mut OffsetMap,
@@ -470,7 +474,8 @@ impl ClusterMetadata {
                 ..options.clone()
             };
             let leader = SimpleConsumer::observing(leader.address.clone(), options, stop)?;
-            OffsetLookup::new(&leader, IsolationLevel::default()).find(wanted, found)?;
+            let lookup = OffsetLookup::new(&leader, end_for.unwrap_or_default());
+            lookup.find(wanted, end_for.is_some(), found)?;
         }
         Ok(())
     }

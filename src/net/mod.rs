@@ -59,7 +59,7 @@ pub(crate) use coordinator::{CoordinatorOptions, Generation, GroupChannel, Offse
 pub(crate) use fetch_session::FetchSession;
 pub use protocol_version::ProtocolVersion;
 pub use simple_consumer::SimpleConsumer;
-pub(crate) use simple_consumer::{Absence, OffsetLookup};
+pub(crate) use simple_consumer::{Absence, OffsetLookup, OffsetMap};
 pub use simple_consumer_options::SimpleConsumerOptions;
 pub use sync_producer::{SyncProducer, SyncProducerOptions};
 

@@ -33,11 +33,7 @@ impl AutoCommit {
                 default(self.interval) => 1,
             };
             let owned = self.committer.owned();
-            if owned.infos().any(|info| info.is_revoked()) {
-                // The rebalance commits after `on_revoke`, unless that fails.
-                continue;
-            }
-            let outcome = self.committer.commit_owned(attempts, stop);
+            let outcome = self.committer.commit_unrevoked(attempts, stop);
             // The last commit of a shutdown reports its own outcome.
             match &outcome {
                 Ok(_) => reported = ReportedReasons::default(),

@@ -60,6 +60,37 @@ impl Committer {
         Ok(offsets)
     }
 
+    /// Returns the stored offsets of partitions that any member may own.
+    pub(crate) fn peek(
+        &self,
+        partitions: &[TopicPartition],
+        stop: &StopSignal,
+    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        let mut offsets = self.store.peek(partitions, &OffsetCall::new(None, stop))?;
+        offsets.retain(|_, offset| *offset >= StartOffset::At(0));
+        Ok(offsets)
+    }
+
+    /// Ensures from outside the group that `offsets` exist and do not expire.
+    pub(crate) fn keep(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        stop: &StopSignal,
+    ) -> Result<(), Error> {
+        let _writing = self.writing.lock();
+        let results = self.store.keep(offsets, &OffsetCall::new(None, stop))?;
+        results.into_iter().collect()
+    }
+
+    /// As [`commit_owned`](Self::commit_owned), but leaves revoked partitions to the commit after `on_revoke`.
+    pub(crate) fn commit_unrevoked(
+        &self,
+        attempts: u32,
+        stop: &StopSignal,
+    ) -> Result<Offsets, Error> {
+        self.commit_consumed(attempts, stop, OwnedPartitions::to_commit_unrevoked)
+    }
+
     /// Commits the consumed offsets of all owned partitions. Each attempt reads them again.
     ///
     /// If a rebalance comes between two attempts, the result is the failure before it: the caller meant other

@@ -13,20 +13,32 @@ pub(crate) struct DualOffsets<K, Z> {
 }
 
 impl<K: OffsetStore, Z: OffsetStore> OffsetStore for DualOffsets<K, Z> {
-    /// Returns the larger offset, because members that know only one store update only that one.
-    ///
-    /// [`StartOffset::Unusable`] is larger than any offset.
     fn fetch(
         &self,
         partitions: &[TopicPartition],
         call: &OffsetCall,
     ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
-        let mut offsets = self.kafka.fetch(partitions, call)?;
-        for (partition, offset) in self.zookeeper.fetch(partitions, call)? {
-            let larger = offsets.entry(partition).or_insert(offset);
-            *larger = offset.max(*larger);
-        }
-        Ok(offsets)
+        let of_kafka = self.kafka.fetch(partitions, call)?;
+        Ok(larger(of_kafka, self.zookeeper.fetch(partitions, call)?))
+    }
+
+    fn peek(
+        &self,
+        partitions: &[TopicPartition],
+        call: &OffsetCall,
+    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        let of_kafka = self.kafka.peek(partitions, call)?;
+        Ok(larger(of_kafka, self.zookeeper.peek(partitions, call)?))
+    }
+
+    fn keep(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        call: &OffsetCall,
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        let of_kafka = self.kafka.keep(offsets, call)?.into_iter();
+        let both = of_kafka.zip(self.zookeeper.keep(offsets, call)?);
+        Ok(both.map(|(first, second)| first.and(second)).collect())
     }
 
     /// Commits to ZooKeeper only the offsets that Kafka has stored.
@@ -49,6 +61,20 @@ impl<K: OffsetStore, Z: OffsetStore> OffsetStore for DualOffsets<K, Z> {
         }
         Ok(results)
     }
+}
+
+/// Returns the larger offsets, because members that know only one store update only that one.
+///
+/// [`StartOffset::Unusable`] is larger than any offset.
+fn larger(
+    mut offsets: HashMap<TopicPartition, StartOffset>,
+    others: HashMap<TopicPartition, StartOffset>,
+) -> HashMap<TopicPartition, StartOffset> {
+    for (partition, offset) in others {
+        let larger = offsets.entry(partition).or_insert(offset);
+        *larger = offset.max(*larger);
+    }
+    offsets
 }
 
 #[cfg(test)]

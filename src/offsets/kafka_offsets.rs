@@ -195,6 +195,17 @@ impl OffsetStore for KafkaOffsets {
             .collect())
     }
 
+    fn peek(
+        &self,
+        partitions: &[TopicPartition],
+        call: &OffsetCall,
+    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        let offsets = self.fetch_once(partitions, call)?.offsets.into_iter();
+        Ok(offsets
+            .map(|(of, offset)| (of, StartOffset::At(offset)))
+            .collect())
+    }
+
     fn commit(
         &self,
         offsets: &[(TopicPartition, i64)],

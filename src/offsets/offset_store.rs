@@ -18,6 +18,16 @@ pub(crate) enum StartOffset {
     Unusable,
 }
 
+impl StartOffset {
+    /// Returns the stored offset, if it is one of this log.
+    pub(crate) fn number(self) -> Option<i64> {
+        match self {
+            Self::At(offset) => Some(offset),
+            Self::First | Self::Unusable => None,
+        }
+    }
+}
+
 /// Stores the next offset to read of each partition.
 ///
 /// The committer makes one call at a time, and holds its lock. A call must end soon after
@@ -38,6 +48,24 @@ pub(crate) trait OffsetStore: Send + Sync {
         offsets: &[(TopicPartition, i64)],
         call: &OffsetCall,
     ) -> Result<Vec<Result<(), Error>>, Error>;
+
+    /// As [`fetch`](Self::fetch), for partitions of any member. Makes one attempt, and can run beside other calls.
+    fn peek(
+        &self,
+        partitions: &[TopicPartition],
+        call: &OffsetCall,
+    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        self.fetch(partitions, call)
+    }
+
+    /// As [`commit`](Self::commit), but only so that the offsets exist and do not expire.
+    fn keep(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        call: &OffsetCall,
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        self.commit(offsets, call)
+    }
 }
 
 /// The context of one call to an [`OffsetStore`].

@@ -16,8 +16,7 @@ pub(crate) struct OwnedPartitions {
     /// The [session](super::GroupSession::id) under which they are owned. `None` outside the group.
     pub(crate) session: Option<i64>,
     pub(crate) partitions: BTreeMap<TopicPartition, OwnedPartition>,
-    /// The previous partitions, if nothing is owned. Otherwise only deleted ones that were not read to their end,
-    /// with `stop.at.end`.
+    /// The partitions of the last generation, after their release.
     pub(crate) former: Vec<Arc<PartitionTopicInfo>>,
 }
 
@@ -87,6 +86,11 @@ impl OwnedPartitions {
     /// Returns the offsets to commit. Omits partitions without a known position.
     pub(crate) fn to_commit(&self) -> Vec<(TopicPartition, i64)> {
         to_commit(self.infos())
+    }
+
+    /// As [`to_commit`](Self::to_commit), without revoked partitions.
+    pub(crate) fn to_commit_unrevoked(&self) -> Vec<(TopicPartition, i64)> {
+        to_commit(self.infos().filter(|info| !info.is_revoked()))
     }
 
     /// As [`to_commit`](Self::to_commit), for the partitions of one stream.

@@ -8,7 +8,7 @@ use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::events::Event;
-use crate::fetch::{ChunkQueue, PartitionState, PartitionTopicInfo, ReadingEnd, Successor};
+use crate::fetch::{ChunkQueue, PartitionState, PartitionTopicInfo};
 use crate::offsets::offset_store::StartOffset;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 
@@ -33,8 +33,6 @@ impl StartingPositions<'_> {
         shares: Vec<Share>,
         mut stored: HashMap<TopicPartition, StartOffset>,
     ) -> OwnedPartitions {
-        let former = &self.before.former;
-        let ends = self.kept_ends(former);
         let config = &self.context.config;
         // ZooKeeper shows whether an offset is older than its topic.
         let is_store_dated = config.offsets_storage() == OffsetsStorage::ZooKeeper;
@@ -42,7 +40,7 @@ impl StartingPositions<'_> {
             generation: self.before.generation.saturating_add(1),
             session: self.session,
             partitions: BTreeMap::new(),
-            former: self.deleted(former),
+            former: Vec::new(),
         };
         let mut renewed = Vec::new();
         for (partition, thread, queue) in shares {
@@ -67,10 +65,7 @@ impl StartingPositions<'_> {
                 }
                 None => (None, None),
             };
-            let end = ends.get(&partition).copied();
-            let end = config.stop_at_end().then(|| ReadingEnd::new(end));
             let state = PartitionState::new(offset).with_rule(rule);
-            let state = state.with_end(end.unwrap_or_default());
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             let of_thread = OwnedPartition { info, thread };
             owned.partitions.insert(partition, of_thread);
@@ -82,30 +77,5 @@ impl StartingPositions<'_> {
                 .send(Event::TopicRecreated { partitions });
         }
         owned
-    }
-
-    /// Returns the ends of partitions that the member had before.
-    fn kept_ends<'b>(
-        &self,
-        former: &'b [Arc<PartitionTopicInfo>],
-    ) -> BTreeMap<&'b TopicPartition, i64> {
-        let kept = former.iter().filter(|info| !self.is_renewed(info));
-        kept.filter_map(|info| Some((info.topic_partition(), info.update(|it| it.end.offset())?)))
-            .collect()
-    }
-
-    /// Returns earlier partitions that were deleted before they were read to their end.
-    fn deleted(&self, former: &[Arc<PartitionTopicInfo>]) -> Vec<Arc<PartitionTopicInfo>> {
-        for info in former.iter().filter(|info| self.is_renewed(info)) {
-            info.update(|state| state.commits.end_topic(Successor::Missing));
-        }
-        let is_missed = |info: &&Arc<PartitionTopicInfo>| {
-            info.update(|state| state.commits.is_deleted() && state.unread_reason().is_some())
-        };
-        former.iter().filter(is_missed).cloned().collect()
-    }
-
-    fn is_renewed(&self, info: &PartitionTopicInfo) -> bool {
-        self.renewed_topics.contains(info.topic_partition().topic())
     }
 }

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
-use crate::coordination::{OffsetRegistry, OwnedOffset, SeenNode};
+use crate::coordination::{OffsetRegistry, OwnedOffset, SeenNode, SeenOffset};
 use crate::error::Error;
 use crate::events::Event;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
@@ -212,25 +212,18 @@ impl OffsetStore for ZooKeeperOffsets {
         let mut offsets = HashMap::new();
         let mut all_known = HashMap::new();
         for (partition, seen) in self.nodes.read(partitions)? {
-            let start = match &seen.stored {
-                _ if seen.is_of_earlier_topic => Some(StartOffset::First),
-                Ok(offset) => offset.map(StartOffset::At),
-                Err(reason) => {
-                    self.context.stats.unusable_znodes.increment();
-                    self.context.events.send(Event::UnusableZnode {
-                        path: self.nodes.path_of(&partition),
-                        reason: format!("{reason}; correct or delete the znode, or seek"),
-                    });
-                    Some(StartOffset::Unusable)
-                }
-            };
+            let start = start_of(&seen);
+            if let (Some(StartOffset::Unusable), Err(reason)) = (start, &seen.stored) {
+                self.context.stats.unusable_znodes.increment();
+                self.context.events.send(Event::UnusableZnode {
+                    path: self.nodes.path_of(&partition),
+                    reason: format!("{reason}; correct or delete the znode, or seek"),
+                });
+            }
             let known = KnownNode {
                 node: seen.node,
                 // The offset of an earlier topic must be replaced even by an equal one.
-                offset: match start {
-                    Some(StartOffset::At(offset)) => Some(offset),
-                    _ => None,
-                },
+                offset: start.and_then(StartOffset::number),
                 attempted: None,
                 topic: seen.topic,
             };
@@ -252,6 +245,34 @@ impl OffsetStore for ZooKeeperOffsets {
             None if call.is_explicit() => self.commit_any(offsets),
             None => self.commit_unowned(offsets),
         })
+    }
+
+    fn peek(
+        &self,
+        partitions: &[TopicPartition],
+        _call: &OffsetCall,
+    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        let seen = self.nodes.read(partitions)?.into_iter();
+        Ok(seen
+            .filter_map(|(of, seen)| Some((of, start_of(&seen)?)))
+            .collect())
+    }
+
+    /// Leaves existing nodes alone, because a member may own them.
+    fn keep(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        _call: &OffsetCall,
+    ) -> Result<Results, Error> {
+        Ok(self.nodes.store_missing(offsets))
+    }
+}
+
+fn start_of(seen: &SeenOffset) -> Option<StartOffset> {
+    match &seen.stored {
+        _ if seen.is_of_earlier_topic => Some(StartOffset::First),
+        Ok(offset) => offset.map(StartOffset::At),
+        Err(_) => Some(StartOffset::Unusable),
     }
 }
 

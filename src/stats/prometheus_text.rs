@@ -31,7 +31,7 @@ const OF_CONNECTOR: [Metric<StatsSnapshot, f64>; 5] = [
     }),
 ];
 
-const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 4] = [
+const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 7] = [
     ("consumed_offset", "Next offset to commit.", |it| {
         it.consumed
     }),
@@ -44,6 +44,19 @@ const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 4] = [
     ("stopped", "1 while waiting for a seek or a skip.", |it| {
         it.stopped_at.and(Some(1))
     }),
+    (
+        "start_offset",
+        "Offset where a job has begun to read.",
+        |it| it.start,
+    ),
+    ("end_offset", "Offset where a job stops reading.", |it| {
+        it.end
+    }),
+    (
+        "remaining_offsets",
+        "Offsets that a job has not consumed.",
+        |it| it.remaining?.try_into().ok(),
+    ),
 ];
 
 /// Formats snapshots as Prometheus text. Each snapshot needs its own set of labels.
@@ -74,6 +87,14 @@ pub fn prometheus_text(snapshots: &[(&[(&str, &str)], &StatsSnapshot)]) -> Strin
                 .map(|(labels, it)| sample(labels, value(it))),
         );
     }
+    let of_jobs = snapshots
+        .iter()
+        .filter_map(|(labels, it)| Some(sample(labels, it.remaining?)));
+    text += &family(
+        "job_remaining_offsets",
+        "Offsets that the whole job has left.",
+        of_jobs,
+    );
     for (name, help, value) in OF_PARTITION {
         let samples = snapshots.iter().flat_map(|(labels, snapshot)| {
             snapshot.partitions.iter().filter_map(move |it| {

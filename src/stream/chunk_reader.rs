@@ -114,7 +114,7 @@ impl ChunkReader {
             bytes: Bytes::from_owner(chunk.message_set),
         };
         Self {
-            end: chunk.info.update(|state| state.end.limit()),
+            end: chunk.info.update(|state| state.end.limit_at(position)),
             info: chunk.info,
             epoch: chunk.ticket.epoch,
             position,

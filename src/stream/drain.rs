@@ -13,8 +13,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits for messages in flight, for a rebalance or a shutdown.
 pub(crate) struct Drain {
-    /// `drain.timeout.ms`.
-    timeout: Duration,
     /// Threads in `shutdown`, which cannot consume what they have received.
     ignored: Mutex<Vec<ThreadId>>,
     bell: Sender<()>,
@@ -22,10 +20,9 @@ pub(crate) struct Drain {
 }
 
 impl Drain {
-    pub(crate) fn new(timeout: Duration) -> Self {
+    pub(crate) fn new() -> Self {
         let (bell, rung) = bounded(1);
         Self {
-            timeout,
             ignored: Mutex::default(),
             bell,
             rung,
@@ -38,15 +35,16 @@ impl Drain {
         let _ = self.bell.try_send(());
     }
 
-    /// Waits until no message of these streams is in flight, until `is_over`, or for `drain.timeout.ms`.
+    /// Waits until no message of these streams is in flight, until `is_over`, or for `timeout`.
     ///
     /// The delivery must have stopped. Called by one thread at a time. Returns whether the wait timed out.
     pub(crate) fn wait<'a>(
         &self,
         queues: impl Iterator<Item = &'a Arc<ChunkQueue>>,
+        timeout: Duration,
         is_over: impl Fn() -> bool,
     ) -> bool {
-        let deadline = sync::now() + self.timeout;
+        let deadline = sync::now() + timeout;
         let mut busy: Vec<_> = queues.map(|queue| queue.in_flight()).collect();
         for in_flight in &busy {
             in_flight.notify(self.bell.clone());
@@ -57,7 +55,7 @@ impl Drain {
             let now = sync::now();
             if busy.is_empty() || now >= deadline || is_over() {
                 // A timeout of 0 turns the wait off.
-                return !busy.is_empty() && now >= deadline && !self.timeout.is_zero();
+                return !busy.is_empty() && now >= deadline && !timeout.is_zero();
             }
             let _ = sync::receive(&self.rung, deadline.min(now + CHECK_INTERVAL));
         }

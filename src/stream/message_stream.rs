@@ -7,6 +7,7 @@ use std::{fmt, iter, thread};
 
 use crate::error::{Error, StreamError};
 use crate::events::Event;
+use crate::fetch::ChunkQueue;
 use crate::offsets::Offsets;
 use crate::protocol::RawMessage;
 use crate::stats::CounterShare;
@@ -15,14 +16,13 @@ use crate::stream::chunk_reader::Visit;
 use crate::stream::demand::{Demand, Wait};
 use crate::stream::message::Message;
 use crate::stream::queue_reader::QueueReader;
-use crate::stream::stream_end::StreamEnd;
 use crate::stream::stream_parts::StreamParts;
 
 /// A blocking iterator over the messages of a member's partitions.
 ///
-/// Ends when the connector is shut down. With `stop.at.end`, it also ends where the logs of its partitions ended
-/// when the member received them. With `consumed.on=ack`, it first waits for the last acknowledgement. Errors do
-/// not end it. The messages of a partition are in order, and the partitions of a stream take turns.
+/// Ends when the connector is shut down, or when its [job](crate::ConsumerConfigBuilder::stop_at_end) ends. With
+/// `consumed.on=ack`, a job first waits for the last acknowledgement. Errors do not end it. The messages of a
+/// partition are in order, and the partitions of a stream take turns.
 ///
 /// A stream belongs to one thread at a time. A stream that is not read delays only its own partitions. The member
 /// keeps the partitions of a dropped stream ([`Event::StreamDropped`]). Shut the connector down to release them.
@@ -60,10 +60,10 @@ impl Iterator for MessageStream {
 }
 
 impl MessageStream {
-    pub(super) fn new(end: Arc<StreamEnd>, parts: StreamParts) -> Self {
+    pub(super) fn new(queue: Arc<ChunkQueue>, number: usize, parts: StreamParts) -> Self {
         Self {
             returned: parts.context.stats.messages.share(),
-            reader: QueueReader::new(end, parts),
+            reader: QueueReader::new(queue, number, parts),
         }
     }
 
@@ -92,7 +92,7 @@ impl MessageStream {
     /// Consumes everything that the stream has returned, and commits its partitions.
     ///
     /// Returns the next offset to read of each partition. Retries up to `offsets.commit.max.retries` times. While
-    /// the member owns nothing, as in a rebalance, it commits and returns nothing.
+    /// the member owns nothing, as in a rebalance, it commits and returns nothing, except in a job.
     ///
     /// # Errors
     /// As [`commit_offsets`](crate::ConsumerConnector::commit_offsets), but [`Error::Closed`] only if there is
@@ -101,12 +101,15 @@ impl MessageStream {
         self.reader.mark_consumed();
         let QueueReader { queue, parts, .. } = &self.reader;
         let attempts = parts.context.config.commit_attempts();
-        let committed = if parts.closed.is_stopped() {
-            Err(Error::Closed)
-        } else {
+        let commit = || {
             parts
                 .committer
                 .commit_stream(queue, attempts, &parts.closed)
+        };
+        let committed = match &parts.end {
+            _ if parts.closed.is_stopped() => Err(Error::Closed),
+            Some(end) => end.commit(Some(self.reader.number), &parts.closed, &commit),
+            None => commit(),
         };
         queue.in_flight().leave();
         let owned = parts.committer.owned();
@@ -282,7 +285,15 @@ impl Drop for MessageStream {
     /// Reports the partitions that no stream reads any more.
     fn drop(&mut self) {
         let has_ended = self.reader.has_ended();
-        let QueueReader { queue, parts, .. } = &mut self.reader;
+        let QueueReader {
+            queue,
+            parts,
+            number,
+            ..
+        } = &mut self.reader;
+        if let Some(end) = &parts.end {
+            end.on_drop(*number);
+        }
         // A rebalance or a shutdown must not wait for this thread.
         queue.in_flight().leave();
         if thread::panicking()

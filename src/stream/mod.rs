@@ -17,7 +17,7 @@
 //! - `deferred`: reports bad messages, after the messages before them
 //! - `handed_out`: messages that were returned but not consumed
 //! - `drain`: waits for such messages, in a rebalance or shutdown
-//! - `stream_end`: when a stream ends, with `stop.at.end`
+//! - `stream_end`: the interface of the job that ends a stream
 //! - `stream_parts`: the parts of a connector that a stream uses
 //! - `stream_queues`: the queues of all streams of a member
 
@@ -39,5 +39,6 @@ pub use batch_limits::BatchLimits;
 pub(crate) use drain::Drain;
 pub use message::{Acker, Message};
 pub use message_stream::MessageStream;
+pub(crate) use stream_end::{StreamEnd, Verdict};
 pub(crate) use stream_parts::{StreamOwner, StreamParts};
 pub(crate) use stream_queues::StreamQueues;

@@ -2,19 +2,19 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::vec;
+use std::time::Instant;
+use std::{mem, vec};
 
 use crate::config::ConsumedOn;
 use crate::error::StreamError;
 use crate::fetch::{ChunkQueue, Gate, QueueEntry, Taken};
-use crate::offsets::OwnedPartitions;
 use crate::protocol::RawMessage;
 use crate::stream::chunk_reader::{ChunkReader, Rest, Visit};
 use crate::stream::deferred::Deferred;
 use crate::stream::demand::{Demand, Wait};
 use crate::stream::handed_out::HandedOut;
 use crate::stream::message::Message;
-use crate::stream::stream_end::StreamEnd;
+use crate::stream::stream_end::Verdict;
 use crate::stream::stream_parts::StreamParts;
 use crate::sync::{self, ThreadId};
 
@@ -24,6 +24,8 @@ const LEAST_UNPACKED_LIMIT: usize = 64 << 20;
 /// The position of a stream in its queue.
 pub(super) struct QueueReader {
     pub(super) queue: Arc<ChunkQueue>,
+    /// The position of the queue in `StreamQueues`.
+    pub(super) number: usize,
     pub(super) parts: StreamParts,
     /// A copy of the setting, because each message needs it.
     consumed_on: ConsumedOn,
@@ -32,22 +34,24 @@ pub(super) struct QueueReader {
     deferred: Option<Deferred>,
     /// The thread that has passed the gate last.
     thread: ThreadId,
-    end: Arc<StreamEnd>,
+    /// Whether the stream has taken an entry since it last checked for its end.
+    has_read: bool,
     /// Errors for the partitions that were not read to their end. `None` until the stream ends.
     unread: Option<vec::IntoIter<StreamError>>,
 }
 
 impl QueueReader {
-    pub(super) fn new(end: Arc<StreamEnd>, parts: StreamParts) -> Self {
+    pub(super) fn new(queue: Arc<ChunkQueue>, number: usize, parts: StreamParts) -> Self {
         Self {
-            queue: Arc::clone(&end.queue),
+            queue,
+            number,
             consumed_on: parts.context.config.consumed_on(),
             parts,
             current: None,
             handed_out: HandedOut::default(),
             deferred: None,
             thread: sync::thread_id(),
-            end,
+            has_read: false,
             unread: None,
         }
     }
@@ -242,10 +246,24 @@ impl QueueReader {
         // Entries without messages, such as control records, count as consumed at once.
         self.mark_consumed();
         self.queue.in_flight().leave();
-        if self.try_finish() {
-            Opened::Closed
-        } else {
-            self.open_next(wait)
+        let Some(end) = &self.parts.end else {
+            return self.open_next(wait.deadline());
+        };
+        if self.has_ended() {
+            return Opened::Closed;
+        }
+        match end.check(self.number, mem::take(&mut self.has_read)) {
+            Verdict::End(errors) => {
+                self.unread = Some(errors.into_iter());
+                Opened::Closed
+            }
+            Verdict::Wait(check) if wait.deadline().is_some_and(|it| it < check) => {
+                self.open_next(wait.deadline())
+            }
+            Verdict::Wait(check) => match self.open_next(Some(check)) {
+                Opened::Nothing => Opened::Something,
+                opened => opened,
+            },
         }
     }
 
@@ -254,13 +272,15 @@ impl QueueReader {
         demand.takes_more()
             && !demand.is_interrupted(self.queue.interruptions())
             && !self.has_all()
-            && matches!(self.open_next(demand.wait(false)), Opened::Something)
+            && matches!(self.open_next(demand.wait(false).deadline()), Opened::Something)
             // Check this last, because a seek or the next assignment may have filled the queue again.
             && !demand.is_interrupted(self.queue.interruptions())
     }
 
-    fn open_next(&mut self, wait: Wait) -> Opened {
-        match self.queue.take(wait.deadline()) {
+    fn open_next(&mut self, deadline: Option<Instant>) -> Opened {
+        let taken = self.queue.take(deadline);
+        self.has_read |= matches!(taken, Taken::Entry(_));
+        match taken {
             Taken::Nudged => {}
             Taken::Entry(QueueEntry::Messages(chunk)) => {
                 self.current = Some(ChunkReader::new(chunk, self.unpacked_limit()));
@@ -301,47 +321,26 @@ impl QueueReader {
         reader.inspect(|reader| self.handed_out.leave(reader))
     }
 
-    /// Returns whether the stream has taken all its messages from the queue, with `stop.at.end`.
+    /// Returns whether the stream of a job has taken all its messages from the queue.
     fn has_all(&self) -> bool {
-        self.parts.context.config.stop_at_end() && self.end.has_all(&self.parts.committer.owned())
+        self.parts
+            .end
+            .as_ref()
+            .is_some_and(|end| end.has_all(self.number))
     }
 
-    /// Ends the stream if possible, and returns whether it has ended.
-    fn try_finish(&mut self) -> bool {
-        if self.unread.is_none()
-            && self.parts.context.config.stop_at_end()
-            && let Some(owned) = self.end.try_finish(&self.parts.committer)
-        {
-            self.finish(&owned);
-        }
-        self.has_ended()
-    }
-
-    /// Returns an error for each partition that was not read to its end, and then `None` forever.
+    /// Returns an error for each partition that the job has left short, and then `None` forever.
     fn next_unread<T>(&mut self) -> Result<Option<T>, StreamError> {
-        if self.unread.is_none() {
-            self.finish(&self.parts.committer.owned());
-        }
-        let next = self.unread.as_mut().and_then(Iterator::next);
-        next.map_or(Ok(None), Err)
-    }
-
-    /// Records what is unread. Commits, so that a process that exits after its loop repeats nothing next time.
-    fn finish(&mut self, owned: &OwnedPartitions) {
-        self.unread = Some(self.end.unread(owned).into_iter());
-        let StreamParts {
-            context,
-            committer,
-            closed,
-            ..
-        } = &self.parts;
-        let config = &context.config;
-        // The shutdown commits by itself.
-        if config.stop_at_end() && config.auto_commit_enable() && !closed.is_stopped() {
-            let owned = committer.owned();
-            let outcome = committer.commit_stream(&self.queue, config.commit_attempts(), closed);
-            committer.report(&owned, outcome);
-        }
+        let at_shutdown = || {
+            self.parts
+                .end
+                .as_ref()
+                .map(|end| end.at_shutdown(self.number))
+        };
+        let unread = self
+            .unread
+            .get_or_insert_with(|| at_shutdown().unwrap_or_default().into_iter());
+        unread.next().map_or(Ok(None), Err)
     }
 }
 

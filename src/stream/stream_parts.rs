@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::context::Context;
 use crate::offsets::Committer;
+use crate::stream::stream_end::StreamEnd;
 use crate::thread::StopSignal;
 
 /// Shuts a member down, at the latest when its last stream is dropped.
@@ -17,6 +18,8 @@ pub(crate) struct StreamParts {
     pub(crate) context: Context,
     /// All streams share one. `None` in tests.
     pub(crate) member: Option<Arc<dyn StreamOwner>>,
+    /// `None` unless the streams belong to a job.
+    pub(crate) end: Option<Arc<dyn StreamEnd>>,
     pub(crate) committer: Arc<Committer>,
     /// Returns whether no other member can own the partitions of a session.
     pub(crate) is_leased: Arc<dyn Fn(i64) -> bool + Send + Sync>,

@@ -37,6 +37,8 @@ mod brokers;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod group;
 #[cfg(all(feature = "cli", feature = "embedded"))]
+mod jobs;
+#[cfg(all(feature = "cli", feature = "embedded"))]
 mod offsets;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod on_embedded;

@@ -126,15 +126,15 @@ pub(crate) fn streams_stop_at_the_end_alone_and_in_a_group(cluster: &mut impl Co
     for (group, count) in [("alone", 1), ("pair", 2)] {
         let config = broker_config(&cluster.servers(), group).stop_at_end(true);
         let members: Vec<_> = (0..count).map(|_| connect(config.clone())).collect();
-        let mut streams: Vec<_> = members
+        let streams: Vec<_> = members
             .iter()
             .map(|it| only_stream(it, "bounded"))
             .collect();
-        let mut values = Vec::new();
-        for stream in &mut streams {
-            values.extend(stream.map(|message| value(&message.unwrap())));
-        }
-        assert_eq!(numbers(values), each(4, 0, 1));
+        let job = Reader::read_to_the_end(streams);
+        assert_eq!(
+            (numbers(job.all_values()), job.errors()),
+            (each(4, 0, 1), vec![])
+        );
         assert_eq!(
             coordinated_offsets(&cluster.servers(), group, "bounded", 4),
             [Some(1); 4]

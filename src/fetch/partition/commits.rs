@@ -96,6 +96,11 @@ impl CommitHistory {
         self.stored = Some(offset);
     }
 
+    /// Whether the offset that a commit would store for `consumed` is stored.
+    pub(super) fn covers(&self, consumed: Option<i64>) -> bool {
+        consumed.max(self.least(consumed)) == self.stored
+    }
+
     pub(super) fn stored(&self) -> Option<i64> {
         self.stored
     }

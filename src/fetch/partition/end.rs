@@ -1,17 +1,28 @@
-//! Where reading ends, with `stop.at.end`.
+//! Where a job reads in a partition, and where it has read.
+
+use std::ops::Range;
+
+use crate::error::Shortfall;
+use crate::fetch::partition::progress::OffsetRanges;
 
 /// The end of a partition, and what its leader has reported. The default is a partition without an end.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ReadingEnd {
     is_wanted: bool,
-    /// The end of the log at the time of the assignment. `None` until the leader has reported it.
+    /// The offset where reading ends. `None` until the job has found it.
     offset: Option<i64>,
+    /// The only offsets to read. Empty unless the application has chosen them.
+    ranges: OffsetRanges,
+    /// What was consumed before `since`.
+    read: OffsetRanges,
+    /// The offset from which the consumed offset has moved without a seek or a reset.
+    since: Option<i64>,
     /// The offset up to which consumers can read the log, from the last response.
     readable: Option<i64>,
     /// The offset of the last fetch that returned nothing.
     empty_at: Option<i64>,
     /// Why fetching has ended although the fetch offset is not the end.
-    cut_short: Option<&'static str>,
+    cut_short: Option<Shortfall>,
 }
 
 /// What a response without messages can show.
@@ -25,21 +36,21 @@ pub(crate) enum EmptyResponse {
     MaybeRemote,
 }
 
-const LOST: &str = "the log has lost its last messages";
-const WITHHELD: &str = "the broker sent no messages before the end of the log, as it does if tiered storage is \
-                        slow or over its quota; run the job again, or seek past a gap that compaction has left";
+const LOST: Shortfall = Shortfall::Truncated;
+const WITHHELD: Shortfall = Shortfall::Withheld;
 
 impl ReadingEnd {
-    /// Creates an end. `offset` is known if the member has kept the partition in a rebalance.
-    pub(crate) fn new(offset: Option<i64>) -> Self {
+    /// Creates an end whose offset is unknown, for a partition at `position`.
+    pub(super) fn new(ranges: OffsetRanges, position: Option<i64>) -> Self {
         Self {
             is_wanted: true,
-            offset,
+            ranges,
+            since: position,
             ..Self::default()
         }
     }
 
-    /// Returns the end of the log at the time of the assignment.
+    /// Returns the offset where reading ends.
     pub(crate) fn offset(&self) -> Option<i64> {
         self.offset
     }
@@ -47,6 +58,68 @@ impl ReadingEnd {
     /// Returns the offset before which messages are delivered. `i64::MAX` without an end.
     pub(crate) fn limit(&self) -> i64 {
         self.offset.unwrap_or(i64::MAX)
+    }
+
+    /// As [`limit`](Self::limit), for a fetch at `offset`, which must not pass the end of its range.
+    pub(crate) fn limit_at(&self, offset: i64) -> i64 {
+        match self.ranges.within(offset..i64::MAX).next() {
+            Some(range) if range.start == offset => range.end,
+            Some(_) => offset,
+            None => self.limit(),
+        }
+    }
+
+    /// Returns `offset`, or the start of the next range if it is before one.
+    pub(super) fn next_wanted(&self, offset: i64) -> i64 {
+        let next = self.ranges.within(offset..i64::MAX).next();
+        next.map_or(offset, |range| range.start)
+    }
+
+    pub(super) fn has_ranges(&self) -> bool {
+        !self.ranges.is_empty()
+    }
+
+    /// Records that reading has ended at `until`, and continues at `offset`.
+    pub(super) fn restart(&mut self, until: Option<i64>, offset: i64) {
+        if self.is_wanted {
+            self.add_since(until);
+            self.since = Some(offset);
+        }
+    }
+
+    /// Returns the offsets that were consumed up to `position`.
+    pub(super) fn read_until(&self, position: Option<i64>) -> OffsetRanges {
+        let mut read = self.read.clone();
+        read.extend(self.wanted_between(self.since, position));
+        read
+    }
+
+    pub(super) fn since(&self) -> Option<i64> {
+        self.since
+    }
+
+    /// Returns the first offset that was consumed, or that will be.
+    pub(super) fn start(&self) -> Option<i64> {
+        let earlier = self.read.span().map(|it| it.start);
+        earlier.into_iter().chain(self.since).min()
+    }
+
+    /// Returns the number of offsets to read from `position` on.
+    pub(super) fn remaining(&self, position: Option<i64>) -> Option<u64> {
+        let ranges = self.wanted_between(Some(position?), Some(self.offset?));
+        Some(ranges.iter().map(|it| it.end.abs_diff(it.start)).sum())
+    }
+
+    fn add_since(&mut self, until: Option<i64>) {
+        self.read.extend(self.wanted_between(self.since, until));
+    }
+
+    fn wanted_between(&self, start: Option<i64>, end: Option<i64>) -> Vec<Range<i64>> {
+        match start.zip(end) {
+            Some((start, end)) if self.has_ranges() => self.ranges.within(start..end).collect(),
+            Some((start, end)) if start < end => Vec::from_iter(Some(start..end)),
+            _ => Vec::new(),
+        }
     }
 
     pub(super) fn is_wanted(&self) -> bool {
@@ -95,7 +168,7 @@ impl ReadingEnd {
             EmptyResponse::Complete => None,
             _ => Some(WITHHELD),
         };
-        self.cut_short = doubt.filter(|_| self.is_wanted);
+        self.cut_short = doubt.clone().filter(|_| self.is_wanted);
         doubt.is_none()
     }
 
@@ -104,14 +177,12 @@ impl ReadingEnd {
         (self.empty_at, self.cut_short) = (None, None);
     }
 
-    /// Returns why `consumed` is not the end. `None` if it is, and without an end.
-    pub(super) fn unread_reason(&self, consumed: Option<i64>) -> Option<&'static str> {
-        let is_unread = self.is_wanted && !self.is_reached(consumed);
-        is_unread.then(|| self.cut_short.unwrap_or("the consumer was shut down"))
+    pub(super) fn shortfall(&self) -> Option<Shortfall> {
+        self.cut_short.clone()
     }
 
     /// A position after the end counts once a fetch has shown that it is within the log.
-    fn is_reached(&self, position: Option<i64>) -> bool {
+    pub(super) fn is_reached(&self, position: Option<i64>) -> bool {
         let is_within_log = self.cut_short.is_some();
         self.offset.is_some()
             && (position == self.offset || (position > self.offset && is_within_log))

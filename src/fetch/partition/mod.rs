@@ -15,7 +15,7 @@
 //! - `acks`: unacknowledged messages
 //! - `commits`: the offset that a commit may store
 //! - `damage`: damaged entries of the log
-//! - `end`: where reading ends, with `stop.at.end`
+//! - `end`: where a job reads; `progress` is the copy for the job
 //! - `fetch_size`: the size of the next response
 //! - `leaders`: new leaders, which may have lost messages
 
@@ -25,6 +25,7 @@ mod damage;
 mod end;
 mod fetch_size;
 mod leaders;
+mod progress;
 mod state;
 mod stop;
 mod ticket;
@@ -34,9 +35,10 @@ mod tests;
 
 pub(crate) use acks::MessageId;
 pub(crate) use commits::Successor;
-pub(crate) use end::{EmptyResponse, ReadingEnd};
+pub(crate) use end::EmptyResponse;
 pub(crate) use fetch_size::{FetchSize, FullSet, SetSize, StreamProgress};
 pub(crate) use leaders::UnverifiedPosition;
+pub(crate) use progress::{OffsetRanges, Progress};
 pub(crate) use state::{Marker, Next, Ownership, PartitionState, SetStart, StreamView};
 pub(crate) use stop::{REPORT_INTERVAL, StoppedAt};
 pub(crate) use ticket::{LookupTicket, Ticket};

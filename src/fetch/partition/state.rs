@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, OnBadMessage};
-use crate::error::StreamError;
+use crate::error::{Shortfall, StreamError};
 use crate::events::Event;
 use crate::fetch::partition::acks::{MessageId, Unacknowledged};
 use crate::fetch::partition::commits::{CommitHistory, Successor};
@@ -20,6 +20,7 @@ use crate::fetch::partition::damage::{Damage, Passage};
 use crate::fetch::partition::end::{EmptyResponse, ReadingEnd};
 use crate::fetch::partition::fetch_size::FetchSize;
 use crate::fetch::partition::leaders::{LeaderHistory, UnverifiedPosition};
+use crate::fetch::partition::progress::{OffsetRanges, Progress};
 use crate::fetch::partition::stop::{REPORT_INTERVAL, StopReason, StoppedAt};
 use crate::fetch::partition::ticket::{LookupTicket, Ticket};
 use crate::stats::PartitionStats;
@@ -70,13 +71,11 @@ pub(crate) enum Next {
     Fetch(Ticket),
     /// First request an offset according to `auto.offset.reset`.
     FindStart(LookupTicket),
-    /// First request the end of the log, for `stop.at.end`.
-    FindEnd(LookupTicket),
     /// First compare the log of a new leader. If it lacks fetched messages, the partition goes back to its end.
     Verify(UnverifiedPosition),
     /// Everything up to the end has been fetched.
     AtEnd,
-    /// The partition is paused, or stopped until the application decides.
+    /// The partition is paused or stopped, or its job has not found the end yet.
     Wait,
     /// The member releases the partition.
     Leave,
@@ -88,9 +87,7 @@ impl PartitionState {
         let ticket = self.ticket();
         match self.fetched {
             _ if self.ownership != Ownership::Owned => Next::Leave,
-            _ if self.stopped.is_some() => Next::Wait,
-            // Also during a pause, because the end is the one at the time of the assignment.
-            _ if self.end.is_unknown() => Next::FindEnd(ticket),
+            _ if self.stopped.is_some() || self.end.is_unknown() => Next::Wait,
             _ if self.end.is_fetched(self.fetched) => Next::AtEnd,
             // Also during a pause, or the start would skip the messages that are written until the resume.
             None if self.rule == Some(AutoOffsetReset::Largest) => Next::FindStart(ticket),
@@ -115,7 +112,7 @@ impl PartitionState {
         }
         self.fetched = Some(next);
         self.damage.set_entry_start(Some(next));
-        self.stop_at_end(next);
+        self.stop_at_end(ticket.offset, next);
         true
     }
 
@@ -154,8 +151,36 @@ impl PartitionState {
         Self { rule, ..self }
     }
 
-    pub(crate) fn with_end(self, end: ReadingEnd) -> Self {
-        Self { end, ..self }
+    /// Makes this a partition of a job that ends at `limit`, if there is one.
+    #[cfg(test)]
+    pub(crate) fn with_limit(mut self, limit: Option<i64>) -> Self {
+        if limit.is_some() {
+            self.begin_job(OffsetRanges::default(), None);
+            self.set_limit(limit);
+        }
+        self
+    }
+
+    // From the job.
+
+    /// Makes this a partition of a job, which reads only `ranges` if there are any. `resume` replaces the stored offset.
+    pub(crate) fn begin_job(&mut self, ranges: OffsetRanges, resume: Option<i64>) {
+        if let Some(start) = resume.or(ranges.span().map(|it| it.start)) {
+            self.seek(start);
+        }
+        self.end = ReadingEnd::new(ranges, self.consumed);
+    }
+
+    /// Sets where reading ends, once. `None` leaves all messages to the next job.
+    pub(crate) fn set_limit(&mut self, limit: Option<i64>) {
+        if !self.end.is_unknown() {
+            return;
+        }
+        if limit.is_none() && self.fetched.is_none() {
+            // The partition is newer than the job. Without a stored offset, the next job could skip its messages.
+            self.seek(0);
+        }
+        self.end.set_offset(limit.or(self.fetched).unwrap_or(0));
     }
 
     // From the fetcher.
@@ -180,7 +205,7 @@ impl PartitionState {
         if !self.awaits(ticket) {
             return SetStart::At(ticket, 0);
         }
-        let end = end.map(|end| end.min(self.end.limit()));
+        let end = end.map(|end| end.min(self.end.limit_at(ticket.offset)));
         let (next, begin) = match self.damage.pass_skipped(ticket.offset, set, end) {
             Passage::Open { position, begin } => (position, Some(begin)),
             Passage::End { position, end } => {
@@ -234,13 +259,16 @@ impl PartitionState {
         }
         if self.damage.is_searching_at(ticket.offset) {
             self.pass_damage(ticket, &[], Some(ticket.offset));
-        } else if let Some(end) = self.end.offset() {
-            self.jump_to(end);
+        } else if self.end.offset().is_some() {
+            self.jump_to(self.end.next_wanted(self.end.limit_at(ticket.offset)));
         }
     }
 
     /// Returns the rule that finds an offset: `configured`, unless the stored offset requires another one.
     pub(crate) fn rule(&self, configured: AutoOffsetReset) -> AutoOffsetReset {
+        if self.end.has_ranges() {
+            return AutoOffsetReset::None;
+        }
         let rule = self.rule.filter(|_| self.fetched.is_none());
         rule.unwrap_or(configured)
     }
@@ -258,6 +286,7 @@ impl PartitionState {
         if self.fetched > Some(offset) {
             self.go_back_to(offset);
         } else {
+            self.end.restart(self.fetched, offset);
             self.jump_to(offset);
         }
         self.reset_to = Some(offset);
@@ -272,13 +301,6 @@ impl PartitionState {
             self.halt(StopReason::NoOffset, error);
         }
         applies
-    }
-
-    /// Sets the end of the log, before which messages are delivered.
-    pub(crate) fn on_end(&mut self, ticket: LookupTicket, end: i64) {
-        if self.awaits(ticket) {
-            self.end.set_offset(end);
-        }
     }
 
     /// Records that the leader may have changed. After an unclean election, the log has other entries.
@@ -496,29 +518,43 @@ impl PartitionState {
         self.damage.is_known()
     }
 
-    /// Whether fetching has ended unless the application acts, with `stop.at.end`.
+    /// Whether a job has nothing more to fetch, unless the application acts.
     pub(crate) fn is_fetched(&self) -> bool {
         self.end.is_wanted() && (self.stopped.is_some() || self.end.is_fetched(self.fetched))
     }
 
-    /// Returns why the partition was not read to its end. `None` if it was, and without `stop.at.end`.
-    pub(crate) fn unread_reason(&self) -> Option<String> {
-        let reason = self.end.unread_reason(self.committable())?;
+    pub(crate) fn progress(&self) -> Progress {
+        let position = self.committable();
+        let is_read = self.end.is_reached(position);
+        Progress {
+            position,
+            stored: self.commits.stored(),
+            remaining: self.end.remaining(position),
+            is_read,
+            is_committed: self.commits.covers(position),
+            is_deleted: self.commits.is_deleted(),
+            obstacle: self.obstacle().filter(|_| !is_read),
+        }
+    }
+
+    /// Returns the offsets that a job has consumed.
+    pub(crate) fn ranges_read(&self) -> OffsetRanges {
+        self.end.read_until(self.committable())
+    }
+
+    /// Returns what keeps a job from the end of the partition.
+    fn obstacle(&self) -> Option<Shortfall> {
         let is_unusable = self.rule(AutoOffsetReset::Smallest) == AutoOffsetReset::None;
         let deleted = self.commits.is_deleted().then_some(StopReason::Deleted);
         Some(match deleted.or(self.stopped) {
-            Some(StopReason::Deleted) => String::from("the topic was deleted"),
-            Some(StopReason::BadMessage { at, .. }) => {
-                let offset = at.offset;
-                format!("the message at offset {offset} is damaged or too large")
-            }
-            Some(StopReason::NoOffset) if is_unusable => {
-                String::from("the stored offset is unusable; correct or delete its znode")
-            }
-            Some(StopReason::NoOffset) => {
-                String::from("the start offset is missing, and auto.offset.reset is none")
-            }
-            None => reason.to_owned(),
+            Some(StopReason::Deleted) => Shortfall::Deleted,
+            Some(StopReason::BadMessage { at, .. }) => Shortfall::BadMessage(at.offset),
+            Some(StopReason::NoOffset) if self.end.has_ranges() => Shortfall::Expired,
+            Some(StopReason::NoOffset) if is_unusable => Shortfall::UnusableOffset,
+            Some(StopReason::NoOffset) => Shortfall::NoOffset,
+            None if self.is_paused => Shortfall::Paused,
+            None if self.acks.len() > 0 => Shortfall::Unacknowledged,
+            None => return self.end.shortfall(),
         })
     }
 
@@ -537,6 +573,9 @@ impl PartitionState {
                 _ => self.reported_bad_message().map(|at| at.offset),
             },
             paused: self.is_paused,
+            start: self.end.start(),
+            end: self.end.offset(),
+            remaining: self.end.remaining(self.committable()),
         }
     }
 
@@ -570,13 +609,17 @@ impl PartitionState {
         }
     }
 
-    /// Keeps the fetch offset at the end if the messages before `next` reach it, with `stop.at.end`.
-    fn stop_at_end(&mut self, next: i64) {
-        let limit = self.end.limit();
+    /// Moves the fetch offset to the end of the job or to its next range, if the messages before `next` reach that.
+    fn stop_at_end(&mut self, offset: i64, next: i64) {
+        let limit = self.end.limit_at(offset);
         if next >= limit {
-            self.fetched = Some(limit);
+            let wanted = self.end.next_wanted(limit);
+            if wanted > next {
+                self.leaders.forget_batch();
+            }
+            self.fetched = Some(wanted);
             // The last messages before the end may be missing, so no message would move the consumed offset there.
-            self.marker = Some(Marker::Reposition(limit));
+            self.marker = Some(Marker::Reposition(wanted));
         }
     }
 
@@ -607,6 +650,15 @@ impl PartitionState {
 
     /// Moves all offsets. Only a move backwards lowers the next commit.
     fn move_to(&mut self, offset: i64) {
+        // A seek within the messages that were returned confirms those before it.
+        let is_within = self.end.since() <= Some(offset);
+        let until = if is_within {
+            self.returned.min(Some(offset))
+        } else {
+            self.committable()
+        };
+        let offset = self.end.next_wanted(offset);
+        self.end.restart(until, offset);
         if self.fetched > Some(offset) {
             self.commits.follow(offset);
         }

@@ -18,7 +18,7 @@ fn a_late_response_changes_nothing() {
         |state| receive(state, 6),
     ];
     for change in changes {
-        let mut state = PartitionState::new(Some(5)).with_end(ReadingEnd::new(Some(20)));
+        let mut state = PartitionState::new(Some(5)).with_limit(Some(20));
         let (ticket, lookup) = (fetch(&mut state), state.ticket());
         change(&mut state);
         let before = format!("{state:?}");
@@ -28,7 +28,6 @@ fn a_late_response_changes_nothing() {
         assert!(!state.on_truncation(ticket, 2));
         assert!(!state.on_bad_message(ticket, StoppedAt::before(5), StreamError::Timeout));
         assert!(!state.on_corrupt_response(ticket));
-        state.on_end(lookup, 7);
         state.on_verified(ticket);
         state.on_misplaced(ticket, 9, String::new());
         state.on_empty(ticket, EmptyResponse::Complete);
@@ -229,7 +228,7 @@ fn empty_responses_of_tiered_storage_are_no_gap() {
         (MaybeRemote, 4, true),
         (Crowded, 4, false),
     ] {
-        let mut state = PartitionState::new(Some(4)).with_end(ReadingEnd::new(Some(10)));
+        let mut state = PartitionState::new(Some(4)).with_limit(Some(10));
         for _ in 0..2 {
             let ticket = fetch(&mut state);
             state.on_log_end(ticket, Some(10), Some(10));
@@ -239,7 +238,7 @@ fn empty_responses_of_tiered_storage_are_no_gap() {
             (state.next_commit(), state.is_fetched()),
             (Some(consumed), is_over)
         );
-        assert_eq!(state.unread_reason().is_none(), response == Complete);
+        assert_eq!(state.progress().is_read, response == Complete);
     }
 }
 
@@ -249,7 +248,7 @@ fn an_empty_response_does_not_end_the_search_after_damage() {
     use EmptyResponse::{Complete, Crowded, MaybeRemote};
     let damaged = [0xff; 40];
     for (response, consumed) in [(Complete, 20), (MaybeRemote, 6), (Crowded, 6)] {
-        let mut state = PartitionState::new(Some(5)).with_end(ReadingEnd::new(Some(20)));
+        let mut state = PartitionState::new(Some(5)).with_limit(Some(20));
         let at = StoppedAt::before_damaged(5, &damaged);
         while !state.on_corrupt_entry(at, 5, state.ticket().epoch) {}
         state.skip().unwrap();

@@ -84,26 +84,9 @@ fn a_log_that_ends_before_the_end_was_truncated() {
         (info.consumed(), info.update(|it| it.end.offset())),
         (Some(6), Some(10))
     );
-    let reason = info.update(|it| it.unread_reason()).unwrap();
-    assert_eq!(reason, "the log has lost its last messages");
+    let reason = info.update(|it| it.progress().obstacle);
+    assert_eq!(reason, Some(crate::error::Shortfall::Truncated));
     assert_eq!(harness.requested(0), [6, 6]);
-}
-
-#[test]
-fn looks_up_the_end_of_a_paused_partition() {
-    let harness = harness(4, |requested, _| {
-        response_to(requested, 10, messages(requested.fetch_offset..10))
-    });
-    let info = &harness.infos[0];
-    info.pause();
-    let deadline = Instant::now() + TIMEOUT;
-    while info.update(|it| it.end.limit()) != 10 {
-        assert!(Instant::now() < deadline, "it is looked up");
-        std::thread::yield_now();
-    }
-    info.resume();
-    harness.await_end();
-    assert_eq!(info.consumed(), Some(10));
 }
 
 /// Starts a partition that is read from `start` to 10.
@@ -130,28 +113,10 @@ fn harness(
                 .collect(),
             ..FetchResponse::default()
         })
-        .respond(|request: ListOffsetsRequest| ListOffsetsResponse {
-            throttle_time: None,
-            partitions: request
-                .partitions
-                .iter()
-                .map(|requested| PartitionOffsets {
-                    topic_partition: requested.topic_partition.clone(),
-                    error: None,
-                    timestamp: None,
-                    leader_epoch: None,
-                    offsets: vec![if requested.time == OffsetTime::Latest {
-                        10
-                    } else {
-                        0
-                    }],
-                })
-                .collect(),
-        })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
     let start = [Some(start)];
-    let make = ending_at(None);
+    let make = ending_at(10);
     let properties = [("fetch.wait.max.ms", "10")];
     FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make)
 }

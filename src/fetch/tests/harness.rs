@@ -259,12 +259,12 @@ impl Drop for FetchHarness {
     }
 }
 
-/// Returns a function that creates partitions with `stop.at.end`. Without `end`, the fetcher requests it.
+/// Returns a function that creates partitions of a job that ends at `end`.
 pub(super) fn ending_at(
-    end: Option<i64>,
+    end: i64,
 ) -> impl Fn(TopicPartition, Arc<ChunkQueue>, Option<i64>) -> Arc<PartitionTopicInfo> {
     move |partition, queue, start| {
-        let state = PartitionState::new(start).with_end(crate::fetch::ReadingEnd::new(end));
+        let state = PartitionState::new(start).with_limit(Some(end));
         PartitionTopicInfo::new(partition, queue, state)
     }
 }

@@ -36,7 +36,7 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
     let times = BTreeMap::from([(of.clone(), OffsetTime::Timestamp(7_000))]);
     let options = SimpleConsumerOptions::default();
     let metadata = &harness.context.metadata;
-    let found = metadata.offsets_for_times(&times, &options, &stopper.signal());
+    let found = metadata.offsets_for_times(&times, None, &options, &stopper.signal());
     let found = found.unwrap();
     let requested = requested.lock().clone();
     (found[&of], requested)

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::*;
 use crate::fetch::partition::SetSize;
-use crate::fetch::{Chunk, ReadingEnd, StoppedAt};
+use crate::fetch::{Chunk, StoppedAt};
 use crate::net::Absence;
 use crate::protocol::{Reader, read_fetch_response};
 
@@ -193,8 +193,7 @@ impl OnePartition {
             TopicPartition::new(TOPIC, 0),
             ChunkQueue::without_acks(2, room),
         );
-        let end = end.map(|end| ReadingEnd::new(Some(end)));
-        let state = PartitionState::new(Some(0)).with_end(end.unwrap_or_default());
+        let state = PartitionState::new(Some(0)).with_limit(end);
         Self {
             context: FetchContext {
                 connector: Context::with(&properties).0,

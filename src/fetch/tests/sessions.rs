@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::fetch::partition::SetSize;
 use crate::protocol::{
-    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchMetadata, IsolationLevel, Request,
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchMetadata, Request,
 };
 
 #[test]
@@ -198,7 +198,7 @@ fn an_empty_tail_is_the_end_within_a_session() {
     // Responses within a session omit unchanged partitions, so an empty one may never come.
     let later = Later::silent_in(0);
     let script = vec![Ok(messages(4..7))];
-    let make = ending_at(Some(10));
+    let make = ending_at(10);
     let harness = start_with_infos(11, &[Some(4)], [(0, script)], &later, &[], make);
     harness.await_end();
     assert_eq!(harness.infos[0].consumed(), Some(10));
@@ -209,18 +209,11 @@ fn an_empty_tail_is_the_end_within_a_session() {
 fn an_empty_tail_is_unread_if_storage_can_be_tiered() {
     // Brokers with Fetch 14 also send nothing while a remote read is slow.
     let (later, script) = (Later::silent_in(0), vec![Ok(messages(4..7))]);
-    let harness = start_with_infos(
-        14,
-        &[Some(4)],
-        [(0, script)],
-        &later,
-        &[],
-        ending_at(Some(10)),
-    );
+    let harness = start_with_infos(14, &[Some(4)], [(0, script)], &later, &[], ending_at(10));
     harness.await_end();
     assert_eq!(harness.infos[0].fetched(), Some(7));
-    let reason = harness.infos[0].update(|state| state.unread_reason());
-    assert!(reason.unwrap().contains("tiered storage"));
+    let reason = harness.infos[0].update(|state| state.progress().obstacle);
+    assert_eq!(reason, Some(crate::error::Shortfall::Withheld));
 }
 
 #[test]
@@ -232,19 +225,6 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
     let broker = FakeBrokerBuilder::default()
         .respond(|_: ApiVersionsRequest| serving(4))
         .respond(move |_: MetadataRequest| of_metadata.metadata())
-        .respond(|request: ListOffsetsRequest| {
-            assert_eq!(request.isolation, IsolationLevel::ReadCommitted);
-            ListOffsetsResponse {
-                throttle_time: None,
-                partitions: vec![PartitionOffsets {
-                    topic_partition: TopicPartition::new(TOPIC, 0),
-                    error: None,
-                    timestamp: None,
-                    leader_epoch: None,
-                    offsets: vec![10],
-                }],
-            }
-        })
         .respond(move |request: FetchRequest| {
             let requested = &request.partitions[0];
             of_fetch.requested.lock().push((0, requested.fetch_offset));
@@ -264,14 +244,18 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
         })
         .start();
     cluster.brokers.lock().push(broker.as_broker(0));
-    let make = ending_at(None);
+    let make = ending_at(10);
     let properties = [("isolation.level", "read_committed")];
     let start = [Some(4)];
     let harness =
         FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
     harness.await_end();
     assert_eq!(harness.infos[0].consumed(), Some(4));
-    assert!(harness.infos[0].update(|it| it.unread_reason()).is_some());
+    assert!(
+        harness.infos[0]
+            .update(|it| it.progress().obstacle)
+            .is_some()
+    );
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::config::PartitionAssignmentStrategy;
@@ -22,10 +21,6 @@ use crate::group::idle_threads::idle_threads;
 use crate::group::reported_problems::ReportedProblems;
 use crate::net::CallEnd;
 use crate::offsets::GroupSession;
-use crate::sync;
-
-/// Time that the coordinator may need to remove a member whose session has expired.
-const REMOVAL_TIME: Duration = Duration::from_secs(3);
 
 /// A member with everything that a rebalance needs.
 pub(super) struct BrokerMember {
@@ -42,8 +37,6 @@ pub(super) struct BrokerMember {
     /// The partitions of the whole group. Empty unless this member is the leader.
     assigned: Partitions,
     problems: ReportedProblems,
-    /// When the coordinator has removed crashed followers. `None` unless the streams wait for that.
-    followers_expiry: Option<Instant>,
 }
 
 /// A difference in the topics since the last rebalance.
@@ -72,7 +65,6 @@ impl BrokerMember {
             subscribed: TopicCount::empty(),
             assigned: Partitions::new(),
             problems: ReportedProblems::default(),
-            followers_expiry: None,
         }
     }
 
@@ -82,9 +74,7 @@ impl BrokerMember {
         let end = CallEnd::at(&self.delivery.stop);
         let membership = Arc::clone(&self.session.membership);
         self.subscribed = self.resolve_filter(&end)?;
-        let mut topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
-        // Partitions for ended streams would stay unread. No stream can end before the next assignment.
-        topics.retain(|topic| self.delivery.queues().unfinished(topic).is_some());
+        let topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
         let joined = membership.join(&topics, &end.stop)?;
         if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {
             // The coordinator has removed this member, so others may have had its partitions.
@@ -101,7 +91,6 @@ impl BrokerMember {
         membership.heartbeat(session_id, &end.stop)?;
         let assignment = self.assign_to_streams(&partitions)?;
         self.report_problems(&assignment);
-        self.await_followers(&partitions);
         self.delivery.start(
             &assignment.of_member(&self.id),
             Some(session_id),
@@ -142,34 +131,6 @@ impl BrokerMember {
             || self.delivery.owned().partitions.keys().any(has_error)
     }
 
-    /// Lets the streams end once a heartbeat shows that the followers have outlasted a crashed one.
-    pub(super) fn trust_followers(&mut self, lease_ends: Instant) {
-        let lease = self.delivery.context.config.heartbeat_lease();
-        let has_passed = |expiry: &mut Instant| *expiry + lease <= lease_ends;
-        if self.followers_expiry.take_if(has_passed).is_some() {
-            self.delivery.queues().set_awaited(&[]);
-        }
-    }
-
-    /// Keeps the leader's streams open in its first generation, with `stop.at.end`.
-    ///
-    /// An earlier job that was killed during its JoinGroup still gets partitions, which would stay unread.
-    fn await_followers(&mut self, mine: &[TopicPartition]) {
-        let config = &self.delivery.context.config;
-        let mut awaited = Vec::new();
-        if config.stop_at_end() && self.delivery.owned().generation == 0 {
-            let mine: BTreeSet<&TopicPartition> = mine.iter().collect();
-            for topic in self.subscribed.topics() {
-                let numbers = self.assigned.get(topic).into_iter().flatten();
-                let all = numbers.map(|number| TopicPartition::new(topic, *number));
-                awaited.extend(all.filter(|partition| !mine.contains(partition)));
-            }
-        }
-        let expiry = sync::now() + config.session_timeout() + REMOVAL_TIME;
-        self.followers_expiry = (!awaited.is_empty()).then_some(expiry);
-        self.delivery.queues().set_awaited(&awaited);
-    }
-
     fn revoke(&self) -> Result<(), Error> {
         let delivery = &self.delivery;
         if delivery.context.config.stop_at_end() || self.lacks_topic() {
@@ -181,7 +142,7 @@ impl BrokerMember {
         if !owned.partitions.is_empty() && !delivery.is_leased(&owned) {
             delivery.context.stats.sessions_lost.increment();
             delivery.pauses.clear();
-            delivery.listener.lose(&owned, &delivery.stop);
+            delivery.call_on_lost(&owned);
         }
         Ok(())
     }

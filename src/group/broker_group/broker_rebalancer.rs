@@ -36,13 +36,15 @@ impl Rebalancer for BrokerRebalancer {
         let Err(error) = self.retry() else {
             return Ok(());
         };
-        self.membership.leave();
-        self.delivery.state.set(ConnectorState::Created);
+        self.leave();
         Err(self.attempts.final_error(&self.member.id, error))
     }
 
     fn run(mut self: Box<Self>) {
         while let Some(trigger) = self.await_trigger() {
+            if self.delivery.release_after_job() {
+                return self.leave();
+            }
             self.begin(trigger);
             while self.retry().is_err() && !self.delivery.stop.is_stopped() {
                 self.attempts.report_repeated_failure();
@@ -89,7 +91,6 @@ impl BrokerRebalancer {
                     return Some("the coordinator did not respond");
                 }
             };
-            self.member.trust_followers(lease_ends);
             self.show_consuming();
             let mut next_check = checked + usual_pause;
             if !is_settled || self.member.lacks_topic() {
@@ -121,6 +122,11 @@ impl BrokerRebalancer {
             }
         }
         None
+    }
+
+    fn leave(&self) {
+        self.membership.leave();
+        self.delivery.state.set(ConnectorState::Created);
     }
 
     fn begin(&mut self, trigger: &str) {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::TopicPartition;
 use crate::config::PartitionAssignmentStrategy;
 use crate::context::Context;
 use crate::coordination::{
@@ -130,11 +129,6 @@ impl GroupView {
         &self.topic_count
     }
 
-    /// Returns the topics of this member at the last assignment.
-    pub(super) fn passing(&self) -> &[String] {
-        &self.passing
-    }
-
     /// Returns the topics that were deleted since the last assignment.
     pub(super) fn renewed(&self) -> &BTreeSet<String> {
         &self.renewed
@@ -170,23 +164,10 @@ impl GroupView {
         let is_unusable = |topic: &&String| {
             self.created.contains_key(*topic) && !assigned.contains(topic.as_str())
         };
-        match self.passing.iter().find(is_unusable) {
-            None => Ok(()),
-            Some(topic) => Err(Error::ZooKeeper {
-                doing: format!("reading {}", TopicRegistry::path_of(topic)),
-                source: "the znode has no usable list of partitions; restore its content".into(),
-            }),
-        }
-    }
-
-    /// Reads all partitions of this member's topics.
-    pub(super) fn all_partitions(&self) -> Result<Vec<TopicPartition>, Error> {
-        let topics = names(&self.own_topics(&self.topics.topics()?)?);
-        let mut all = Vec::new();
-        for (topic, numbers) in self.topics.partitions(&topics)?.partitions {
-            all.extend(numbers.iter().map(|it| TopicPartition::new(&*topic, *it)));
-        }
-        Ok(all)
+        let unusable = self.passing.iter().find(is_unusable);
+        unusable.map_or(Ok(()), |topic| {
+            Err(TopicRegistry::without_partitions(topic))
+        })
     }
 
     /// Reports that no broker is registered, instead of the problems of an assignment.

@@ -38,7 +38,7 @@ impl DeliveryHarness {
             cancel: Stopper::new(),
         });
         let delivery = Delivery::new(context, servers.clone(), servers.clone(), servers.clone());
-        delivery.set_queues(queues);
+        delivery.set_streams(queues, None);
         Self {
             delivery: Arc::new(delivery),
             servers,

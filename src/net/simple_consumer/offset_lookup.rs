@@ -80,11 +80,30 @@ impl<'a> OffsetLookup<'a> {
         }
     }
 
-    /// Adds the offset of each partition to `found`.
-    pub(in crate::net) fn find(&self, wanted: Times, found: &mut OffsetMap) -> Result<(), Error> {
+    /// Adds the offset of each partition to `found`. `is_end` rejects the times of files, which give earlier offsets.
+    pub(in crate::net) fn find(
+        &self,
+        wanted: Times,
+        is_end: bool,
+        found: &mut OffsetMap,
+    ) -> Result<(), Error> {
         let (mut starts, mut after_all, mut by_files) = (Vec::new(), Vec::new(), Vec::new());
-        for (of, time, position) in self.request(wanted, ANY_VERSION)? {
+        let is_exact = is_end
+            && wanted
+                .iter()
+                .any(|(_, it)| matches!(it, OffsetTime::Timestamp(_)));
+        let versions = VERSION_OF_FILES + i16::from(is_exact)..=*ANY_VERSION.end();
+        let positions = self
+            .request(wanted, versions)
+            .map_err(|error| match error {
+                Error::UnsupportedVersion { .. } if is_exact => {
+                    no_timestamps(format!("broker {}", self.leader.address()))
+                }
+                error => error,
+            })?;
+        for (of, time, position) in positions {
             match position? {
+                LogPosition::FilesOnly if is_exact => return Err(no_timestamps(of.to_string())),
                 LogPosition::At(offset) => drop(found.insert(of, offset)),
                 LogPosition::BeforeAll => starts.push(of),
                 LogPosition::AfterAll => after_all.push((of, time)),
@@ -184,6 +203,15 @@ impl<'a> OffsetLookup<'a> {
             api: ListOffsetsRequest::API,
             what,
         }
+    }
+}
+
+fn no_timestamps(of: String) -> Error {
+    Error::InvalidConfig {
+        key: String::from("stop.at.time"),
+        reason: format!(
+            "{of} cannot find a message by its time, which needs Kafka 0.10.1 and message format 1; read ranges of offsets instead"
+        ),
     }
 }
 

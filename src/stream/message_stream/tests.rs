@@ -11,9 +11,10 @@ use crate::coordination::ConsumerThreadId;
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::tests::PartitionSteps;
 use crate::fetch::{
-    BufferPool, Chunk, ChunkQueue, Next, PartitionState, PartitionTopicInfo, PooledBuffer,
-    ReadingEnd, StoppedAt, Ticket,
+    BufferPool, Chunk, ChunkQueue, Next, OffsetRanges, PartitionState, PartitionTopicInfo,
+    PooledBuffer, StoppedAt, Ticket,
 };
+use crate::group::Job;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 use crate::offsets::owned_partitions::OwnedPartition;
 use crate::offsets::{Committer, OwnedPartitions};
@@ -23,7 +24,7 @@ use crate::protocol::{
     NewMessage, Timestamp, TimestampType,
 };
 use crate::stream::batch_limits::BatchLimits;
-use crate::stream::stream_queues::max_unacknowledged;
+use crate::stream::stream_queues::{StreamQueues, max_unacknowledged};
 use crate::tests::simulation::{explore, now, sleep, spawn, wait_for};
 use crate::thread::Stopper;
 
@@ -170,7 +171,8 @@ fn a_stream_that_is_dropped_during_a_shutdown_is_not_reported() {
 fn a_commit_leaves_out_the_partitions_of_other_streams() {
     let harness = StreamHarness::new(0);
     let mut other = MessageStream::new(
-        StreamEnd::new(ChunkQueue::without_acks(1, 1)),
+        ChunkQueue::without_acks(1, 1),
+        1,
         harness.stream.reader.parts.clone(),
     );
     assert_eq!(other.commit().unwrap(), []);
@@ -1153,19 +1155,6 @@ fn a_stream_does_not_end_while_its_partitions_are_revoked() {
     harness.info.revoke();
     harness.info.queue().clear();
     assert_eq!(harness.next(), Some(Err(StreamError::Timeout)));
-}
-
-#[test]
-fn a_stream_commits_before_it_ends() {
-    for (auto_commit, committed) in [("true", vec![4]), ("false", vec![])] {
-        let mut harness =
-            StreamHarness::with_end(0, Some(4), &[("auto.commit.enable", auto_commit)]);
-        harness.fetch(plain(0..4), 4);
-        assert_eq!(harness.stream.by_ref().count(), 4);
-        let stored = harness.store.0.lock();
-        let offsets: Vec<i64> = stored.iter().map(|(_, offset)| *offset).collect();
-        assert_eq!(offsets, committed);
-    }
 }
 
 #[test]

@@ -52,7 +52,7 @@ impl Rig {
         let queues = StreamQueues::of_all_topics(servers.setup.streams, &context.config);
         let delivery = Delivery::new(context, servers.clone(), servers.clone(), fetchers.clone());
         let streams = queues.streams(&delivery.stream_parts(None));
-        delivery.set_queues(queues);
+        delivery.set_streams(queues, None);
         let of_listener = Arc::clone(&servers);
         delivery.listener.set(Box::new(move |_, _| {
             reach(Point::Listener);

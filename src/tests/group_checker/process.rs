@@ -98,7 +98,7 @@ impl Process {
         let store = Arc::new(ZooKeeperOffsets::new(context.clone(), group.offsets));
         let fetchers = Arc::new(ModelFetchers(Arc::downgrade(self)));
         let delivery = Arc::new(Delivery::new(context, self.zk.clone(), store, fetchers));
-        delivery.set_queues(queues);
+        delivery.set_streams(queues, None);
         let _ = self.delivery.set(Arc::clone(&delivery));
         Member::new(
             self.id(),
@@ -271,7 +271,7 @@ impl Fetchers for ModelFetchers {
         let process = self.0.upgrade().unwrap();
         let session = process.delivery().owned().session.unwrap();
         for info in infos {
-            info.update(|state| state.on_end(state.ticket(), LOG_END));
+            info.update(|state| state.set_limit(Some(LOG_END)));
             let reader = Reader {
                 member: process.id(),
                 process: process.number,

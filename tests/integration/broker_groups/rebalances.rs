@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kafka_zk_consumer::embedded::Api;
 use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, Error, Event, GroupAdmin, ListenerResult,
-    RebalanceListener, StreamError, TopicPartition,
+    ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, Error, Event, GroupAdmin,
+    ListenerResult, RebalanceListener, StreamError, TopicPartition,
 };
 
 use super::{kafka_4, requests, wait_for_requests};
@@ -168,23 +168,43 @@ fn stop_at_end_reports_a_deleted_topic() {
 
 #[test]
 fn job_reads_the_share_of_a_member_killed_while_joining() {
-    assert_eq!(lead_job(2 * LIMIT, SHORT, true), each(4, 0, 1));
+    assert_eq!(lead_job(), each(4, 0, 1));
 }
 
 #[test]
-fn job_ends_although_a_live_follower_stays() {
-    assert_eq!(lead_job(SHORT, 2 * LIMIT, false), each(2, 0, 1));
-}
-
-#[test]
-fn member_whose_stream_has_ended_gets_no_partitions() {
+fn rebalance_waits_for_a_slow_batch_but_a_shutdown_does_not() {
     let cluster = kafka_4().topic(TOPIC, 2, 1).start().unwrap();
-    let member = || connect(broker_config(&cluster.servers(), GROUP).stop_at_end(true));
-    let mut ended = only_stream(&member(), TOPIC);
-    assert!(ended.next().is_none());
-    produce_numbers(&cluster, TOPIC, 2, 0..1);
-    let job = Reader::read_to_the_end([only_stream(&member(), TOPIC)]);
-    assert_eq!(numbers(job.all_values()), each(2, 0, 1));
+    produce_numbers(&cluster, TOPIC, 2, 0..2);
+    // The backoff is the default of `drain.timeout.ms`.
+    let config = ConsumerConfig::builder()
+        .bootstrap_servers(cluster.servers().join(","))
+        .group_id(GROUP)
+        .set("auto.offset.reset", "smallest")
+        .heartbeat_interval(Duration::from_millis(100))
+        .rebalance_backoff(Duration::from_millis(1));
+    let slow = connect(config.clone());
+    let mut stream = only_stream(&slow, TOPIC);
+    let message = next(&mut stream).unwrap();
+    let joining = thread::spawn(move || only_stream(&connect(config), TOPIC));
+    wait_for_event(
+        &slow.events(),
+        "the next rebalance",
+        |it| matches!(it, Event::RebalanceStarted { trigger } if trigger.contains("is rebalancing")),
+    );
+    wait_for_requests(&cluster, GROUP, Api::Heartbeat, 8);
+    consume(&mut stream);
+    let _other = joining.join().unwrap();
+    let offsets = coordinated_offsets(&cluster.servers(), GROUP, TOPIC, 2);
+    assert_eq!(
+        offsets[usize::try_from(message.partition()).unwrap()],
+        Some(1)
+    );
+    next(&mut stream).unwrap();
+    let events = slow.events();
+    thread::spawn(move || slow.shutdown());
+    wait_for_event(&events, "the end of the wait", |it| {
+        *it == Event::DrainTimedOut
+    });
 }
 
 #[test]
@@ -208,8 +228,8 @@ fn rejected_join_names_the_key_to_change() {
     group.finish([member]);
 }
 
-/// Returns the messages of a job that joins as the leader, together with another process.
-fn lead_job(session: Duration, other_session: Duration, kills_other: bool) -> Numbers {
+/// Returns the messages of a job that joins as the leader, together with a process that is killed.
+fn lead_job() -> Numbers {
     let cluster = kafka_4().topic(TOPIC, 4, 1).start().unwrap();
     produce_numbers(&cluster, TOPIC, 4, 0..1);
     let config = |id| broker_config(&cluster.servers(), GROUP).client_id(id);
@@ -218,14 +238,14 @@ fn lead_job(session: Duration, other_session: Duration, kills_other: bool) -> Nu
     let _stream = only_stream(&slow, TOPIC);
     let leaving = thread::spawn(move || slow.shutdown());
     expect_calls(&calls, &["assign", "revoke"]);
-    let job = connect(config("b").session_timeout(session).stop_at_end(true));
+    let job = connect(config("b").stop_at_end(true));
     let joining = thread::spawn(move || only_stream(&job, TOPIC));
     wait_for_requests(&cluster, "b", Api::JoinGroup, 2);
     let words = format!(
         "consume --bootstrap-server {} --topic {TOPIC} --group {GROUP} --no-commit \
          --property client.id=c --property session.timeout.ms={}",
         cluster.address(0),
-        other_session.as_millis()
+        SHORT.as_millis()
     );
     let mut other = Process::start(Command::new(env!("CARGO_BIN_EXE_kzc")).args(words.split(' ')));
     // The broker lists a request before it adds the member.
@@ -233,9 +253,7 @@ fn lead_job(session: Duration, other_session: Duration, kills_other: bool) -> Nu
     wait_until(LIMIT, "three members", || {
         admin.describe(GROUP).is_ok_and(|it| it.members.len() == 3)
     });
-    if kills_other {
-        other.kill();
-    }
+    other.kill();
     drop(release);
     leaving.join().unwrap();
     numbers(Reader::read_to_the_end([joining.join().unwrap()]).all_values())

@@ -3,4 +3,3 @@
 mod batches;
 mod chosen;
 mod positions;
-mod stop_at_end;

@@ -185,8 +185,7 @@ fn a_stream_ends_after_the_last_acknowledgement() {
         let reader = spawn(move || stream.next().is_none());
         received[0].ack();
         assert!(reader.join().unwrap());
-        let committed = harness.store.0.lock().last().cloned();
-        assert_eq!(committed.map(|(_, offset)| offset), Some(2));
+        assert_eq!(harness.info.consumed(), Some(2));
     });
 }
 

@@ -13,13 +13,13 @@ fn stop_delivery(info: &Arc<PartitionTopicInfo>) {
 }
 
 fn drain(info: &PartitionTopicInfo) {
-    Drain::new(HOUR).wait([info.queue()].into_iter(), || false);
+    Drain::new().wait([info.queue()].into_iter(), HOUR, || false);
 }
 
 /// Returns whether a message of the stream is in flight.
 fn is_in_flight(drain: &Drain, info: &PartitionTopicInfo) -> bool {
     let is_in_flight = std::cell::Cell::new(false);
-    drain.wait([info.queue()].into_iter(), || {
+    drain.wait([info.queue()].into_iter(), HOUR, || {
         is_in_flight.set(true);
         true
     });
@@ -61,7 +61,7 @@ fn waits_until_a_message_is_consumed_and_delivers_no_more() {
 
 #[test]
 fn an_idle_stream_has_nothing_in_flight() {
-    let drain = Drain::new(HOUR);
+    let drain = Drain::new();
     for mode in ["next", "ack", "return"] {
         let mut harness = harness(mode);
         let is_busy = |harness: &StreamHarness| is_in_flight(&drain, &harness.info);
@@ -85,7 +85,7 @@ fn does_not_wait_for_dropped_streams_or_threads_that_shut_down() {
     let waits = |mode, prepare: fn(&Drain, StreamHarness) -> Arc<PartitionTopicInfo>| {
         let mut harness = harness(mode);
         harness.stream.next().unwrap().unwrap();
-        let drain = Drain::new(HOUR);
+        let drain = Drain::new();
         let info = prepare(&drain, harness);
         is_in_flight(&drain, &info)
     };
@@ -118,7 +118,9 @@ fn a_draining_partition_can_be_sought_and_paused() {
 fn without_time_it_does_not_wait() {
     let mut harness = harness("next");
     harness.stream.next().unwrap().unwrap();
-    Drain::new(Duration::ZERO).wait([harness.info.queue()].into_iter(), || panic!("it waits"));
+    Drain::new().wait([harness.info.queue()].into_iter(), Duration::ZERO, || {
+        panic!("it waits")
+    });
 }
 
 #[test]
@@ -212,7 +214,7 @@ fn a_message_is_in_flight_in_the_thread_that_read_it() {
         thread::scope(|scope| {
             scope.spawn(|| read(&mut harness.stream));
         });
-        let drain = Drain::new(HOUR);
+        let drain = Drain::new();
         drain.ignore_caller();
         assert!(is_in_flight(&drain, &harness.info));
     }

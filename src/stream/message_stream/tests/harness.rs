@@ -48,17 +48,21 @@ impl StreamHarness {
 
     /// Creates a stream that reads up to `end`, if there is one.
     pub(super) fn with_end(fetched: i64, end: Option<i64>, properties: &[(&str, &str)]) -> Self {
-        let stops = end.is_some().to_string();
-        let properties = [
-            properties,
-            &[("stop.at.end", &stops), ("offsets.channel.backoff.ms", "1")],
-        ]
-        .concat();
+        let properties = [properties, &[("offsets.channel.backoff.ms", "1")]].concat();
         let (context, events) = Context::with(&properties);
         let queue = ChunkQueue::new(10, 1_000_000, max_unacknowledged(&context.config));
         let partition = TopicPartition::new("orders", 0);
-        let end = end.map(|end| ReadingEnd::new(Some(end)));
-        let state = PartitionState::new(Some(fetched)).with_end(end.unwrap_or_default());
+        let job = end.map(|end| {
+            let mut range = OffsetRanges::default();
+            range.add(fetched..end);
+            let ranges = BTreeMap::from([(partition.clone(), range)]);
+            Arc::new(Job::of_ranges(
+                ranges,
+                &StreamQueues::of_queue(&queue),
+                &context.config,
+            ))
+        });
+        let state = PartitionState::new(Some(fetched)).with_limit(end);
         let info = PartitionTopicInfo::new(partition.clone(), Arc::clone(&queue), state);
         let owned = OwnedPartition {
             info: Arc::clone(&info),
@@ -73,10 +77,12 @@ impl StreamHarness {
             partitions: BTreeMap::from([(partition, owned)]),
             former: Vec::new(),
         });
+        job.iter().for_each(|job| job.on_assign(&committer.owned()));
         let (closing, closed) = (Stopper::new(), Stopper::new());
         let parts = StreamParts {
             context,
             member: None,
+            end: job.map(|job| job as _),
             committer: Arc::new(committer),
             is_leased: Arc::new(|_| true),
             closing: closing.signal(),
@@ -84,7 +90,7 @@ impl StreamHarness {
         };
         Self {
             info,
-            stream: MessageStream::new(StreamEnd::new(queue), parts),
+            stream: MessageStream::new(queue, 0, parts),
             events,
             pool: BufferPool::new(1_000_000),
             store,
@@ -147,8 +153,8 @@ impl StreamHarness {
 
     /// Returns a second stream of the same queue, for another thread.
     pub(super) fn another_stream(&self) -> MessageStream {
-        let end = StreamEnd::new(Arc::clone(self.info.queue()));
-        MessageStream::new(end, self.stream.reader.parts.clone())
+        let queue = Arc::clone(self.info.queue());
+        MessageStream::new(queue, 0, self.stream.reader.parts.clone())
     }
 
     /// Returns the next buffered message.

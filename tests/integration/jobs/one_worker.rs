@@ -1,24 +1,17 @@
-//! Streams that end where the logs end, with `stop.at.end`.
+//! A job with one worker.
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{
-    AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream, StreamError,
-    TopicFilter, TopicPartition,
+    AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Error, StreamError, TopicFilter,
+    TopicPartition,
 };
 
+use super::read_all;
 use crate::members::*;
 use crate::support::*;
 
 fn config(cluster: &EmbeddedCluster, group: &str) -> ConsumerConfigBuilder {
     steady_config(cluster, group).stop_at_end(true)
-}
-
-/// Reads streams to their ends, without errors.
-#[track_caller]
-fn read_all(streams: Vec<MessageStream>) -> Reader {
-    let reader = Reader::read_to_the_end(streams);
-    assert_eq!(reader.errors(), []);
-    reader
 }
 
 fn error_texts(reader: &Reader) -> Vec<String> {
@@ -138,31 +131,6 @@ fn job_continues_after_its_brokers_restart() {
     job.until("the end of the job", Reader::has_ended);
     assert_eq!(job.all_values().len(), 4 * 100 - 2);
     assert_eq!(job.errors(), []);
-}
-
-#[test]
-fn only_partitions_added_later_get_new_ends() {
-    let cluster = cluster_with_orders(2, 10);
-    let (first, other) = (
-        connect(config(&cluster, "g")),
-        connect(config(&cluster, "g")),
-    );
-    let mut by_first = first.create_message_stream("orders").unwrap();
-    let by_other = other.create_message_stream("orders").unwrap();
-    wait_until(LIMIT, "a partition for each member", || {
-        first.owned_partitions().len() == 1 && other.owned_partitions().len() == 1
-    });
-    let kept = first.owned_partitions().remove(0).partition();
-    // The first message shows that the end is known.
-    assert_eq!(by_first.next().unwrap().unwrap().offset(), 0);
-    produce_numbers(&cluster, "orders", 2, 10..15);
-    drop(by_other);
-    wait_until(LIMIT, "both partitions", || {
-        first.owned_partitions().len() == 2
-    });
-    let job = read_all(vec![by_first]);
-    assert_eq!(job.values("orders", kept), values(kept, 0..10));
-    assert_eq!(job.values("orders", 1 - kept), values(1 - kept, 0..15));
 }
 
 #[test]

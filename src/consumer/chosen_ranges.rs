@@ -1,0 +1,107 @@
+//! Checks ranges of offsets that the application chooses.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::cluster::TopicPartition;
+use crate::config::ConsumerConfig;
+use crate::error::Error;
+use crate::fetch::OffsetRanges;
+use crate::group::JobLogs;
+use crate::protocol::OffsetTime;
+use crate::sync;
+use crate::thread::StopSignal;
+
+/// Ranges that do not overlap. Those of each partition are sorted, and can be empty.
+pub(super) struct ChosenRanges(BTreeMap<TopicPartition, Vec<Range<i64>>>);
+
+impl ChosenRanges {
+    pub(super) fn new(
+        ranges: impl IntoIterator<Item = (TopicPartition, Range<i64>)>,
+    ) -> Result<Self, Error> {
+        let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (partition, range) in ranges {
+            if range.end < range.start {
+                return Err(refused(format!(
+                    "{range:?} of {partition} ends before its start; write the start first"
+                )));
+            }
+            all.entry(partition).or_default().push(range);
+        }
+        for (partition, ranges) in &mut all {
+            ranges.sort_by_key(|it| it.start);
+            let filled = || ranges.iter().filter(|it| !it.is_empty());
+            let mut pairs = filled().zip(filled().skip(1));
+            if let Some((first, second)) = pairs.find(|(first, second)| second.start < first.end) {
+                return Err(refused(format!(
+                    "{first:?} and {second:?} of {partition} overlap; merge them"
+                )));
+            }
+        }
+        Ok(Self(all))
+    }
+
+    pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        self.0.keys().cloned()
+    }
+
+    /// Returns the ranges that are not empty. Fails if one is outside its log.
+    ///
+    /// Waits up to `stop.wait.ms` for the leaders.
+    pub(super) fn check(
+        &self,
+        logs: &dyn JobLogs,
+        config: &ConsumerConfig,
+        stop: &StopSignal,
+    ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
+        let deadline = sync::now() + config.stop_wait();
+        loop {
+            match self.check_once(logs, config, stop) {
+                Err(error)
+                    if error.is_retriable()
+                        && sync::now() < deadline
+                        && stop.pause(config.refresh_leader_backoff()) =>
+                {
+                    log::debug!("ranges not checked: {}", error.chain());
+                }
+                checked => return checked,
+            }
+        }
+    }
+
+    fn check_once(
+        &self,
+        logs: &dyn JobLogs,
+        config: &ConsumerConfig,
+        stop: &StopSignal,
+    ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
+        let partitions: Vec<_> = self.partitions().collect();
+        let offsets = |time| logs.offsets(&partitions, time, config.isolation_level(), stop);
+        let (starts, ends) = (offsets(OffsetTime::Earliest)?, offsets(OffsetTime::Latest)?);
+        let mut all: BTreeMap<_, OffsetRanges> = BTreeMap::new();
+        for (partition, ranges) in &self.0 {
+            let [start, end] = [&starts, &ends].map(|it| it.get(partition).copied().unwrap_or(0));
+            // An empty range loses nothing when it expires.
+            let first = |range: &Range<i64>| if range.is_empty() { 0 } else { start };
+            if let Some(range) = ranges
+                .iter()
+                .find(|it| it.start < first(it) || it.end > end)
+            {
+                return Err(refused(format!(
+                    "{range:?} is outside the log of {partition}, which has {start}..{end}; choose offsets within it"
+                )));
+            }
+            for range in ranges.iter().filter(|it| !it.is_empty()) {
+                all.entry(partition.clone()).or_default().add(range.clone());
+            }
+        }
+        Ok(all)
+    }
+}
+
+fn refused(reason: String) -> Error {
+    Error::InvalidArgument {
+        name: "ranges",
+        reason,
+    }
+}

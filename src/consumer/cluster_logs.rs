@@ -1,0 +1,86 @@
+//! The logs of a job, as the cluster reports them.
+
+use std::sync::Arc;
+
+use crate::cluster::TopicPartition;
+use crate::config::IsolationLevel;
+use crate::context::Context;
+use crate::coordination::{TopicCount, TopicRegistry, invalid_filter, unknown_topic};
+use crate::error::Error;
+use crate::group::JobLogs;
+use crate::net::{ClusterMetadata, OffsetMap, SimpleConsumerOptions};
+use crate::offsets::GroupSession;
+use crate::protocol::OffsetTime;
+use crate::thread::StopSignal;
+
+pub(super) struct ClusterLogs {
+    pub(super) selection: JobSelection,
+    pub(super) session: Arc<dyn GroupSession>,
+    pub(super) metadata: Arc<ClusterMetadata>,
+    pub(super) context: Context,
+}
+
+/// What a job reads.
+pub(super) enum JobSelection {
+    Topics(TopicCount),
+    Partitions(Vec<TopicPartition>),
+}
+
+impl JobLogs for ClusterLogs {
+    fn partitions(&self, stop: &StopSignal) -> Result<Vec<TopicPartition>, Error> {
+        let topics = match &self.selection {
+            JobSelection::Topics(topic_count) => self.topics(topic_count, stop)?,
+            JobSelection::Partitions(partitions) => return Ok(partitions.clone()),
+        };
+        let found = self.session.partitions(&topics, stop)?;
+        let mut all = Vec::new();
+        for topic in &topics {
+            match found.partitions.get(topic).filter(|it| !it.is_empty()) {
+                Some(numbers) => all.extend(
+                    numbers
+                        .iter()
+                        .map(|it| TopicPartition::new(topic.as_str(), *it)),
+                ),
+                None if found.missing.contains(topic) => return Err(unknown_topic(topic, &[])),
+                None => return Err(TopicRegistry::without_partitions(topic)),
+            }
+        }
+        Ok(all)
+    }
+
+    fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        time: OffsetTime,
+        isolation: IsolationLevel,
+        stop: &StopSignal,
+    ) -> Result<OffsetMap, Error> {
+        let times = partitions.iter().map(|it| (it.clone(), time)).collect();
+        let options = SimpleConsumerOptions::of(&self.context.config);
+        self.metadata
+            .offsets_for_times(&times, Some(isolation), &options, stop)
+    }
+}
+
+impl ClusterLogs {
+    /// Returns the topics by name. Fails if one does not exist, or if none passes the filter.
+    ///
+    /// Otherwise a job with a misspelt topic would end at once, without an error.
+    fn topics(&self, topic_count: &TopicCount, stop: &StopSignal) -> Result<Vec<String>, Error> {
+        let existing = self.session.topics(stop)?;
+        let exclude_internal = self.context.config.exclude_internal_topics();
+        let passing = topic_count
+            .resolve_filter(&existing, exclude_internal, &|| stop.is_stopped())
+            .map_err(invalid_filter)?;
+        let topics: Vec<String> = passing.topics().map(str::to_owned).collect();
+        if let Some(regex) = topic_count.regex().filter(|_| topics.is_empty()) {
+            return Err(unknown_topic(regex, &existing));
+        }
+        match topics.iter().find(|it| existing.binary_search(it).is_err()) {
+            Some(topic) => Err(self
+                .metadata
+                .or_denied(unknown_topic(topic, &existing), stop)),
+            None => Ok(topics),
+        }
+    }
+}

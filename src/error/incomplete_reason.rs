@@ -1,0 +1,144 @@
+//! Why a job has not finished a partition.
+
+use std::fmt;
+
+/// The cause of a [`StreamError::Incomplete`](crate::StreamError::Incomplete).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum IncompleteReason {
+    /// The connector was shut down. The next run continues.
+    ShutDown,
+    /// The messages were consumed, but their offset is not stored. The next run repeats them.
+    CommitFailed,
+    /// A damaged or too large message stops the partition, also in the next run.
+    BadMessage,
+    /// The partition has no usable start offset, also in the next run.
+    NoOffset,
+    /// The log has lost messages that the job should read.
+    MissingMessages,
+    /// The topic was deleted.
+    TopicDeleted,
+    /// This worker made no progress for `stop.wait.ms`. The next run continues.
+    Stalled,
+    /// The partition belongs to another member, or to none, and its committed offset is short.
+    OtherMember,
+}
+
+/// An [`IncompleteReason`] with its details.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Shortfall {
+    ShutDown,
+    /// With the error of the last commit.
+    Uncommitted(String),
+    /// With the offset of the message.
+    BadMessage(i64),
+    NoOffset,
+    UnusableOffset,
+    Expired,
+    Truncated,
+    Deleted,
+    Withheld,
+    Paused,
+    Unacknowledged,
+    Silent,
+    Unassigned,
+    /// With the error of the last request for the ends.
+    NoEnds(String),
+    OtherMember,
+}
+
+const SHUT_DOWN: &str = "the consumer was shut down";
+const COMMIT_FAILED: &str = "the offset is not committed";
+const BAD_MESSAGE: &str = "the message at offset";
+const NO_OFFSET: &str = "the start offset is missing";
+const UNUSABLE: &str = "the stored offset is unusable";
+const LOST: &str = "the log has lost";
+const DELETED: &str = "the topic was deleted";
+const STALLED: &str = "no progress within stop.wait.ms";
+const OTHER_MEMBER: &str = "no member of the group has committed the rest";
+
+impl IncompleteReason {
+    /// Finds the reason by the beginning of its text, because a new field of the error would break programs.
+    pub(super) fn of(text: &str) -> Option<Self> {
+        let beginnings = [
+            (SHUT_DOWN, Self::ShutDown),
+            (COMMIT_FAILED, Self::CommitFailed),
+            (BAD_MESSAGE, Self::BadMessage),
+            (NO_OFFSET, Self::NoOffset),
+            (UNUSABLE, Self::NoOffset),
+            (LOST, Self::MissingMessages),
+            (DELETED, Self::TopicDeleted),
+            (STALLED, Self::Stalled),
+            (OTHER_MEMBER, Self::OtherMember),
+        ];
+        let mut beginnings = beginnings.into_iter();
+        beginnings.find_map(|(beginning, reason)| text.starts_with(beginning).then_some(reason))
+    }
+}
+
+impl Shortfall {
+    /// Whether waiting cannot help.
+    pub(crate) fn is_final(&self) -> bool {
+        use Shortfall::{BadMessage, Deleted, Expired, NoOffset, UnusableOffset};
+        matches!(
+            self,
+            BadMessage(_) | NoOffset | UnusableOffset | Expired | Deleted
+        )
+    }
+}
+
+impl fmt::Display for Shortfall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ShutDown => f.write_str(SHUT_DOWN),
+            Self::Uncommitted(cause) => write!(f, "{COMMIT_FAILED}: {cause}"),
+            Self::BadMessage(offset) => write!(f, "{BAD_MESSAGE} {offset} is damaged or too large"),
+            Self::NoOffset => write!(f, "{NO_OFFSET}, and auto.offset.reset is none"),
+            Self::UnusableOffset => write!(f, "{UNUSABLE}; correct or delete its znode"),
+            Self::Expired => write!(f, "{LOST} a part of the range"),
+            Self::Truncated => write!(f, "{LOST} its last messages"),
+            Self::Deleted => f.write_str(DELETED),
+            Self::Withheld => write!(
+                f,
+                "{STALLED}: the broker sends no messages, as it does if tiered storage is slow or over its quota"
+            ),
+            Self::Paused => write!(f, "{STALLED}: the partition is paused"),
+            Self::Unacknowledged => write!(f, "{STALLED}: a message is not acknowledged"),
+            Self::Silent => write!(f, "{STALLED}: no message has arrived; check the leader"),
+            Self::Unassigned => write!(f, "{STALLED}: the rebalance has not ended"),
+            Self::NoEnds(cause) => write!(f, "{STALLED}: the end of a log is unknown: {cause}"),
+            Self::OtherMember => write!(f, "{OTHER_MEMBER}; check the other members"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::IncompleteReason as Reason;
+    use super::*;
+
+    #[test]
+    fn each_text_leads_back_to_its_reason() {
+        // The details can contain the text of another reason.
+        let detail = || String::from(DELETED);
+        for (shortfall, reason) in [
+            (Shortfall::ShutDown, Reason::ShutDown),
+            (Shortfall::Uncommitted(detail()), Reason::CommitFailed),
+            (Shortfall::BadMessage(7), Reason::BadMessage),
+            (Shortfall::NoOffset, Reason::NoOffset),
+            (Shortfall::UnusableOffset, Reason::NoOffset),
+            (Shortfall::Expired, Reason::MissingMessages),
+            (Shortfall::Truncated, Reason::MissingMessages),
+            (Shortfall::Deleted, Reason::TopicDeleted),
+            (Shortfall::Withheld, Reason::Stalled),
+            (Shortfall::Paused, Reason::Stalled),
+            (Shortfall::Unacknowledged, Reason::Stalled),
+            (Shortfall::Silent, Reason::Stalled),
+            (Shortfall::Unassigned, Reason::Stalled),
+            (Shortfall::NoEnds(detail()), Reason::Stalled),
+            (Shortfall::OtherMember, Reason::OtherMember),
+        ] {
+            assert_eq!(Reason::of(&shortfall.to_string()), Some(reason));
+        }
+    }
+}
