@@ -82,6 +82,8 @@ mod zk;
 mod documents {
     #[doc = include_str!("../docs/migration.md")]
     struct MigrationGuide;
+    #[doc = include_str!("../docs/jobs.md")]
+    struct JobsGuide;
     #[doc = include_str!("../README.md")]
     struct Readme;
 }

@@ -218,7 +218,7 @@ fn only_the_consumer_timeout_may_be_negative() {
         .map(|(key, _)| *key)
         .filter(|key| key.ends_with(".ms"));
     let times: Vec<&str> = times.filter(|key| *key != "consumer.timeout.ms").collect();
-    assert_eq!(times.len(), 15);
+    assert_eq!(times.len(), 16);
     for key in times {
         refused(&[(key, "-5")], key, &["-5 is less than "]);
     }
