@@ -236,7 +236,7 @@ impl Behaviour {
         let [v0_8_2, v0_9_0, v0_10_2, v2_3, v4_4] = match api {
             Api::Produce => [AnyAs(0), AnyAs(1), UpTo(2), UpTo(3), Between(3, 3)],
             Api::Fetch => [AnyAs(0), AnyAs(1), UpTo(3), UpTo(11), Between(4, 11)],
-            Api::ListOffsets => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(2), Between(1, 2)],
+            Api::ListOffsets => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(2), Between(1, 8)],
             Api::Metadata => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(1), UpTo(5)],
             Api::OffsetCommit => [UpTo(1), UpTo(2), UpTo(2), UpTo(2), Between(2, 3)],
             Api::OffsetFetch => [AnyAs(1), AnyAs(1), UpTo(2), UpTo(3), Between(1, 3)],

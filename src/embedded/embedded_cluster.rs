@@ -1,6 +1,7 @@
 //! A running cluster, with methods that cause faults.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -368,6 +369,38 @@ impl EmbeddedCluster {
     /// If `offset` is past the end, the log becomes empty and continues there.
     pub fn set_log_start(&self, topic: &str, partition: i32, offset: i64) -> Result<(), Error> {
         self.change(topic, partition, |it| it.set_log_start(offset))
+    }
+
+    /// Removes the messages at `offsets`, as compaction does. The log keeps its end, so it can end with a gap.
+    ///
+    /// A batch or compressed set is removed as a whole, if its last offset is among them.
+    pub fn compact(&self, topic: &str, partition: i32, offsets: Range<i64>) -> Result<(), Error> {
+        self.change(topic, partition, |it| it.compact(&offsets))
+    }
+
+    /// Moves the messages before `offset` to tiered storage, where each read takes `time`.
+    ///
+    /// A fetch whose wait is shorter gets neither messages nor an error, as with Kafka 3.6 and 3.7. A `time` of zero
+    /// ends the fault. Fails unless all brokers are [`BrokerVersion::V4_4`].
+    pub fn slow_remote_reads(
+        &self,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+        time: Duration,
+    ) -> Result<(), Error> {
+        let oldest = self
+            .shared
+            .read(|state| state.settings.versions.values().min().copied());
+        if let Some(version) = oldest.filter(|it| *it < BrokerVersion::V4_4) {
+            return Err(Error::InvalidArgument {
+                name: "version",
+                reason: format!("Kafka {version} has no tiered storage; use BrokerVersion::V4_4"),
+            });
+        }
+        self.change(topic, partition, |it| {
+            (it.local_start, it.remote_read_time) = (offset.min(it.high_watermark), time);
+        })
     }
 
     fn change<T>(

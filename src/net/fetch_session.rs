@@ -12,7 +12,7 @@ use crate::protocol::{FetchMetadata, FetchPartition, FetchRequest, FetchResponse
 const FIRST_VERSION: i16 = 7;
 
 /// The versions of Fetch in which a leader never redirects to a follower.
-const FROM_LEADERS: RangeInclusive<i16> = 0..=10;
+pub(super) const FROM_LEADERS: RangeInclusive<i16> = 0..=10;
 
 /// One incremental fetch session, like Kafka's `FetchSessionHandler`.
 ///

@@ -70,10 +70,15 @@ impl NodeApiVersions {
         })
     }
 
-    /// Whether the broker is new enough for tiered storage, which needs Fetch 14 (KIP-405).
+    /// Whether the broker is new enough for tiered storage, which added Fetch 14 and ListOffsets 8 (KIP-405).
     pub(super) fn allows_tiered_storage(&self) -> bool {
-        let fetch = self.supported.get(&FetchRequest::KEY);
-        fetch.is_some_and(|versions| *versions.end() >= 14)
+        let reaches = |key, first| {
+            self.supported
+                .get(&key)
+                .is_some_and(|it| *it.end() >= first)
+        };
+        let local = ListOffsetsRequest::LOCAL_VERSIONS;
+        reaches(FetchRequest::KEY, 14) || reaches(ListOffsetsRequest::KEY, *local.start())
     }
 
     fn of(supported: impl IntoIterator<Item = (i16, RangeInclusive<i16>)>) -> Self {

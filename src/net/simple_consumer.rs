@@ -129,11 +129,24 @@ impl SimpleConsumer {
     /// [`Error::InvalidArgument`] if `max_wait` is longer than the socket timeout. The response contains the errors of
     /// single partitions.
     pub fn fetch(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
+        self.fetch_in(request, FetchRequest::VERSIONS)
+    }
+
+    /// Like [`fetch`](Self::fetch), in a version that a former leader refuses, and that never names a follower.
+    pub(crate) fn fetch_from_leader(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
+        self.fetch_in(request, fetch_session::FROM_LEADERS)
+    }
+
+    fn fetch_in(
+        &self,
+        request: &FetchRequest,
+        ours: RangeInclusive<i16>,
+    ) -> Result<FetchResponse, Error> {
         self.options.check_wait("max_wait", request.max_wait)?;
         self.with_retry(
             request.max_wait,
             |channel| {
-                let version = channel.common_version::<FetchRequest>(FetchRequest::VERSIONS)?;
+                let version = channel.common_version::<FetchRequest>(ours.clone())?;
                 let most = largest_set(version, request);
                 let most_in_all = largest_response(version, request);
                 channel.exchange(request, version, most_in_all, |body| {
@@ -221,7 +234,7 @@ impl SimpleConsumer {
         &self,
         request: &ListOffsetsRequest,
     ) -> Result<ListOffsetsResponse, Error> {
-        self.call(request, ListOffsetsRequest::VERSIONS)
+        self.call(request, ListOffsetsRequest::USUAL_VERSIONS)
     }
 
     /// Requests the offset at `time` in a partition that this broker leads.

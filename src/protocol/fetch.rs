@@ -89,6 +89,16 @@ fields! {
     }
 }
 
+impl PartitionHeader {
+    /// Returns the offset up to which a consumer with this `isolation` can read the log.
+    pub(crate) fn readable_end(&self, isolation: IsolationLevel) -> Option<i64> {
+        match isolation {
+            IsolationLevel::ReadCommitted => self.last_stable_offset.or(self.high_watermark),
+            IsolationLevel::ReadUncommitted => self.high_watermark,
+        }
+    }
+}
+
 /// The response to a [`FetchRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FetchResponse {

@@ -10,6 +10,9 @@
 //!
 //! The table lists the fields in wire order. A field that a version lacks has its default, and is not written.
 //! `struct Name of TopicPartition` describes one partition. Requests and responses group them by topic.
+//!
+//! In the flexible versions of a request, each struct of a table ends with tagged fields. A hand-written [`Field`] or
+//! [`Item`] must call `tags` itself, and a struct whose fields are part of its parent must not.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -50,6 +53,7 @@ macro_rules! fields {
                 body: &mut $crate::protocol::writer::Writer,
             ) -> Result<(), $crate::protocol::encode_error::EncodeError> {
                 $(fields!(@write body, self.$field, $field $($relation $bound)?);)*
+                body.tags();
                 Ok(())
             }
 
@@ -57,9 +61,11 @@ macro_rules! fields {
                 _: &'static str,
                 body: &mut $crate::protocol::reader::Reader<R>,
             ) -> Result<Self, $crate::protocol::decode_error::DecodeError> {
-                Ok(Self {
+                let value = Self {
                     $($field: fields!(@read body, $field $($relation $bound $($default)?)?),)*
-                })
+                };
+                body.tags()?;
+                Ok(value)
             }
         }
 
@@ -90,6 +96,7 @@ macro_rules! fields {
             ) -> Result<(), $crate::protocol::encode_error::EncodeError> {
                 $crate::protocol::field::write_groups(items, |it| &it.topic_partition, body, |item, body| {
                     $(fields!(@write body, item.$field, $field $($relation $bound)?);)*
+                    body.tags();
                     Ok(())
                 })
             }
@@ -98,10 +105,14 @@ macro_rules! fields {
                 _: &'static str,
                 body: &mut $crate::protocol::reader::Reader<R>,
             ) -> Result<Option<Vec<Self>>, $crate::protocol::decode_error::DecodeError> {
-                $crate::protocol::field::read_groups(body, |topic_partition, body| Ok(Self {
-                    topic_partition,
-                    $($field: fields!(@read body, $field $($relation $bound $($default)?)?),)*
-                }))
+                $crate::protocol::field::read_groups(body, |topic_partition, body| {
+                    let item = Self {
+                        topic_partition,
+                        $($field: fields!(@read body, $field $($relation $bound $($default)?)?),)*
+                    };
+                    body.tags()?;
+                    Ok(item)
+                })
             }
         }
 
@@ -240,7 +251,7 @@ impl<T: Item> Field for Option<Vec<T>> {
         match self {
             Some(items) => T::write_all(items, name, body),
             None => {
-                body.i32(-1);
+                body.null_array();
                 Ok(())
             }
         }
@@ -305,6 +316,7 @@ pub(super) fn write_groups<T>(
             body.i32(of(item).partition());
             write(item, body)
         })?;
+        body.tags();
     }
     Ok(())
 }
@@ -324,7 +336,7 @@ pub(super) fn read_groups<R: Read, T>(
                 body,
             )?);
         }
-        Ok(())
+        body.tags()
     })?;
     Ok(groups.map(|_| items))
 }

@@ -16,7 +16,7 @@ use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 fields! {
-    /// Requests offsets by time. Versions 0 to 5.
+    /// Requests offsets by time. Versions 0 to 8.
     ///
     /// Version 0 ("Offset" in Kafka 0.8) returns the start offsets of segment files *before* a time. From version 1 on, the
     /// response contains the first message *at or after* the time.
@@ -91,6 +91,12 @@ impl PartitionOffsets {
 }
 
 impl ListOffsetsRequest {
+    /// The versions for times and for the ends of logs. Later ones add only special times.
+    pub(crate) const USUAL_VERSIONS: RangeInclusive<i16> = 0..=5;
+
+    /// The versions that know [`OffsetTime::EARLIEST_LOCAL`].
+    pub(crate) const LOCAL_VERSIONS: RangeInclusive<i16> = 8..=*Self::VERSIONS.end();
+
     /// Adds a partition, of which the response contains a single offset.
     #[must_use]
     pub fn list(mut self, topic_partition: TopicPartition, time: OffsetTime) -> Self {
@@ -107,7 +113,8 @@ impl ListOffsetsRequest {
 impl Request for ListOffsetsRequest {
     const API: &'static str = "ListOffsets";
     const KEY: i16 = 2;
-    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const VERSIONS: RangeInclusive<i16> = 0..=8;
+    const FIRST_FLEXIBLE: i16 = 6;
     type Response = ListOffsetsResponse;
 }
 
@@ -129,10 +136,11 @@ impl Item for PartitionOffsets {
                 }
                 item.timestamp.write("timestamp", body)?;
                 item.offset().write("offset", body)?;
-                match body.version {
-                    4.. => item.leader_epoch.write("leader_epoch", body),
-                    _ => Ok(()),
+                if body.version >= 4 {
+                    item.leader_epoch.write("leader_epoch", body)?;
                 }
+                body.tags();
+                Ok(())
             },
         )
     }
@@ -160,12 +168,16 @@ impl Item for PartitionOffsets {
             if body.version >= 4 {
                 partition.leader_epoch = Field::read("leader_epoch", body)?;
             }
+            body.tags()?;
             Ok(partition)
         })
     }
 }
 
 impl OffsetTime {
+    /// The first offset that the broker reads from its own disk, not from tiered storage (KIP-405).
+    pub(crate) const EARLIEST_LOCAL: Self = Self::Timestamp(-4);
+
     fn from_wire(time: i64) -> Self {
         match time {
             -1 => Self::Latest,

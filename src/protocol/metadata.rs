@@ -95,7 +95,8 @@ impl Field for MetadataRequest {
                 });
             }
             Some(topics) => topics.write("topics", body)?,
-            None => body.i32(if body.version == 0 { 0 } else { -1 }),
+            None if body.version == 0 => body.count("topics", 0)?,
+            None => body.null_array(),
         }
         match body.version {
             4.. => self

@@ -67,7 +67,7 @@ impl Field for OffsetFetchRequest {
         match &self.partitions {
             Some(partitions) => partitions.write("partitions", body),
             None if body.version >= 2 => {
-                body.i32(-1);
+                body.null_array();
                 Ok(())
             }
             None => Err(EncodeError::Inexpressible {

@@ -26,6 +26,8 @@ pub(crate) struct Reader<R> {
     remaining: usize,
     /// The version of the API, on which the layout depends.
     pub(super) version: i16,
+    /// Whether the version has compact lengths and tagged fields (KIP-482).
+    pub(super) is_flexible: bool,
 }
 
 impl<'a> Reader<&'a [u8]> {
@@ -42,6 +44,7 @@ impl<R: Read> Reader<R> {
             stream,
             remaining,
             version: 0,
+            is_flexible: false,
         }
     }
 
@@ -71,14 +74,20 @@ impl<R: Read> Reader<R> {
 
     /// Skips the rest of the frame.
     pub(crate) fn skip_rest(&mut self) -> Result<(), DecodeError> {
-        let field = "rest of the frame";
-        let mut rest = (&mut self.stream).take(length_of(self.remaining));
-        let skipped = io::copy(&mut rest, &mut io::sink());
-        let skipped = skipped.map_err(|source| DecodeError::Io { field, source })?;
-        if skipped < length_of(self.remaining) {
-            return Err(ended(field));
+        self.skip("rest of the frame", self.remaining)
+    }
+
+    /// Ends a struct. In flexible versions, skips its tagged fields.
+    pub(super) fn tags(&mut self) -> Result<(), DecodeError> {
+        if !self.is_flexible {
+            return Ok(());
         }
-        self.remaining = 0;
+        let field = "tagged field";
+        for _ in 0..self.varint("tagged fields")? {
+            self.varint("tag")?;
+            let length = self.varint(field)?;
+            self.skip(field, self.checked_length(field, length)?)?;
+        }
         Ok(())
     }
 
@@ -123,11 +132,15 @@ impl<R: Read> Reader<R> {
         &mut self,
         field: &'static str,
     ) -> Result<Option<String>, DecodeError> {
-        let length = self.i16(field)?;
+        let length = if self.is_flexible {
+            self.varint(field)? - 1
+        } else {
+            self.i16(field)?.into()
+        };
         if length == -1 {
             return Ok(None);
         }
-        let length = self.checked_length(field, i64::from(length))?;
+        let length = self.checked_length(field, length)?;
         let mut bytes = Vec::new();
         self.fill(field, length, &mut bytes)?;
         let text = String::from_utf8(bytes).map_err(|error| DecodeError::Utf8 {
@@ -151,10 +164,10 @@ impl<R: Read> Reader<R> {
         field: &'static str,
         mut item: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Option<Vec<T>>, DecodeError> {
-        let count = match self.i32(field)? {
+        let count = match self.claimed_length(field)? {
             -1 => return Ok(None),
             // Each item has at least one byte, so the count is checked like a length.
-            count => self.checked_length(field, i64::from(count))?,
+            count => self.checked_length(field, count)?,
         };
         let mut items = Vec::new();
         for _ in 0..count {
@@ -165,9 +178,9 @@ impl<R: Read> Reader<R> {
 
     /// Reads a length or count and checks it. Null (-1) means 0.
     pub(crate) fn length(&mut self, field: &'static str) -> Result<usize, DecodeError> {
-        match self.i32(field)? {
+        match self.claimed_length(field)? {
             -1 => Ok(0),
-            length => self.checked_length(field, i64::from(length)),
+            length => self.checked_length(field, length),
         }
     }
 
@@ -244,6 +257,38 @@ impl<R: Read> Reader<R> {
         (read, Ok(()))
     }
 
+    /// Reads a length or count without a check. Null is -1.
+    fn claimed_length(&mut self, field: &'static str) -> Result<i64, DecodeError> {
+        if self.is_flexible {
+            Ok(self.varint(field)? - 1)
+        } else {
+            self.i32(field).map(i64::from)
+        }
+    }
+
+    /// Reads an unsigned integer of at most five bytes, with seven bits in each, the lowest first.
+    fn varint(&mut self, field: &'static str) -> Result<i64, DecodeError> {
+        let mut value = 0;
+        for index in 0..5 {
+            let byte = self.fixed(field, R::read_u8)?;
+            value |= i64::from(byte & 0x7f) << (7 * index);
+            if byte < 0x80 {
+                return Ok(value);
+            }
+        }
+        Err(DecodeError::Value { field, value })
+    }
+
+    fn skip(&mut self, field: &'static str, length: usize) -> Result<(), DecodeError> {
+        let mut bytes = (&mut self.stream).take(length_of(length));
+        let skipped = io::copy(&mut bytes, &mut io::sink());
+        let skipped = skipped.map_err(|source| DecodeError::Io { field, source })?;
+        if skipped < length_of(length) {
+            return Err(ended(field));
+        }
+        self.claim(field, length)
+    }
+
     fn fixed<T>(
         &mut self,
         field: &'static str,
@@ -290,6 +335,7 @@ fn ended(field: &'static str) -> DecodeError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::writer::Writer;
 
     /// A socket whose reads time out.
     struct Silent;
@@ -348,6 +394,49 @@ mod tests {
         let error = Reader::new(&negative[2..]).nullable_string("client_id");
         let text = "client_id claims a length of -2, the frame has 0 bytes left";
         assert_eq!(error.unwrap_err().to_string(), text);
+    }
+
+    fn flexible(frame: &[u8]) -> Reader<&[u8]> {
+        let mut body = Reader::new(frame);
+        body.is_flexible = true;
+        body
+    }
+
+    #[test]
+    fn compact_lengths_round_trip() {
+        let long = "x".repeat(127);
+        let mut frame = Writer::frame(Vec::new());
+        frame.is_flexible = true;
+        frame.nullable_string("rack", None).unwrap();
+        frame.null_array();
+        frame.bytes("token", &[7]).unwrap();
+        frame.string("host", &long).unwrap();
+        let frame = frame.finish().unwrap();
+        assert_eq!(frame[4..11], [0, 0, 2, 7, 0x80, 1, b'x']);
+        let mut body = flexible(&frame[4..]);
+        assert_eq!(body.nullable_string("rack").unwrap(), None);
+        assert_eq!(body.array("isr", |body| body.i32("id")).unwrap(), None);
+        assert_eq!(body.bytes("token").unwrap(), [7]);
+        assert_eq!(body.string("host").unwrap(), long);
+    }
+
+    #[test]
+    fn skips_tagged_fields() {
+        let mut body = flexible(&[2, 0, 1, 9, 0x80, 1, 2, 9, 9, 5]);
+        body.tags().unwrap();
+        assert_eq!(body.i8("next").unwrap(), 5);
+    }
+
+    #[test]
+    fn rejects_invalid_compact_lengths() {
+        let error = flexible(&[1, 0, 3, 9]).tags().unwrap_err();
+        let text = "tagged field claims a length of 3, the frame has 1 bytes left";
+        assert_eq!(error.to_string(), text);
+        let error = flexible(&[0xff, 0xff, 0xff, 0xff, 0x0f]).bytes("token");
+        let text = "token claims a length of 4294967294, the frame has 0 bytes left";
+        assert_eq!(error.unwrap_err().to_string(), text);
+        let error = flexible(&[0x80; 9]).string("host").unwrap_err();
+        assert!(matches!(error, DecodeError::Value { .. }), "{error}");
     }
 
     #[test]

@@ -19,6 +19,8 @@ pub(crate) trait Request: Field {
     const KEY: i16;
     /// The supported versions.
     const VERSIONS: RangeInclusive<i16>;
+    /// The first version with compact lengths and tagged fields (KIP-482).
+    const FIRST_FLEXIBLE: i16 = i16::MAX;
     /// The response to this request.
     type Response: Response;
 
@@ -30,8 +32,7 @@ pub(crate) trait Request: Field {
     /// Reads a body in the layout of `version`.
     #[cfg(any(test, feature = "embedded"))]
     fn decode<R: Read>(version: i16, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        check_decoded::<Self>(version)?;
-        body.version = version;
+        begin_reading::<Self, R>(version, body)?;
         Self::read(Self::API, body)
     }
 }
@@ -42,19 +43,30 @@ pub(crate) trait Response: Field {
 
     /// Reads a body in the layout of `version`. Ignores bytes after it.
     fn decode<R: Read>(version: i16, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        check_decoded::<Self::Request>(version)?;
-        body.version = version;
+        begin_reading::<Self::Request, R>(version, body)?;
         Self::read(Self::Request::API, body)
     }
 }
 
-fn check_encoded<Q: Request>(version: i16) -> Result<(), EncodeError> {
-    let api = Q::API;
-    if Q::VERSIONS.contains(&version) {
-        Ok(())
-    } else {
-        Err(EncodeError::Version { api, version })
+/// Selects the layout of `version`, and skips the tagged fields that end a flexible header.
+fn begin_reading<Q: Request, R: Read>(
+    version: i16,
+    body: &mut Reader<R>,
+) -> Result<(), DecodeError> {
+    check_decoded::<Q>(version)?;
+    (body.version, body.is_flexible) = (version, version >= Q::FIRST_FLEXIBLE);
+    body.tags()
+}
+
+/// Selects the layout of `version`, and ends the header. The client id before it is never compact.
+fn begin_writing<Q: Request>(version: i16, frame: &mut Writer) -> Result<(), EncodeError> {
+    if !Q::VERSIONS.contains(&version) {
+        let api = Q::API;
+        return Err(EncodeError::Version { api, version });
     }
+    (frame.version, frame.is_flexible) = (version, version >= Q::FIRST_FLEXIBLE);
+    frame.tags();
+    Ok(())
 }
 
 /// Fails for an unsupported version.
@@ -75,13 +87,12 @@ pub(crate) fn request_frame<Q: Request>(
     client_id: Option<&str>,
     buffer: Vec<u8>,
 ) -> Result<Vec<u8>, EncodeError> {
-    check_encoded::<Q>(version)?;
     let mut frame = Writer::frame(buffer);
     frame.i16(Q::KEY);
     frame.i16(version);
     frame.i32(correlation_id);
     frame.nullable_string("client_id", client_id)?;
-    frame.version = version;
+    begin_writing::<Q>(version, &mut frame)?;
     request.write(Q::API, &mut frame)?;
     frame.finish()
 }
@@ -94,10 +105,9 @@ pub(crate) fn response_frame<P: Response>(
     correlation_id: i32,
     buffer: Vec<u8>,
 ) -> Result<Vec<u8>, EncodeError> {
-    check_encoded::<P::Request>(version)?;
     let mut frame = Writer::frame(buffer);
     frame.i32(correlation_id);
-    frame.version = version;
+    begin_writing::<P::Request>(version, &mut frame)?;
     response.write(P::Request::API, &mut frame)?;
     frame.finish()
 }

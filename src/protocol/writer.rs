@@ -5,12 +5,15 @@ use std::time::Duration;
 use byteorder::{BigEndian, ByteOrder, WriteBytesExt};
 
 use crate::protocol::encode_error::EncodeError;
+use crate::protocol::message_set::varint;
 
 /// Writes the big-endian fields of one frame.
 pub(crate) struct Writer {
     frame: Vec<u8>,
     /// The version of the API, on which the layout depends.
     pub(super) version: i16,
+    /// Whether the version has compact lengths and tagged fields (KIP-482).
+    pub(super) is_flexible: bool,
 }
 
 impl Writer {
@@ -21,6 +24,7 @@ impl Writer {
         Self {
             frame: buffer,
             version: 0,
+            is_flexible: false,
         }
     }
 
@@ -73,7 +77,11 @@ impl Writer {
             length: text.len(),
             most: usize::try_from(i16::MAX).unwrap_or(usize::MAX),
         })?;
-        self.i16(length);
+        if self.is_flexible {
+            self.compact_length(length.into());
+        } else {
+            self.i16(length);
+        }
         self.frame.extend_from_slice(text.as_bytes());
         Ok(())
     }
@@ -85,12 +93,11 @@ impl Writer {
         text: Option<&str>,
     ) -> Result<(), EncodeError> {
         match text {
-            Some(text) => self.string(field, text),
-            None => {
-                self.i16(-1);
-                Ok(())
-            }
+            Some(text) => self.string(field, text)?,
+            None if self.is_flexible => self.compact_length(-1),
+            None => self.i16(-1),
         }
+        Ok(())
     }
 
     /// Writes bytes after their length.
@@ -102,8 +109,20 @@ impl Writer {
 
     /// Writes the count of an array.
     pub(crate) fn count(&mut self, field: &'static str, count: usize) -> Result<(), EncodeError> {
-        self.i32(length(field, count)?);
+        self.length(length(field, count)?);
         Ok(())
+    }
+
+    /// Writes null in place of an array.
+    pub(super) fn null_array(&mut self) {
+        self.length(-1);
+    }
+
+    /// Ends a struct. In flexible versions, writes that it has no tagged fields.
+    pub(super) fn tags(&mut self) {
+        if self.is_flexible {
+            self.frame.push(0);
+        }
     }
 
     /// Writes items after their count.
@@ -115,6 +134,20 @@ impl Writer {
     ) -> Result<(), EncodeError> {
         self.count(field, items.len())?;
         items.iter().try_for_each(|each| item(self, each))
+    }
+
+    fn length(&mut self, length: i32) {
+        if self.is_flexible {
+            self.compact_length(length);
+        } else {
+            self.i32(length);
+        }
+    }
+
+    /// Writes `length` + 1 as an unsigned varint, so that null is 0.
+    fn compact_length(&mut self, length: i32) {
+        let bits = length.cast_unsigned().wrapping_add(1);
+        varint::write_unsigned(bits.into(), &mut self.frame);
     }
 }
 

@@ -17,8 +17,8 @@ const FILE_TIME_ERROR_MS: i64 = 1000;
 /// The version of ListOffsets that uses the times of files.
 const VERSION_OF_FILES: i16 = 0;
 
-/// All versions that this client supports.
-const ANY_VERSION: RangeInclusive<i16> = ListOffsetsRequest::VERSIONS;
+/// All versions that find times and the ends of logs.
+const ANY_VERSION: RangeInclusive<i16> = ListOffsetsRequest::USUAL_VERSIONS;
 
 /// Offsets by partition.
 pub(crate) type OffsetMap = BTreeMap<TopicPartition, i64>;
@@ -57,8 +57,26 @@ impl<'a> OffsetLookup<'a> {
         partitions: impl Iterator<Item = &'p TopicPartition>,
         time: OffsetTime,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
+        self.offsets_at(partitions, time, ANY_VERSION)
+    }
+
+    /// Like [`ends`](Self::ends), for the first offsets that are not only in tiered storage.
+    pub(crate) fn local_starts<'p>(
+        &self,
+        partitions: impl Iterator<Item = &'p TopicPartition>,
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
+        let time = OffsetTime::EARLIEST_LOCAL;
+        self.offsets_at(partitions, time, ListOffsetsRequest::LOCAL_VERSIONS)
+    }
+
+    fn offsets_at<'p>(
+        &self,
+        partitions: impl Iterator<Item = &'p TopicPartition>,
+        time: OffsetTime,
+        ours: RangeInclusive<i16>,
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
         let wanted = partitions.map(|of| (of.clone(), time)).collect();
-        let found = self.request(wanted, ANY_VERSION)?.into_iter();
+        let found = self.request(wanted, ours)?.into_iter();
         let offsets = found.map(|(of, _, position)| match position? {
             LogPosition::At(offset) => Ok(offset),
             _ => Err(self.lacks(format!("an offset of {of}"))),

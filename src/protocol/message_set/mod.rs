@@ -52,7 +52,7 @@ mod legacy_record;
 mod outline;
 mod raw_message;
 mod record_batch;
-mod varint;
+pub(crate) mod varint;
 
 mod encoding;
 mod messages;

@@ -56,7 +56,11 @@ fn longer(mut bytes: &[u8], most: u32) -> Option<(u64, &[u8])> {
 
 /// Appends an integer.
 pub(super) fn write(value: i64, bytes: &mut Vec<u8>) {
-    let mut bits = ((value << 1) ^ (value >> 63)).cast_unsigned();
+    write_unsigned(((value << 1) ^ (value >> 63)).cast_unsigned(), bytes);
+}
+
+/// Appends an integer without zigzag encoding.
+pub(in crate::protocol) fn write_unsigned(mut bits: u64, bytes: &mut Vec<u8>) {
     loop {
         let [low, ..] = bits.to_le_bytes();
         bits >>= 7;

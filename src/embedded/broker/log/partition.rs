@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::time::{Instant, SystemTime};
+use std::ops::Range;
+use std::time::{Duration, Instant, SystemTime};
 
 use crate::embedded::broker::log::append_rules::AppendRules;
 use crate::embedded::broker::log::partition_store::PartitionStore;
@@ -28,6 +29,10 @@ pub(crate) struct Partition {
     /// The offset after the last message that all replicas in sync have.
     pub(crate) high_watermark: i64,
     pub(crate) store: Option<PartitionStore>,
+    /// The offset before which messages are only in tiered storage.
+    pub(crate) local_start: i64,
+    /// How long a read of tiered storage takes.
+    pub(crate) remote_read_time: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +63,8 @@ impl Partition {
             isr,
             high_watermark: log.log_end(),
             store: None,
+            local_start: 0,
+            remote_read_time: Duration::ZERO,
         }
     }
 
@@ -232,6 +239,7 @@ impl Partition {
     pub(crate) fn truncate(&mut self, offset: i64) {
         self.logs.values_mut().for_each(|log| log.truncate(offset));
         self.high_watermark = self.high_watermark.min(offset);
+        self.local_start = self.local_start.min(offset);
         self.leader_epoch = self.leader_epoch.saturating_add(1);
     }
 
@@ -239,6 +247,19 @@ impl Partition {
         let logs = self.logs.values_mut();
         logs.for_each(|log| log.set_log_start(offset));
         self.high_watermark = self.high_watermark.max(offset);
+    }
+
+    pub(crate) fn compact(&mut self, offsets: &Range<i64>) {
+        if let Some(store) = &mut self.store {
+            store.invalidate();
+        }
+        self.logs.values_mut().for_each(|log| log.compact(offsets));
+    }
+
+    /// Returns how long a read at `offset` takes. `None` if the offset is not in tiered storage.
+    pub(crate) fn remote_read_time(&self, offset: i64) -> Option<Duration> {
+        let is_remote = (self.leading_log()?.log_start()..self.local_start).contains(&offset);
+        is_remote.then_some(self.remote_read_time)
     }
 
     /// Deletes old segments of all replicas. See [`ReplicaLog::retain`].

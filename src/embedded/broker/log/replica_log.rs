@@ -1,6 +1,7 @@
 //! The log of one replica.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -247,6 +248,20 @@ impl ReplicaLog {
             first.entries.retain(|entry| entry.last_offset >= log_start);
             first.base_offset = first.base_offset.max(log_start);
             first.count_bytes();
+        }
+    }
+
+    /// Removes the entries that end within `offsets`. The start and the end of the log stay.
+    pub(crate) fn compact(&mut self, offsets: &Range<i64>) {
+        // As in Kafka, the active segment is not cleaned. Its file keeps the end of the log across a restart.
+        if self.segments.back().is_some_and(|active| active.bytes > 0) {
+            self.segments.push_back(Segment::starting_at(self.log_end));
+        }
+        for segment in &mut self.segments {
+            segment
+                .entries
+                .retain(|entry| !offsets.contains(&entry.last_offset));
+            segment.count_bytes();
         }
     }
 

@@ -1,5 +1,7 @@
 //! Responses to fetch requests.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use crate::embedded::broker::control::cluster_state::ClusterState;
@@ -73,23 +75,38 @@ impl RequestHandler {
     ) -> Vec<Result<LogRead, ErrorCode>> {
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let mut first: Option<Vec<i64>> = None;
-        self.shared
-            .wait_for(request.max_wait, context.stop, |state| {
-                let mut parts = self.read_all(state, request, context.version, &fetch.wanted);
-                // Kafka 2.4 and later read the high watermark before the log, so a response can contain messages above it.
-                // After a wait this happens here in all versions, so that every test covers it.
-                let first = first.get_or_insert_with(|| parts.iter().map(high_watermark).collect());
-                for (part, first) in parts.iter_mut().zip(first) {
-                    if let Ok(found) = part {
-                        found.high_watermark = found.high_watermark.min(*first);
-                    }
+        let mut max_wait = request.max_wait;
+        // As in Kafka 3.6 and 3.7: the end of a remote read completes the response, and `max_wait` limits the read.
+        if let Some(time) = self.slowest_remote_read(&fetch.wanted) {
+            context.stop.pause(time.min(max_wait));
+            max_wait = Duration::ZERO;
+        }
+        self.shared.wait_for(max_wait, context.stop, |state| {
+            let mut parts = self.read_all(state, request, context.version, &fetch.wanted);
+            // Kafka 2.4 and later read the high watermark before the log, so a response can contain messages above it.
+            // After a wait this happens here in all versions, so that every test covers it.
+            let first = first.get_or_insert_with(|| parts.iter().map(high_watermark).collect());
+            for (part, first) in parts.iter_mut().zip(first) {
+                if let Ok(found) = part {
+                    found.high_watermark = found.high_watermark.min(*first);
                 }
-                let sizes = parts.iter().flatten().map(LogRead::size);
-                let is_enough = sizes.sum::<usize>() >= min_bytes
-                    || fetch.wanted.is_empty()
-                    || parts.iter().any(Result::is_err);
-                if is_enough { Ok(parts) } else { Err(parts) }
-            })
+            }
+            let sizes = parts.iter().flatten().map(LogRead::size);
+            let is_enough = sizes.sum::<usize>() >= min_bytes
+                || fetch.wanted.is_empty()
+                || parts.iter().any(Result::is_err);
+            if is_enough { Ok(parts) } else { Err(parts) }
+        })
+    }
+
+    fn slowest_remote_read(&self, wanted: &[FetchPartition]) -> Option<Duration> {
+        self.shared.read(|state| {
+            let times = wanted.iter().filter_map(|wanted| {
+                let partition = state.partition(&wanted.topic_partition)?;
+                partition.remote_read_time(wanted.fetch_offset)
+            });
+            times.max()
+        })
     }
 
     /// Reads the partitions in order.
@@ -111,7 +128,7 @@ impl RequestHandler {
         };
         let read_one = |wanted: &FetchPartition| {
             let max_bytes = wanted.max_bytes.min(left.max(0));
-            let found = self.read(state, request.replica, wanted, max_bytes, oversize)?;
+            let found = self.read(state, request, wanted, max_bytes, oversize)?;
             if is_bounded && !found.set.is_empty() {
                 let size = i32::try_from(found.size()).unwrap_or(i32::MAX);
                 left = left.saturating_sub(size);
@@ -125,21 +142,23 @@ impl RequestHandler {
     fn read(
         &self,
         state: &ClusterState,
-        replica: Replica,
+        request: &FetchRequest,
         wanted: &FetchPartition,
         max_bytes: i32,
         oversize: Oversize,
     ) -> Result<LogRead, ErrorCode> {
         let partition = state.known(&wanted.topic_partition)?;
         let high_watermark = partition.high_watermark;
-        let log = readable(partition, self.id, replica)?;
+        let log = readable(partition, self.id, request.replica)?;
+        let is_too_slow = partition.remote_read_time(wanted.fetch_offset) > Some(request.max_wait);
         // Only other brokers may read above the high watermark.
-        let limit = match replica {
+        let limit = match request.replica {
             Replica::Broker(_) => None,
             Replica::Consumer | Replica::Debugging => Some(high_watermark),
         };
         let fails_above = state.behaviour(self.id).fails_above_high_watermark;
         let set = match log.read(wanted.fetch_offset, max_bytes, limit, oversize) {
+            Ok(_) if is_too_slow => Vec::new(),
             Ok(set) => set,
             Err(ReadError::OutOfRange) => return Err(ErrorCode::OffsetOutOfRange),
             Err(ReadError::AboveLimit) if !fails_above => Vec::new(),

@@ -1,5 +1,7 @@
 //! Responses to requests for the offsets of log ends and timestamps.
 
+use std::cmp::Reverse;
+
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::requests::fetch::readable;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
@@ -8,6 +10,9 @@ use crate::protocol::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, MessageFormat, MessageSet,
     OffsetTime, PartitionOffsets, Replica,
 };
+
+/// The time that requests the message with the highest timestamp, from version 7 on (KIP-734).
+const MAX_TIMESTAMP: i64 = -3;
 
 impl RequestHandler {
     pub(crate) fn list_offsets(
@@ -24,7 +29,13 @@ impl RequestHandler {
                         let offsets = before(state, self.id, replica, wanted)?;
                         Ok((offsets, None))
                     }),
-                    (_, OffsetTime::Timestamp(time)) => self.first_from(time, replica, wanted),
+                    (..7, OffsetTime::Timestamp(MAX_TIMESTAMP))
+                    | (..8, OffsetTime::EARLIEST_LOCAL) => Err(ErrorCode::UnsupportedVersion),
+                    (_, OffsetTime::Timestamp(time))
+                        if wanted.time != OffsetTime::EARLIEST_LOCAL =>
+                    {
+                        self.first_from(time, replica, wanted)
+                    }
                     _ => self.shared.read(|state| {
                         let end = end_at(state, self.id, replica, wanted)?;
                         Ok((vec![end], None))
@@ -46,7 +57,7 @@ impl RequestHandler {
         }
     }
 
-    /// Returns offset and timestamp of the first message at or after `time`. Skips damaged messages.
+    /// Returns offset and timestamp of the first message at or after `time`, or of the newest. Skips damaged messages.
     fn first_from(
         &self,
         time: i64,
@@ -70,13 +81,14 @@ impl RequestHandler {
             .into_iter()
             .map(|entry| MessageSet::from(entry.bytes));
         let messages = sets.flat_map(|set| set.messages()).flatten();
-        let mut visible = messages
+        let visible = messages
             .skip_while(|message| message.offset < range.start)
             .take_while(|message| message.offset < range.end);
-        let found = visible.find_map(|message| {
-            let timestamp = message.timestamp?.millis;
-            (timestamp >= time).then_some((message.offset, timestamp))
-        });
+        let mut times = visible.filter_map(|it| Some((it.offset, it.timestamp?.millis)));
+        let found = match time {
+            MAX_TIMESTAMP => times.min_by_key(|(_, timestamp)| Reverse(*timestamp)),
+            _ => times.find(|(_, timestamp)| *timestamp >= time),
+        };
         let (offset, timestamp) = found.unzip();
         Ok((offset.into_iter().collect(), timestamp))
     }
@@ -92,6 +104,7 @@ fn end_at(
     let log = readable(partition, broker, replica)?;
     Ok(match (wanted.time, replica) {
         (OffsetTime::Earliest, _) => log.log_start(),
+        (OffsetTime::EARLIEST_LOCAL, _) => log.log_start().max(partition.local_start),
         (_, Replica::Consumer) => partition.high_watermark,
         (_, Replica::Debugging | Replica::Broker(_)) => log.log_end(),
     })
