@@ -299,6 +299,18 @@ events! {
     } = Warn, "the job ends at offset {offset} of {topic_partition} instead of {high_watermark}, because a \
                transaction is open; kafka-transactions.sh find-hanging shows whether it hangs";
 
+    /// The leader sends no messages although the partition has not reached its end. Fetching continues.
+    ///
+    /// Usually, tiered storage is slow or over its quota. Reported once, until the partition has passed the cause.
+    FetchStalled {
+        /// The partition.
+        topic_partition: TopicPartition,
+        /// Next offset to fetch.
+        offset: i64,
+        /// The cause, as far as it is known.
+        reason: String,
+    } = Warn, "no messages from {topic_partition} at offset {offset}: {reason}";
+
     /// A partition has no usable offset. It waits for a seek. Reported every minute.
     ///
     /// Either `auto.offset.reset` is `none`, or the stored offset is not a number.

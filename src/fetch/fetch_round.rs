@@ -90,7 +90,7 @@ impl FetchRound {
         self.slots.retain(|partition, slot| {
             slot.result = PartitionResult::Omitted;
             let info = &slot.info;
-            let (next, size, has_backlog) = next_step(info, &self.wake);
+            let (next, size, has_backlog, least_wait) = next_step(info, &self.wake);
             match next {
                 Next::Fetch(ticket) => slot.request = request.add(info, ticket, size, has_backlog),
                 Next::FindStart(ticket) => starts.push((Arc::clone(info), ticket)),
@@ -102,6 +102,7 @@ impl FetchRound {
             }
             if slot.request.is_some() {
                 slot.result = PartitionResult::Requested;
+                request.least_wait = request.least_wait.max(least_wait);
                 if mem::take(&mut slot.is_new) {
                     session.restart_for(partition);
                 }
@@ -257,17 +258,20 @@ impl FetchRound {
     }
 }
 
-/// Returns the next step for a partition, its sizes, and whether it has a backlog.
+/// Returns the next step for a partition, its sizes, whether it has a backlog, and the wait that it needs.
 ///
 /// If the fetcher must wait, `wake` receives a token after a change.
-fn next_step(info: &Arc<PartitionTopicInfo>, wake: &Sender<()>) -> (Next, FetchSize, bool) {
+fn next_step(
+    info: &Arc<PartitionTopicInfo>,
+    wake: &Sender<()>,
+) -> (Next, FetchSize, bool, Duration) {
     info.update(|state| {
         let next = state.next();
         if matches!(next, Next::Wait | Next::AtEnd) {
             // Under the lock, so that no resume or seek can come in between.
             info.queue().notify_when_woken(wake);
         }
-        (next, state.size, state.has_backlog())
+        (next, state.size, state.has_backlog(), state.least_wait())
     })
 }
 
@@ -287,6 +291,8 @@ struct RequestBuilder<'a> {
     wake: &'a Sender<()>,
     now: Instant,
     request: FetchRequest,
+    /// The wait that reads of tiered storage need.
+    least_wait: Duration,
     /// Number of partitions left out because others have the room.
     omitted: usize,
     /// The room reserved for partitions whose fetch size has grown, by the address of their queue.
@@ -306,6 +312,7 @@ impl<'a> RequestBuilder<'a> {
                 isolation: config.isolation_level(),
                 ..FetchRequest::default()
             },
+            least_wait: Duration::ZERO,
             omitted: 0,
             enlarged: HashMap::new(),
         }
@@ -379,7 +386,10 @@ impl<'a> RequestBuilder<'a> {
         // It takes this many requests to include every partition once. They share `fetch.wait.max.ms`.
         let requests = u32::try_from(self.omitted.div_ceil(requested) + 1).unwrap_or(u32::MAX);
         let wait = self.request.max_wait;
-        self.request.max_wait = (wait / requests).max(SHORTEST_SHARE.min(wait));
+        let share = (wait / requests).max(SHORTEST_SHARE.min(wait));
+        // The other half of the timeout is for the transfer.
+        let least_wait = self.least_wait.min(self.config.socket_timeout() / 2);
+        self.request.max_wait = share.max(least_wait);
         let responds_at_once = self.config.fetch_wait_max().is_zero() || self.request.min_bytes < 1;
         Plan::Fetch(
             self.request,

@@ -15,6 +15,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_round::{FetchRound, Plan};
+use crate::fetch::gap_checks::GapChecks;
 use crate::fetch::leader_connection::LeaderConnection;
 use crate::fetch::lookups::{Lookup, Lookups};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
@@ -87,21 +88,30 @@ impl Fetcher {
         let result = self
             .consumer
             .fetch_into(&mut self.session, &mut request, &mut sink);
-        let is_tiered = self.consumer.may_have_tiered_storage();
-        let response = sink.finish(result.as_ref().ok().copied(), is_tiered);
+        let response = sink.finish(result.as_ref().ok().copied());
         if let Err(error) = result {
             return self.release_all(&error, stop);
         }
         self.report_recovered();
         let out_of_range = self.round.lock().finish();
         let has_failed = self.release_failed();
+        if !response.gap_steps.is_empty() {
+            let checks = GapChecks {
+                leader: &*self.consumer,
+                context: &self.context,
+                is_tiered: self.consumer.may_have_tiered_storage(),
+                stop,
+            };
+            checks.run(response.gap_steps);
+        }
         if !out_of_range.is_empty() {
             self.look_up(&Lookup::Starts(out_of_range), stop)
         } else if response.has_data || has_failed {
             Pause::None
         } else {
             // An early empty response must not start a busy loop.
-            Pause::Idle(idle_pause.unwrap_or(request.max_wait.saturating_sub(response.took)))
+            let wait = request.max_wait.min(self.context.config().fetch_wait_max());
+            Pause::Idle(idle_pause.unwrap_or(wait.saturating_sub(response.took)))
         }
     }
 

@@ -4,7 +4,7 @@ use crate::cluster::TopicPartition;
 use crate::error::Error;
 use crate::net::{Absence, FetchSession, OffsetLookup, SimpleConsumer};
 use crate::protocol::{
-    FetchRequest, FetchSink, IsolationLevel, OffsetForLeaderEpochRequest,
+    FetchRequest, FetchResponse, FetchSink, IsolationLevel, OffsetForLeaderEpochRequest,
     OffsetForLeaderEpochResponse, OffsetTime,
 };
 
@@ -17,6 +17,15 @@ pub(crate) trait LeaderConnection: Send + Sync {
         request: &mut FetchRequest,
         sink: &mut dyn FetchSink,
     ) -> Result<Absence, Error>;
+
+    /// Requests messages outside the fetch session.
+    fn fetch_alone(&self, request: &FetchRequest) -> Result<FetchResponse, Error>;
+
+    /// Requests where the logs begin on the leader's own disk. Returns the results in the order of `partitions`.
+    fn local_starts(
+        &self,
+        partitions: &[&TopicPartition],
+    ) -> Result<Vec<Result<i64, Error>>, Error>;
 
     /// Requests the start or the end of each log. Returns the results in the order of `partitions`.
     fn list_offsets(
@@ -45,6 +54,17 @@ impl LeaderConnection for SimpleConsumer {
         sink: &mut dyn FetchSink,
     ) -> Result<Absence, Error> {
         self.fetch_into(session, request, sink)
+    }
+
+    fn fetch_alone(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
+        self.fetch_from_leader(request)
+    }
+
+    fn local_starts(
+        &self,
+        partitions: &[&TopicPartition],
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
+        OffsetLookup::new(self, IsolationLevel::default()).local_starts(partitions.iter().copied())
     }
 
     fn list_offsets(

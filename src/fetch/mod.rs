@@ -27,6 +27,7 @@
 //!
 //! - `fetch_context`: the handles that all fetchers share
 //! - `fetch_round`: its partitions, and the next request for them
+//! - `gap_checks`: finds out why responses are empty
 //! - `leader_connection`: the requests that it can send
 //! - `lookups`: requests where partitions start, and compares the logs of leaders
 //! - `response_sink`: checks and queues the message sets of a response
@@ -47,6 +48,7 @@ mod fetch_context;
 mod fetch_round;
 mod fetcher_manager;
 mod fetcher_thread;
+mod gap_checks;
 mod in_flight;
 mod leader_connection;
 mod leader_finder;

@@ -11,8 +11,9 @@ use crate::fetch::buffer_pool::PooledBuffer;
 use crate::fetch::chunk_queue::{Chunk, ChunkQueue};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_round::{FetchRound, PartitionResult, RequestedPartition};
+use crate::fetch::lookups::Wanted;
 use crate::fetch::partition::{
-    EmptyResponse, FullSet, SetSize, SetStart, StoppedAt, StreamProgress, Ticket,
+    EmptyResponse, FullSet, GapStep, SetSize, SetStart, StoppedAt, StreamProgress, Ticket,
 };
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::response_sink::parts::{PADDING, PART_SIZE, SetParts};
@@ -48,6 +49,8 @@ pub(super) struct ResponseSink<'a> {
 pub(super) struct ResponseSummary {
     pub(super) has_data: bool,
     pub(super) took: Duration,
+    /// What the partitions without messages require.
+    pub(super) gap_steps: Wanted<(Ticket, GapStep)>,
 }
 
 impl<'a> ResponseSink<'a> {
@@ -127,7 +130,7 @@ impl<'a> ResponseSink<'a> {
     }
 
     /// Ends the response. `absence` explains missing partitions, and is `None` if the request failed.
-    pub(super) fn finish(mut self, absence: Option<Absence>, is_tiered: bool) -> ResponseSummary {
+    pub(super) fn finish(mut self, absence: Option<Absence>) -> ResponseSummary {
         let took = sync::now() - self.sent;
         self.context.stats().fetch_micros.add_micros(took);
         let mut missing = self.round.lock().take_missing();
@@ -152,30 +155,35 @@ impl<'a> ResponseSink<'a> {
                     .for_each(|(info, _)| self.record_size(info, SetSize::Failed));
             }
         }
-        self.apply_empty(match absence {
+        let gap_steps = self.apply_empty(match absence {
             Some(Absence::Throttled) | None => EmptyResponse::Crowded,
             _ if self.has_data => EmptyResponse::Crowded,
-            _ if is_tiered => EmptyResponse::MaybeRemote,
             _ => EmptyResponse::Complete,
         });
         self.adapt_sizes(took);
         self.context.pool.shrink(Instant::now());
         let has_data = self.has_data;
-        ResponseSummary { has_data, took }
+        ResponseSummary {
+            has_data,
+            took,
+            gap_steps,
+        }
     }
 
-    fn apply_empty(&self, response: EmptyResponse) {
-        for (info, ticket) in &self.empty {
-            info.update(|state| {
+    fn apply_empty(&self, response: EmptyResponse) -> Wanted<(Ticket, GapStep)> {
+        let steps = self.empty.iter().filter_map(|(info, ticket)| {
+            let step = info.update(|state| {
                 // Before the end of the log, other partitions have used up the response.
                 if state.is_caught_up(ticket.offset) {
                     state
                         .size
                         .on_response(SetSize::Empty, self.context.config());
                 }
-                state.on_empty(*ticket, response);
-            });
-        }
+                state.on_empty(*ticket, response)
+            })?;
+            Some((Arc::clone(info), (*ticket, step)))
+        });
+        steps.collect()
     }
 
     /// Records the end of the log. Returns the ticket and the first byte for the part of `set` after known damage.
@@ -185,10 +193,7 @@ impl<'a> ResponseSink<'a> {
         header: &PartitionHeader,
         set: &[u8],
     ) -> Option<(Ticket, usize)> {
-        let readable = match self.context.config().isolation_level() {
-            IsolationLevel::ReadCommitted => header.last_stable_offset.or(header.high_watermark),
-            IsolationLevel::ReadUncommitted => header.high_watermark,
-        };
+        let readable = header.readable_end(self.context.config().isolation_level());
         let start = requested.info.update(|state| {
             state.on_log_end(requested.ticket, header.high_watermark, readable);
             state.pass_damage(requested.ticket, set, readable)

@@ -99,6 +99,34 @@ mod own_from_2_1 {
     }
 }
 
+mod gaps {
+    on_later_broker! { on_0_8_2_2, V0_8_2_2, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
+    on_later_broker! { on_0_9_0_1, V0_9_0_1, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
+    on_later_broker! { on_0_10_2_2, V0_10_2_2, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
+    on_brokers_from_0_11! { brokers::gaps::job_ends_at_a_gap_or_a_marker, }
+
+    mod on_4_0_0 {
+        #[test]
+        #[ignore = "for tests/run.sh --all-brokers"]
+        fn job_ends_at_a_gap_or_a_marker() {
+            crate::brokers::gaps::job_without_zookeeper_ends_at_a_gap_or_a_marker("4.0.0");
+        }
+    }
+
+    mod on_4_4_0 {
+        #[test]
+        fn job_waits_for_tiered_storage() {
+            crate::brokers::gaps::job_waits_for_tiered_storage("4.4.0");
+        }
+
+        #[test]
+        #[ignore = "for tests/run.sh --all-brokers"]
+        fn job_ends_at_a_gap_or_a_marker() {
+            crate::brokers::gaps::job_without_zookeeper_ends_at_a_gap_or_a_marker("4.4.0");
+        }
+    }
+}
+
 mod own_3_9 {
     on_later_broker! { on_3_9_2, V3_9_2,
         brokers::topics::no_fetch_fails_in_a_minute_at_the_end_of_a_busy_log,

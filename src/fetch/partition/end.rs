@@ -17,27 +17,9 @@ pub(crate) struct ReadingEnd {
     read: OffsetRanges,
     /// The offset from which the consumed offset has moved without a seek or a reset.
     since: Option<i64>,
-    /// The offset up to which consumers can read the log, from the last response.
-    readable: Option<i64>,
-    /// The offset of the last fetch that returned nothing.
-    empty_at: Option<i64>,
     /// Why fetching has ended although the fetch offset is not the end.
     cut_short: Option<Shortfall>,
 }
-
-/// What a response without messages can show.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EmptyResponse {
-    /// Other partitions may have used up the response.
-    Crowded,
-    /// The broker would have sent a message if it had one.
-    Complete,
-    /// The broker can have tiered storage. It also sends nothing if a remote read is slow or over its quota.
-    MaybeRemote,
-}
-
-const LOST: Shortfall = Shortfall::Truncated;
-const WITHHELD: Shortfall = Shortfall::Withheld;
 
 impl ReadingEnd {
     /// Creates an end whose offset is unknown, for a partition at `position`.
@@ -139,42 +121,18 @@ impl ReadingEnd {
         self.offset = Some(offset);
     }
 
-    pub(super) fn set_readable(&mut self, offset: Option<i64>) {
-        self.readable = offset;
-    }
-
-    /// Records a response with data at `offset`. Returns whether that is at or after the end, where fetching ends.
+    /// Records a response at `offset`. Returns whether that is at or after the end, where fetching ends.
     pub(super) fn ends_before(&mut self, offset: i64) -> bool {
         let is_after = offset >= self.limit();
         if is_after && self.is_wanted {
-            self.cut_short = Some(LOST);
+            self.cut_short = Some(Shortfall::Truncated);
         }
         is_after
     }
 
-    /// Records that a fetch at `offset` returned nothing. Returns whether the log has no message from there on.
-    ///
-    /// A compacted log can end with a gap. One empty response is no evidence of that: the broker reads the log before
-    /// the high watermark, and both can grow in between.
-    pub(super) fn is_gap(&mut self, offset: i64, response: EmptyResponse) -> bool {
-        if self.ends_before(offset) || response == EmptyResponse::Crowded {
-            return false;
-        }
-        if self.empty_at.replace(offset) != Some(offset) {
-            return false;
-        }
-        let doubt = match response {
-            _ if self.readable < self.offset => Some(LOST),
-            EmptyResponse::Complete => None,
-            _ => Some(WITHHELD),
-        };
-        self.cut_short = doubt.clone().filter(|_| self.is_wanted);
-        doubt.is_none()
-    }
-
     /// Allows fetching again after the position has moved.
     pub(super) fn reopen(&mut self) {
-        (self.empty_at, self.cut_short) = (None, None);
+        self.cut_short = None;
     }
 
     pub(super) fn shortfall(&self) -> Option<Shortfall> {

@@ -3,7 +3,7 @@
 //! ```text
 //!  fetcher --- Ticket and response --->  PartitionState  <--- stream, application, rebalance
 //!                                             |
-//!                        acks, commits, damage, end, fetch_size, leaders
+//!                        acks, commits, damage, end, fetch_size, gap, leaders
 //! ```
 //!
 //! - `state`: the offsets, and everything that moves them
@@ -17,6 +17,7 @@
 //! - `damage`: damaged entries of the log
 //! - `end`: where a job reads; `progress` is the copy for the job
 //! - `fetch_size`: the size of the next response
+//! - `gap`: empty responses before the end of the log
 //! - `leaders`: new leaders, which may have lost messages
 
 mod acks;
@@ -24,6 +25,7 @@ mod commits;
 mod damage;
 mod end;
 mod fetch_size;
+mod gap;
 mod leaders;
 mod progress;
 mod state;
@@ -35,8 +37,8 @@ mod tests;
 
 pub(crate) use acks::MessageId;
 pub(crate) use commits::Successor;
-pub(crate) use end::EmptyResponse;
 pub(crate) use fetch_size::{FetchSize, FullSet, SetSize, StreamProgress};
+pub(crate) use gap::{EmptyResponse, Finding, GapStep};
 pub(crate) use leaders::UnverifiedPosition;
 pub(crate) use progress::{OffsetRanges, Progress};
 pub(crate) use state::{Marker, Next, Ownership, PartitionState, SetStart, StreamView};

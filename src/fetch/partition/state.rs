@@ -8,7 +8,7 @@
 //!
 //! The fetcher reads ahead, so a commit stores `consumed`. A commit of `fetched` would lose the queue in a crash.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, OnBadMessage};
@@ -17,8 +17,9 @@ use crate::events::Event;
 use crate::fetch::partition::acks::{MessageId, Unacknowledged};
 use crate::fetch::partition::commits::{CommitHistory, Successor};
 use crate::fetch::partition::damage::{Damage, Passage};
-use crate::fetch::partition::end::{EmptyResponse, ReadingEnd};
+use crate::fetch::partition::end::ReadingEnd;
 use crate::fetch::partition::fetch_size::FetchSize;
+use crate::fetch::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
 use crate::fetch::partition::leaders::{LeaderHistory, UnverifiedPosition};
 use crate::fetch::partition::progress::{OffsetRanges, Progress};
 use crate::fetch::partition::stop::{REPORT_INTERVAL, StopReason, StoppedAt};
@@ -58,6 +59,7 @@ pub(crate) struct PartitionState {
     pub(crate) commits: CommitHistory,
     damage: Damage,
     pub(crate) end: ReadingEnd,
+    gap: Gap,
     leaders: LeaderHistory,
     pub(crate) size: FetchSize,
 }
@@ -141,6 +143,7 @@ impl PartitionState {
             commits: CommitHistory::new(start),
             damage: Damage::default(),
             end: ReadingEnd::default(),
+            gap: Gap::default(),
             leaders: LeaderHistory::default(),
             size: FetchSize::default(),
         }
@@ -191,7 +194,7 @@ impl PartitionState {
     pub(crate) fn on_log_end(&mut self, ticket: Ticket, end: Option<i64>, readable: Option<i64>) {
         if ticket.leader == self.leaders.current() {
             self.high_watermark = end.or(self.high_watermark);
-            self.end.set_readable(readable);
+            self.gap.set_readable(readable);
         }
     }
 
@@ -252,15 +255,30 @@ impl PartitionState {
         applies
     }
 
-    /// Records a response without messages. It can show that the log ends with a gap.
-    pub(crate) fn on_empty(&mut self, ticket: Ticket, response: EmptyResponse) {
-        if !self.awaits(ticket) || !self.end.is_gap(ticket.offset, response) {
+    /// Records a response without messages, which moves no offset. Returns what the fetcher must check or report.
+    pub(crate) fn on_empty(&mut self, ticket: Ticket, response: EmptyResponse) -> Option<GapStep> {
+        if !self.awaits(ticket) || self.end.ends_before(ticket.offset) {
+            return None;
+        }
+        self.gap
+            .on_empty(ticket, response, self.end.limit_at(ticket.offset))
+    }
+
+    /// Records why the responses are empty. Moves over a gap that reaches the end of reading.
+    pub(crate) fn on_finding(&mut self, ticket: Ticket, finding: Finding) {
+        if !self.awaits(ticket) {
             return;
         }
-        if self.damage.is_searching_at(ticket.offset) {
-            self.pass_damage(ticket, &[], Some(ticket.offset));
-        } else if self.end.offset().is_some() {
-            self.jump_to(self.end.next_wanted(self.end.limit_at(ticket.offset)));
+        match finding {
+            Finding::Gap { .. } if self.damage.is_searching_at(ticket.offset) => {
+                // The search can end at this offset, and the gap after it then needs its own check.
+                self.gap.restart();
+                self.pass_damage(ticket, &[], Some(ticket.offset));
+            }
+            Finding::Gap { end } if end == self.end.limit_at(ticket.offset) => {
+                self.jump_to(self.end.next_wanted(end))
+            }
+            finding => self.gap.on_finding(ticket, finding),
         }
     }
 
@@ -508,6 +526,22 @@ impl PartitionState {
         self.high_watermark <= Some(offset)
     }
 
+    /// Whether the last responses at the fetch offset were empty although the log has later offsets.
+    pub(crate) fn is_withheld(&self) -> bool {
+        self.gap.is_withheld(self.ticket())
+    }
+
+    /// Whether the leader's log ends before the end of reading. A new leader's high watermark can still rise.
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.gap.is_truncated(self.end.limit())
+    }
+
+    /// Returns how long the next fetch must allow the broker to wait. Zero unless it reads tiered storage.
+    pub(crate) fn least_wait(&self) -> Duration {
+        let wait = |offset| self.gap.least_wait(self.ticket().at(offset));
+        self.fetched.map_or(Duration::ZERO, wait)
+    }
+
     /// Whether an entry of the log is known to begin at `offset`.
     pub(crate) fn is_entry_start(&self, offset: i64) -> bool {
         self.damage.is_entry_start(offset)
@@ -554,6 +588,8 @@ impl PartitionState {
             Some(StopReason::NoOffset) => Shortfall::NoOffset,
             None if self.is_paused => Shortfall::Paused,
             None if self.acks.len() > 0 => Shortfall::Unacknowledged,
+            None if self.is_withheld() => Shortfall::Withheld,
+            None if self.is_truncated() => Shortfall::Truncated,
             None => return self.end.shortfall(),
         })
     }

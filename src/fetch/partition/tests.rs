@@ -30,7 +30,8 @@ fn a_late_response_changes_nothing() {
         assert!(!state.on_corrupt_response(ticket));
         state.on_verified(ticket);
         state.on_misplaced(ticket, 9, String::new());
-        state.on_empty(ticket, EmptyResponse::Complete);
+        assert_eq!(state.on_empty(ticket, EmptyResponse::Complete), None);
+        state.on_finding(ticket, Finding::Gap { end: 20 });
         assert_eq!(format!("{state:?}"), before);
     }
 }
@@ -221,33 +222,35 @@ fn without_an_offset_a_partition_waits_for_a_seek() {
 }
 
 #[test]
-fn empty_responses_of_tiered_storage_are_no_gap() {
-    use EmptyResponse::{Complete, Crowded, MaybeRemote};
-    for (response, consumed, is_over) in [
-        (Complete, 10, true),
-        (MaybeRemote, 4, true),
-        (Crowded, 4, false),
+fn only_a_gap_up_to_the_end_moves_the_position() {
+    for (finding, consumed, is_withheld) in [
+        (Finding::Gap { end: 10 }, 10, false),
+        (Finding::Gap { end: 9 }, 4, false),
+        (Finding::Remote { local_start: 5 }, 4, true),
+        (Finding::Unexplained(String::new()), 4, true),
     ] {
         let mut state = PartitionState::new(Some(4)).with_limit(Some(10));
-        for _ in 0..2 {
-            let ticket = fetch(&mut state);
-            state.on_log_end(ticket, Some(10), Some(10));
-            state.on_empty(ticket, response);
+        let ticket = fetch(&mut state);
+        state.on_log_end(ticket, Some(10), Some(10));
+        for _ in 0..20 {
+            state.on_empty(ticket, EmptyResponse::Complete);
         }
-        assert_eq!(
-            (state.next_commit(), state.is_fetched()),
-            (Some(consumed), is_over)
-        );
-        assert_eq!(state.progress().is_read, response == Complete);
+        assert_eq!(fetch(&mut state), ticket);
+        state.on_finding(ticket, finding);
+        assert_eq!(state.next_commit(), Some(consumed));
+        assert_eq!(state.is_fetched(), consumed == 10);
+        assert_eq!(state.is_withheld(), is_withheld);
     }
 }
 
 #[test]
 fn an_empty_response_does_not_end_the_search_after_damage() {
     // The broker returns the damaged entry for the offsets up to 6, and valid messages before 7 may follow it.
-    use EmptyResponse::{Complete, Crowded, MaybeRemote};
     let damaged = [0xff; 40];
-    for (response, consumed) in [(Complete, 20), (MaybeRemote, 6), (Crowded, 6)] {
+    for (finding, consumed) in [
+        (Finding::Gap { end: 20 }, 20),
+        (Finding::Remote { local_start: 20 }, 6),
+    ] {
         let mut state = PartitionState::new(Some(5)).with_limit(Some(20));
         let at = StoppedAt::before_damaged(5, &damaged);
         while !state.on_corrupt_entry(at, 5, state.ticket().epoch) {}
@@ -258,9 +261,11 @@ fn an_empty_response_does_not_end_the_search_after_damage() {
             state.on_log_end(ticket, Some(20), Some(20));
             if ticket.offset == 6 {
                 state.pass_damage(ticket, &damaged, Some(20));
-            } else {
+            } else if state.on_empty(ticket, EmptyResponse::Complete)
+                == Some(GapStep::Prove { end: 20 })
+            {
                 // In a fetch session, the response lacks the partition.
-                state.on_empty(ticket, response);
+                state.on_finding(ticket, finding.clone());
             }
             if let Some(Marker::Reposition(offset)) = state.take_marker() {
                 assert!(requested.contains(&7), "{requested:?}");
@@ -270,7 +275,7 @@ fn an_empty_response_does_not_end_the_search_after_damage() {
         assert_eq!(
             state.committable(),
             Some(consumed),
-            "{response:?}: {requested:?}"
+            "{finding:?}: {requested:?}"
         );
     }
 }

@@ -11,7 +11,22 @@ fn a_tail_without_messages_is_the_end() {
     });
     harness.await_end();
     assert_eq!(harness.infos[0].consumed(), Some(10));
-    assert_eq!(harness.requested(0), [4, 7, 7], "and nothing beyond it");
+    assert_eq!(
+        harness.requested(0),
+        [4, 7, 7, 7, 9],
+        "and nothing beyond it"
+    );
+}
+
+#[test]
+fn messages_at_the_last_offset_disprove_a_gap() {
+    let harness = harness(4, |requested, _| match requested.fetch_offset {
+        9 => response_to(requested, 10, messages(9..10)),
+        _ => response_to(requested, 10, MessageSet::default()),
+    });
+    assert!(harness.await_stall().ends_with("a separate fetch at 9"));
+    assert_eq!(harness.infos[0].fetched(), Some(4));
+    assert!(harness.infos[0].update(|it| it.is_withheld() && !it.is_fetched()));
 }
 
 #[test]
@@ -74,19 +89,24 @@ fn requests_exclude_partitions_at_their_end_until_a_seek() {
 }
 
 #[test]
-fn a_log_that_ends_before_the_end_was_truncated() {
-    let harness = harness(6, |requested, _| {
-        response_to(requested, 6, MessageSet::default())
+fn a_log_that_ends_before_the_end_is_fetched_until_it_grows() {
+    let end = Arc::new(AtomicI64::new(6));
+    let of_broker = Arc::clone(&end);
+    let harness = harness(6, move |requested, _| {
+        let end = of_broker.load(Ordering::Relaxed);
+        response_to(requested, end, messages(6..end))
     });
-    harness.await_end();
-    let info = &harness.infos[0];
-    assert_eq!(
-        (info.consumed(), info.update(|it| it.end.offset())),
-        (Some(6), Some(10))
+    assert!(
+        harness
+            .await_stall()
+            .starts_with("the log ends at 6, before 10")
     );
-    let reason = info.update(|it| it.progress().obstacle);
-    assert_eq!(reason, Some(crate::error::Shortfall::Truncated));
-    assert_eq!(harness.requested(0), [6, 6]);
+    let info = &harness.infos[0];
+    assert!(info.update(|it| it.is_truncated() && !it.is_withheld()));
+    end.store(10, Ordering::Relaxed);
+    assert_eq!(harness.next_chunk(0), 6);
+    harness.await_end();
+    assert_eq!(info.consumed(), Some(10));
 }
 
 /// Starts a partition that is read from `start` to 10.
@@ -122,6 +142,15 @@ fn harness(
 }
 
 impl FetchHarness {
+    /// Returns the reason of the next report of empty responses.
+    pub(super) fn await_stall(&self) -> String {
+        loop {
+            if let Event::FetchStalled { reason, .. } = self.events.next_timeout(TIMEOUT).unwrap() {
+                return reason;
+            }
+        }
+    }
+
     /// Waits for the end like a stream, which its queue wakes.
     pub(super) fn await_end(&self) {
         let deadline = Instant::now() + TIMEOUT;

@@ -176,7 +176,10 @@ fn early_empty_responses_cause_no_busy_loop() {
         let log = Arc::clone(&requests);
         let properties = [("fetch.wait.max.ms", "20")];
         let _bench = bench_of(11, &properties, move |request| {
-            log.lock().push(Instant::now());
+            // The check for a gap adds two requests without a wait.
+            if !request.max_wait.is_zero() {
+                log.lock().push(Instant::now());
+            }
             let requested = request.partitions.iter();
             let mut response = FetchResponse {
                 throttle_time: Some(Duration::from_millis(throttle)),

@@ -210,10 +210,11 @@ fn an_empty_tail_is_unread_if_storage_can_be_tiered() {
     // Brokers with Fetch 14 also send nothing while a remote read is slow.
     let (later, script) = (Later::silent_in(0), vec![Ok(messages(4..7))]);
     let harness = start_with_infos(14, &[Some(4)], [(0, script)], &later, &[], ending_at(10));
-    harness.await_end();
+    let reason = harness.await_stall();
+    assert!(reason.contains("supports ListOffsets v0-v2"), "{reason}");
     assert_eq!(harness.infos[0].fetched(), Some(7));
-    let reason = harness.infos[0].update(|state| state.progress().obstacle);
-    assert_eq!(reason, Some(crate::error::Shortfall::Withheld));
+    let obstacle = harness.infos[0].update(|it| it.progress().obstacle);
+    assert_eq!(obstacle, Some(crate::error::Shortfall::Withheld));
 }
 
 #[test]
@@ -249,13 +250,10 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
     let start = [Some(4)];
     let harness =
         FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
-    harness.await_end();
+    assert!(harness.await_stall().starts_with("the log ends at 4"));
     assert_eq!(harness.infos[0].consumed(), Some(4));
-    assert!(
-        harness.infos[0]
-            .update(|it| it.progress().obstacle)
-            .is_some()
-    );
+    let obstacle = harness.infos[0].update(|it| it.progress().obstacle);
+    assert_eq!(obstacle, Some(crate::error::Shortfall::Truncated));
 }
 
 #[test]
@@ -418,7 +416,14 @@ impl Later {
     /// Responds like brokers from 1.1 on: within a session, only with partitions that have changed.
     fn fetch(&self, cluster: &ScriptedCluster, request: FetchRequest) -> FetchResponse {
         let is_incremental = request.metadata.is_incremental();
-        let mut session = self.session.lock();
+        let has_session = request.metadata != FetchMetadata::default();
+        // A request outside the session does not change it.
+        let (mut stored, mut temporary) = (self.session.lock(), Default::default());
+        let session = if has_session {
+            &mut *stored
+        } else {
+            &mut temporary
+        };
         if !is_incremental {
             session.clear();
         }
@@ -436,7 +441,6 @@ impl Later {
         for (partition, offset) in &*session {
             all = all.fetch(TopicPartition::new(TOPIC, *partition), *offset, 1000);
         }
-        let has_session = request.metadata != FetchMetadata::default();
         self.requests.lock().push(request);
         let starved = self.starved.lock();
         let mut response = cluster.fetch(&all);

@@ -89,7 +89,7 @@ impl<'a> PlannedFetch<'a> {
     ) -> Result<usize, Error> {
         let mut sink = ResponseSink::new(&self.round, self.context);
         let result = exchange(&mut self.request, &mut sink);
-        sink.finish(result.as_ref().ok().copied(), false);
+        sink.finish(result.as_ref().ok().copied());
         result.map(|_| self.round.lock().take_failed().len())
     }
 }

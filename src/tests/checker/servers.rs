@@ -16,9 +16,9 @@ use crate::net::{Absence, FetchSession};
 use crate::offsets::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
 use crate::protocol::{
-    ArrivingSet, EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchSink,
-    IsolationLevel, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime,
-    PartitionHeader, Reader, read_fetch_response,
+    ArrivingSet, EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchResponse,
+    FetchSink, IsolationLevel, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    OffsetTime, PartitionHeader, Reader, Response, read_fetch_response,
 };
 use crate::tests::checker::book::{Book, Checked};
 use crate::tests::checker::log::PRODUCER;
@@ -214,6 +214,21 @@ pub(super) struct ModelBroker {
 }
 
 impl ModelBroker {
+    /// Returns the body of a response in version 4, and whether it has an error or messages.
+    fn response(&self, request: &FetchRequest, reply: Reply) -> (Vec<u8>, bool) {
+        // The throttle time, and the topic `t`.
+        let mut body = [
+            &b"\0\0\0\0\0\0\0\x01\0\x01t"[..],
+            &length(&request.partitions),
+        ]
+        .concat();
+        let mut has_data = false;
+        for wanted in &request.partitions {
+            has_data |= self.respond(wanted, reply, &mut body);
+        }
+        (body, has_data)
+    }
+
     /// Appends a partition of a response in version 4 to `body`. Returns whether it has an error or messages.
     fn respond(&self, wanted: &FetchPartition, reply: Reply, body: &mut Vec<u8>) -> bool {
         let mut book = self.servers.book(&wanted.topic_partition);
@@ -257,16 +272,7 @@ impl LeaderConnection for ModelBroker {
         sink: &mut dyn FetchSink,
     ) -> Result<Absence, Error> {
         let reply = self.servers.faults.lock().reply;
-        // The throttle time, and the topic `t`.
-        let mut body = [
-            &b"\0\0\0\0\0\0\0\x01\0\x01t"[..],
-            &length(&request.partitions),
-        ]
-        .concat();
-        let mut has_data = false;
-        for wanted in &request.partitions {
-            has_data |= self.respond(wanted, reply, &mut body);
-        }
+        let (body, has_data) = self.response(request, reply);
         if !has_data {
             // Without a round trip, a request that does not wait would stop the clock.
             simulation::sleep(request.max_wait + Duration::from_micros(100));
@@ -285,6 +291,20 @@ impl LeaderConnection for ModelBroker {
             &mut sink,
         );
         read.map(|_| Absence::Failed).map_err(|_| Error::Closed)
+    }
+
+    fn fetch_alone(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
+        let (body, _) = self.response(request, Reply::Withheld);
+        reach(Point::Lookup);
+        Ok(FetchResponse::decode(4, &mut Reader::new(&body)).unwrap())
+    }
+
+    /// All messages are in tiered storage.
+    fn local_starts(
+        &self,
+        partitions: &[&TopicPartition],
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
+        self.list_offsets(partitions, OffsetTime::Latest, IsolationLevel::default())
     }
 
     fn list_offsets(

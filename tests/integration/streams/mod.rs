@@ -2,4 +2,5 @@
 
 mod batches;
 mod chosen;
+mod gaps;
 mod positions;

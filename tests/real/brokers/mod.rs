@@ -1,6 +1,7 @@
 //! Do we read and write what real brokers store?
 
 pub(crate) mod damaged_logs;
+pub(crate) mod gaps;
 pub(crate) mod kafkas_tools;
 pub(crate) mod newer_formats;
 pub(crate) mod positions;

@@ -165,10 +165,30 @@ impl BrokerConnection {
         Ok(self.exchange(OFFSET_FETCH, version, &body)?.bytes)
     }
 
-    /// Creates a topic with one replica. Needs Kafka 1.0 or later, like the next two methods.
+    /// Creates a topic with one replica. Needs Kafka 1.0 or later, like the next three methods.
     pub fn create_topic(&mut self, topic: &str, partitions: i32) -> io::Result<()> {
-        // One replica, no assignment, no settings.
-        let fields = [&partitions.to_be_bytes()[..], &[0, 1], &[0; 8]].concat();
+        self.create_topic_with(topic, partitions, &[])
+    }
+
+    pub fn create_topic_with(
+        &mut self,
+        topic: &str,
+        partitions: i32,
+        settings: &[(&str, &str)],
+    ) -> io::Result<()> {
+        let count = i32::try_from(settings.len()).expect("few settings");
+        // One replica, no assignment.
+        let mut fields = [
+            &partitions.to_be_bytes()[..],
+            &[0, 1],
+            &[0; 4],
+            &count.to_be_bytes(),
+        ]
+        .concat();
+        for (key, value) in settings {
+            put_string(&mut fields, key);
+            put_string(&mut fields, value);
+        }
         self.administer(CREATE_TOPICS, 2, topic, &fields)
     }
 

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::TcpStream;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -11,6 +12,17 @@ use crate::support::{
 };
 
 const START_LIMIT: Duration = Duration::from_secs(180);
+
+/// Settings that move closed segments to `FolderStorage` without delay.
+const TIERED: &str = "remote.log.storage.system.enable=true\n\
+                      remote.log.storage.manager.class.name=FolderStorage\n\
+                      remote.log.metadata.manager.listener.name=PLAINTEXT\n\
+                      remote.log.manager.task.interval.ms=200\n\
+                      rlmm.config.remote.log.metadata.topic.num.partitions=1\n\
+                      rlmm.config.remote.log.metadata.topic.replication.factor=1\n\
+                      rlmm.config.remote.log.metadata.topic.min.isr=1\n\
+                      log.initial.task.delay.ms=200\n\
+                      log.retention.check.interval.ms=200\n";
 
 /// A combined broker and controller. Creates topics with one partition on request.
 pub struct KRaftNode {
@@ -28,10 +40,27 @@ impl KRaftNode {
 
     /// Like [`start`](Self::start), with more listeners and the user `alice`.
     pub fn start_with(version: &'static str, secure: Option<&SecureListeners>) -> Self {
-        let folder = tempfile::Builder::new()
-            .prefix("kzc-kraft-")
-            .tempdir()
-            .expect("temporary folder");
+        Self::start_in(temporary_folder(), version, secure, "")
+    }
+
+    /// Like [`start`](Self::start), with tiered storage for topics that set `remote.storage.enable`.
+    pub fn start_tiered(version: &'static str) -> Self {
+        let folder = temporary_folder();
+        let source = include_str!("FolderStorage.java");
+        fs::write(folder.path().join("FolderStorage.java"), source).expect("write a file");
+        // Debian's runtime has the module of the compiler, but not the program `javac`.
+        java(version, "javac", "com.sun.tools.javac.Main")
+            .arguments(["-proc:none", "-d", "classes", "FolderStorage.java"])
+            .run(folder.path(), START_LIMIT);
+        Self::start_in(folder, version, None, TIERED)
+    }
+
+    fn start_in(
+        folder: TempDir,
+        version: &'static str,
+        secure: Option<&SecureListeners>,
+        settings: &str,
+    ) -> Self {
         let (port, controller) = (free_port(), free_port());
         let logs = folder.path().join("logs");
         let mut properties = format!(
@@ -49,7 +78,11 @@ impl KRaftNode {
              group.consumer.heartbeat.interval.ms=200\n\
              num.partitions=1\n\
              offsets.topic.num.partitions=1\n\
-             offsets.topic.replication.factor=1\n",
+             offsets.topic.replication.factor=1\n\
+             transaction.state.log.num.partitions=1\n\
+             transaction.state.log.replication.factor=1\n\
+             transaction.state.log.min.isr=1\n\
+             {settings}",
             logs.display()
         );
         let mut users = Vec::new();
@@ -90,6 +123,24 @@ impl KRaftNode {
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
+
+    pub fn partition_folder(&self, topic: &str, partition: i32) -> PathBuf {
+        self.folder.path().join(format!("logs/{topic}-{partition}"))
+    }
+
+    /// Holds back all reads of tiered storage during the call.
+    pub fn stall_remote_reads<T>(&self, while_stalled: impl FnOnce() -> T) -> T {
+        let file = self.folder.path().join("stalled");
+        fs::write(&file, "").expect("write a file");
+        let result = while_stalled();
+        fs::remove_file(file).expect("remove a file");
+        result
+    }
+}
+
+fn temporary_folder() -> TempDir {
+    let folder = tempfile::Builder::new().prefix("kzc-kraft-").tempdir();
+    folder.expect("temporary folder")
 }
 
 fn serve(version: &str, port: u16, folder: &TempDir) -> JavaProcess {
@@ -106,6 +157,6 @@ fn serve(version: &str, port: u16, folder: &TempDir) -> JavaProcess {
 
 fn java(version: &str, name: &str, main_class: &str) -> JavaCommand {
     let kafka = Components::kafka(version, &format!("kafka_2.13-{version}.jar"));
-    let class_path = format!("{kafka}:{}", Components::logger());
+    let class_path = format!("{kafka}:{}:classes", Components::logger());
     JavaCommand::new(name, &class_path, main_class).heap("400m")
 }
