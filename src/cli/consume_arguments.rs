@@ -12,7 +12,8 @@ use crate::cli::value_parsers::{OffsetArgument, millis_from, property, time, wit
 pub(crate) const CONSUME_USAGE: &str = "\
 kzc consume --zookeeper <HOST:PORT> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]
        kzc consume --bootstrap-server <HOST:PORT> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]
-       kzc consume --config <FILE> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]";
+       kzc consume --config <FILE> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]
+       kzc consume --config <FILE> --ranges <FILE> [OPTIONS]";
 
 pub(crate) const PERF_USAGE: &str = "\
 kzc perf --zookeeper <HOST:PORT> --topic <TOPIC> [OPTIONS]
@@ -30,6 +31,9 @@ Examples:
   kzc consume --topic orders --from-beginning --exit-at-end > orders.txt
   kzc consume --topic orders --group billing --print partition,offset,value
   kzc consume --topic orders --from-time 2026-12-17T08:30:00Z
+  kzc consume --topic orders --from-time 2026-12-24 --until-time 2026-12-25
+  kzc consume --topic orders --group nightly --exit-at-end --ranges-out run.csv
+  kzc consume --ranges run.csv
   kzc consume --topic orders --partition 3 --offset 1200 --max-messages 1
   kzc consume --whitelist 'orders-.*' --streams 2 --print topic,value
 
@@ -106,6 +110,13 @@ pub(crate) struct TopicArguments {
     /// Kafka's internal topics are left out.
     #[arg(long, value_name = "REGEX")]
     pub(crate) blacklist: Option<String>,
+
+    /// Read exactly these offsets: topic,partition,start,end
+    ///
+    /// A CSV file with one range per line; - is standard input. The end is the offset after the last message. A range
+    /// outside the log is an error. The run does not use the group: its offsets are neither read nor changed.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["group", "from_beginning", "from_time", "partition", "offset", "until_time", "exit_at_end"])]
+    pub(crate) ranges: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
@@ -124,15 +135,22 @@ pub(crate) struct ConsumeArguments {
 
     /// Begin at the first message of this time
     ///
-    /// A time as in RFC 3339, such as 2026-12-17T08:30:00Z, or milliseconds since 1970. The run does not use the group:
-    /// its offsets are neither read nor changed.
+    /// A date such as 2026-12-17, a time such as 2026-12-17T08:30:00+01:00, or milliseconds since 1970. The default
+    /// zone is UTC. The run does not use the group: its offsets are neither read nor changed.
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning"], value_parser = time)]
     pub(crate) from_time: Option<i64>,
+
+    /// End before the first message of this time
+    ///
+    /// A time as for --from-time. Implies --exit-at-end. Without another start, the run begins at the oldest message.
+    /// Requires messages with timestamps.
+    #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time)]
+    pub(crate) until_time: Option<i64>,
 
     /// Read this partition of --topic only
     ///
     /// The run does not use the group: its offsets are neither read nor changed. Reading begins after the newest
-    /// message, unless --from-beginning, --offset or --from-time is given.
+    /// message, unless --from-beginning, --offset, --from-time or --until-time is given.
     #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "topic", conflicts_with = "group", value_parser = within(0..=i32::MAX))]
     pub(crate) partition: Option<i32>,
 
@@ -152,10 +170,16 @@ pub(crate) struct ConsumeArguments {
 
     /// End where the partitions ended at the start
     ///
-    /// -v reports how far each partition was read. A topic that does not exist is an error, and so is a timeout or a
-    /// signal before the end.
+    /// The run succeeds once the group has read and committed everything up to there, so it waits for other members.
+    /// A topic that does not exist is an error, and so is a timeout or a signal before the end.
     #[arg(long)]
     pub(crate) exit_at_end: bool,
+
+    /// Write the ranges that were printed, for --ranges
+    ///
+    /// Requires --exit-at-end, --until-time or --ranges. The file is also written after a failure or a signal.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ranges_out: Option<PathBuf>,
 
     /// Print each message as a JSON object
     #[arg(long, conflicts_with = "print")]

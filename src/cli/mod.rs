@@ -20,6 +20,7 @@
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `message_progress`, `status_line`: the progress bar, and other lines on standard error
 //! - `printable`: encodes control characters for the terminal
+//! - `files`: the files that options name
 //! - `commands`: what each command does
 
 mod arguments;
@@ -29,6 +30,7 @@ mod consume_arguments;
 mod embedded_arguments;
 mod ending;
 mod exit_error;
+mod files;
 mod limits;
 mod message_progress;
 mod printable;

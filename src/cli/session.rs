@@ -1,17 +1,18 @@
 //! One membership in a group, from the connection to ZooKeeper to the last commit.
 
 use std::io::IsTerminal;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use kafka_zk_consumer::{
-    AutoOffsetReset, BatchLimits, ConnectorState, ConsumerConnector, Error, Event, GroupAdmin,
+    AutoOffsetReset, BatchLimits, ConnectorState, ConsumerConnector, Event, GroupAdmin,
     GroupCoordination, MessageStream, PartitionStats, TopicFilter, TopicPartition,
 };
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::files::ranges_file::RangesFile;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
@@ -19,32 +20,46 @@ use crate::cli::status_line::print_status;
 /// Longest wait for an event before the watching thread checks everything else.
 const SLICE: Duration = Duration::from_millis(50);
 
+/// Time that a job gets to request its ends, even with a shorter `consumer.timeout.ms`.
+const SHORTEST_START: Duration = Duration::from_secs(5);
+
+const NO_ENDS: &str = "stopped before the end: timed out while requesting the ends of the logs; \
+                       check the brokers, or raise --timeout-ms or consumer.timeout.ms";
+
 const UNCOMMITTED: &str = "the last commit may have failed, so the next run can repeat messages";
 
-/// Topics or partition to read, and the number of streams.
+/// Topics, partition or ranges to read, and the number of streams.
 #[derive(Debug)]
 pub(crate) enum Subscription {
     Topic(String, usize),
     Filter(TopicFilter, usize),
     /// One partition, without the group.
     Partition(TopicPartition),
+    /// Exact offsets, without the group.
+    Ranges(RangesFile, usize),
 }
 
 impl Subscription {
-    /// Joins the group.
-    pub(crate) fn join(&self, connector: &ConsumerConnector) -> Result<Vec<MessageStream>, Error> {
-        match self {
+    /// Creates the streams.
+    pub(crate) fn join(
+        &self,
+        connector: &ConsumerConnector,
+    ) -> Result<Vec<MessageStream>, ExitError> {
+        Ok(match self {
             Self::Topic(topic, streams) => {
                 let made = connector.create_message_streams([(topic.as_str(), *streams)])?;
-                Ok(made.into_values().flatten().collect())
+                made.into_values().flatten().collect()
             }
             Self::Filter(filter, streams) => {
-                connector.create_message_streams_by_filter(filter, *streams)
+                connector.create_message_streams_by_filter(filter, *streams)?
             }
             Self::Partition(partition) => {
-                connector.create_message_streams_for([partition.clone()], 1)
+                connector.create_message_streams_for([partition.clone()], 1)?
             }
-        }
+            Self::Ranges(file, streams) => connector
+                .create_message_streams_for_ranges(file.ranges(), *streams)
+                .map_err(|error| file.locate(&error))?,
+        })
     }
 }
 
@@ -57,17 +72,18 @@ struct ConnectorRun<'a> {
     /// Joining is over. From then on, the threads of the streams notice the end of the run.
     joined: AtomicBool,
     closing: AtomicBool,
+    ended_streams: AtomicUsize,
 }
 
 /// Joins the group, reads each stream in its own thread, and leaves the group.
 ///
-/// Deletes a temporary group. `join` creates the streams.
+/// Deletes a temporary group. `join` creates the streams. `read` returns whether its stream has ended.
 pub(crate) fn run(
     settings: &Settings,
-    join: impl FnOnce(&ConsumerConnector) -> Result<Vec<MessageStream>, Error>,
+    join: impl FnOnce(&ConsumerConnector) -> Result<Vec<MessageStream>, ExitError>,
     ending: &Ending,
     progress: &MessageProgress,
-    read: impl Fn(&ConsumerConnector, usize, &mut MessageStream) + Sync,
+    read: impl Fn(&ConsumerConnector, usize, &mut MessageStream) -> bool + Sync,
 ) -> Result<(), ExitError> {
     let connector = ConsumerConnector::connect(settings.config.clone())
         .map_err(|error| ExitError::library(&error))?;
@@ -79,14 +95,16 @@ pub(crate) fn run(
         progress,
         joined: AtomicBool::new(false),
         closing: AtomicBool::new(false),
+        ended_streams: AtomicUsize::new(0),
     };
-    let uncommitted = thread::scope(|scope| {
+    let (has_ended, uncommitted) = thread::scope(|scope| {
         let watch = scope.spawn(|| session.watch());
         let streams = session.join_and_read(join, &read);
         session.closing.store(true, Ordering::SeqCst);
         session.connector.shutdown();
+        let has_ended = session.ended_streams.load(Ordering::SeqCst) == streams.len();
         drop(streams);
-        watch.join().unwrap_or_default()
+        (has_ended, watch.join().unwrap_or_default())
     });
     let is_in_kafka = settings.config.group_coordination() == GroupCoordination::Kafka;
     match uncommitted {
@@ -97,6 +115,8 @@ pub(crate) fn run(
             log::warn!("temporary group {} stays", settings.config.group_id());
         }
         _ if settings.is_temporary => delete(settings),
+        // The streams of a job end after its commits, and report each failed one.
+        _ if has_ended && settings.config.stop_at_end() => {}
         // The library has logged the cause.
         Some(_) => ending.fail(ExitError::Runtime(UNCOMMITTED.into())),
         None => {}
@@ -108,17 +128,16 @@ impl ConnectorRun<'_> {
     /// Returns the streams, which must exist until the shutdown. Empty if joining failed.
     fn join_and_read(
         &self,
-        join: impl FnOnce(&ConsumerConnector) -> Result<Vec<MessageStream>, Error>,
-        read: &(impl Fn(&ConsumerConnector, usize, &mut MessageStream) + Sync),
+        join: impl FnOnce(&ConsumerConnector) -> Result<Vec<MessageStream>, ExitError>,
+        read: &(impl Fn(&ConsumerConnector, usize, &mut MessageStream) -> bool + Sync),
     ) -> Vec<MessageStream> {
         let made = join(&self.connector);
         self.joined.store(true, Ordering::SeqCst);
         let mut streams = match made {
             Ok(streams) => streams,
-            Err(error) => {
+            Err(failure) => {
                 // After the end of the run, the error comes from the watching thread, which closed the connector.
                 if !self.ending.is_due() {
-                    let failure = ExitError::library(&error);
                     self.ending.fail(failure);
                 }
                 return Vec::new();
@@ -128,7 +147,9 @@ impl ConnectorRun<'_> {
             for (number, stream) in streams.iter_mut().enumerate() {
                 let thread = thread::Builder::new().name(format!("stream-{number}"));
                 let body = move || {
-                    read(&self.connector, number, stream);
+                    if read(&self.connector, number, stream) {
+                        self.ended_streams.fetch_add(1, Ordering::SeqCst);
+                    }
                     // Consumes the last batch. Otherwise the shutdown would wait for it, and the next run repeat it.
                     let _ = stream.next_batch(BatchLimits {
                         messages: Some(0),
@@ -147,6 +168,7 @@ impl ConnectorRun<'_> {
     /// Reads events until the connector is closed. Returns the failure of the last commit.
     fn watch(&self) -> Option<Event> {
         let events = self.connector.events();
+        let began = Instant::now();
         let mut uncommitted = None;
         let mut wait_report = WaitReport::new(self.settings);
         let mut rebalance_report = RebalanceReport::default();
@@ -174,6 +196,9 @@ impl ConnectorRun<'_> {
             if self.progress.is_shown() {
                 self.progress.set_left(self.unread());
             }
+            if self.is_start_overdue(began.elapsed()) {
+                self.ending.fail(ExitError::Runtime(NO_ENDS.into()));
+            }
             if self.ending.is_due() && !self.joined.load(Ordering::SeqCst) {
                 // Ends the first rebalance, which can wait for other members.
                 self.connector.shutdown();
@@ -181,14 +206,24 @@ impl ConnectorRun<'_> {
         }
     }
 
-    /// Returns the number of messages between the positions and the ends of the logs.
+    /// Returns whether a job has timed out before its first rebalance, when no stream measures the time yet.
+    fn is_start_overdue(&self, elapsed: Duration) -> bool {
+        let config = &self.settings.config;
+        let timeout = config.consumer_timeout().filter(|_| config.stop_at_end());
+        timeout.is_some_and(|timeout| elapsed >= timeout.max(SHORTEST_START))
+            && !self.joined.load(Ordering::SeqCst)
+            && self.connector.state() == ConnectorState::Created
+    }
+
+    /// Returns the number of offsets left in the job, or without one up to the ends of the logs.
     fn unread(&self) -> u64 {
-        let partitions = self.connector.stats().partitions;
+        let stats = self.connector.stats();
         let of_partition = |it: &PartitionStats| {
             let left = it.high_watermark?.saturating_sub(it.consumed?);
             u64::try_from(left).ok()
         };
-        partitions.iter().filter_map(of_partition).sum()
+        let lag = || stats.partitions.iter().filter_map(of_partition).sum();
+        stats.remaining.unwrap_or_else(lag)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::env;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
+use jiff::Timestamp;
 use kafka_zk_consumer::{
     AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder, GroupCoordination,
 };
@@ -15,6 +16,7 @@ const ZOOKEEPER: &str = "zookeeper.connect";
 const BOOTSTRAP: &str = "bootstrap.servers";
 const GROUP: &str = "group.id";
 const RESET: &str = "auto.offset.reset";
+const STOP_AT_TIME: &str = "stop.at.time";
 const TIMEOUT: &str = "consumer.timeout.ms";
 
 /// The configuration of one run.
@@ -27,7 +29,9 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(crate) fn for_consume(arguments: &ConsumeArguments) -> Result<Self, ExitError> {
-        let uses_group = arguments.partition.is_none() && arguments.from_time.is_none();
+        let has_ranges = arguments.topics.ranges.is_some();
+        let uses_group =
+            arguments.partition.is_none() && arguments.from_time.is_none() && !has_ranges;
         let (mut builder, is_temporary) =
             common(&arguments.common, "console-consumer", uses_group)?;
         let wanted = match arguments.offset {
@@ -38,12 +42,19 @@ impl Settings {
             _ if arguments.from_beginning => Some((AutoOffsetReset::Smallest, "--from-beginning")),
             _ => None,
         };
-        let default = match arguments.from_time {
-            // Partitions created during the run are read from their first message.
+        if arguments.until_time.is_some() {
+            builder = builder.stop_at_time(arguments.until_time);
+        }
+        // A run that starts after the newest message would have nothing before its end.
+        let default = match builder.get(STOP_AT_TIME) {
             Some(_) => AutoOffsetReset::Smallest,
             None => AutoOffsetReset::Largest,
         };
         builder = reset(builder, wanted, default)?;
+        if arguments.from_time.is_some() {
+            // Partitions created during the run are read from their first message.
+            builder = builder.auto_offset_reset(AutoOffsetReset::Smallest);
+        }
         if let Some(timeout) = arguments.timeout_ms {
             builder = builder.consumer_timeout(Some(timeout));
         }
@@ -51,10 +62,36 @@ impl Settings {
         if arguments.no_commit && !is_temporary {
             builder = builder.auto_commit_enable(false);
         }
-        if arguments.exit_at_end {
+        if arguments.exit_at_end || arguments.until_time.is_some() || has_ranges {
             builder = builder.stop_at_end(true);
         }
-        Self::build(builder, is_temporary)
+        let settings = Self::build(builder, is_temporary)?;
+        settings.check_end(arguments)?;
+        Ok(settings)
+    }
+
+    /// Fails if the run ends before it starts, or lacks the end that `--ranges-out` requires.
+    fn check_end(&self, arguments: &ConsumeArguments) -> Result<(), ExitError> {
+        if let (Some(from), Some(until)) = (arguments.from_time, self.config.stop_at_time())
+            && until < from
+        {
+            let name = arguments
+                .until_time
+                .map_or(STOP_AT_TIME, |_| "--until-time");
+            let [from, until] = [from, until].map(|millis| {
+                let time = Timestamp::from_millisecond(millis);
+                time.map_or_else(|_| millis.to_string(), |time| time.to_string())
+            });
+            return Err(ExitError::Usage(format!(
+                "{name} {until} is before --from-time {from}"
+            )));
+        }
+        if arguments.ranges_out.is_some() && !self.config.stop_at_end() {
+            return Err(ExitError::Usage(String::from(
+                "--ranges-out requires a run with an end; pass --exit-at-end or --until-time",
+            )));
+        }
+        Ok(())
     }
 
     /// Returns whether `--exit-at-end` leaves nothing to read, because the run starts at the end.
@@ -63,7 +100,7 @@ impl Settings {
             && self.config.stop_at_end()
             && self.config.auto_offset_reset() == AutoOffsetReset::Largest
             && matches!(arguments.offset, None | Some(OffsetArgument::Latest))
-            && arguments.from_time.is_none()
+            && arguments.topics.ranges.is_none()
     }
 
     pub(crate) fn for_perf(arguments: &PerfArguments) -> Result<Self, ExitError> {

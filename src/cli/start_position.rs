@@ -1,53 +1,80 @@
 //! Start positions of `kzc consume` other than the offsets of the group.
 
-use kafka_zk_consumer::{ConsumerConnector, Error, OffsetTime, TopicPartition};
+use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Error, OffsetTime, TopicPartition};
 
 use crate::cli::consume_arguments::ConsumeArguments;
+use crate::cli::exit_error::ExitError;
 use crate::cli::value_parsers::OffsetArgument;
 
 /// Moves the partitions of `connector` to `--offset` or `--from-time`, before their streams are read.
+///
+/// `until` is the time at which the run ends.
 pub(crate) fn seek(
     connector: &ConsumerConnector,
     arguments: &ConsumeArguments,
-) -> Result<(), Error> {
-    let partitions = connector.owned_partitions();
-    let offsets = if let Some(time) = arguments.from_time {
+    until: Option<i64>,
+) -> Result<(), ExitError> {
+    if let Some(time) = arguments.from_time {
         let time = OffsetTime::Timestamp(time);
-        connector.offsets_for_times(partitions.into_iter().map(|partition| (partition, time)))?
+        let times = partitions(connector)?.into_iter().map(|it| (it, time));
+        for (partition, offset) in connector.offsets_for_times(times)? {
+            connector.seek(&partition, offset)?;
+        }
+        if arguments.partition.is_none() {
+            // After a lost session, the temporary group would start at the oldest message.
+            connector.commit_offsets()?;
+        }
     } else if let Some(OffsetArgument::Number(offset)) = arguments.offset {
-        let of_partition = |partition| {
-            check_range(connector, &partition, offset)?;
-            Ok((partition, offset))
-        };
-        partitions
-            .into_iter()
-            .map(of_partition)
-            .collect::<Result<_, Error>>()?
-    } else {
-        Vec::new()
-    };
-    offsets
-        .iter()
-        .try_for_each(|(partition, offset)| connector.seek(partition, *offset))
+        for partition in partitions(connector)? {
+            check_range(connector, &partition, offset, until)?;
+            connector.seek(&partition, offset)?;
+        }
+    }
+    Ok(())
 }
 
-/// Fails for an offset outside the log, which `auto.offset.reset` would replace.
+/// Returns the owned partitions. Makes a job join its group, even if it has nothing to do.
+///
+/// Fails if they are not assigned yet, because they would then start at the oldest message.
+fn partitions(connector: &ConsumerConnector) -> Result<Vec<TopicPartition>, ExitError> {
+    let partitions = connector.owned_partitions();
+    match connector.state() {
+        _ if !partitions.is_empty() => Ok(partitions),
+        // The topics do not exist yet.
+        ConnectorState::Consuming { partitions: 0, .. } => Ok(partitions),
+        state => Err(ExitError::Runtime(format!(
+            "cannot find the start offsets: no partition is assigned ({state}); \
+             run the command again when the cluster is up"
+        ))),
+    }
+}
+
+/// Fails for an offset outside the log, which `auto.offset.reset` would replace, or after the end of the run.
 fn check_range(
     connector: &ConsumerConnector,
     partition: &TopicPartition,
     offset: i64,
+    until: Option<i64>,
 ) -> Result<(), Error> {
-    let end_of_log = |time| -> Result<i64, Error> {
+    let offset_at = |time| -> Result<i64, Error> {
         let found = connector.offsets_for_times([(partition.clone(), time)])?;
-        Ok(found.first().map_or(offset, |(_, end)| *end))
+        Ok(found.first().map_or(offset, |(_, found)| *found))
     };
-    let log = end_of_log(OffsetTime::Earliest)?..=end_of_log(OffsetTime::Latest)?;
-    if log.contains(&offset) {
-        return Ok(());
+    let refused = |reason| {
+        let name = "--offset";
+        Err(Error::InvalidArgument { name, reason })
+    };
+    let start = offset_at(OffsetTime::Earliest)?;
+    let end = offset_at(OffsetTime::Latest)?;
+    if !(start..=end).contains(&offset) {
+        return refused(format!(
+            "{offset} is outside the log of {partition}, which is {start} to {end}"
+        ));
     }
-    let (start, end) = log.into_inner();
-    Err(Error::InvalidArgument {
-        name: "--offset",
-        reason: format!("{offset} is outside the log of {partition}, which is {start} to {end}"),
-    })
+    match until.map(|time| offset_at(OffsetTime::Timestamp(time))) {
+        Some(Ok(end)) if end < offset => refused(format!(
+            "{offset} is after --until-time, which is offset {end} of {partition}"
+        )),
+        found => found.transpose().map(drop),
+    }
 }

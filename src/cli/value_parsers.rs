@@ -30,12 +30,25 @@ impl FromStr for OffsetArgument {
     }
 }
 
-/// Parses `--from-time` into milliseconds since 1970.
+/// Parses a time or a date, by default in UTC, into milliseconds since 1970.
+///
+/// Rejects numbers: as milliseconds, `20150301` would rewind a group to 1970.
+pub(crate) fn datetime(text: &str) -> Result<i64, String> {
+    let endings = ["", "Z", "T00:00Z"].into_iter();
+    endings
+        .filter(|_| text.parse::<i64>().is_err())
+        .find_map(|ending| format!("{text}{ending}").parse().ok())
+        .map(Timestamp::as_millisecond)
+        .ok_or_else(|| "not a time such as 2026-12-17 or 2026-12-17T08:30:00Z".into())
+}
+
+/// Parses `--from-time` and `--until-time`: a [`datetime`], or milliseconds since 1970.
 pub(crate) fn time(text: &str) -> Result<i64, String> {
-    let millis = text.parse().ok();
-    let millis = millis.or_else(|| text.parse().ok().map(Timestamp::as_millisecond));
+    let millis = text.parse().ok().or_else(|| datetime(text).ok());
     millis.filter(|millis| *millis >= 0).ok_or_else(|| {
-        String::from("not a time such as 2026-12-17T08:30:00Z, nor milliseconds since 1970")
+        String::from(
+            "not a time such as 2026-12-17 or 2026-12-17T08:30:00Z, nor milliseconds since 1970",
+        )
     })
 }
 
@@ -89,11 +102,14 @@ mod tests {
     }
 
     #[test]
-    fn parses_times_of_rfc_3339_and_milliseconds() {
+    fn parses_times_dates_and_milliseconds() {
         for (text, millis) in [
             ("1766000000123", 1_766_000_000_123),
             ("2025-12-17T19:33:20.123Z", 1_766_000_000_123),
             ("2025-12-17T20:33:20+01:00", 1_766_000_000_000),
+            ("2025-12-17T19:33:20", 1_766_000_000_000),
+            ("2025-12-17 19:33:20", 1_766_000_000_000),
+            ("2025-12-17", 1_765_929_600_000),
             ("0", 0),
         ] {
             assert_eq!(time(text), Ok(millis), "{text}");
@@ -102,8 +118,8 @@ mod tests {
             "",
             "-1",
             "yesterday",
-            "2025-12-17",
-            "2025-12-17T19:33:20",
+            "2025-12",
+            "2025-02-30",
             "1969-12-31T23:59:59Z",
         ] {
             assert!(time(text).unwrap_err().contains("T08:30:00Z"), "{text}");

@@ -7,7 +7,7 @@ use clap::Parser;
 /// Measures this crate beside Kafka's consumer, kcat and a plain socket loop
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
-    /// Run only benchmarks whose names contain one of these, such as v0/, gzip, calls, tls, latency, rebalance or scale
+    /// Run only benchmarks whose names contain one of these, such as v0/, gzip, calls, tls, latency, rebalance, jobs or scale
     filters: Vec<String>,
     /// Rounds of each benchmark
     #[arg(long, value_name = "N", default_value_t = 5)]

@@ -1,4 +1,4 @@
-//! Benchmarks of speed, latency, rebalances and large groups. See docs/benchmarks.md.
+//! Benchmarks of speed, latency, rebalances, jobs and large groups. See docs/benchmarks.md.
 //!
 //! - `arguments`: the command line
 //! - `workload`: the topics, and the goals for each
@@ -8,6 +8,7 @@
 //! - `tls`: speed and CPU time over TLS
 //! - `latency`: the time from a producer to the application
 //! - `rebalance`: the time until two members share a topic
+//! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `scale`: time to join, memory and idle CPU with many partitions
 //! - `process_usage`: CPU time and memory of a process
 //! - `report`, `chart`: the results as a table and as a picture
@@ -28,6 +29,7 @@ mod support;
 mod arguments;
 mod calls;
 mod chart;
+mod jobs;
 mod latency;
 mod limit;
 mod process_usage;
@@ -77,6 +79,9 @@ fn main() {
     }
     if arguments.selects("rebalance") {
         rebalance::run(&start_broker(MessageFormat::V0), &arguments, &mut report);
+    }
+    if arguments.selects("jobs") {
+        jobs::run(&arguments, &mut report);
     }
     if arguments.selects("scale") {
         scale::run(&arguments, &mut report);

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::io;
 use std::io::{IsTerminal, Stdout};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_zk_consumer::{
@@ -11,11 +12,14 @@ use kafka_zk_consumer::{
 };
 use parking_lot::Mutex;
 
+use crate::cli::commands::incomplete_report::incomplete_lines;
 use crate::cli::commands::output::Output;
 use crate::cli::commands::output_format::{OutputField, OutputFormat, Record};
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::files::ranges_file::{RangesFile, format_ranges};
+use crate::cli::files::result_file::ResultFile;
 use crate::cli::limits::{IdleTimeout, MessageLimit};
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::session::Subscription;
@@ -33,8 +37,8 @@ struct Consumption<'a> {
     idle: IdleTimeout,
     on_bad_message: OnBadMessage,
     stop_at_end: bool,
-    /// One line for each partition that was not read to its end.
-    incomplete: Mutex<Vec<String>>,
+    /// One error for each partition that was not read to its end.
+    incomplete: Mutex<Vec<StreamError>>,
     /// Number of streams that have not ended. Not 0 before they exist.
     open_streams: AtomicUsize,
     is_output_closed: AtomicBool,
@@ -42,10 +46,18 @@ struct Consumption<'a> {
     progress: MessageProgress,
 }
 
+/// The file of `--ranges-out`.
+struct RangesOut<'a> {
+    path: &'a Path,
+    file: ResultFile,
+}
+
 /// Prints messages until the run ends.
 pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(), ExitError> {
     let settings = Settings::for_consume(arguments)?;
     let subscription = subscription(arguments)?;
+    let ranges_out = arguments.ranges_out.as_deref();
+    let ranges_out = ranges_out.map(RangesOut::check).transpose()?;
     let consumption = Consumption {
         output: Output::new(io::stdout(), format(arguments)),
         message_limit: MessageLimit::new(arguments.max_messages),
@@ -58,23 +70,28 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
         ending,
         // Messages on the terminal already show the progress.
         progress: MessageProgress::new(
-            arguments.exit_at_end && !io::stdout().is_terminal(),
+            settings.config.stop_at_end() && !io::stdout().is_terminal(),
             arguments.max_messages,
         ),
     };
+    let mut reader = None;
     let join = |connector: &ConsumerConnector| {
         let streams = subscription.join(connector)?;
-        start_position::seek(connector, arguments)?;
+        start_position::seek(connector, arguments, settings.config.stop_at_time())?;
+        reader = Some(connector.clone());
         consumption
             .open_streams
             .store(streams.len(), Ordering::Relaxed);
         Ok(streams)
     };
     let read = |connector: &ConsumerConnector, _, stream: &mut MessageStream| {
-        consumption.read(connector, stream);
+        consumption.read(connector, stream)
     };
-    let result = session::run(&settings, join, ending, &consumption.progress, read)
+    let mut result = session::run(&settings, join, ending, &consumption.progress, read)
         .and_then(|()| consumption.check_complete());
+    if let (Some(ranges_out), Some(connector)) = (ranges_out, reader) {
+        result = ranges_out.write(&connector, result);
+    }
     let written = consumption.output.written();
     if result.is_ok() || written > 0 {
         if written == 0 && settings.starts_at_end(arguments) {
@@ -87,10 +104,13 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
     result
 }
 
-/// Returns the topics or the partition to read. Fails if a regular expression is invalid.
+/// Returns the topics, partition or ranges to read. Fails if a regular expression or the file is invalid.
 fn subscription(arguments: &ConsumeArguments) -> Result<Subscription, ExitError> {
     let streams = arguments.common.streams;
     let topics = &arguments.topics;
+    if let Some(path) = &topics.ranges {
+        return Ok(Subscription::Ranges(RangesFile::read(path)?, streams));
+    }
     let filter = match (&topics.whitelist, &topics.blacklist) {
         (Some(regex), _) => TopicFilter::whitelist(regex),
         (None, Some(regex)) => TopicFilter::blacklist(regex),
@@ -117,11 +137,48 @@ fn format(arguments: &ConsumeArguments) -> OutputFormat {
     }
 }
 
+impl<'a> RangesOut<'a> {
+    fn check(path: &'a Path) -> Result<Self, ExitError> {
+        match ResultFile::check(path) {
+            Ok(file) => Ok(Self { path, file }),
+            Err(error) => Err(ExitError::Usage(Self::failure(path, &error))),
+        }
+    }
+
+    /// Writes the ranges of a run with this result, and adds a failure to it.
+    ///
+    /// Keeps an earlier file if the run has failed without reading anything.
+    fn write(
+        self,
+        connector: &ConsumerConnector,
+        result: Result<(), ExitError>,
+    ) -> Result<(), ExitError> {
+        let ranges = connector.ranges_read();
+        if result.is_err() && ranges.is_empty() && self.file.exists() {
+            return result;
+        }
+        let text = format_ranges(&ranges);
+        let Err(error) = self.file.write(&text) else {
+            return result;
+        };
+        // The group has moved, so these ranges cannot be found again.
+        let failure = Self::failure(self.path, &error);
+        let failure = format!("{failure}; the ranges are:\n{}", text.trim_end());
+        Err(ExitError::Runtime(match result {
+            Ok(()) => failure,
+            Err(first) => format!("{}\n{failure}", first.text()),
+        }))
+    }
+
+    fn failure(path: &Path, error: &io::Error) -> String {
+        format!("cannot write --ranges-out {}: {error}", path.display())
+    }
+}
+
 impl Consumption<'_> {
     /// Fails if a partition was not read to its end.
     fn check_complete(&self) -> Result<(), ExitError> {
-        let mut incomplete = self.incomplete.lock();
-        incomplete.sort_unstable();
+        let mut incomplete = incomplete_lines(&self.incomplete.lock());
         if self.is_cut_short() {
             incomplete.push(String::from(if self.ending.is_interrupted() {
                 "stopped before the end: interrupted by a signal"
@@ -136,7 +193,7 @@ impl Consumption<'_> {
         }
     }
 
-    /// Returns whether a run with `--exit-at-end` has ended although more messages were wanted.
+    /// Returns whether the run has ended before its job, except by a limit or a closed output.
     fn is_cut_short(&self) -> bool {
         self.stop_at_end
             && self.open_streams.load(Ordering::Relaxed) > 0
@@ -144,7 +201,8 @@ impl Consumption<'_> {
             && !self.is_output_closed.load(Ordering::Relaxed)
     }
 
-    fn read(&self, connector: &ConsumerConnector, stream: &mut MessageStream) {
+    /// Returns whether the stream has ended.
+    fn read(&self, connector: &ConsumerConnector, stream: &mut MessageStream) -> bool {
         let mut piece = Vec::new();
         self.idle.restart();
         while !self.ending.is_due() {
@@ -155,7 +213,7 @@ impl Consumption<'_> {
             match stream.next_batch(self.limits()) {
                 Ok(None) => {
                     self.open_streams.fetch_sub(1, Ordering::Relaxed);
-                    return;
+                    return true;
                 }
                 Ok(Some(batch)) if batch.is_empty() => {
                     // No write detects a closed output while there are no messages.
@@ -169,9 +227,10 @@ impl Consumption<'_> {
                     let write = || self.deliver(connector, &batch, &mut piece);
                     self.idle.while_busy(write);
                 }
-                Err(error) => self.report(&error),
+                Err(error) => self.report(error),
             }
         }
+        false
     }
 
     fn limits(&self) -> BatchLimits {
@@ -218,17 +277,17 @@ impl Consumption<'_> {
         self.ending.end();
     }
 
-    fn report(&self, error: &StreamError) {
+    fn report(&self, error: StreamError) {
         match error {
             StreamError::Incomplete { .. } => {
-                let mut incomplete = self.incomplete.lock();
-                incomplete.push(error.to_string());
+                log::info!("{error}");
+                self.incomplete.lock().push(error);
             }
             // The stream reads the other partitions, and reports this one at the end.
             _ if self.stop_at_end => {}
-            StreamError::NoOffset { .. } => self.ending.fail(ExitError::stream(error)),
+            StreamError::NoOffset { .. } => self.ending.fail(ExitError::stream(&error)),
             _ if self.on_bad_message == OnBadMessage::Fail => {
-                self.ending.fail(ExitError::stream(error));
+                self.ending.fail(ExitError::stream(&error));
             }
             // The library logs skipped messages.
             _ => {}

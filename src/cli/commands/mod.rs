@@ -1,6 +1,7 @@
 //! The commands of `kzc`.
 //!
 //! - `consume`: prints messages. `output_format` formats them, and `output` writes them.
+//!   `incomplete_report` lists the partitions that a job has not finished.
 //! - `perf`: measures the throughput. `perf_report` counts and formats it, with the data of `process_usage`.
 //! - `produce`: writes lines. `lines` reads them, and `producer` sends them.
 //! - `admin`: shows and changes groups, and lists topics
@@ -13,6 +14,7 @@ pub(crate) mod consume;
 pub(crate) mod demo;
 #[cfg(feature = "embedded")]
 pub(crate) mod dev_cluster;
+mod incomplete_report;
 mod lines;
 mod output;
 pub(crate) mod output_format;

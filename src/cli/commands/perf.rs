@@ -76,7 +76,7 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
         Ok(streams)
     };
     let read = |_: &ConsumerConnector, number, stream: &mut MessageStream| {
-        measurement.read(number, stream);
+        measurement.read(number, stream)
     };
     let result = session::run(&settings, join, ending, &measurement.progress, read);
     let summary = measurement.counters().summary();
@@ -96,11 +96,16 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
 
 impl Measurement<'_> {
     /// Visits batches, which takes half the CPU time of reading single messages.
-    fn read(&self, number: usize, stream: &mut MessageStream) {
+    ///
+    /// Returns whether the stream has ended.
+    fn read(&self, number: usize, stream: &mut MessageStream) -> bool {
         let counters = self.counters();
         self.idle.restart();
         let mut counts = StreamCounts::new(number);
-        while let Some(max_messages) = self.update(counters, &mut counts) {
+        let has_ended = loop {
+            let Some(max_messages) = self.update(counters, &mut counts) else {
+                break false;
+            };
             let limits = BatchLimits {
                 wait: self.idle.poll_interval(),
                 messages: Some(max_messages),
@@ -109,13 +114,14 @@ impl Measurement<'_> {
             match stream.visit_batch(limits, |message| counts.count(message)) {
                 Ok(Some(0)) if self.idle.has_expired() => self.time_out(),
                 Ok(Some(_)) => {}
-                Ok(None) => break,
+                Ok(None) => break true,
                 Err(error) => self.report(&error),
             }
-        }
+        };
         if self.interval.is_some() {
             self.print_row(&mut counts);
         }
+        has_ended
     }
 
     fn time_out(&self) {

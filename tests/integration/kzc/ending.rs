@@ -125,7 +125,9 @@ fn exit_at_end_fails_after_a_timeout_or_a_signal() {
     assert_eq!(status, 1, "{stderr}");
     assert!(stderr.contains("before the end: timed out"), "{stderr}");
 
-    let mut running = Running::on(&cluster, "consume", &["--exit-at-end", "--group", "g"]);
+    // The job joins after its request for the ends has timed out.
+    let job = "--exit-at-end --group g --property socket.timeout.ms=500";
+    let mut running = Running::on(&cluster, "consume", &Vec::from_iter(job.split(' ')));
     let shell = cluster.shell();
     wait_until(LIMIT, "the member", || shell.exists(&owner_path(0)));
     assert_eq!(running.signal(Signal::TERM), 1);

@@ -10,6 +10,8 @@ mod dev_cluster;
 #[cfg(feature = "embedded")]
 mod ending;
 #[cfg(feature = "embedded")]
+mod jobs;
+#[cfg(feature = "embedded")]
 mod produce;
 #[cfg(feature = "embedded")]
 mod reports;

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use jiff::{Span, SpanRelativeTo, Timestamp};
+use jiff::{Span, SpanRelativeTo};
 use kafka_zk_consumer::{ConsumerConfig, OffsetsStorage, TopicSelection};
 
 use crate::cli::consume_arguments::CommonArguments;
 use crate::cli::exit_error::ExitError;
 use crate::cli::settings::Settings;
-use crate::cli::value_parsers::{property, within};
+use crate::cli::value_parsers::{datetime, property, within};
 
 pub(crate) const GROUPS_EXAMPLE: &str = "\
 Examples:
@@ -242,14 +242,6 @@ impl GroupArguments {
             .filter(|(_, names)| !names.is_empty())
             .ok_or_else(|| ExitError::Usage("no group: pass GROUP or set group.id".into()))
     }
-}
-
-/// Rejects numbers: as milliseconds, `20150301` would rewind a group to 1970.
-fn datetime(text: &str) -> Result<i64, String> {
-    text.parse()
-        .or_else(|_| format!("{text}Z").parse())
-        .map(Timestamp::as_millisecond)
-        .map_err(|_| "not a time such as 2026-12-17T08:30:00Z".into())
 }
 
 fn duration_millis(text: &str) -> Result<i64, String> {

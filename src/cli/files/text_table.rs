@@ -1,0 +1,369 @@
+//! Reads a table as editors and spreadsheets save it.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io;
+use std::io::Read;
+use std::path::Path;
+
+use csv::{ReaderBuilder, StringRecord};
+
+use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
+
+/// Maximum size of a file, in MiB.
+const LARGEST: usize = 16;
+
+/// Maximum number of characters that an error quotes from a file.
+const QUOTED: usize = 100;
+
+const SEPARATORS: [char; 3] = [',', ';', '\t'];
+
+/// The text of a table with at least one column of numbers, which distinguishes its rows from a header.
+#[derive(Debug)]
+pub(crate) struct TextTable {
+    /// The name of the file in errors.
+    name: String,
+    /// Has only `\n` as line ends.
+    text: String,
+}
+
+/// The cell of each column in a row.
+struct ColumnLayout<const N: usize> {
+    positions: [usize; N],
+    /// Number of cells in the header, including those of unknown columns.
+    width: usize,
+}
+
+impl TextTable {
+    /// Reads a file, or standard input for `-`.
+    pub(crate) fn read(path: &Path) -> Result<Self, ExitError> {
+        let (name, bytes) = match path.to_str() {
+            Some("-") => ("standard input".into(), read_limited(io::stdin())),
+            _ => (
+                path.to_string_lossy(),
+                File::open(path).and_then(read_limited),
+            ),
+        };
+        let bytes = bytes.map_err(|error| ExitError::Usage(format!("{name}: {error}")))?;
+        let table = Self::decode(&name, &bytes);
+        if bytes.len() > LARGEST << 20 {
+            let reason = format!("the file is larger than {LARGEST} MiB; split it");
+            return Err(table.error(table.text.lines().count(), reason));
+        }
+        Ok(table)
+    }
+
+    /// Decodes UTF-8 or UTF-16. Replaces invalid bytes, so that comments can have any encoding.
+    pub(super) fn decode(name: &str, bytes: &[u8]) -> Self {
+        let utf16 = |unit: fn([u8; 2]) -> u16| {
+            let units = bytes.as_chunks().0.iter().copied().map(unit);
+            String::from_utf16_lossy(&Vec::from_iter(units))
+        };
+        let text = match bytes {
+            [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(u16::from_le_bytes),
+            [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(u16::from_be_bytes),
+            _ => String::from_utf8_lossy(bytes).into_owned(),
+        };
+        Self {
+            name: name.to_owned(),
+            // Concatenated files have byte order marks in the middle.
+            text: text
+                .replace('\u{feff}', "")
+                .replace("\r\n", "\n")
+                .replace('\r', "\n"),
+        }
+    }
+
+    /// Converts each row with `parse`, which receives the line number and the cells of `columns`.
+    ///
+    /// A header can reorder the columns and add others. Skips comments, empty rows, and titles above the table.
+    /// Fails without any header or row, because a failed export leaves such a file.
+    pub(crate) fn rows<const N: usize, T>(
+        &self,
+        columns: [&str; N],
+        mut parse: impl FnMut(usize, [&str; N]) -> Result<T, String>,
+    ) -> Result<Vec<T>, ExitError> {
+        let format = columns.join(",");
+        let mut layout = None;
+        let mut title = None;
+        let mut rows = Vec::new();
+        self.visit(|line, cells| {
+            if let Some(header) = ColumnLayout::of_header(columns, cells) {
+                layout = Some(header);
+            } else if layout.is_none() && is_title(cells) {
+                title = Some((line, cells.len()));
+            } else {
+                if let (None, Some((line, width))) = (&layout, title) {
+                    self.check_title(line, width >= N, &format)?;
+                }
+                let layout = layout.get_or_insert_with(ColumnLayout::in_order);
+                let row = layout.select(cells, &format);
+                let row = row.and_then(|cells| parse(line, cells));
+                rows.push(row.map_err(|reason| self.error(line, reason))?);
+            }
+            Ok(())
+        })?;
+        match (layout, title) {
+            (Some(_), _) => Ok(rows),
+            (None, Some((line, _))) => Err(self.error(line, format!("expected {format}"))),
+            (None, None) => Err(ExitError::Usage(format!(
+                "{}: the file is empty; a table without rows needs the header {format}",
+                self.name
+            ))),
+        }
+    }
+
+    /// Returns an error that names the file and quotes a line. Lines count from 1.
+    pub(crate) fn error(&self, line: usize, reason: impl Display) -> ExitError {
+        ExitError::Usage(self.locate(line, reason))
+    }
+
+    /// Returns the text of an [`error`](Self::error).
+    pub(crate) fn locate(&self, line: usize, reason: impl Display) -> String {
+        let text = self.text.lines().nth(line.saturating_sub(1));
+        let text = excerpt(&text.unwrap_or_default().replace('\t', " "));
+        format!("{}, line {line}: {reason}\n  {text}", self.name)
+    }
+
+    /// Handles text directly above the first row. Unknown column names could mean another order or a count.
+    fn check_title(&self, line: usize, is_header: bool, format: &str) -> Result<(), ExitError> {
+        if is_header {
+            return Err(self.error(line, format!("unknown header; name the columns {format}")));
+        }
+        log::warn!("{}, line {line}: skipped as a title", self.name);
+        Ok(())
+    }
+
+    /// Passes the number and the cells of each line to `on_line`, without empty cells at the end.
+    fn visit(
+        &self,
+        mut on_line: impl FnMut(usize, &[&str]) -> Result<(), ExitError>,
+    ) -> Result<(), ExitError> {
+        let text: String = self.lines().flat_map(|(_, line)| [line, "\n"]).collect();
+        let mut reader = ReaderBuilder::new()
+            .delimiter(u8::try_from(self.separator()).unwrap_or(b','))
+            .has_headers(false)
+            .flexible(true)
+            .from_reader(text.as_bytes());
+        let mut record = StringRecord::new();
+        for (line, _) in self.lines() {
+            let result = reader.read_record(&mut record);
+            result.map_err(|error| self.error(line, error))?;
+            // A stray quote would hide all rows up to the next one.
+            if record.as_slice().contains('\n') {
+                return Err(self.error(line, "unclosed quote; keep each row on one line"));
+            }
+            let mut cells: Vec<&str> = record.iter().map(unquote).collect();
+            while cells.pop_if(|cell| cell.is_empty()).is_some() {}
+            // A spreadsheet puts some comments in quotes.
+            if cells.first().is_some_and(|cell| !cell.starts_with('#')) {
+                on_line(line, &cells)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the lines with their numbers, except for blank ones, comments, and Excel's `sep=;`.
+    fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
+        (1..).zip(self.text.lines()).filter(|(_, line)| {
+            let line = line.trim();
+            let is_hint = line.starts_with("sep=") && line.len() <= "sep=;".len();
+            !line.is_empty() && !line.starts_with('#') && !is_hint
+        })
+    }
+
+    /// Returns the separator that comes first in most lines.
+    fn separator(&self) -> char {
+        let count = |separator: &char| {
+            let firsts = self.lines().filter_map(|(_, line)| {
+                let mut characters = line.trim().chars();
+                characters.find(|it| SEPARATORS.contains(it))
+            });
+            firsts.filter(|first| first == separator).count()
+        };
+        let most = SEPARATORS.into_iter().rev().max_by_key(count);
+        most.unwrap_or(',')
+    }
+}
+
+impl<const N: usize> ColumnLayout<N> {
+    fn in_order() -> Self {
+        Self {
+            positions: std::array::from_fn(|position| position),
+            width: N,
+        }
+    }
+
+    /// Returns `None` unless the cells name all columns.
+    fn of_header(columns: [&str; N], cells: &[&str]) -> Option<Self> {
+        let mut positions = [0; N];
+        for (position, column) in positions.iter_mut().zip(columns) {
+            let mut cells = cells.iter();
+            *position = cells.position(|cell| cell.eq_ignore_ascii_case(column))?;
+        }
+        let width = cells.len();
+        Some(Self { positions, width })
+    }
+
+    /// Returns the cells of the columns. Rejects further cells, which a comma in a number would cause.
+    fn select<'a>(&self, cells: &[&'a str], format: &str) -> Result<[&'a str; N], String> {
+        let count = cells.len();
+        if count > self.width {
+            return Err(format!(
+                "{count} cells for {} columns; remove the others, or name them in a header with {format}",
+                self.width
+            ));
+        }
+        if count < N {
+            return Err(format!(
+                "only {count} of {N} cells; expected {format}, or # before a comment"
+            ));
+        }
+        let cell = |position: usize| cells.get(position).copied().unwrap_or_default();
+        Ok(self.positions.map(cell))
+    }
+}
+
+/// Parses a cell as a whole number from 0. Rejects `1.000`, whose point can separate thousands.
+pub(crate) fn whole_number<T: TryFrom<u64>>(column: &str, cell: &str) -> Result<T, String> {
+    let digits = cell.strip_suffix(".0").or(cell.strip_suffix(".00"));
+    let digits = digits.unwrap_or(cell);
+    let cell = || excerpt(cell);
+    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Err(format!(
+            "{column} is `{}`; write a whole number from 0, in digits only",
+            cell()
+        ));
+    }
+    let number = digits.parse::<u64>().ok();
+    let number = number.and_then(|number| T::try_from(number).ok());
+    number.ok_or_else(|| format!("{column} {} is too large", cell()))
+}
+
+/// Reads one byte more than the limit, if there is one.
+fn read_limited(source: impl Read) -> io::Result<Vec<u8>> {
+    let limit = u64::try_from(LARGEST << 20).unwrap_or_default();
+    let mut bytes = Vec::new();
+    source.take(limit + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Removes blanks, and the quotes that the CSV reader keeps after a blank.
+fn unquote(cell: &str) -> &str {
+    let cell = cell.trim();
+    let inner = cell.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
+    inner.map_or(cell, str::trim)
+}
+
+/// Returns whether the cells are text, and not a row with a missing cell or a wrong separator.
+fn is_title(cells: &[&str]) -> bool {
+    let is_number = |word: &str| word.parse().is_ok_and(f64::is_finite);
+    let is_break = |it: char| it.is_whitespace() || SEPARATORS.contains(&it) || it == '"';
+    let words = cells.iter().flat_map(|cell| cell.split(is_break));
+    !cells.iter().any(|cell| is_number(cell)) && words.filter(|word| is_number(word)).count() < 2
+}
+
+fn excerpt(text: &str) -> String {
+    match text.char_indices().nth(QUOTED) {
+        Some((end, _)) => format!("{}...", printable(text.get(..end).unwrap_or_default())),
+        None => printable(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLEAN: &str = "a,0,10\nb,1,20\n";
+
+    fn parse(bytes: &[u8]) -> Result<Vec<(String, u8, i64)>, String> {
+        let table = TextTable::decode("f.csv", bytes);
+        let rows = table.rows(["topic", "partition", "offset"], |_, [a, b, c]| {
+            let (b, c) = (whole_number("partition", b)?, whole_number("offset", c)?);
+            Ok((a.to_owned(), b, c))
+        });
+        rows.map_err(|error| error.text().to_owned())
+    }
+
+    #[test]
+    fn reads_common_layouts_like_the_clean_file() {
+        let clean = vec![("a".into(), 0, 10), ("b".into(), 1, 20)];
+        for text in [
+            CLEAN,
+            "a,0,10\r\nb,1,20",
+            "a,0,10\rb,1,20\r",
+            "\u{feff}a,0,10\n\u{feff}b,1,20\n",
+            "a;0;10\nb;1;20\n",
+            "sep=;\na;0;10\nb;1;20\n",
+            "a\t0\t10\t\nb\t1\t20\t\n",
+            "\"a\",\"0\",\"10\"\n \"b\", \"1\" ,\t\"20\" \n",
+            "\n a ,\u{a0}0, 10.0\n \n,,\nb,1,20,\n,,\n",
+            "# a \"note; 1; 2\na,0,10\n  # b,9,9\n\"# one, two\",,\nb,1,20\n",
+            "a,0.0,10.0\nb,1.0,20.0\n",
+            "Offsets of 2026-12-24\na,0,10\nb,1,20\n",
+            "Report, final;;\n;;\nTopic ;PARTITION;offset\na;0;10\nb;1;20\n",
+            "offset,note,topic,partition\n10,\"x, y\",a,0\n20,,b,1\n",
+            "topic,partition,offset\na,0,10\ntopic,partition,offset\nb,1,20\n",
+        ] {
+            assert_eq!(parse(text.as_bytes()), Ok(clean.clone()), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn reads_utf_16_and_comments_in_any_encoding() {
+        let clean = parse(CLEAN.as_bytes()).unwrap();
+        for text in [CLEAN.to_owned(), format!("\u{feff}{CLEAN}")] {
+            for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+                let bytes: Vec<u8> = text.encode_utf16().flat_map(unit).collect();
+                assert_eq!(parse(&bytes).unwrap(), clean, "{bytes:?}");
+            }
+        }
+        let latin_1 = [b"# caf\xe9\n", CLEAN.as_bytes()].concat();
+        assert_eq!(parse(&latin_1).unwrap(), clean);
+    }
+
+    #[test]
+    fn a_table_without_rows_needs_a_header() {
+        assert_eq!(parse(b"topic,partition,offset\n"), Ok(Vec::new()));
+        for text in ["", "\n# nothing\n"] {
+            let error = parse(text.as_bytes()).unwrap_err();
+            assert!(error.starts_with("f.csv: the file is empty"), "{error}");
+        }
+    }
+
+    #[test]
+    fn rejects_ambiguous_rows_with_their_line() {
+        for (text, start) in [
+            ("# note\r\n\r\na,0,1,000", "line 3: 4 cells for 3 columns"),
+            ("a;0;1.000", "line 1: offset is `1.000`"),
+            ("a;0;1,000", "line 1: offset is `1,000`"),
+            ("a,0,1.2E+07", "line 1: offset is `1.2E+07`"),
+            ("a,-1,0", "line 1: partition is `-1`"),
+            ("a,,0", "line 1: partition is ``"),
+            ("a,256,0", "line 1: partition 256 is too large"),
+            ("a,0\nb,1,20", "line 1: only 2 of 3 cells"),
+            ("a 0 10\nb,1,20", "line 1: only 1 of 3 cells"),
+            ("a;0;10\nb,1,20\nc,1,20", "line 1: only 1 of 3 cells"),
+            ("a,0,10\nthe end", "line 2: only 1 of 3 cells"),
+            ("a,0,10 b,1,20", "line 1: 5 cells"),
+            ("topic,partition,lag\na,0,10", "line 1: unknown header"),
+            ("access denied", "line 1: expected topic,partition,offset"),
+            (
+                "topic,partition,offset,note\na,0,10,\"x\nb,1,20,y\"",
+                "line 2: unclosed quote",
+            ),
+        ] {
+            let error = parse(text.as_bytes()).unwrap_err();
+            assert!(error.starts_with(&format!("f.csv, {start}")), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_error_quotes_the_start_of_its_line() {
+        let line = format!("\u{1b}{},0,x", "a".repeat(500));
+        let error = parse(format!("{CLEAN}{line}").as_bytes()).unwrap_err();
+        let quoted = format!("\n  %1B{}...", "a".repeat(QUOTED - 1));
+        assert!(error.ends_with(&quoted), "{error}");
+    }
+}

@@ -1,0 +1,70 @@
+//! Time of a job with nothing to do, and speed of a job beside a run without an end.
+
+use std::process::{Child, Command, Stdio};
+use std::time::Instant;
+
+use kafka_zk_consumer::protocol::MessageFormat;
+
+use crate::KZC;
+use crate::arguments::Arguments;
+use crate::report::{Goal, Report};
+use crate::support::{Cluster, KafkaVersion, RealCluster};
+use crate::workload::Workload;
+
+pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
+    let settings = [
+        ("zookeeper.session.timeout.ms", "30000"),
+        // Kafka's default, which a job with nothing to do must not wait for.
+        ("group.initial.rebalance.delay.ms", "3000"),
+    ];
+    let cluster = RealCluster::start_at_full_speed(KafkaVersion::V2_8_2, 1, &settings);
+    let workload = Workload::all(MessageFormat::V2, arguments).next().unwrap();
+    workload.fill(&cluster);
+    let of = |option, address| format!("{option} {address} --topic {}", workload.topic);
+    let zookeeper = of("--zookeeper", cluster.connect_string());
+    let brokers = of("--bootstrap-server", cluster.broker_list());
+
+    for (name, group, of) in [("with", "a", &zookeeper), ("without", "b", &brokers)] {
+        let job = format!("{of} --group {group} --from-beginning --exit-at-end");
+        seconds(&job, 1, workload.messages);
+        for _ in 0..arguments.rounds {
+            for (workers, count) in [("one worker", 1), ("four workers", 4)] {
+                let figure = format!("s with nothing to do, {name} ZooKeeper, {workers}");
+                report.add("jobs", &figure, Goal::AtMost(0.5), seconds(&job, count, 0));
+            }
+        }
+    }
+
+    // With ZooKeeper, because the broker's delay of the first rebalance would hide a difference.
+    for round in 0..arguments.rounds {
+        let time = |group, end: &str| {
+            let words = format!("{zookeeper} --group {group}-{round} --from-beginning {end}");
+            seconds(&words, 1, workload.messages)
+        };
+        let endless = time("endless", &format!("--max-messages {}", workload.messages));
+        let job = time("job", "--exit-at-end");
+        let figure = "speed, job / run without an end";
+        report.add("jobs", figure, Goal::AtLeast(0.95), endless / job);
+    }
+}
+
+/// Returns the time until all workers of `kzc consume` have exited. Each must print this number of messages.
+fn seconds(words: &str, workers: usize, messages: i32) -> f64 {
+    let start = Instant::now();
+    let spawn = |_| {
+        let mut command = Command::new(KZC);
+        command.arg("consume").args(words.split(' '));
+        command.stdout(Stdio::null()).stderr(Stdio::piped());
+        command.spawn().expect("run kzc")
+    };
+    let workers: Vec<Child> = (0..workers).map(spawn).collect();
+    let outputs = workers.into_iter().map(Child::wait_with_output);
+    let outputs: Vec<_> = outputs.map(Result::unwrap).collect();
+    let elapsed = start.elapsed();
+    let summary = format!("Processed a total of {messages} messages\n");
+    for output in outputs {
+        let is_complete = output.status.success() && output.stderr.ends_with(summary.as_bytes());
+        assert!(is_complete, "kzc consume {words}: {output:?}");
+    }
+    elapsed.as_secs_f64()
+}

@@ -1,0 +1,359 @@
+//! Batch jobs of `kzc consume`: time windows, ranges, and the exit status.
+
+use std::fs;
+
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::protocol::NewMessage;
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+use super::connecting::member;
+use super::kzc;
+use super::running::{Running, cluster, run};
+use crate::members::*;
+use crate::support::*;
+
+const HEADER: &str = "topic,partition,start,end\n";
+const JOB: [&str; 4] = ["--group", "g", "--from-beginning", "--exit-at-end"];
+
+#[test]
+fn prints_one_day_with_and_without_zookeeper() {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        let cluster = three_days(version);
+        let day = "--topic orders --from-time 2020-12-24 --until-time 2020-12-25";
+        assert_eq!(printed(&cluster, day), "0:24a 0:24b 1:24a 1:24b");
+        // The property of an application must not move the start.
+        let largest = format!("{day} --property auto.offset.reset=largest --streams 2");
+        assert_eq!(printed(&cluster, &largest), "0:24a 0:24b 1:24a 1:24b");
+        let of_partition = format!("{day} --partition 1");
+        assert_eq!(printed(&cluster, &of_partition), "1:24a 1:24b");
+    }
+}
+
+#[test]
+fn an_empty_window_prints_nothing() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    for (from, until) in [
+        ("2020-12-01", "2020-12-02"),
+        ("2020-12-24", "2020-12-24"),
+        ("2020-12-27", "2020-12-28"),
+    ] {
+        let words = format!("--topic orders --from-time {from} --until-time {until}");
+        assert_eq!(printed(&cluster, &words), "", "{words}");
+    }
+}
+
+#[test]
+fn a_group_continues_at_the_previous_until_time() {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        let cluster = three_days(version);
+        for (until, expected) in [
+            ("2020-12-24", "0:23a 0:23b 1:23a 1:23b"),
+            ("2020-12-25", "0:24a 0:24b 1:24a 1:24b"),
+            ("2020-12-24", ""),
+            ("2020-12-26", "0:25a 0:25b 1:25a 1:25b"),
+        ] {
+            let words = format!("--topic orders --group g --until-time {until}");
+            assert_eq!(printed(&cluster, &words), expected, "{words}");
+        }
+    }
+}
+
+#[test]
+fn an_end_before_the_start_is_a_usage_error() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    for (words, reason) in [
+        (
+            "--from-time 2020-12-25 --until-time 2020-12-24",
+            "--until-time 2020-12-24T00:00:00Z is before --from-time 2020-12-25T00:00:00Z",
+        ),
+        (
+            "--from-time 2020-12-25 --property stop.at.time=0",
+            "stop.at.time 1970-01-01T00:00:00Z is before --from-time",
+        ),
+        (
+            "--partition 0 --offset 3 --until-time 2020-12-24",
+            "3 is after --until-time, which is offset 2 of orders/0",
+        ),
+    ] {
+        let stderr = refused(&cluster, &format!("--topic orders {words}"), 2);
+        assert!(stderr.contains(reason), "{stderr}");
+    }
+}
+
+#[test]
+fn until_time_fails_on_a_log_without_timestamps() {
+    let cluster = cluster_with_orders(1, 3);
+    let (status, stdout, stderr) = run(&cluster, "consume", &["--until-time", "2020-12-24"]);
+    assert!(status == 2 && stdout.is_empty(), "{stderr}");
+    assert!(stderr.contains("needs Kafka 0.10.1"), "{stderr}");
+}
+
+/// The partitions would be assigned later, and start at their oldest message.
+#[test]
+fn from_time_fails_without_a_running_broker() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    cluster.stop(0).unwrap();
+    cluster.wait_until_deregistered(0);
+    let stderr = refused(&cluster, "--topic orders --from-time 2020-12-24", 1);
+    assert!(stderr.contains("cannot find the start offsets"), "{stderr}");
+}
+
+#[test]
+fn ranges_repeat_an_earlier_run() {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        let cluster = three_days(version);
+        let (_folder, file) = ranges_file("");
+        for (words, count) in [
+            ("--from-time 2020-12-24 --until-time 2020-12-25", 4),
+            (
+                "--group g --from-beginning --exit-at-end --max-messages 7 --streams 2",
+                7,
+            ),
+            ("--group g --exit-at-end", 5),
+            ("--group g --exit-at-end", 0),
+            ("--partition 1 --offset 5 --property stop.at.end=true", 1),
+        ] {
+            let words = format!("--topic orders {words} --ranges-out {file}");
+            let first = printed(&cluster, &words);
+            assert_eq!(first.split_whitespace().count(), count, "{words}");
+            let ranges = fs::read_to_string(&file).unwrap();
+            let again = format!("--ranges {file} --ranges-out {file}");
+            assert_eq!(printed(&cluster, &again), first, "{words}");
+            assert_eq!(fs::read_to_string(&file).unwrap(), ranges, "{words}");
+        }
+    }
+}
+
+#[test]
+fn reads_ranges_that_a_spreadsheet_has_saved() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    let text = "\u{feff}Topic;Partition;Start;End\r\n\"orders\";1;4;6\r\n;;;\r\norders;1;0;1\r\n";
+    let (_folder, file) = ranges_file("");
+    let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(&file, bytes).unwrap();
+    // The run must neither use nor change the group of a property file.
+    let words = format!("--ranges {file} --ranges-out {file} --property group.id=g");
+    assert_eq!(printed(&cluster, &words), "1:23a 1:25a 1:25b");
+    let clean = format!("{HEADER}orders,1,0,1\norders,1,4,6\n");
+    assert_eq!(fs::read_to_string(&file).unwrap(), clean);
+    assert_eq!(stored(&cluster, 1), None);
+}
+
+#[test]
+fn reads_ranges_from_standard_input() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    let zookeeper = cluster.connect_string();
+    let words = ["consume", "--zookeeper", &zookeeper, "--ranges", "-"];
+    let (status, stdout, stderr) = kzc(&words, "orders,0,1,3\n");
+    assert_eq!((status, stdout.as_str()), (0, "0:23b\n0:24a\n"), "{stderr}");
+    let (status, _, stderr) = kzc(&words, &"x".repeat((16 << 20) + 1));
+    assert_eq!(status, 2, "{stderr}");
+    assert!(stderr.contains("larger than 16 MiB"), "{stderr}");
+}
+
+#[test]
+fn a_bad_range_names_its_line_and_keeps_the_file() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    cluster.set_log_start("orders", 1, 2).unwrap();
+    for (row, status, reason) in [
+        ("orders,0,4,7", 2, "outside the log"),
+        ("orders,1,1,4", 2, "outside the log"),
+        ("orders,0,1,4", 2, "overlap"),
+        ("orders,1,5,4", 2, "end 4 is before start 5"),
+        ("orders,2,0,1", 2, "orders/2 does not exist"),
+        ("order,0,0,1", 1, "did you mean orders?"),
+        ("or/ders,0,0,1", 2, "invalid topic name"),
+        ("orders,1,2,end", 2, "end is `end`"),
+    ] {
+        let text = format!("{HEADER}orders,0,0,2\n\n{row}\n");
+        let (_folder, file) = ranges_file(&text);
+        let words = format!("--ranges {file} --ranges-out {file}");
+        let stderr = refused(&cluster, &words, status);
+        for part in [&format!("{file}, line 4: "), row, reason] {
+            assert!(stderr.contains(part), "no {part:?} in {stderr}");
+        }
+        assert_eq!(fs::read_to_string(&file).unwrap(), text);
+    }
+}
+
+#[test]
+fn ranges_exclude_other_topics_starts_and_ends() {
+    let cluster = cluster(1);
+    for other in [
+        "--topic orders",
+        "--whitelist .*",
+        "--group g",
+        "--partition 0",
+        "--from-beginning",
+        "--from-time 0",
+        "--until-time 0",
+        "--exit-at-end",
+    ] {
+        let stderr = refused(&cluster, &format!("--ranges r.csv {other}"), 2);
+        assert!(stderr.contains("cannot be used with"), "{stderr}");
+    }
+}
+
+#[test]
+fn unusable_ranges_out_fails_before_anything_is_read() {
+    let cluster = cluster_with_orders(1, 3);
+    let (folder, file) = ranges_file("");
+    let folder = folder.path().display();
+    for (more, reason) in [
+        (file.clone(), "pass --exit-at-end"),
+        (format!("{folder}/no/r.csv --exit-at-end"), "No such file"),
+        (format!("{folder}/no/ --exit-at-end"), "No such file"),
+        (format!("{folder} --exit-at-end"), "Is a directory"),
+        (String::from("- --exit-at-end"), "name a file"),
+    ] {
+        let words = format!("--topic orders --group g --from-beginning --ranges-out {more}");
+        let stderr = refused(&cluster, &words, 2);
+        assert!(stderr.contains(reason), "{stderr}");
+    }
+    assert!(!cluster.shell().exists("/consumers/g"));
+}
+
+#[test]
+fn a_failed_job_writes_the_ranges_that_it_has_printed() {
+    let cluster = cluster_with_orders(2, 10);
+    cluster.corrupt("orders", 0, 6).unwrap();
+    let (_folder, file) = ranges_file("earlier");
+    let words = [&JOB[..], &["--ranges-out", &file]].concat();
+    let ranges = format!("{HEADER}orders,0,0,6\norders,1,0,10\n");
+    // The second run fails before its first message.
+    for count in [16, 0] {
+        let (status, stdout, stderr) = run(&cluster, "consume", &words);
+        assert_eq!((status, stdout.lines().count()), (1, count), "{stderr}");
+        assert_eq!(fs::read_to_string(&file).unwrap(), ranges);
+    }
+}
+
+#[test]
+fn an_interrupted_job_writes_the_ranges_that_it_has_printed() {
+    let cluster = cluster(1);
+    let values = vec!["x".repeat(200); 20_000];
+    cluster.produce("orders", 0, values).unwrap();
+    let (_folder, file) = ranges_file("earlier");
+    let words = [&JOB[..], &["--ranges-out", &file]].concat();
+    let mut running = Running::on(&cluster, "consume", &words);
+    let mut lines = running.lines();
+    lines.next().unwrap().unwrap();
+    // The full pipe keeps the job from its end.
+    running.0.signal(Signal::TERM);
+    let count = 1 + lines.map(Result::unwrap).count();
+    assert_eq!(running.end(), 1);
+    let ranges = format!("{HEADER}orders,0,0,{count}\n");
+    assert_eq!(fs::read_to_string(&file).unwrap(), ranges);
+}
+
+#[test]
+fn a_worker_fails_if_another_member_does_not_commit() {
+    let cluster = cluster(1);
+    let owner = member(&cluster, "consumer.id=a");
+    wait_until(LIMIT, "the start", || stored(&cluster, 0) == Some(0));
+    owner.0.signal(Signal::STOP);
+    cluster.produce("orders", 0, ["a"]).unwrap();
+    for (more, reason) in [
+        ("--timeout-ms 300", "before the end: timed out"),
+        (
+            "--property stop.wait.ms=300",
+            "orders/0 was read up to 0 of 1",
+        ),
+    ] {
+        // Sorted after the first member, which keeps the partition.
+        let words = "--topic orders --group g --exit-at-end --property consumer.id=b";
+        let stderr = refused(&cluster, &format!("{words} {more}"), 1);
+        assert!(stderr.contains(reason), "{stderr}");
+    }
+}
+
+#[test]
+fn summarizes_many_partitions_with_the_same_reason() {
+    let cluster = cluster_with_orders(12, 1);
+    for partition in 0..12 {
+        cluster.corrupt("orders", partition, 0).unwrap();
+    }
+    let words = "--topic orders --from-beginning --exit-at-end";
+    let stderr = refused(&cluster, words, 1);
+    let (_, error) = stderr.split_once("kzc: ").unwrap();
+    let starts: Vec<&str> = error.lines().map(|line| &line[..8]).collect();
+    let expected = "orders/0,orders/1,orders/2,orders/3,orders/4,7 more p";
+    assert_eq!(starts.join(","), expected, "{stderr}");
+    let stderr = refused(&cluster, &format!("{words} -v"), 1);
+    assert!(stderr.contains("orders/11 was read up to 0"), "{stderr}");
+}
+
+#[test]
+fn a_job_with_nothing_to_do_does_not_join() {
+    let cluster = three_days(BrokerVersion::V4_4);
+    let words = format!("--topic orders {}", JOB.join(" "));
+    for joins in [true, false] {
+        assert_eq!(printed(&cluster, &words).is_empty(), !joins);
+        let requests = cluster.take_requests();
+        let has_joined = requests.iter().any(|(api, _)| *api == Api::JoinGroup);
+        assert_eq!(has_joined, joins, "{requests:?}");
+    }
+}
+
+/// Starts a broker with the first and the last millisecond of 23 to 25 December 2020, in two partitions.
+///
+/// The values are like `0:23a` and `0:23b`.
+fn three_days(version: BrokerVersion) -> EmbeddedCluster {
+    const DAY: i64 = 86_400_000;
+    const DECEMBER_23: i64 = 1_608_681_600_000;
+    let cluster = quick_cluster().version(version).topic("orders", 2, 1);
+    let cluster = cluster.start().unwrap();
+    for partition in 0..2 {
+        for day in 0..3 {
+            for (letter, time) in [('a', 0), ('b', DAY - 1)] {
+                let value = format!("{partition}:{}{letter}", 23 + day);
+                let message = NewMessage {
+                    value: Some(value.as_bytes()),
+                    timestamp: Some(DECEMBER_23 + day * DAY + time),
+                    ..NewMessage::default()
+                };
+                cluster
+                    .produce_messages("orders", partition, [message])
+                    .unwrap();
+            }
+        }
+    }
+    cluster
+}
+
+/// Creates a file in a new folder, and returns both.
+fn ranges_file(text: &str) -> (TempDir, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("ranges.csv").display().to_string();
+    fs::write(&file, text).unwrap();
+    (folder, file)
+}
+
+/// Runs `kzc consume` with ZooKeeper, if the cluster has it.
+fn run_words(cluster: &EmbeddedCluster, words: &str) -> (i32, String, String) {
+    let address = match cluster.describe().brokers[0].version {
+        BrokerVersion::V4_4 => format!("--bootstrap-server {}", cluster.bootstrap()[0]),
+        _ => format!("--zookeeper {}", cluster.connect_string()),
+    };
+    let words = format!("consume {address} {words}");
+    kzc(&Vec::from_iter(words.split(' ')), "")
+}
+
+/// Returns the sorted messages of a successful run, separated by blanks.
+#[track_caller]
+fn printed(cluster: &EmbeddedCluster, words: &str) -> String {
+    let (status, stdout, stderr) = run_words(cluster, words);
+    assert_eq!(status, 0, "{words}: {stderr}");
+    let mut lines: Vec<&str> = stdout.lines().collect();
+    lines.sort_unstable();
+    lines.join(" ")
+}
+
+/// Returns the standard error of a run that fails without a message.
+#[track_caller]
+fn refused(cluster: &EmbeddedCluster, words: &str, expected: i32) -> String {
+    let (status, stdout, stderr) = run_words(cluster, words);
+    assert_eq!((status, &*stdout), (expected, ""), "{words}: {stderr}");
+    stderr
+}
