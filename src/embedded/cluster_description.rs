@@ -58,7 +58,7 @@ impl ClusterDescription {
             id: *id,
             address: broker.address.clone(),
             version: state.version(*id),
-            is_running: broker.is_running,
+            is_running: state.is_alive(*id),
             is_registered: broker.is_registered,
         });
         let partitions = state.partitions().map(|(topic_partition, partition)| {

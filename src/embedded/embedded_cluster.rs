@@ -307,6 +307,33 @@ impl EmbeddedCluster {
         self.set_connection_fault(broker, None)
     }
 
+    /// Cuts a broker off from its cluster but not from clients, or connects it again.
+    ///
+    /// The other brokers elect new leaders at once. The isolated broker keeps its old metadata and logs, and still
+    /// acts as leader and coordinator. Its high watermarks stop, so commits and requests with `acks=all` time out.
+    /// When the isolation ends, it loses the messages that it has appended during it.
+    ///
+    /// Fails if the broker is not running.
+    pub fn set_isolated(&self, broker: i32, is_isolated: bool) -> Result<(), Error> {
+        self.with_broker(broker, |server| {
+            let (is_alive, is_connected) = self
+                .shared
+                .read(|state| (state.is_alive(broker), state.is_running(broker)));
+            if !is_alive {
+                return Err(Error::InvalidArgument {
+                    name: "broker",
+                    reason: format!("{broker} is not running"),
+                });
+            }
+            match (is_connected, is_isolated) {
+                (true, true) => self.controller.broker_isolated(broker),
+                (false, false) => server.register(),
+                _ => (),
+            }
+            Ok(())
+        })?
+    }
+
     /// Closes the current connections of a broker. Clients can reconnect at once.
     pub fn cut_connections(&self, broker: i32) -> Result<(), Error> {
         self.with_broker(broker, |server| server.cut_connections())
@@ -424,7 +451,7 @@ impl EmbeddedCluster {
             server.faults().set_connections(fault);
             match fault {
                 Some(ConnectionFault::Refuse) => server.stop(),
-                _ if self.shared.read(|state| state.is_running(id)) => server.listen()?,
+                _ if self.shared.read(|state| state.is_alive(id)) => server.listen()?,
                 _ => (),
             }
             Ok(())
@@ -438,7 +465,7 @@ impl EmbeddedCluster {
         change: impl FnOnce(&mut BrokerServer) -> Result<(), Error>,
     ) -> Result<(), Error> {
         self.with_broker(id, |server| {
-            if self.shared.read(|state| state.is_running(id)) {
+            if self.shared.read(|state| state.is_alive(id)) {
                 return Err(Error::InvalidArgument {
                     name: "broker",
                     reason: format!("{id} is running"),

@@ -57,9 +57,13 @@ impl BrokerServer {
     /// Listens before it registers, so that clients never find a broker that refuses connections.
     pub(crate) fn start(&mut self) -> Result<(), Error> {
         self.listen()?;
+        self.register();
+        Ok(())
+    }
+
+    pub(crate) fn register(&self) {
         let controller = &self.handler.controller;
         controller.broker_started(self.handler.id, self.address());
-        Ok(())
     }
 
     /// Reserves another port for the next [`listen`](Self::listen).

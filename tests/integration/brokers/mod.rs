@@ -3,6 +3,7 @@
 mod advertised_addresses;
 mod bad_messages;
 mod failing_brokers;
+mod isolated_broker;
 mod keeping;
 mod later_versions;
 mod truncated_logs;

@@ -30,6 +30,8 @@ pub(crate) struct ClusterState {
     pub(crate) topics: BTreeMap<String, Vec<Partition>>,
     /// All brokers share the groups, so a new coordinator knows their members.
     pub(crate) groups: BTreeMap<String, ConsumerGroup>,
+    /// The state of each isolated broker, by id. For the other brokers, it is not running.
+    pub(crate) isolated: BTreeMap<i32, ClusterState>,
 }
 
 #[derive(Clone, Debug)]
@@ -56,7 +58,26 @@ impl ClusterState {
             brokers: BTreeMap::new(),
             topics: BTreeMap::new(),
             groups: BTreeMap::new(),
+            isolated: BTreeMap::new(),
         }
+    }
+
+    /// Gives a running broker a copy of the state, which later changes do not reach.
+    pub(crate) fn isolate(&mut self, broker: i32) {
+        let mut copy = Self {
+            settings: self.settings.clone(),
+            brokers: self.brokers.clone(),
+            topics: self.topics.clone(),
+            groups: self.groups.clone(),
+            isolated: BTreeMap::new(),
+        };
+        for other in copy.brokers.values_mut() {
+            other.is_replicating = false;
+        }
+        for partition in copy.topics.values_mut().flatten() {
+            partition.isolate();
+        }
+        self.isolated.insert(broker, copy);
     }
 
     /// Returns the registered brokers, with the addresses for clients.
@@ -124,6 +145,11 @@ impl ClusterState {
         self.brokers.get(&broker).is_some_and(|b| b.is_running)
     }
 
+    /// Returns whether a broker serves clients, even if it is isolated.
+    pub(crate) fn is_alive(&self, broker: i32) -> bool {
+        self.is_running(broker) || self.isolated.contains_key(&broker)
+    }
+
     pub(crate) fn partition(&self, tp: &TopicPartition) -> Option<&Partition> {
         let number = usize::try_from(tp.partition()).ok()?;
         self.topics.get(tp.topic())?.get(number)
@@ -175,6 +201,26 @@ impl ClusterState {
             }
         }
         changed
+    }
+
+    /// Applies the timeouts of all groups, and returns whether one has changed.
+    fn tick_groups(&mut self) -> bool {
+        let mut has_changed = false;
+        let mut groups = std::mem::take(&mut self.groups);
+        for (name, group) in &mut groups {
+            let term = self
+                .partition(&partition_of(self, name))
+                .filter(|it| it.leader.is_some_and(|leader| self.is_running(leader)))
+                .map(Partition::term)
+                .filter(|(_, since)| since.elapsed() >= self.settings.offsets_load_time);
+            has_changed |= group.tick(term.map(|(term, _)| term), Instant::now());
+        }
+        groups.retain(|_, group| !group.is_unused());
+        self.groups = groups;
+        for copy in self.isolated.values_mut() {
+            has_changed |= copy.tick_groups();
+        }
+        has_changed
     }
 
     /// Deletes old segments, except those of committed offsets.
@@ -239,20 +285,9 @@ impl SharedState {
 
     /// Applies the timeouts of all groups. Wakes waiting threads only if a group has changed.
     pub(crate) fn tick_groups(&self) {
-        let mut state = self.state.lock();
-        let mut groups = std::mem::take(&mut state.groups);
-        for (name, group) in &mut groups {
-            let term = state
-                .partition(&partition_of(&state, name))
-                .filter(|it| it.leader.is_some_and(|leader| state.is_running(leader)))
-                .map(Partition::term)
-                .filter(|(_, since)| since.elapsed() >= state.settings.offsets_load_time);
-            if group.tick(term.map(|(term, _)| term), Instant::now()) {
-                self.changed.notify_all();
-            }
+        if self.state.lock().tick_groups() {
+            self.changed.notify_all();
         }
-        groups.retain(|_, group| !group.is_unused());
-        state.groups = groups;
     }
 
     pub(crate) fn log_request(&self, api: Api, client_id: String) {

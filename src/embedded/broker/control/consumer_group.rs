@@ -17,7 +17,7 @@ use crate::protocol::group::describe_groups::{DescribedGroup, DescribedMember};
 use crate::protocol::group::{JoinGroupRequest, JoinGroupResponse, JoinedMember, SyncGroupRequest};
 
 /// The members of a group and their generation.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ConsumerGroup {
     phase: Phase,
     /// The time from which the rebalance timeout counts.
@@ -40,7 +40,7 @@ enum Phase {
     Stable,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct KnownMember {
     request: JoinGroupRequest,
     last_contact: Instant,

@@ -158,6 +158,7 @@ impl Controller {
                 incarnation: starts.saturating_add(1),
             };
             state.brokers.insert(id, broker);
+            state.isolated.remove(&id);
             let is_unclean = state.settings.unclean_leader_election;
             state.change_all(|partition, keeps_up| {
                 let is_elected = partition.elect(keeps_up)
@@ -173,6 +174,7 @@ impl Controller {
     /// Marks a broker as dead. Its registration ends when its session expires.
     pub(crate) fn broker_killed(&self, id: i32) {
         self.shared.change(|state| {
+            state.isolated.remove(&id);
             let expiry = Instant::now().checked_add(state.settings.session_timeout);
             if let Some(broker) = state.brokers.get_mut(&id) {
                 broker.is_running = false;
@@ -184,6 +186,15 @@ impl Controller {
     /// Ends the registration of a broker, and elects new leaders, while it still responds.
     pub(crate) fn broker_stopping(&self, id: i32) {
         let mut updates = self.updates.lock();
+        self.end_session(&mut updates, id);
+        self.shared.change(|state| state.isolated.remove(&id));
+        updates.write_out(&self.shared);
+    }
+
+    /// Elects new leaders as if a broker had died, while it continues with the old state.
+    pub(crate) fn broker_isolated(&self, id: i32) {
+        let mut updates = self.updates.lock();
+        self.shared.change(|state| state.isolate(id));
         self.end_session(&mut updates, id);
         updates.write_out(&self.shared);
     }

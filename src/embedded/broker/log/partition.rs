@@ -33,6 +33,8 @@ pub(crate) struct Partition {
     pub(crate) local_start: i64,
     /// How long a read of tiered storage takes.
     pub(crate) remote_read_time: Duration,
+    /// Whether this is the copy of an isolated broker, whose high watermark never rises.
+    is_isolated: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +67,14 @@ impl Partition {
             store: None,
             local_start: 0,
             remote_read_time: Duration::ZERO,
+            is_isolated: false,
         }
+    }
+
+    /// Detaches a copy from the files and the followers of the partition.
+    pub(crate) fn isolate(&mut self) {
+        self.store = None;
+        self.is_isolated = true;
     }
 
     /// Writes the log to its files, if there are any. Must be called after every change.
@@ -298,7 +307,7 @@ impl Partition {
     }
 
     fn raise_high_watermark(&mut self) {
-        if self.leader.is_none() {
+        if self.leader.is_none() || self.is_isolated {
             return;
         }
         let in_sync = self.isr.iter().filter_map(|id| self.logs.get(id));

@@ -59,7 +59,11 @@ impl RequestHandler {
         context: &RequestContext<'_>,
     ) -> SyncGroupResponse {
         let assignment = self
-            .change_group(&request.group, context, |it, now| it.sync(request, now))
+            // As in Kafka, the assignment counts only after the replicas have stored it.
+            .check_connected(ErrorCode::CoordinatorNotAvailable)
+            .and_then(|()| {
+                self.change_group(&request.group, context, |it, now| it.sync(request, now))
+            })
             .and_then(|()| self.await_group(&request.group, context, |it| it.synced(request)));
         SyncGroupResponse {
             throttle_time: Duration::ZERO,

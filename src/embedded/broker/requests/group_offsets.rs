@@ -125,6 +125,7 @@ impl RequestHandler {
             context.check()?;
             self.check_known(&partition.topic_partition)?;
             self.check_metadata(partition)?;
+            self.check_connected(ErrorCode::UnknownServerError)?;
             let path = node(&request.group, &partition.topic_partition);
             let text = partition.offset.to_string();
             self.controller

@@ -84,7 +84,9 @@ impl RequestHandler {
             };
             (state.topics.contains_key(topic), shape)
         });
-        let Some((partitions, replicas)) = settings.filter(|_| !is_known) else {
+        let Some((partitions, replicas)) =
+            settings.filter(|_| !is_known && !self.shared.is_isolated())
+        else {
             return Ok(false);
         };
         topic_name::check(topic).map_err(|_| ErrorCode::InvalidTopic)?;

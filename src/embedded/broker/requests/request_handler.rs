@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::embedded::broker::control::broker_view::BrokerView;
 use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
@@ -35,7 +36,7 @@ type Encoded<'a, R> = (&'a RequestHeader, &'a mut Reader<R>, &'a StopSignal);
 #[derive(Debug)]
 pub(crate) struct RequestHandler {
     pub(crate) id: i32,
-    pub(crate) shared: Arc<SharedState>,
+    pub(crate) shared: BrokerView,
     pub(crate) controller: Arc<Controller>,
     pub(crate) faults: BrokerFaults,
     /// By partition of the offsets topic.
@@ -72,7 +73,7 @@ impl RequestHandler {
     pub(crate) fn new(id: i32, shared: Arc<SharedState>, controller: Arc<Controller>) -> Self {
         Self {
             id,
-            shared,
+            shared: BrokerView::new(id, shared),
             controller,
             faults: BrokerFaults::default(),
             offsets: Mutex::default(),
@@ -82,6 +83,11 @@ impl RequestHandler {
 
     pub(crate) fn behaviour(&self) -> &'static Behaviour {
         self.shared.read(|state| state.behaviour(self.id))
+    }
+
+    /// Fails with `code` if this broker cannot reach its cluster.
+    pub(super) fn check_connected(&self, code: ErrorCode) -> Result<(), ErrorCode> {
+        (!self.shared.is_isolated()).then_some(()).ok_or(code)
     }
 
     pub(crate) fn handle<R: Read>(&self, body: &mut Reader<R>, stop: &StopSignal) -> Reaction {
