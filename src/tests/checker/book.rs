@@ -72,6 +72,10 @@ pub(super) struct Book {
     pub(super) is_disturbed: bool,
     pub(super) was_garbled: bool,
     pub(super) is_paused: bool,
+    /// The offsets of the log when a job requested them.
+    pub(super) job: Option<Range<i64>>,
+    /// Whether a stream of the job has reported the partition as incomplete.
+    pub(super) is_incomplete: bool,
     /// Whether `auto.offset.reset` must still choose the first position.
     pub(super) lacks_start: bool,
     /// Increases when returned messages stop counting: at a seek and at a release.
@@ -81,6 +85,9 @@ pub(super) struct Book {
 impl Book {
     pub(super) fn deliver(&mut self, offset: i64, id: u32) -> Checked {
         let missed = self.first_open(offset, |line| line.duty == Duty::Owed);
+        if self.job.as_ref().is_some_and(|job| offset >= job.end) {
+            return Err(format!("limit: {offset} was written after the start"));
+        }
         // A message that was fetched before a cut may still be delivered.
         let Some(line) = self.line(offset, id) else {
             return Ok(());
@@ -108,8 +115,28 @@ impl Book {
         }
     }
 
+    /// Checks that a job has committed the partition, unless it has reported it as incomplete.
+    pub(super) fn check_committed(&self) -> Checked {
+        match &self.job {
+            _ if self.is_incomplete => Ok(()),
+            Some(job) if job.is_empty() || self.stored >= Some(job.end) => Ok(()),
+            job => Err(format!("end: {:?} is stored for {job:?}", self.stored)),
+        }
+    }
+
+    /// Checks that the application has processed the messages of a job, unless that has reported the partition.
+    pub(super) fn check_processed(&mut self) -> Checked {
+        let end = self.job.as_ref().map_or(i64::MAX, |job| job.end);
+        match self.first_open(end, |line| !line.is_waived) {
+            Some(open) if !self.is_incomplete => Err(format!("end: it came before {open}")),
+            _ => Ok(()),
+        }
+    }
+
     /// Ends the member's ownership. After a prompt last commit, only what follows an unprocessed message may come again.
-    pub(super) fn release(&mut self, commit: LastCommit) -> Checked {
+    ///
+    /// A job can also continue before the stored offset, after a seek that no commit has stored.
+    pub(super) fn release(&mut self, commit: LastCommit, is_job: bool) -> Checked {
         let stored = self.stored.unwrap_or(0);
         let lost = self.first_open(stored, |line| !line.is_waived);
         let is_unfinished = |line: &Line| line.duty != Duty::Done && line.is_visible();
@@ -117,15 +144,13 @@ impl Book {
             .range(0..i64::MAX)
             .find(|(_, line)| is_unfinished(line));
         let open = open.map_or(i64::MAX, |(offset, _)| offset);
+        let floor = self.floor.filter(|_| is_job).unwrap_or(stored).min(stored);
+        let repeats_from = match commit {
+            LastCommit::Prompt => open,
+            _ => floor,
+        };
         for (offset, line) in self.range(0..i64::MAX) {
-            line.spare += u32::from(
-                offset
-                    >= if commit == LastCommit::Prompt {
-                        open
-                    } else {
-                        stored
-                    },
-            );
+            line.spare += u32::from(offset >= repeats_from);
             line.duty = match line.duty {
                 // Without a last commit, a seek or a reset may be lost with the partition.
                 _ if offset < stored => Duty::Done,
@@ -133,7 +158,7 @@ impl Book {
                 duty => duty,
             };
         }
-        (self.floor, self.stamp) = (Some(stored), self.stamp + 1);
+        (self.floor, self.stamp) = (Some(floor), self.stamp + 1);
         match lost.filter(|_| commit != LastCommit::None) {
             Some(lost) => Err(format!(
                 "ahead: the last commit, of {stored}, covers {lost}"

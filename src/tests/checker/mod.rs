@@ -9,13 +9,14 @@
 //! | ahead | no commit covers a message that the application has not processed |
 //! | back | no commit goes back without a seek, a reported reset or a reported truncation |
 //! | drain | a rebalance or a shutdown waits for the messages in flight, and no longer |
-//! | end | a stream ends only after all messages, or names the partitions that it has not read |
+//! | limit | a job delivers no message that was written after its start |
+//! | end | a stream of a job ends only after all messages and their commit, or names the partitions that are short |
 //! | error | no valid message is reported as bad |
 //! | stall | when the faults end, every message arrives |
 //! | wake | no thread needs a timer to notice what another one has done |
 //! | leak | in the end, no bytes are in a queue, and no message is in flight |
 //!
-//! `Fetcher`, `MessageStream`, `Committer`, `Delivery` and everything between them are real.
+//! `Fetcher`, `MessageStream`, `Committer`, `Delivery`, `Job` and everything between them are real.
 //! The brokers, the offset store, the session and the leader finder are models.
 //!
 //! - `sequences`: the search through orders of operations, in one thread

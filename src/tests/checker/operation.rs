@@ -25,6 +25,8 @@ pub(super) enum Op {
     Move(usize),
     /// The fetcher of the partition takes one step.
     Fetch(usize, Reply),
+    /// The watcher of a job runs one round.
+    Watch,
 
     Next(usize),
     Peek(usize),
@@ -59,7 +61,8 @@ pub(super) fn random_sequence(random: &mut Random, partitions: usize) -> Vec<Op>
         .map(|_| discriminant(&random_op(random, 1)))
         .collect();
     let is_kept = |op: &Op| {
-        matches!(op, Op::Fetch(..) | Op::Continue) || !omitted.contains(&discriminant(op))
+        matches!(op, Op::Fetch(..) | Op::Continue | Op::Watch)
+            || !omitted.contains(&discriminant(op))
     };
     let mut ops = Vec::new();
     if random.is_one_in(4) {
@@ -95,7 +98,7 @@ fn lead_to(point: Point, p: usize, random: &mut Random) -> Vec<Op> {
         Point::Lease if is_first => {
             vec![fetch(1), fetch(1), Op::Next(p), wait, Op::FullBatch(p, 6)]
         }
-        Point::Commit if is_first => vec![wait, Op::Commit],
+        Point::Commit if is_first => vec![wait, [Op::Commit, Op::Watch][random.below(2)]],
         Point::Lease | Point::Stop | Point::Listener | Point::Commit => vec![wait, Op::Rebalance],
     }
 }
@@ -111,7 +114,7 @@ fn random_op(random: &mut Random, partitions: usize) -> Op {
     let contents = [
         Messages, Messages, Messages, Messages, Bad, Bad, Committed, Aborted,
     ];
-    match random.below(62) {
+    match random.below(66) {
         0..5 => Op::WaitAt(points[random.below(points.len())]),
         5..8 => Op::Continue,
         8..13 => Op::Append(p, contents[random.below(contents.len())]),
@@ -142,6 +145,7 @@ fn random_op(random: &mut Random, partitions: usize) -> Op {
         58 => Op::Lose,
         59 => Op::Lease(count > 1),
         60 => Op::RefuseCommits(count),
-        _ => Op::FailListener,
+        61 => Op::FailListener,
+        _ => Op::Watch,
     }
 }

@@ -7,18 +7,21 @@ use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
 use crate::cluster::{Broker, TopicPartition};
+use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::{Events, event_channel};
 use crate::fetch::tests::unconnected_context;
 use crate::fetch::{FetchContext, FetchRound, Fetcher, Fetchers, PartitionTopicInfo};
-use crate::group::Delivery;
+use crate::group::{Delivery, Job, JobLogs, JobWatcher, Proof};
+use crate::net::OffsetMap;
+use crate::protocol::OffsetTime;
 use crate::stream::{Message, MessageStream, StreamQueues};
 use crate::sync;
 use crate::tests::checker::servers::{ModelBroker, Point, Servers, address, reach};
 use crate::tests::simulation::{JoinHandle, spawn, wait_for};
-use crate::thread::Stopper;
+use crate::thread::{StopSignal, Stopper};
 
 pub(super) struct Rig {
     pub(super) servers: Arc<Servers>,
@@ -27,6 +30,9 @@ pub(super) struct Rig {
     pub(super) events: Events,
     /// Receives the requests for the thread `auto-commit`.
     pub(super) positions_found: Receiver<()>,
+    /// `None` without a job, during a call, and while it has a thread.
+    watcher: Mutex<Option<JobWatcher>>,
+    watcher_thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Rig {
@@ -51,8 +57,8 @@ impl Rig {
         });
         let queues = StreamQueues::of_all_topics(servers.setup.streams, &context.config);
         let delivery = Delivery::new(context, servers.clone(), servers.clone(), fetchers.clone());
+        let watcher = set_streams(&delivery, &queues, &servers);
         let streams = queues.streams(&delivery.stream_parts(None));
-        delivery.set_streams(queues, None);
         let of_listener = Arc::clone(&servers);
         delivery.listener.set(Box::new(move |_, _| {
             reach(Point::Listener);
@@ -69,6 +75,8 @@ impl Rig {
             fetchers,
             events,
             positions_found,
+            watcher: Mutex::new(watcher),
+            watcher_thread: Mutex::default(),
         };
         (rig, streams.into_values().flatten().collect())
     }
@@ -95,8 +103,30 @@ impl Rig {
         let _ = self.delivery.committer.commit_owned(2, &self.delivery.stop);
     }
 
+    /// Calls the watcher of a job, unless it is within a call.
+    pub(super) fn with_watcher(&self, call: impl FnOnce(&mut JobWatcher, &StopSignal)) {
+        let watcher = self.watcher.lock().take();
+        if let Some(mut watcher) = watcher {
+            call(&mut watcher, &self.delivery.stop);
+            *self.watcher.lock() = Some(watcher);
+        }
+    }
+
+    /// Starts the thread `job`, if there is a job. It finds the ends before or after the first assignment.
+    pub(super) fn spawn_watcher(&self) {
+        let (watcher, stop) = (self.watcher.lock().take(), self.delivery.stop.clone());
+        *self.watcher_thread.lock() = watcher.map(|mut watcher| {
+            spawn(move || {
+                watcher.find_ends(&stop).unwrap();
+                watcher.run(&stop);
+            })
+        });
+    }
+
     pub(super) fn shut_down(&self) {
         self.delivery.begin_shutdown();
+        let thread = self.watcher_thread.lock().take();
+        thread.into_iter().for_each(|it| it.join().unwrap());
         self.delivery.shut_down();
     }
 
@@ -110,6 +140,49 @@ impl Rig {
                 "leak: a message is in flight",
             );
         }
+    }
+}
+
+/// Sets the queues, and their job with `stop.at.end`. The ends of the logs are still unknown.
+fn set_streams(
+    delivery: &Delivery,
+    queues: &StreamQueues,
+    servers: &Arc<Servers>,
+) -> Option<JobWatcher> {
+    let (context, logs) = (&delivery.context, ModelLogs(Arc::clone(servers)));
+    let job = servers.setup.settings.stops_at_end.then(|| {
+        let partitions = logs.partitions(&delivery.stop).unwrap();
+        let job = Job::new(Proof::GroupCommitted, partitions, queues, &context.config);
+        Arc::new(job)
+    });
+    delivery.set_streams(queues.clone(), job.clone());
+    let committer = Arc::clone(&delivery.committer);
+    job.map(|job| JobWatcher::new(job, Box::new(logs), committer, context.clone()))
+}
+
+/// Returns the offsets of the logs to a job, and enters its first ones into the books.
+struct ModelLogs(Arc<Servers>);
+
+impl JobLogs for ModelLogs {
+    fn partitions(&self, _: &StopSignal) -> Result<Vec<TopicPartition>, Error> {
+        Ok((0..self.0.setup.partitions).map(partition).collect())
+    }
+
+    fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        time: OffsetTime,
+        _: IsolationLevel,
+        _: &StopSignal,
+    ) -> Result<OffsetMap, Error> {
+        let offset = |of: &TopicPartition| {
+            let mut book = self.0.book(of);
+            let (start, end) = (book.log.start, book.log.end);
+            book.job.get_or_insert(start..end);
+            let is_start = time == OffsetTime::Earliest;
+            (of.clone(), if is_start { start } else { end })
+        };
+        Ok(partitions.iter().map(offset).collect())
     }
 }
 

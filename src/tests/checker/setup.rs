@@ -150,6 +150,8 @@ impl Settings {
             ("queued.max.bytes", &self.bytes.to_string()),
             ("ack.max.pending", &self.pending_acks.to_string()),
             ("stop.at.end", &self.stops_at_end.to_string()),
+            // Makes `stop.wait.ms` 10,000.
+            ("auto.commit.interval.ms", "1000"),
             ("consumer.timeout.ms", if self.waits { "-1" } else { "0" }),
             ("fetch.message.max.bytes", &FETCH_SIZE.to_string()),
             ("fetch.wait.max.ms", "5"),

@@ -207,6 +207,15 @@ impl Scenario {
         self.setup.settings.consumed_on != "return"
     }
 
+    fn has_seek(&self) -> bool {
+        self.has(Action::Rewind(0)) || self.has(Action::Rewind(1))
+    }
+
+    /// Whether a seek can follow the end of its stream, so that the last stream of the job waits in vain.
+    fn may_time_out(&self) -> bool {
+        self.setup.settings.stops_at_end && self.setup.streams > 1 && self.has_seek()
+    }
+
     fn has(&self, action: Action) -> bool {
         self.steps.iter().any(|step| step.action == action)
     }
@@ -225,6 +234,7 @@ fn run(scenario: &Scenario, seed: u64) -> Checked {
             let run = Arc::clone(&run);
             spawn(move || body(&run))
         };
+        run.rig.spawn_watcher();
         run.rig.start().unwrap();
         let readers = streams
             .into_iter()
@@ -367,8 +377,13 @@ impl Run {
                 }
             };
             match outcome {
-                Ok(Some(())) | Err(StreamError::Incomplete { .. }) => {}
-                Ok(None) => return self.seen.lock().ended_streams += 1,
+                Ok(Some(())) => {}
+                Ok(None) => return self.end_stream(),
+                Err(StreamError::Incomplete {
+                    topic_partition, ..
+                }) if self.scenario.has(Action::Shutdown) || self.scenario.may_time_out() => {
+                    self.rig.servers.book(&topic_partition).is_incomplete = true;
+                }
                 Err(
                     StreamError::Corrupt {
                         topic_partition,
@@ -382,6 +397,18 @@ impl Run {
                     },
                 ) => self.see(number(&topic_partition), offset, true),
                 Err(error) => self.rig.servers.check(Err(format!("error: {error}"))),
+            }
+        }
+    }
+
+    /// Checks the stored offsets when the last stream of a job ends. A seek can lower them at any moment.
+    fn end_stream(&self) {
+        let (setup, servers) = (&self.scenario.setup, &self.rig.servers);
+        self.seen.lock().ended_streams += 1;
+        let is_last = self.seen.lock().ended_streams == setup.streams;
+        if is_last && setup.settings.stops_at_end && !self.scenario.has_seek() {
+            for book in &servers.books {
+                servers.check(book.lock().check_committed());
             }
         }
     }
@@ -433,7 +460,9 @@ impl Run {
             true => self.seen.lock().ended_streams == setup.streams,
             false => self.missing().is_none(),
         };
-        let rule = if wait_for(Some(began + 50 * TIMER), is_over) {
+        let may_time_out = self.scenario.may_time_out();
+        let limit = TIMER * if may_time_out { 150 } else { 50 };
+        let rule = if wait_for(Some(began + limit), is_over) {
             "end"
         } else {
             "stall"
@@ -451,7 +480,7 @@ impl Run {
         let can_fail = self.scenario.steps.iter().any(is_failure);
         let is_prompt = sync::now() - began < TIMER;
         servers.require(
-            is_prompt || has_timers || can_fail,
+            is_prompt || has_timers || can_fail || may_time_out,
             "wake: a thread waited for its timer",
         );
     }

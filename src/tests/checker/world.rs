@@ -75,6 +75,7 @@ struct World {
     phase: Cell<Phase>,
     /// `None` during a call, and after the end.
     streams: RefCell<Vec<Option<MessageStream>>>,
+    ended_streams: Cell<usize>,
     /// What the application has not processed, with its stream and the stamp of its partition.
     held: RefCell<Vec<(Message, usize, u32)>>,
     /// Of the current release.
@@ -97,6 +98,7 @@ impl World {
             Op::Cut(p) => self.cut(p),
             Op::Move(p) => self.move_to_new_leader(p),
             Op::Fetch(p, reply) => self.fetch(p, reply),
+            Op::Watch => rig.with_watcher(|watcher, stop| watcher.step(false, stop)),
             Op::Next(p) | Op::Peek(p) | Op::StreamCommit(p) => self.read(p, op),
             Op::Batch(p, _) | Op::FullBatch(p, _) | Op::Visit(p, _) => self.read(p, op),
             Op::Ack(index) => self.acknowledge(index),
@@ -126,15 +128,13 @@ impl World {
             Op::Compact(..) => !setup.is_tiered,
             // These messages count as returned before the seek, but the books learn of them after it.
             Op::Seek(..) if is_in(Actor::Batch) && setup.settings.consumed_on == "return" => false,
-            // A stream commits after it has ended, which no seek can undo.
-            Op::Seek(..) => !(is_in(Actor::Commit) && setup.settings.stops_at_end),
+            // No stream may be left to read the messages.
+            Op::Seek(..) => self.ended_streams.get() == 0,
             Op::Append(..) | Op::Fetch(..) | Op::WaitAt(_) => true,
             // The books learn of a batch only at its end.
             _ if is_in(Actor::Batch) => false,
-            Op::Commit | Op::CommitAt(..) | Op::StreamCommit(_) => !is_in(Actor::Commit),
-            // A stream commits at its end.
-            Op::Next(_) | Op::Peek(_) | Op::Batch(..) | Op::FullBatch(..) | Op::Visit(..) => {
-                !(is_in(Actor::Commit) && setup.settings.stops_at_end)
+            Op::Commit | Op::CommitAt(..) | Op::StreamCommit(_) | Op::Watch => {
+                !is_in(Actor::Commit)
             }
             Op::Rebalance | Op::Lose | Op::Shutdown => self
                 .actors
@@ -153,6 +153,7 @@ impl World {
             actors: RefCell::default(),
             phase: Cell::new(Phase::Released),
             streams: RefCell::new(streams.into_iter().map(Some).collect()),
+            ended_streams: Cell::new(0),
             held: RefCell::default(),
             last_commit: Cell::new(LastCommit::None),
             has_drain_timed_out: Cell::new(false),
@@ -227,6 +228,9 @@ impl World {
         let Some(generation) = self.rig.fetchers.generation() else {
             return;
         };
+        // As late as possible, so that the operations before can change the logs of a job.
+        self.rig
+            .with_watcher(|watcher, stop| watcher.find_ends(stop).unwrap());
         generation.find_leaders();
         let broker = generation.places.lock()[p];
         let Some(mut fetcher) = generation.fetchers.lock()[broker].take() else {
@@ -364,8 +368,9 @@ impl World {
     }
 
     fn end_ownership(&self, commit: LastCommit, next: Phase) {
+        let is_job = self.servers().setup.settings.stops_at_end;
         for book in &self.servers().books {
-            self.servers().check(book.lock().release(commit));
+            self.servers().check(book.lock().release(commit, is_job));
         }
         self.phase.set(next);
     }
@@ -493,29 +498,37 @@ impl World {
         }
     }
 
-    /// Checks a stream that has ended with these errors.
+    /// Checks a stream that has ended with these errors. The last one covers all partitions.
     fn check_end(&self, index: usize, errors: &[StreamError]) {
-        let servers = self.servers();
-        servers.require(
-            self.phase.get() == Phase::Owning,
-            "end: it came during a rebalance",
-        );
-        let queues = self.rig.delivery.queues();
-        let (owned, queue) = (self.rig.delivery.owned(), queues.all().nth(index).unwrap());
-        for info in owned.infos_of(queue) {
-            let is_named = errors.iter().any(|error| {
-                matches!(error, StreamError::Incomplete { topic_partition: of, .. } if of == info.topic_partition())
-            });
-            let end = info.update(|state| state.end.limit());
-            let mut book = servers.book(info.topic_partition());
+        let (servers, is_shut_down) = (self.servers(), self.phase.get() == Phase::ShutDown);
+        servers.require(servers.setup.settings.stops_at_end, "end: there is no job");
+        for error in errors {
+            let StreamError::Incomplete {
+                topic_partition, ..
+            } = error
+            else {
+                return servers.check(Err(format!("error: {error}")));
+            };
+            let mut book = servers.book(topic_partition);
             let has_bad = book.lines.iter().any(|line| line.content == Content::Bad);
             let may_fail = has_bad || book.is_disturbed || servers.setup.is_tiered;
-            servers.require(
-                may_fail || !is_named,
-                "end: it is incomplete without a cause",
-            );
-            if let Some(open) = book.first_open(end, |_| !is_named) {
-                servers.check(Err(format!("end: it came before {open}")));
+            if !may_fail && !is_shut_down {
+                servers.check(Err(format!("end: there is no cause for {error}")));
+            }
+            book.is_incomplete = true;
+        }
+        self.ended_streams.set(self.ended_streams.get() + 1);
+        let is_last = self.ended_streams.get() == servers.setup.streams;
+        let queues = self.rig.delivery.queues();
+        let (owned, queue) = (self.rig.delivery.owned(), queues.all().nth(index).unwrap());
+        for (p, book) in servers.books.iter().enumerate() {
+            if is_last
+                || owned
+                    .infos_of(queue)
+                    .any(|it| number(it.topic_partition()) == p)
+            {
+                servers.check(book.lock().check_committed());
+                servers.check(book.lock().check_processed());
             }
         }
     }
@@ -547,6 +560,7 @@ impl World {
                     Op::Fetch(p, Reply::Entries(4)),
                     Op::Batch(p, 20),
                     Op::Skip(p),
+                    Op::Watch,
                 ];
                 ops.into_iter().for_each(|op| self.apply(op));
             }
@@ -560,6 +574,9 @@ impl World {
             )));
         }
         self.apply(Op::Shutdown);
+        if servers.setup.settings.stops_at_end {
+            (0..servers.setup.streams).for_each(|it| self.read(it, Op::Next(it)));
+        }
         self.streams.borrow_mut().clear();
         self.rig.check_leaks();
     }

@@ -3,7 +3,6 @@
 use crate::tests::group_checker::group::run;
 use crate::tests::group_checker::history::Step::{self, *};
 use crate::tests::group_checker::history::{History, read};
-use crate::tests::group_checker::rules::LOG_END;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
 const ORDERS: u64 = 10;
@@ -129,69 +128,65 @@ fn start_waits_for_the_session_of_a_crashed_member() {
 
 #[test]
 fn job_reads_the_share_of_a_crashed_member() {
-    for partitions in [1, 2] {
-        let steps = [Join(0), Wait(1), Crash(0), Wait(1), Join(1)];
-        assert_eq!(errors(job(partitions, &steps)), [""; 0]);
+    // Member 0 crashes before member 1 starts, or while that waits for its commit.
+    let before = vec![Join(0), Wait(1), Crash(0), Wait(1), Join(1)];
+    let during = [&TWO_WORKERS[..], &read(1), &[Crash(0)]].concat();
+    for steps in [before, during] {
+        assert_eq!(errors(job(2, &steps)), [""; 0]);
     }
 }
 
 #[test]
-fn job_ends_without_the_share_of_a_live_member() {
-    let steps = [
-        &[Join(0), Wait(1), Join(1), Wait(4000)],
-        &read(1)[..],
-        &[Crash(0), Wait(1000)],
-    ]
-    .concat();
-    for seed in 0..ORDERS {
-        let ledger = run(&job(2, &steps), seed).unwrap();
-        assert_eq!(
-            (&ledger.processed[..2], ledger.errors.len()),
-            (&[0, LOG_END][..], 0)
-        );
-    }
+fn job_fails_if_another_member_stalls() {
+    let steps = [&TWO_WORKERS[..], &read(1), &[Wait(5000), Consume(1)]].concat();
+    let errors = errors(job(2, &steps));
+    let is_short = |text: &str| text.starts_with("t/0 ") && text.contains("no member");
+    assert!(matches!(&errors[..], [it] if is_short(it)), "{errors:?}");
 }
 
 #[test]
 fn shutdown_makes_an_awaited_share_incomplete() {
-    let steps = [Join(0), Wait(1), Crash(0), Join(1), Wait(1), Leave(1)];
-    let errors = errors(job(1, &steps));
-    assert!(
-        errors
-            .iter()
-            .any(|it| it.ends_with("waited for the partition")),
-        "{errors:?}"
-    );
+    let steps = [&TWO_WORKERS[..], &read(1), &[Leave(1)]].concat();
+    let errors = errors(job(2, &steps));
+    let is_short = |text: &str| text.starts_with("t/0 ") && text.ends_with("shut down");
+    assert!(matches!(&errors[..], [it] if is_short(it)), "{errors:?}");
 }
 
 #[test]
-fn job_reads_a_partition_that_an_ended_member_declined() {
-    let steps = [move_to_ended_member(), read(1).to_vec(), vec![Leave(0)]].concat();
-    assert_eq!(errors(job(2, &steps)), [""; 0]);
+fn workers_with_crossed_ends_do_not_wait_for_each_other() {
+    // Each worker gets the lower end for its own partition, and the higher one for the other.
+    let history = History {
+        latency: 400,
+        ..job(2, &[WriteDuringLookups(8), Join(0), Join(2), Wait(400)])
+    };
+    assert_eq!(errors(history), [""; 0]);
 }
 
 #[test]
-fn partition_that_no_member_claims_is_incomplete() {
-    let errors = errors(History {
+fn ended_worker_leaves_at_the_next_rebalance() {
+    // Otherwise it would keep the partition, whose new message is after its limit.
+    let steps = [&[Join(0), Wait(1)], &read(0)[..], &[Append(0), Join(1)]].concat();
+    let history = History {
         lingers: true,
-        ..job(2, &move_to_ended_member())
-    });
-    let is_unclaimed = |text: &str| text.starts_with("t/1 ") && text.contains("has not claimed");
-    assert!(
-        matches!(&errors[..], [text] if is_unclaimed(text)),
-        "{errors:?}"
-    );
+        ..job(1, &steps)
+    };
+    assert_eq!(errors(history), [""; 0]);
 }
 
-/// Assigns the unread partition 1 of member 1 to member 0, whose stream has ended.
-fn move_to_ended_member() -> Vec<Step> {
-    [
-        &[Join(1), Wait(1), Join(0), Wait(4000)],
-        &read(0)[..],
-        &[AddPartition, Wait(1)],
-    ]
-    .concat()
+#[test]
+fn worker_with_nothing_to_do_does_not_join() {
+    // A member would wait for the owner node for longer than a group may take to settle.
+    let conflict = Occupy {
+        partition: 0,
+        time: 60_000,
+    };
+    let next = [Leave(0), Wait(1), conflict, Join(1)];
+    let steps = [&[Join(0), Wait(1)], &read(0)[..], &next].concat();
+    assert_eq!(errors(job(1, &steps)), [""; 0]);
 }
+
+/// Members 0 and 1 get one of two partitions each.
+const TWO_WORKERS: [Step; 4] = [Join(0), Wait(1), Join(1), Wait(400)];
 
 fn arm(member: usize, target: Target, fault: Fault) -> Step {
     Arm(

@@ -50,6 +50,7 @@ impl Group {
             processes: Vec::new(),
             strangers: Vec::new(),
         };
+        group.ledger.lock().job.ends = [group.history.messages; MAX_PARTITIONS];
         let ledger = Arc::clone(&group.ledger);
         group
             .zookeeper
@@ -84,14 +85,15 @@ impl Group {
             Step::Occupy { partition, time } => {
                 let session = zookeeper.with(|it| it.occupy(OWNERS[partition], "a stranger"));
                 let end = now() + Duration::from_millis(time);
-                // To a job, this is a member that claims a partition and crashes.
-                self.ledger.lock().has_job_failed |= session.is_some();
                 self.strangers.extend(session.map(|it| (it, end)));
             }
             Step::AddPartition => {
                 let partitions = self.ledger.lock().partitions;
                 self.set_partitions(MAX_PARTITIONS.min(partitions + 1));
             }
+            Step::Append(partition) => self.ledger.lock().job.ends[partition] += 1,
+            Step::WriteDuringLookups(count) => self.ledger.lock().job.writes = count,
+            Step::FailLookups(count) => self.ledger.lock().job.refusals = count,
             Step::Wait(time) => self.wait(Duration::from_millis(time)),
         }
     }
@@ -103,6 +105,13 @@ impl Group {
         let has_unused_faults = self.zookeeper.with(|server| server.disarm());
         self.ledger.lock().has_unused_faults = has_unused_faults;
         let is_job = self.history.is_job;
+        if is_job {
+            self.ledger.lock().job.refusals = 0;
+            self.ledger.lock().job.calm_since = Some(now());
+            if self.live().next().is_none() {
+                self.join(0);
+            }
+        }
         let is_settled = self.wait_until(if is_job {
             Self::read_on
         } else {
@@ -131,9 +140,7 @@ impl Group {
         }
         self.processes.iter().for_each(|it| it.join());
         let mut ledger = std::mem::take(&mut *self.ledger.lock());
-        if is_job {
-            ledger.check_job(self.history.partitions);
-        } else {
+        if !is_job {
             ledger.check_last_commits(&positions);
         }
         ledger
@@ -158,9 +165,12 @@ impl Group {
     fn read_on(&mut self) -> bool {
         for process in self.live() {
             if !process.has_ended() {
-                process.consume();
+                process.read(100);
             } else if !self.history.lingers {
                 process.leave();
+            } else if process.is_consuming() {
+                // It keeps its partitions until the next rebalance.
+                self.ledger.lock().job.calm_since = Some(now());
             }
         }
         self.live().all(|it| it.has_ended())
@@ -194,10 +204,8 @@ impl Group {
         if self.live().any(|it| it.member == member) {
             return;
         }
-        if self.processes.iter().all(|it| it.is_over()) {
-            self.ledger.lock().has_job_failed = false;
-        }
-        let number = self.processes.len();
+        let (number, partitions) = (self.processes.len(), self.ledger.lock().partitions);
+        self.ledger.lock().job.start(number, partitions);
         let process = Process::start(member, number, &self.history, &self.zookeeper, &self.ledger);
         self.processes.push(process);
     }

@@ -17,8 +17,14 @@ pub(super) struct History {
     pub(super) partitions: usize,
     /// `stop.at.end`.
     pub(super) is_job: bool,
-    /// Whether a member stays in the group after its stream has ended.
+    /// Whether a worker delays its shutdown after its streams have ended.
     pub(super) lingers: bool,
+    /// `auto.commit.enable`.
+    pub(super) auto_commits: bool,
+    /// The number of messages in each log of a job, at the start.
+    pub(super) messages: i64,
+    /// The microseconds that a leader needs to respond with an offset.
+    pub(super) latency: u64,
     /// Whether the first rebalance gives up after a few attempts.
     pub(super) gives_up: bool,
     pub(super) is_round_robin: bool,
@@ -35,7 +41,7 @@ pub(super) enum Step {
     Join(usize),
     Leave(usize),
     Crash(usize),
-    /// The member processes one message of each partition. A job also checks for the end of its stream.
+    /// The member processes one message of each partition. A worker processes two, and its streams can end.
     Consume(usize),
     Commit(usize),
     /// A later request of the member fails.
@@ -52,6 +58,12 @@ pub(super) enum Step {
         time: u64,
     },
     AddPartition,
+    /// The log of this partition gets a message.
+    Append(usize),
+    /// For this many responses with the end of a log, that log gets a message right afterwards.
+    WriteDuringLookups(usize),
+    /// This many requests for the end of a log fail.
+    FailLookups(usize),
     Wait(u64),
 }
 
@@ -61,6 +73,9 @@ impl History {
             partitions,
             is_job: false,
             lingers: false,
+            auto_commits: true,
+            messages: 2,
+            latency: 0,
             gives_up: false,
             is_round_robin: false,
             backoff: BACKOFF,
@@ -68,51 +83,80 @@ impl History {
         }
     }
 
-    pub(super) fn random(seed: u64) -> Self {
-        // The scheduler draws from the same seed.
-        let random = &mut Random::new(!seed);
-        let is_job = random.is_one_in(4);
+    pub(super) fn random(random: &mut Random) -> Self {
         let mut steps = Vec::new();
-        for _ in 0..if is_job { 2 } else { 1 + random.below(2) } {
+        for _ in 0..1 + random.below(2) {
             steps.extend([Step::Join(random.below(MEMBERS)), Step::Wait(1)]);
         }
+        Self::continued(steps, add_steps, random)
+    }
+
+    pub(super) fn random_job(random: &mut Random) -> Self {
+        let mut steps = vec![Step::WriteDuringLookups(pick(random, &[0, 4, 12]))];
+        for _ in 0..2 {
+            steps.push(Step::Join(random.below(MEMBERS)));
+            steps.extend(random.is_one_in(2).then_some(Step::Wait(1)));
+        }
+        steps.push(Step::Wait(1));
+        Self {
+            is_job: true,
+            lingers: random.is_one_in(3),
+            auto_commits: !random.is_one_in(4),
+            messages: pick(random, &[0, 2, 2, 3]),
+            latency: pick(random, &[10, 10, 400]),
+            ..Self::continued(steps, add_job_steps, random)
+        }
+    }
+
+    /// Returns a history that begins with `steps`, and continues with some that `add` chooses.
+    fn continued(
+        mut steps: Vec<Step>,
+        add: fn(&mut Vec<Step>, &mut Random),
+        random: &mut Random,
+    ) -> Self {
         for _ in 0..2 + random.below(8) {
-            add_steps(&mut steps, is_job, random);
+            add(&mut steps, random);
             if !random.is_one_in(3) {
                 steps.push(Step::Wait(pick(random, &[1, 1, 1, 20, 60, 150, 400])));
             }
         }
         Self {
-            partitions: 1 + random.below(3),
-            is_job,
-            lingers: is_job && random.is_one_in(2),
             gives_up: random.is_one_in(4),
             is_round_robin: random.is_one_in(4),
-            backoff: BACKOFF,
-            steps,
+            ..Self::new(1 + random.below(3), &steps)
         }
     }
 }
 
-fn add_steps(steps: &mut Vec<Step>, is_job: bool, random: &mut Random) {
-    // Most steps concern a member that has joined, or they would have no effect.
-    let joined = steps.iter().filter_map(|step| match step {
-        Step::Join(member) => Some(*member),
-        _ => None,
-    });
-    let member = pick(random, &joined.collect::<Vec<_>>());
-    let join = Step::Join(random.below(MEMBERS));
+fn add_job_steps(steps: &mut Vec<Step>, random: &mut Random) {
+    let (member, join) = (joined(steps, random), Step::Join(random.below(MEMBERS)));
+    let append = Step::Append(random.below(3));
     match random.below(20) {
-        0..3 => steps.push(join),
         // The job starts again after a crash.
-        4 | 19 if is_job => {
-            steps.extend((0..MEMBERS).map(Step::Crash).chain([Step::Wait(1), join]));
-        }
+        0 => steps.extend((0..MEMBERS).map(Step::Crash).chain([Step::Wait(1), join])),
         // The partitions move after a stream has ended.
-        5..10 if is_job => {
-            let change = pick(random, &[Step::AddPartition, Step::AddPartition, join]);
+        1..5 => {
+            let change = pick(random, &[Step::AddPartition, join, Step::Commit(member)]);
             steps.extend(read(member).into_iter().chain([change]));
         }
+        5 => steps.push(append),
+        6 => steps.extend([append, join]),
+        7 => steps.extend([Step::FailLookups(1 + random.below(3)), join]),
+        // The other workers stall for longer than `stop.wait.ms`.
+        8 if random.is_one_in(2) => {
+            steps.extend(read(member));
+            steps.extend([Step::Wait(5000), Step::Consume(member)]);
+        }
+        8 => steps.push(Step::Leave(member)),
+        9 => steps.push(Step::Crash(member)),
+        _ => add_steps(steps, random),
+    }
+}
+
+fn add_steps(steps: &mut Vec<Step>, random: &mut Random) {
+    let (member, join) = (joined(steps, random), Step::Join(random.below(MEMBERS)));
+    match random.below(20) {
+        0..3 => steps.push(join),
         3 => steps.push(Step::Leave(member)),
         4 => steps.push(Step::Crash(member)),
         5..8 => steps.push(Step::Consume(member)),
@@ -143,6 +187,15 @@ fn add_steps(steps: &mut Vec<Step>, is_job: bool, random: &mut Random) {
             time: pick(random, &[30, 300]),
         }),
     }
+}
+
+/// Returns a member that has joined. A step of another one would have no effect.
+fn joined(steps: &[Step], random: &mut Random) -> usize {
+    let joined = steps.iter().filter_map(|step| match step {
+        Step::Join(member) => Some(*member),
+        _ => None,
+    });
+    pick(random, &joined.collect::<Vec<_>>())
 }
 
 /// Returns the steps with which a member of a job reads its partitions to their ends.

@@ -4,19 +4,30 @@
 //! 2. A stored offset never goes back.
 //! 3. A stored offset is never ahead of the messages that the members have processed.
 //! 4. When the faults end, every partition gets an owner, and a shutdown stores the owner's position.
-//! 5. With `stop.at.end`, every stream ends, and the job has read everything unless a member has failed.
+//!
+//! The workers of a job read logs that grow, and keep these rules, too:
+//!
+//! 5. No worker delivers a message at or after its limit.
+//! 6. When the streams of a worker have ended without an error, the ends of the logs at its start are stored.
+//! 7. Every stream ends.
+//! 8. When the faults end, no worker fails, unless a worker whose streams have ended keeps its partitions.
+//! 9. Without automatic commits, a worker repeats messages only after it has lost its session or reported their loss.
+//!    A successful commit covers all messages that the worker has consumed.
 //!
 //! ```text
-//!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Committer, ZkClient
+//!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Job, Committer, ZkClient
 //!                           |                                                             |
 //!                         Ledger <------------ after each request ------------- MemoryZooKeeper
 //! ```
 //!
 //! - `search`: the test of random histories, which shrinks a failure
 //! - `rules`: what the members have delivered and stored, and the rules
+//! - `job_rules`: the same for a job
 //! - `history`: the steps of a history, and their random choice
 //! - `group`: runs the steps
 //! - `process`: one member, with a model of its fetchers and its application
+//! - `worker`: the application of a job, which reads real streams
+//! - `logs`: the logs of a job
 //! - `examples`: histories with a name
 //!
 //! The fetchers, the sockets, the restoration of watches and the supervisor of a session are models.
@@ -24,6 +35,9 @@
 mod examples;
 mod group;
 mod history;
+mod job_rules;
+mod logs;
 mod process;
 mod rules;
 mod search;
+mod worker;

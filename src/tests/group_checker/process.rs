@@ -11,10 +11,12 @@ use crate::error::Error;
 use crate::fetch::{Fetchers, PartitionTopicInfo};
 use crate::group::{ConnectorState, Delivery, Member, Rebalancer, ZooKeeperRebalancer};
 use crate::offsets::ZooKeeperOffsets;
-use crate::stream::{MessageStream, StreamQueues};
+use crate::stream::StreamQueues;
 use crate::tests::group_checker::history::History;
-use crate::tests::group_checker::rules::{LOG_END, Ledger, Reader, TOPIC};
-use crate::tests::simulation::{JoinHandle, spawn};
+use crate::tests::group_checker::logs::ModelLogs;
+use crate::tests::group_checker::rules::{Ledger, Reader, TOPIC, number};
+use crate::tests::group_checker::worker::Worker;
+use crate::tests::simulation::{JoinHandle, spawn, wait_for};
 use crate::zk::ZkClient;
 use crate::zk::tests::in_memory::MemoryZooKeeper;
 
@@ -22,11 +24,12 @@ use crate::zk::tests::in_memory::MemoryZooKeeper;
 pub(super) struct Process {
     pub(super) member: usize,
     pub(super) number: usize,
-    is_job: bool,
     zookeeper: Arc<MemoryZooKeeper>,
     ledger: Arc<Mutex<Ledger>>,
     zk: Arc<ZkClient>,
     delivery: OnceLock<Arc<Delivery>>,
+    /// Set for a job.
+    worker: OnceLock<Worker>,
     /// Never held across a point where the thread can change.
     state: Mutex<ProcessState>,
 }
@@ -35,9 +38,6 @@ pub(super) struct Process {
 struct ProcessState {
     /// Whether the first rebalance has succeeded.
     has_started: bool,
-    /// The stream of a job, while no thread reads it and it has not ended.
-    stream: Option<MessageStream>,
-    has_ended: bool,
     is_leaving: bool,
     has_crashed: bool,
     /// The number of running threads.
@@ -57,23 +57,39 @@ impl Process {
         let process = Arc::new(Self {
             member,
             number,
-            is_job: history.is_job,
             zookeeper: Arc::clone(zookeeper),
             ledger: Arc::clone(ledger),
             zk,
             delivery: OnceLock::new(),
+            worker: OnceLock::new(),
             state: Mutex::default(),
         });
-        let rebalancer = ZooKeeperRebalancer::new(process.create_member(history), events);
-        process.spawn(|process| process.run(Box::new(rebalancer)));
+        let (member, queues) = process.create_member(history);
+        if history.is_job {
+            let logs = ModelLogs {
+                process: number,
+                latency: Duration::from_micros(history.latency),
+                ledger: Arc::clone(ledger),
+            };
+            let worker = Worker::new(logs, Arc::clone(&member.delivery));
+            let _ = process.worker.set(worker);
+        }
+        let rebalancer = ZooKeeperRebalancer::new(member, events);
+        process.spawn(|process| process.run(Box::new(rebalancer), queues));
         process
     }
 
     /// Creates the real parts, as a connector does.
-    fn create_member(self: &Arc<Self>, history: &History) -> Member {
+    fn create_member(self: &Arc<Self>, history: &History) -> (Member, StreamQueues) {
         let either = |condition, yes, no| if condition { yes } else { no };
         let (context, _events) = Context::with(&[
-            ("stop.at.end", either(history.is_job, "true", "false")),
+            ("stop.at.end", &history.is_job.to_string()),
+            ("auto.commit.enable", &history.auto_commits.to_string()),
+            ("auto.offset.reset", "smallest"),
+            ("queued.max.message.chunks", "10"),
+            // These two make `stop.wait.ms` 4,600.
+            ("auto.commit.interval.ms", "1000"),
+            ("zookeeper.session.timeout.ms", "600"),
             (
                 "rebalance.max.retries",
                 either(history.gives_up, "2", "1000"),
@@ -87,7 +103,7 @@ impl Process {
             ("offsets.commit.max.retries", "2"),
         ]);
         // With two streams, a partition can move within a member.
-        let streams = if self.member == 1 && !history.is_job && !history.is_round_robin {
+        let streams = if self.member == 1 && !history.is_round_robin {
             2
         } else {
             1
@@ -98,28 +114,28 @@ impl Process {
         let store = Arc::new(ZooKeeperOffsets::new(context.clone(), group.offsets));
         let fetchers = Arc::new(ModelFetchers(Arc::downgrade(self)));
         let delivery = Arc::new(Delivery::new(context, self.zk.clone(), store, fetchers));
-        delivery.set_streams(queues, None);
         let _ = self.delivery.set(Arc::clone(&delivery));
-        Member::new(
-            self.id(),
-            TopicCount::fixed(topics).unwrap(),
-            &self.zk,
-            delivery,
-        )
+        let topic_count = TopicCount::fixed(topics).unwrap();
+        let member = Member::new(self.id(), topic_count, &self.zk, delivery);
+        (member, queues)
     }
 
-    fn run(&self, mut rebalancer: Box<dyn Rebalancer>) {
-        let delivery = self.delivery();
-        match rebalancer.first() {
+    /// Starts the member, rebalances until the shutdown, and completes that.
+    fn run(&self, mut rebalancer: Box<dyn Rebalancer>, queues: StreamQueues) {
+        let (delivery, worker) = (self.delivery(), self.worker.get());
+        delivery.set_streams(queues.clone(), None);
+        let watcher = worker.map(|it| it.create_job(queues));
+        let stop = delivery.stop.clone();
+        let skips = watcher.as_ref().is_some_and(|it| it.skips_join(&stop));
+        let watcher = watcher.map(|it| spawn(move || it.run(&stop)));
+        match if skips { Ok(()) } else { rebalancer.first() } {
             Ok(()) => {
-                let streams = self
-                    .is_job
-                    .then(|| delivery.queues().streams(&delivery.stream_parts(None)));
-                let stream = streams.and_then(|it| it.into_values().flatten().next());
-                let mut state = self.state.lock();
-                (state.has_started, state.stream) = (true, stream);
-                drop(state);
-                rebalancer.run();
+                worker.inspect(|it| it.open_streams());
+                self.state.lock().has_started = true;
+                if !skips {
+                    rebalancer.run();
+                }
+                wait_for(None, || delivery.stop.is_stopped());
             }
             Err(Error::Closed) => self.begin_shutdown(),
             Err(error) => {
@@ -127,10 +143,11 @@ impl Process {
                 self.begin_shutdown();
             }
         }
+        watcher.into_iter().for_each(|it| it.join().unwrap());
         delivery.shut_down();
         self.zookeeper.with(|server| server.close(self.number));
         if !self.state.lock().has_crashed {
-            self.read_stream();
+            worker.inspect(|it| it.read(0));
         }
     }
 
@@ -140,8 +157,6 @@ impl Process {
 
     fn begin_shutdown(&self) {
         self.state.lock().is_leaving = true;
-        let has_ended = self.has_ended();
-        self.ledger.lock().has_job_failed |= !has_ended;
         self.delivery().begin_shutdown();
     }
 
@@ -154,53 +169,36 @@ impl Process {
         self.zk.cancel();
     }
 
-    /// Processes one message of each partition.
+    /// Processes one message of each partition, or two in a job.
     pub(super) fn consume(self: &Arc<Self>) {
-        if !self.state.lock().has_started || self.has_ended() {
-            return;
+        if self.worker.get().is_some() || !self.state.lock().has_started {
+            return self.read(2);
         }
         let ledger = self.ledger.lock();
         let own = ledger.readers.iter().filter(|it| it.process == self.number);
-        let unread = own.filter(|it| !self.is_job || it.position < LOG_END);
-        let infos = Vec::from_iter(unread.map(|it| Arc::clone(&it.info)));
+        let infos = Vec::from_iter(own.map(|it| Arc::clone(&it.info)));
         drop(ledger);
         for info in infos.iter().filter(|it| it.is_current(0)) {
             let next = self.ledger.lock().process(info);
-            match next {
-                // Without a fetcher, only a seek moves the fetch position to the end.
-                Some(LOG_END) if self.is_job => drop(info.seek(LOG_END)),
-                Some(next) => info.mark_consumed(next, 0),
-                None => {}
-            }
-        }
-        if self.is_job {
-            self.spawn(|process| process.read_stream());
+            next.inspect(|next| info.mark_consumed(*next, 0));
         }
     }
 
-    /// Takes the errors and the end from the stream of a job, without waiting.
-    fn read_stream(&self) {
-        let Some(mut stream) = self.state.lock().stream.take() else {
-            return;
-        };
-        loop {
-            match stream.next_batch(Duration::ZERO) {
-                Ok(Some(_)) => return self.state.lock().stream = Some(stream),
-                Ok(None) => return self.state.lock().has_ended = true,
-                Err(error) => {
-                    let mut ledger = self.ledger.lock();
-                    ledger.errors.push(error.to_string());
-                    ledger.has_job_failed = true;
-                }
-            }
+    /// Lets the worker of a job read up to `count` messages of each partition.
+    pub(super) fn read(self: &Arc<Self>, count: i64) {
+        if self.state.lock().has_started && !self.has_ended() {
+            self.spawn(move |process| process.worker.get().unwrap().read(count));
         }
     }
 
-    /// Commits once, as the thread `auto-commit` does.
+    /// Commits once, as the thread `auto-commit` does. Without that thread, the application commits.
     pub(super) fn commit(self: &Arc<Self>) {
-        self.spawn(|process| {
-            let delivery = process.delivery();
-            let _ = delivery.committer.commit_owned(1, &delivery.stop);
+        self.spawn(|process| match process.worker.get() {
+            Some(worker) if !worker.commits_automatically() => worker.commit(),
+            _ => {
+                let delivery = process.delivery();
+                let _ = delivery.committer.commit_owned(1, &delivery.stop);
+            }
         });
     }
 
@@ -218,9 +216,9 @@ impl Process {
             )
     }
 
-    /// Returns whether the stream of a job has ended.
+    /// Returns whether the streams of a job have ended.
     pub(super) fn has_ended(&self) -> bool {
-        self.state.lock().has_ended
+        self.worker.get().is_some_and(Worker::has_ended)
     }
 
     /// Returns whether all threads have ended.
@@ -271,12 +269,11 @@ impl Fetchers for ModelFetchers {
         let process = self.0.upgrade().unwrap();
         let session = process.delivery().owned().session.unwrap();
         for info in infos {
-            info.update(|state| state.set_limit(Some(LOG_END)));
             let reader = Reader {
                 member: process.id(),
                 process: process.number,
                 session,
-                partition: info.topic_partition().partition().try_into().unwrap(),
+                partition: number(info.topic_partition()),
                 position: info.consumed().unwrap_or(0),
                 info,
             };

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::cluster::TopicPartition;
 use crate::fetch::PartitionTopicInfo;
+use crate::tests::group_checker::job_rules::JobLedger;
 use crate::zk::tests::in_memory::Server;
 
 pub(super) const TOPIC: &str = "t";
@@ -19,9 +21,6 @@ const OFFSETS: [&str; 4] = [
     "/consumers/group/offsets/t/3",
 ];
 pub(super) const MAX_PARTITIONS: usize = OWNERS.len();
-
-/// The end of each log, with `stop.at.end`.
-pub(super) const LOG_END: i64 = 2;
 
 impl Ledger {
     /// Checks the rules that hold after each request.
@@ -94,18 +93,6 @@ impl Ledger {
         }
     }
 
-    /// Checks that a job has read its first `partitions`, unless one of its members has failed.
-    pub(super) fn check_job(&mut self, partitions: usize) {
-        let unread = self.processed[..partitions]
-            .iter()
-            .position(|it| *it < LOG_END);
-        if let Some(partition) = unread.filter(|_| !self.has_job_failed) {
-            self.fail(format!(
-                "the job has succeeded without reading partition {partition}"
-            ));
-        }
-    }
-
     /// Records that a member has processed the next message of a partition. Returns the offset after it.
     pub(super) fn process(&mut self, info: &Arc<PartitionTopicInfo>) -> Option<i64> {
         let reader = self
@@ -114,6 +101,12 @@ impl Ledger {
             .find(|it| Arc::ptr_eq(&it.info, info))?;
         reader.position += 1;
         let (partition, next) = (reader.partition, reader.position);
+        self.count_processed(partition, next);
+        Some(next)
+    }
+
+    /// Records that the message before `next` is processed.
+    pub(super) fn count_processed(&mut self, partition: usize, next: i64) {
         if next > self.processed[partition] + 1 {
             self.fail(format!(
                 "partition {partition} skips to offset {}",
@@ -121,7 +114,6 @@ impl Ledger {
             ));
         }
         self.processed[partition] = self.processed[partition].max(next);
-        Some(next)
     }
 
     /// Records a broken rule. The history continues, so that its threads end in the usual way.
@@ -137,9 +129,8 @@ pub(super) struct Ledger {
     pub(super) readers: Vec<Reader>,
     /// The number of messages of each partition that any member has processed.
     pub(super) processed: [i64; MAX_PARTITIONS],
-    stored: [i64; MAX_PARTITIONS],
-    /// Whether a member has ended without success, since the last time that one started alone.
-    pub(super) has_job_failed: bool,
+    pub(super) stored: [i64; MAX_PARTITIONS],
+    pub(super) job: JobLedger,
     /// The errors of the streams and of the first rebalances.
     pub(super) errors: Vec<String>,
     /// Whether a fault has waited for its request in vain.
@@ -158,4 +149,8 @@ pub(super) struct Reader {
     pub(super) partition: usize,
     pub(super) position: i64,
     pub(super) info: Arc<PartitionTopicInfo>,
+}
+
+pub(super) fn number(of: &TopicPartition) -> usize {
+    of.partition().try_into().unwrap()
 }

@@ -2,20 +2,29 @@
 
 use std::time::Instant;
 
+use crate::support::Random;
 use crate::tests::group_checker::group::run;
 use crate::tests::group_checker::history::History;
 use crate::tests::search::{seeds, shrink};
-
-const HISTORIES: u64 = 1000;
 
 /// Orders of threads to try for each shorter history, because the same seed chooses another order there.
 const ORDERS: u64 = 12;
 
 #[test]
 fn random_histories_keep_the_rules() {
-    let (began, seeds) = (Instant::now(), seeds(HISTORIES));
+    search(1000, History::random);
+}
+
+#[test]
+fn random_jobs_keep_the_rules() {
+    search(400, History::random_job);
+}
+
+fn search(count: u64, random_history: fn(&mut Random) -> History) {
+    let (began, seeds) = (Instant::now(), seeds(count));
     for seed in seeds.clone() {
-        let mut history = History::random(seed);
+        // The scheduler draws from the same seed.
+        let mut history = random_history(&mut Random::new(!seed));
         let Err(mut failure) = run(&history, seed) else {
             continue;
         };
