@@ -1,4 +1,7 @@
 //! The compression codecs of message sets.
+//!
+//! A broker stores a payload as it arrived if its own decoder reads it. A stricter decoder here would stop the
+//! partition at valid messages.
 
 mod gzip;
 #[cfg(feature = "libdeflate")]
@@ -132,3 +135,6 @@ impl fmt::Display for Codec {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

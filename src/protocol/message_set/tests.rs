@@ -434,7 +434,7 @@ fn reads_all_members_of_a_gzip_payload() {
 }
 
 #[test]
-fn rejects_gzip_with_wrong_checksum_or_extra_bytes() {
+fn rejects_gzip_with_wrong_checksum_or_header() {
     let good = Codec::Gzip.compress(MessageFormat::V0, b"content").unwrap();
     let mut bad = good.clone();
     bad[good.len() - 8] ^= 1;
@@ -443,10 +443,8 @@ fn rejects_gzip_with_wrong_checksum_or_extra_bytes() {
         .unwrap_err();
     let text = "cannot decompress gzip: the checksum of a gzip member is wrong";
     assert_eq!(reason.to_string(), text);
-    let mut longer = good.clone();
-    longer.extend([0; 20]);
     let reason = Codec::Gzip
-        .decompress(&longer, 100, &mut Vec::new())
+        .decompress(&good[1..], 100, &mut Vec::new())
         .unwrap_err();
     let text = "cannot decompress gzip: not a gzip member";
     assert_eq!(reason.to_string(), text);
@@ -454,23 +452,6 @@ fn rejects_gzip_with_wrong_checksum_or_extra_bytes() {
     let mut out = Vec::new();
     Codec::Gzip.decompress(&good, 100, &mut out).unwrap();
     assert_eq!(out, b"content");
-}
-
-#[test]
-fn rejects_lz4_frame_with_wrong_content_size() {
-    let mut frame = vec![
-        0x04, 0x22, 0x4d, 0x18, 0x68, 0x40, 3, 0, 0, 0, 0, 0, 0, 0, 0,
-    ];
-    frame.extend([2, 0, 0, 0x80, b'h', b'i', 0, 0, 0, 0]);
-    let reason = Codec::Lz4
-        .decompress(&frame, 100, &mut Vec::new())
-        .unwrap_err();
-    let text = "cannot decompress lz4: the frame claims 3 bytes of content, but contains 2";
-    assert_eq!(reason.to_string(), text);
-    frame[6] = 2;
-    let mut out = Vec::new();
-    Codec::Lz4.decompress(&frame, 100, &mut out).unwrap();
-    assert_eq!(out, b"hi");
 }
 
 proptest! {

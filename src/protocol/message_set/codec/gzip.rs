@@ -20,6 +20,9 @@ const EXTRA: u8 = 4;
 const NAME: u8 = 8;
 const COMMENT: u8 = 16;
 
+/// The size of the shortest header and the trailer of a member.
+const LEAST_MEMBER: usize = 18;
+
 /// The minimum growth of the output buffer.
 const STEP: usize = 4 * 1024;
 
@@ -29,6 +32,8 @@ thread_local! {
 }
 
 /// Replaces the content of `out` by that of `payload`.
+///
+/// Ignores bytes after the last member, like Java's `GZIPInputStream`.
 pub(super) fn decompress(
     payload: &[u8],
     limit: usize,
@@ -41,7 +46,7 @@ pub(super) fn decompress(
     out.clear();
     INFLATE.with_borrow_mut(|inflate| {
         let mut rest = member(payload, inflate, limit, out)?;
-        while !rest.is_empty() {
+        while rest.len() > LEAST_MEMBER && after_header(rest).is_ok() {
             rest = member(rest, inflate, limit, out)?;
         }
         Ok(())

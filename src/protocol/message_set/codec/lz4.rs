@@ -36,7 +36,7 @@ const MOST_PER_BYTE: usize = 256;
 
 /// Decompresses to the start of `out`, which grows if necessary. Returns the decompressed size.
 ///
-/// Ignores bytes after the frame, like Java clients.
+/// Like Java clients, ignores the content size and the bytes after the frame, and ends at any empty block.
 pub(super) fn decompress(
     payload: &[u8],
     limit: usize,
@@ -46,8 +46,8 @@ pub(super) fn decompress(
     let mut end = 0;
     loop {
         let size = u32::from_le_bytes(*take(&mut rest, "size of a block")?);
-        if size == 0 {
-            break;
+        if size & !STORED == 0 {
+            return Ok(end);
         }
         let stored = size & STORED != 0;
         let size = usize::try_from(size & !STORED).unwrap_or(usize::MAX);
@@ -66,13 +66,6 @@ pub(super) fn decompress(
         } else {
             frame.decompress(block, limit, out, end)?
         };
-    }
-    let size = u64::try_from(end).unwrap_or(u64::MAX);
-    match frame.content_size {
-        Some(claimed) if claimed != size => Err(CodecError::malformed(format_args!(
-            "the frame claims {claimed} bytes of content, but contains {size}"
-        ))),
-        _ => Ok(end),
     }
 }
 
@@ -103,7 +96,6 @@ pub(super) fn compress(format: MessageFormat, set: &[u8]) -> Vec<u8> {
 struct Frame {
     linked: bool,
     block_checksums: bool,
-    content_size: Option<u64>,
     /// The maximum size of a decompressed block.
     block_size: usize,
 }
@@ -122,15 +114,13 @@ impl Frame {
         if flags & 1 != 0 {
             return Err(CodecError::malformed("the lz4 frame needs a dictionary"));
         }
-        let content_size = match flags & 8 {
-            0 => None,
-            _ => Some(u64::from_le_bytes(*take(&mut rest, "content size")?)),
-        };
+        if flags & 8 != 0 {
+            take::<8>(&mut rest, "content size")?;
+        }
         take::<1>(&mut rest, "header checksum")?;
         let frame = Self {
             linked: flags & 0x20 == 0,
             block_checksums: flags & 0x10 != 0,
-            content_size,
             block_size: match block_size >> 4 & 7 {
                 4 => 64 * 1024,
                 5 => 256 * 1024,

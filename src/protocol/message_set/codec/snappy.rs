@@ -20,22 +20,25 @@ const CHUNK: usize = 32 * 1024;
 const MOST_PER_BYTE: usize = 22;
 
 /// Decompresses to the start of `out`, which grows if necessary. Returns the decompressed size.
+///
+/// Like the xerial library, reads consecutive streams, and ignores up to three bytes after the last chunk.
 pub(super) fn decompress(
     payload: &[u8],
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<usize, CodecError> {
     let mut decoder = raw::Decoder::new();
-    let Some(framed) = payload.strip_prefix(&XERIAL_MAGIC) else {
+    if !payload.starts_with(&XERIAL_MAGIC) {
         return block(&mut decoder, payload, limit, out, 0);
-    };
-    let Some((_versions, mut chunks)) = framed.split_first_chunk::<8>() else {
-        return Err(CodecError::malformed("xerial header is cut"));
-    };
-    let mut end = 0;
-    while !chunks.is_empty() {
+    }
+    let (mut chunks, mut end) = (payload, 0);
+    loop {
+        while let Some(framed) = chunks.strip_prefix(&XERIAL_MAGIC) {
+            let cut = || CodecError::malformed("xerial header is cut");
+            chunks = framed.get(XERIAL_VERSIONS.len()..).ok_or_else(cut)?;
+        }
         let Ok(size) = chunks.read_i32::<BigEndian>() else {
-            return Err(CodecError::malformed("size of a xerial chunk is cut"));
+            return Ok(end);
         };
         let chunk = usize::try_from(size).ok();
         let Some((chunk, rest)) = chunk.and_then(|size| chunks.split_at_checked(size)) else {
@@ -47,7 +50,6 @@ pub(super) fn decompress(
         end = block(&mut decoder, chunk, limit, out, end)?;
         chunks = rest;
     }
-    Ok(end)
 }
 
 pub(super) fn compress(set: &[u8]) -> io::Result<Vec<u8>> {

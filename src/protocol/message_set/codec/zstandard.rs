@@ -32,12 +32,15 @@ thread_local! {
 }
 
 /// Decompresses all frames of `payload` into `out`, which is empty.
+///
+/// Ignores bytes after the last complete frame, because brokers accept the start of another one there.
 pub(super) fn decompress(
     payload: &[u8],
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), CodecError> {
-    let most = most_content(payload).min(limit);
+    let (payload, most) = complete_frames(payload);
+    let most = most.min(limit);
     let likely = payload.len().saturating_mul(RATIO).max(LEAST_ROOM);
     let mut room = likely.max(out.capacity()).min(most);
     loop {
@@ -60,14 +63,17 @@ pub(super) fn decompress(
     }
 }
 
-/// The maximum decompressed size of `payload`, according to its blocks. Stops at a damaged frame.
-fn most_content(payload: &[u8]) -> usize {
+/// Returns the complete frames at the start of `payload`, and their maximum decompressed size.
+///
+/// Without one, returns all of `payload`, so that the decoder names the damage.
+fn complete_frames(payload: &[u8]) -> (&[u8], usize) {
     let mut most = 0_usize;
     let mut rest = payload;
     while let Some(after) = frame(rest, &mut most) {
         rest = after;
     }
-    most
+    let frames = payload.get(..payload.len() - rest.len());
+    (frames.filter(|it| !it.is_empty()).unwrap_or(payload), most)
 }
 
 /// Adds the maximum content of one frame to `most`, and returns the bytes after it. `None` for an invalid frame.

@@ -413,12 +413,6 @@ fn reads_consecutive_zstd_frames() {
     let mut out = Vec::new();
     Codec::Zstd.decompress(&payload, 100_010, &mut out).unwrap();
     assert_eq!(out, [vec![1; 100_000], vec![2; 10]].concat());
-    let cut = &payload[..payload.len() - 1];
-    let reason = Codec::Zstd.decompress(cut, 1 << 20, &mut out).unwrap_err();
-    assert!(
-        matches!(reason, CorruptReason::Decompression { .. }),
-        "{reason}"
-    );
 }
 
 #[cfg(not(feature = "zstd"))]
