@@ -383,7 +383,7 @@ impl ConsumerConnector {
     /// because many brokers know these times only to the second. Filter the messages by their own timestamps.
     ///
     /// Sends the requests from the calling thread, each within `socket.timeout.ms`. Repeats them once if a leader
-    /// has moved.
+    /// has moved, and for up to `socket.timeout.ms` while a new leader returns `OffsetNotAvailable`.
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] for an illegal topic, and for a negative partition or time. [`Error::NoLeader`]

@@ -33,6 +33,9 @@ pub(crate) use options::ClusterMetadataOptions;
 /// Attempts to find offsets. The second one finds a leader that has just moved.
 const LOOKUP_ROUNDS: usize = 2;
 
+/// The pause before another request to a leader whose offsets are not available.
+const UNAVAILABLE_PAUSE: Duration = Duration::from_millis(100);
+
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -414,6 +417,8 @@ impl ClusterMetadata {
     ///
     /// With `end_for`, the offsets are where a reader with that isolation level must stop, so they are never lower.
     ///
+    /// Waits up to the socket timeout for a new leader whose high watermark is still too low (KIP-207).
+    ///
     /// # Errors
     ///
     /// [`Error::NoLeader`], [`Error::Broker`] or [`Error::Partition`] if the offset of any partition cannot be found.
@@ -425,27 +430,33 @@ impl ClusterMetadata {
         stop: &StopSignal,
     ) -> Result<OffsetMap, Error> {
         let mut found = OffsetMap::new();
-        let mut outcome = Ok(());
-        for _ in 0..LOOKUP_ROUNDS {
+        let deadline = Instant::now() + options.socket_timeout;
+        let mut rounds = 1;
+        loop {
             let missing = times.iter().filter(|(of, _)| !found.contains_key(*of));
             let missing: Times = missing.map(|(of, time)| (of.clone(), *time)).collect();
             if missing.is_empty() {
-                break;
+                return Ok(found);
             }
-            outcome = self.find_offsets(missing, end_for, options, stop, &mut found);
-            let can_have_moved = match &outcome {
-                Err(Error::Partition { code, .. }) => means_stale(*code),
-                Err(Error::Broker { .. } | Error::Response { .. } | Error::NoLeader { .. }) => true,
+            let Err(error) = self.find_offsets(missing, end_for, options, stop, &mut found) else {
+                return Ok(found);
+            };
+            let may_retry = match &error {
+                Error::Partition {
+                    code: ErrorCode::OffsetNotAvailable,
+                    ..
+                } => Instant::now() < deadline && stop.pause(UNAVAILABLE_PAUSE),
+                error if can_have_moved(error) => {
+                    self.request_refresh();
+                    rounds += 1;
+                    rounds <= LOOKUP_ROUNDS && !stop.is_stopped()
+                }
                 _ => false,
             };
-            if can_have_moved {
-                self.request_refresh();
-            }
-            if outcome.is_err() && (!can_have_moved || stop.is_stopped()) {
-                break;
+            if !may_retry {
+                return Err(error);
             }
         }
-        outcome.map(|()| found)
     }
 
     fn find_offsets(
@@ -478,6 +489,15 @@ impl ClusterMetadata {
             lookup.find(wanted, end_for.is_some(), found)?;
         }
         Ok(())
+    }
+}
+
+/// Whether a request to a leader can have failed because another broker leads now.
+fn can_have_moved(error: &Error) -> bool {
+    match error {
+        Error::Partition { code, .. } => means_stale(*code),
+        Error::Broker { .. } | Error::Response { .. } | Error::NoLeader { .. } => true,
+        _ => false,
     }
 }
 

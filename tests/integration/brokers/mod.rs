@@ -6,4 +6,5 @@ mod failing_brokers;
 mod isolated_broker;
 mod keeping;
 mod later_versions;
+mod new_leaders;
 mod truncated_logs;
