@@ -66,6 +66,8 @@ pub(crate) struct Behaviour {
     pub(crate) returns_all_without_partitions: bool,
     /// Whether a commit must have the generation of its group, or none if the group is empty.
     pub(crate) checks_generations: bool,
+    /// Whether a quota delays the next request instead of the response (KIP-219).
+    pub(crate) mutes_over_quota: bool,
 }
 
 /// The reaction to a request that is malformed, or of an unknown API or version.
@@ -105,6 +107,7 @@ const V0_8_2: Behaviour = Behaviour {
     checks_topics_first: true,
     returns_all_without_partitions: false,
     checks_generations: false,
+    mutes_over_quota: false,
 };
 
 const V0_9_0: Behaviour = Behaviour {
@@ -136,6 +139,7 @@ const V0_10_2: Behaviour = Behaviour {
 const V2_3: Behaviour = Behaviour {
     version: BrokerVersion::V2_3,
     message_format: MessageFormat::V2,
+    mutes_over_quota: true,
     ..V0_10_2
 };
 

@@ -1,6 +1,7 @@
 //! A running cluster, with methods that cause faults.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -349,6 +350,18 @@ impl EmbeddedCluster {
     /// Returns the number of responses that a broker will still spoil.
     pub fn responses_to_spoil(&self, broker: i32) -> Result<usize, Error> {
         self.with_broker(broker, |server| server.faults().responses_left())
+    }
+
+    /// Limits the messages that each connection of a broker produces and fetches. `None` ends the quota.
+    ///
+    /// Each response has the throttle time that its messages take at this rate. From version 2.3 on, the broker
+    /// responds at once and then reads nothing for that time (KIP-219). Older versions delay the response.
+    pub fn set_quota(
+        &self,
+        broker: i32,
+        bytes_per_second: Option<NonZeroU32>,
+    ) -> Result<(), Error> {
+        self.with_broker(broker, |server| server.faults().set_quota(bytes_per_second))
     }
 
     /// Stops or resumes the replication to a broker. While stopped, it holds back high watermarks.

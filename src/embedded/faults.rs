@@ -1,6 +1,7 @@
 //! Faults of a broker, caused on demand.
 
 use std::collections::VecDeque;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
@@ -92,12 +93,22 @@ struct ActiveFaults {
     connections: Option<ConnectionFault>,
     /// Faults of the next responses, in order.
     responses: VecDeque<(Api, ResponseFault)>,
+    /// Bytes of messages per second, for each connection.
+    quota: Option<NonZeroU32>,
 }
 
 impl BrokerFaults {
     pub(crate) fn set_connections(&self, fault: Option<ConnectionFault>) {
         self.active.lock().connections = fault;
         self.changed.notify_all();
+    }
+
+    pub(crate) fn set_quota(&self, bytes_per_second: Option<NonZeroU32>) {
+        self.active.lock().quota = bytes_per_second;
+    }
+
+    pub(crate) fn quota(&self) -> Option<NonZeroU32> {
+        self.active.lock().quota
     }
 
     pub(crate) fn add_response(&self, api: Api, fault: ResponseFault) {

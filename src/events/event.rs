@@ -233,6 +233,16 @@ events! {
         partitions: Vec<TopicPartition>,
     } = Warn, "broker {broker} does not respond; checking the leaders of {}", Truncated(partitions);
 
+    /// The consumer exceeds a quota of a broker, which slows its fetches down.
+    ///
+    /// Reported again after a rebalance, and after a minute within the quota.
+    Throttled {
+        /// The broker.
+        broker: Broker,
+        /// The throttle time of one response.
+        time: Duration,
+    } = Warn, "broker {broker} throttles this client for {time:?}; to read faster, raise its quota with kafka-configs";
+
     /// The request for partition leaders failed. It is retried after `refresh.leader.backoff.ms`.
     ///
     /// Reported once for each reason.

@@ -65,6 +65,8 @@ impl Fetcher {
 
     /// Builds one request for all partitions that have room in their queues, and sends it.
     pub(crate) fn step(&mut self, stop: &StopSignal) -> Pause {
+        // A planned request would reserve room in the queues during the wait, and miss a restart of the broker.
+        self.consumer.await_quota();
         self.detect_restart();
         let plan = self
             .round
@@ -276,6 +278,11 @@ impl FetcherThread {
     ) -> Option<(&Broker, Vec<Arc<PartitionTopicInfo>>)> {
         let is_silent = self.consumer.silence() >= time && self.is_needed();
         is_silent.then(|| (&self.broker, self.round.lock().partitions()))
+    }
+
+    /// Returns the broker and its last throttle time, if it has sent one since the previous call.
+    pub(super) fn take_throttle_time(&self) -> Option<(&Broker, Duration)> {
+        Some((&self.broker, self.consumer.take_throttle_time()?))
     }
 
     pub(super) fn add(&self, info: Arc<PartitionTopicInfo>) {

@@ -41,6 +41,9 @@ pub(crate) trait LeaderConnection: Send + Sync {
         request: &OffsetForLeaderEpochRequest,
     ) -> Result<OffsetForLeaderEpochResponse, Error>;
 
+    /// Waits until the broker's quota, if it has one, allows the next request.
+    fn await_quota(&self) {}
+
     fn needs_connection(&self) -> bool;
 
     fn may_have_tiered_storage(&self) -> bool;
@@ -81,6 +84,10 @@ impl LeaderConnection for SimpleConsumer {
         request: &OffsetForLeaderEpochRequest,
     ) -> Result<OffsetForLeaderEpochResponse, Error> {
         self.epoch_end_offsets(request)
+    }
+
+    fn await_quota(&self) {
+        self.await_quota();
     }
 
     fn needs_connection(&self) -> bool {

@@ -38,7 +38,7 @@
 //! - `in_flight`: messages that were returned but not consumed
 //! - `reminders`: repeats reports
 //! - `room`: the limits of a queue, and the turns of its partitions
-//! - `silent_brokers`: moves partitions away from brokers that do not respond
+//! - `silent_brokers`: moves partitions away from brokers that do not respond, and reports quotas
 //!
 //! This layer does not know ZooKeeper, groups or streams, and parses only the outer entries of message sets.
 

@@ -1,4 +1,4 @@
-//! Finds new leaders for the partitions of brokers that have stopped responding.
+//! Finds new leaders for the partitions of brokers that have stopped responding, and reports quotas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const TOLERANCE: Duration = Duration::from_secs(3);
 /// The time between two checks. Each check requests the leaders of a silent broker's partitions.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a broker must have responded before its next silence is reported again.
+/// How long a silence or a quota must have been over before the next one is reported.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Watches the fetchers for silent brokers.
@@ -28,6 +28,8 @@ pub(super) struct SilentBrokers {
     next_check: Instant,
     /// When each broker was last found silent.
     last_silent: BTreeMap<i32, Instant>,
+    /// When the last throttle time of each broker ends.
+    last_throttled: BTreeMap<i32, Instant>,
 }
 
 impl SilentBrokers {
@@ -35,18 +37,25 @@ impl SilentBrokers {
         Self {
             next_check: Instant::now() + CHECK_INTERVAL,
             last_silent: BTreeMap::new(),
+            last_throttled: BTreeMap::new(),
         }
     }
 
     /// Passes partitions that have moved from a silent broker to the leader finder.
     pub(super) fn check<'a>(
         &mut self,
-        fetchers: impl Iterator<Item = &'a FetcherThread>,
+        fetchers: impl Iterator<Item = &'a FetcherThread> + Clone,
         context: &FetchContext,
         stop: &StopSignal,
     ) {
         if Instant::now() < self.next_check {
             return;
+        }
+        for (broker, time) in fetchers
+            .clone()
+            .filter_map(FetcherThread::take_throttle_time)
+        {
+            self.report_quota(broker, time, context);
         }
         let mut silent: BTreeMap<Broker, Vec<_>> = BTreeMap::new();
         for (broker, infos) in fetchers.filter_map(|it| it.silent_for(TOLERANCE)) {
@@ -57,6 +66,14 @@ impl SilentBrokers {
             move_partitions(&silent, context, stop);
         }
         self.next_check = Instant::now() + CHECK_INTERVAL;
+    }
+
+    fn report_quota(&mut self, broker: &Broker, time: Duration, context: &FetchContext) {
+        let last = self.last_throttled.insert(broker.id, Instant::now() + time);
+        if last.is_none_or(|last| last.elapsed() > REPORT_INTERVAL) {
+            let broker = broker.clone();
+            context.report(Event::Throttled { broker, time });
+        }
     }
 
     fn report(

@@ -20,7 +20,7 @@
 //! - `coordinator`: the clients of a group's coordinator, for offsets and for members
 //! - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
 //! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
-//! - `request_channel`: a connection with its requests and responses
+//! - `request_channel`: a connection with its requests and responses; `request_channel/throttle` delays them for a quota
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
 //! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
 //! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing

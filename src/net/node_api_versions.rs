@@ -81,6 +81,12 @@ impl NodeApiVersions {
         reaches(FetchRequest::KEY, 14) || reaches(ListOffsetsRequest::KEY, *local.start())
     }
 
+    /// Whether the broker responds at once to a client over its quota, and then ignores it. Came with Fetch 8 (KIP-219).
+    pub(super) fn mutes_over_quota(&self) -> bool {
+        let fetch = self.supported.get(&FetchRequest::KEY);
+        fetch.is_some_and(|versions| *versions.end() >= 8)
+    }
+
     fn of(supported: impl IntoIterator<Item = (i16, RangeInclusive<i16>)>) -> Self {
         Self {
             supported: supported.into_iter().collect(),

@@ -1,5 +1,7 @@
 //! Sends requests to one broker over one connection, one at a time and without retries.
 
+mod throttle;
+
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::net::TcpStream;
 use std::ops::RangeInclusive;
@@ -14,6 +16,7 @@ use crate::net::connect::connect;
 use crate::net::node_api_versions::NodeApiVersions;
 use crate::net::probe::probe;
 use crate::net::protocol_version::ProtocolVersion;
+use crate::net::request_channel::throttle::Throttle;
 use crate::net::silence_timer::SilenceTimer;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::transport::{
@@ -34,6 +37,9 @@ const READ_BUFFER_BYTES: usize = 8 * 1024;
 /// How long the first response on a connection may take before a warning.
 const WARN_AFTER: Duration = Duration::from_secs(3);
 
+/// How often a wait for a quota checks whether the broker has closed the connection.
+const QUOTA_CHECK: Duration = Duration::from_millis(250);
+
 /// The operation in the error for a lost response.
 pub(super) const RECEIVING: &str = "waiting for the response";
 
@@ -47,11 +53,14 @@ pub(super) type ResponseBody<'a> = Reader<&'a mut BufReader<Transport>>;
 ///
 /// Any failure closes it, because the start of the next response is unknown then. Another thread can end a call with
 /// the [`Canceller`], which closes the channel permanently.
+///
+/// The throttle time of a quota does not count towards the socket timeout of the next request.
 pub(super) struct RequestChannel {
     address: BrokerAddress,
     options: SimpleConsumerOptions,
     canceller: Canceller,
     silence: SilenceTimer,
+    throttle: Throttle,
     connection: Option<BufReader<Transport>>,
     /// The number of connections so far.
     connections: u64,
@@ -82,6 +91,7 @@ impl RequestChannel {
             options,
             canceller,
             silence: SilenceTimer::default(),
+            throttle: Throttle::None,
             connection: None,
             connections: 0,
             has_responded: false,
@@ -243,8 +253,10 @@ impl RequestChannel {
         }
         let connection = self.connection.as_mut().ok_or(Error::Closed)?;
         connection.get_mut().set_deadline(deadline);
+        let decode = |body: &mut ResponseBody<'_>| Ok((decode(body)?, body.throttle_time()));
         match read_frame(connection, id, max_response_bytes, decode) {
-            Ok((response, has_more)) => {
+            Ok(((response, throttle_time), has_more)) => {
+                self.record_throttle(throttle_time);
                 #[cfg(feature = "security")]
                 if !self.has_responded {
                     self.options.security.pauses().reset(&self.address);
@@ -292,13 +304,40 @@ impl RequestChannel {
             api: Q::API,
             source: Box::new(source),
         })?;
+        self.await_quota();
         self.connect()?;
-        let deadline = Instant::now() + self.options.socket_timeout;
+        self.silence.postpone(self.throttle.delay());
+        let deadline = Instant::now() + self.throttle.delay() + self.options.socket_timeout;
         let connection = self.connection.as_mut().ok_or(Error::Closed)?;
         connection.get_mut().set_deadline(deadline);
         let written = connection.get_mut().write_all(&self.frame);
         written.map_err(|source| self.lost("sending", source))?;
         Ok((id, deadline))
+    }
+
+    /// Waits until the broker reads from the connection again. Ends early if it is closed or the call is cancelled.
+    pub(super) fn await_quota(&mut self) {
+        loop {
+            let pause = self.throttle.wait().min(QUOTA_CHECK);
+            if pause.is_zero() || !self.is_connected() || self.is_stale() {
+                return;
+            }
+            self.silence.postpone(pause);
+            if !self.canceller.pause(pause) {
+                return;
+            }
+        }
+    }
+
+    fn record_throttle(&mut self, time: Duration) {
+        let mutes = self
+            .supported()
+            .is_some_and(NodeApiVersions::mutes_over_quota);
+        self.throttle = Throttle::new(time, mutes);
+        if !time.is_zero() {
+            log::debug!("broker {} throttles this client for {time:?}", self.address);
+            self.silence.record_throttle(time);
+        }
     }
 
     /// Opens the connection unless it is open.

@@ -7,11 +7,13 @@ use parking_lot::Mutex;
 
 /// The time for which a broker has sent no byte of a response that is due.
 ///
-/// Clones measure the same client.
+/// The throttle time of a quota is no silence. Clones measure the same client.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SilenceTimer {
     /// When the next byte was due. `None` without a request in flight.
     due: Arc<Mutex<Option<Instant>>>,
+    /// The last throttle time, until it is taken.
+    throttle_time: Arc<Mutex<Option<Duration>>>,
 }
 
 impl SilenceTimer {
@@ -25,6 +27,22 @@ impl SilenceTimer {
         if let Some(due) = &mut *self.due.lock() {
             *due = (*due).max(Instant::now());
         }
+    }
+
+    /// Expects the response later by `time`.
+    pub(super) fn postpone(&self, time: Duration) {
+        if let Some(due) = &mut *self.due.lock() {
+            *due += time;
+        }
+    }
+
+    pub(super) fn record_throttle(&self, time: Duration) {
+        *self.throttle_time.lock() = Some(time);
+    }
+
+    /// Returns the last throttle time since the previous call.
+    pub(super) fn take_throttle_time(&self) -> Option<Duration> {
+        self.throttle_time.lock().take()
     }
 
     /// Ends the request.

@@ -50,7 +50,8 @@ const IN_KAFKA: RangeInclusive<i16> = 1..=3;
 /// A client of one broker, without a consumer group or leader discovery.
 ///
 /// Connects at the first request. Threads can share it; their requests run one at a time. A failed request is repeated
-/// once over a new connection, because brokers close idle connections.
+/// once over a new connection, because brokers close idle connections. After a response with a throttle time, the next
+/// request waits for that time in addition to the socket timeout (KIP-219).
 ///
 /// Each request uses the highest version that both sides support, according to
 /// [`broker_version`](SimpleConsumerOptions::broker_version). If there is none, the call fails with
@@ -120,6 +121,16 @@ impl SimpleConsumer {
     /// How long the broker has sent nothing of a response that is due. Does not block.
     pub(crate) fn silence(&self) -> Duration {
         self.silence.elapsed()
+    }
+
+    /// Returns the last throttle time since the previous call. Does not block.
+    pub(crate) fn take_throttle_time(&self) -> Option<Duration> {
+        self.silence.take_throttle_time()
+    }
+
+    /// Waits until the broker's quota allows the next request. [`close`](Self::close) ends the wait.
+    pub(crate) fn await_quota(&self) {
+        self.channel.lock().await_quota();
     }
 
     /// Fetches messages. Sends the session fields of `request` as they are.

@@ -53,6 +53,9 @@ impl Default for SyncProducerOptions {
 ///
 /// Never repeats a request: after an error, the broker may have appended the messages, and a retry would duplicate
 /// them.
+///
+/// After a response with a throttle time, the next request waits for that time in addition to the socket timeout
+/// (KIP-219).
 pub struct SyncProducer {
     address: BrokerAddress,
     options: SimpleConsumerOptions,
@@ -96,6 +99,8 @@ impl SyncProducer {
     /// headers and the broker is older than 0.11. The response contains the errors of single partitions.
     pub fn send(&self, request: &ProduceRequest) -> Result<Option<ProduceResponse>, Error> {
         let mut channel = self.channel.lock();
+        // The broker can close the connection during the wait.
+        channel.await_quota();
         // Unlike Kafka 0.8.2.2, which loses the first request after the broker has closed the connection.
         if channel.is_stale() {
             channel.disconnect();

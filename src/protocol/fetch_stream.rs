@@ -10,7 +10,7 @@ use crate::protocol::decode_error::DecodeError;
 use crate::protocol::fetch::{FetchRequest, PartitionHeader};
 use crate::protocol::field::Field;
 use crate::protocol::message_set::{Arrival, FRAMING, is_one_entry};
-use crate::protocol::reader::Reader;
+use crate::protocol::reader::{Reader, THROTTLE_TIME};
 use crate::protocol::request::check_decoded;
 
 /// The first version whose responses may contain one message above all limits (KIP-74).
@@ -132,7 +132,7 @@ pub(crate) fn read_fetch_response<R: Read>(
         session_id: None,
     };
     if version >= 1 {
-        header.throttle_time = Some(body.milliseconds("throttle_time_ms")?);
+        header.throttle_time = Some(body.milliseconds(THROTTLE_TIME)?);
     }
     if version >= 7 {
         header.error = ErrorCode::from_wire(body.i16("error_code")?);

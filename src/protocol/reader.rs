@@ -17,6 +17,9 @@ const SHORT_READ: usize = 256 * 1024;
 /// Receives the front of a buffer after each read into it.
 type Received<'a> = &'a mut dyn FnMut(&[u8]);
 
+/// The name of the field in which any response reports a quota.
+pub(super) const THROTTLE_TIME: &str = "throttle_time";
+
 /// Reads the big-endian fields of one frame. Errors contain the name of the field.
 ///
 /// A count or length must fit into the rest of the frame, and buffers grow only while bytes arrive, so a peer cannot
@@ -28,6 +31,8 @@ pub(crate) struct Reader<R> {
     pub(super) version: i16,
     /// Whether the version has compact lengths and tagged fields (KIP-482).
     pub(super) is_flexible: bool,
+    /// The value of the field [`THROTTLE_TIME`]. Zero until it is read.
+    throttle_time: Duration,
 }
 
 impl<'a> Reader<&'a [u8]> {
@@ -45,6 +50,7 @@ impl<R: Read> Reader<R> {
             remaining,
             version: 0,
             is_flexible: false,
+            throttle_time: Duration::ZERO,
         }
     }
 
@@ -109,10 +115,16 @@ impl<R: Read> Reader<R> {
 
     /// Reads an `i32` of milliseconds. A negative number means zero.
     pub(crate) fn milliseconds(&mut self, field: &'static str) -> Result<Duration, DecodeError> {
-        let milliseconds = self.i32(field)?;
-        Ok(Duration::from_millis(
-            u64::try_from(milliseconds).unwrap_or(0),
-        ))
+        let time = Duration::from_millis(u64::try_from(self.i32(field)?).unwrap_or(0));
+        if field == THROTTLE_TIME {
+            self.throttle_time = time;
+        }
+        Ok(time)
+    }
+
+    /// Returns the throttle time of the decoded response. Zero if its version has none.
+    pub(crate) fn throttle_time(&self) -> Duration {
+        self.throttle_time
     }
 
     /// Reads a string. Null is an error.

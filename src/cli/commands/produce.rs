@@ -193,6 +193,7 @@ impl Production<'_> {
     fn run(&mut self, batches: &mut LineBatches) -> Result<(), ExitError> {
         while !self.ending.is_due() {
             match batches.next() {
+                Ok(_) if !self.await_quota() => break,
                 Ok(batch) => self.send(batch)?,
                 Err(NoLine::Timeout) => {}
                 Err(NoLine::End) => break,
@@ -200,6 +201,12 @@ impl Production<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Waits for the throttle time. Returns `false` after a signal, which would not end the wait of a request.
+    fn await_quota(&self) -> bool {
+        let time = self.producer.throttle_time();
+        time.is_none_or(|time| self.ending.pause(time))
     }
 
     /// Sends a batch until all messages are acknowledged. Fails after a permanent error or too many attempts.

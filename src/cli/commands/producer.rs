@@ -2,7 +2,7 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::net::{
     BrokerAddress, SimpleConsumer, SimpleConsumerOptions, SyncProducer, SyncProducerOptions,
@@ -30,6 +30,8 @@ pub(crate) struct Producer {
     /// Leader of each partition. `None` while there is none.
     leaders: BTreeMap<i32, Option<BrokerAddress>>,
     connections: HashMap<BrokerAddress, SyncProducer>,
+    /// When the throttle times of all leaders end. `None` before the first.
+    throttled_until: Option<Instant>,
     /// Replaces addresses that the brokers registered.
     pub(crate) address_map: BrokerAddressMap,
     /// TLS and login.
@@ -55,6 +57,7 @@ impl Producer {
             brokers,
             leaders: BTreeMap::new(),
             connections: HashMap::new(),
+            throttled_until: None,
             address_map: BrokerAddressMap::default(),
             security: Security::default(),
         }
@@ -63,6 +66,11 @@ impl Producer {
     /// Returns all partitions in order. Empty before the first [`refresh`](Self::refresh).
     pub(crate) fn partitions(&self) -> Vec<i32> {
         self.leaders.keys().copied().collect()
+    }
+
+    /// Returns how long a quota would delay [`send`](Self::send). `None` if it would not.
+    pub(crate) fn throttle_time(&self) -> Option<Duration> {
+        self.throttled_until?.checked_duration_since(Instant::now())
     }
 
     /// Requests the leaders from one broker after the other, until one responds.
@@ -151,6 +159,9 @@ impl Producer {
         };
         match self.connection(leader).and_then(|to| to.send(&request)) {
             Ok(response) => {
+                if let Some(time) = response.as_ref().and_then(|it| it.throttle_time) {
+                    self.record_throttle(leader, time);
+                }
                 let mut results: HashMap<i32, Option<ErrorCode>> = response
                     .into_iter()
                     .flat_map(|response| response.partitions)
@@ -174,6 +185,19 @@ impl Producer {
                 refused.collect()
             }
         }
+    }
+
+    /// Reports the first throttle time.
+    fn record_throttle(&mut self, leader: &BrokerAddress, time: Duration) {
+        if time.is_zero() {
+            return;
+        }
+        if self.throttled_until.is_none() {
+            log::warn!(
+                "broker {leader} throttles client {CLIENT_ID} for {time:?}; to write faster, raise its quota with kafka-configs"
+            );
+        }
+        self.throttled_until = self.throttled_until.max(Some(Instant::now() + time));
     }
 
     /// Describes a failure. `code` is `None` if the response does not contain the partition.

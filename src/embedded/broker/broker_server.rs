@@ -192,6 +192,11 @@ fn serve_requests(
         let responses = requests.get_mut();
         match reaction {
             Reaction::Respond(frame) => responses.write_all(&frame)?,
+            Reaction::RespondAndMute(frame, time) => {
+                responses.write_all(&frame)?;
+                responses.flush()?;
+                stop.pause(time);
+            }
             Reaction::RespondAndClose(frame) => return responses.write_all(&frame),
             Reaction::Ignore | Reaction::Close => (),
         }

@@ -171,7 +171,7 @@ fn a_response_with_more_than_was_requested_is_an_error() {
 #[test]
 fn early_empty_responses_cause_no_busy_loop() {
     // Empty responses must not cause a busy loop.
-    for throttle in [0, 60_000] {
+    for throttle in [0, 1] {
         let requests: Arc<Mutex<Vec<Instant>>> = Arc::default();
         let log = Arc::clone(&requests);
         let properties = [("fetch.wait.max.ms", "20")];

@@ -1,6 +1,7 @@
 //! The versions that each broker receives.
 
 mod harness;
+mod quotas;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

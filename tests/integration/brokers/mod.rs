@@ -7,4 +7,5 @@ mod isolated_broker;
 mod keeping;
 mod later_versions;
 mod new_leaders;
+mod quotas;
 mod truncated_logs;

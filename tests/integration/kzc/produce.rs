@@ -1,8 +1,9 @@
 //! What `kzc produce` writes, and how it reports failures.
 
+use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
 use super::running::{cluster, consume, produce, run};
 use crate::support::free_port;
@@ -38,6 +39,22 @@ fn produce_finds_the_new_leader() {
     assert_eq!(status, 0, "{stderr}");
     let all = ["--from-beginning", "--max-messages", "4"];
     assert_eq!(consume(&cluster, &all).0, ["1", "2", "3", "4"]);
+}
+
+#[test]
+fn produce_over_a_quota_writes_each_line_once() {
+    // The first line fills a batch. Its throttle time of 12 s exceeds the socket timeout.
+    let cluster = EmbeddedCluster::builder().version(BrokerVersion::V2_3);
+    let cluster = cluster.topic("orders", 1, 1).start().unwrap();
+    cluster.set_quota(0, NonZeroU32::new(25_000)).unwrap();
+    let input = "x".repeat(300_000) + "\nlast\n";
+    let (status, stderr) = produce(["--broker", &broker(&cluster)], "orders", &[], &input);
+    assert_eq!(status, 0, "{stderr}");
+    assert_eq!(stderr.matches("raise its quota").count(), 1, "{stderr}");
+    assert!(!stderr.contains("retrying"), "{stderr}");
+    cluster.set_quota(0, None).unwrap();
+    let all = ["--from-beginning", "--exit-at-end", "--print", "offset"];
+    assert_eq!(consume(&cluster, &all).0, ["0", "1"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! - `request_handler`: decodes a request, calls the method of its API, and encodes the response
 //! - `authenticator`: handles the requests before a login
 //! - `produce`, `fetch`, `list_offsets`, `leader_epochs`: read and write the logs
+//! - `quota`: throttles `produce` and `fetch`
 //! - `fetch_sessions`: remembers the partitions of incremental fetch requests
 //! - `metadata`: describes topics, and creates missing ones
 //! - `group_admin`: lists, describes and deletes groups
@@ -22,4 +23,5 @@ mod list_offsets;
 mod metadata;
 mod offset_record;
 mod produce;
+mod quota;
 pub(crate) mod request_handler;

@@ -1,8 +1,10 @@
 //! Decodes requests, dispatches them by API key, and encodes the responses.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -53,14 +55,26 @@ pub(crate) struct RequestContext<'a> {
     /// The error with which the request must fail, without any effect.
     pub(crate) fault: Option<ErrorCode>,
     pub(crate) stop: &'a StopSignal,
+    /// How long the broker reads nothing from the connection after the response.
+    pub(crate) muted: Cell<Duration>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Reaction {
     Respond(Vec<u8>),
+    RespondAndMute(Vec<u8>, Duration),
     RespondAndClose(Vec<u8>),
     Ignore,
     Close,
+}
+
+impl Reaction {
+    fn muted_for(self, time: Duration) -> Self {
+        match self {
+            Self::Respond(frame) if !time.is_zero() => Self::RespondAndMute(frame, time),
+            other => other,
+        }
+    }
 }
 
 impl RequestContext<'_> {
@@ -102,7 +116,7 @@ impl RequestHandler {
                 self.respond(Api::SaslHandshake, request, reject_handshake)
             }
             ProduceRequest::KEY => self.handle_produce(request),
-            FetchRequest::KEY => self.respond(Api::Fetch, request, Self::fetch),
+            FetchRequest::KEY => self.respond(Api::Fetch, request, Self::fetch_within_quota),
             ListOffsetsRequest::KEY => self.respond(Api::ListOffsets, request, Self::list_offsets),
             MetadataRequest::KEY => self.respond(Api::Metadata, request, Self::metadata),
             OffsetCommitRequest::KEY => {
@@ -140,7 +154,7 @@ impl RequestHandler {
         let mut has_response = true;
         let mut has_failed = false;
         let produce = |_: &Self, request: &ProduceRequest, context: &RequestContext<'_>| {
-            let response = self.produce(request, context);
+            let response = self.produce_within_quota(request, context);
             has_response = request.has_response();
             has_failed = response.partitions.iter().any(|p| p.error.is_some());
             response
@@ -211,6 +225,7 @@ impl RequestHandler {
                 _ => None,
             },
             stop,
+            muted: Cell::default(),
         };
         let response = execute(self, &request, &context);
         let correlation_id = match fault {
@@ -218,7 +233,7 @@ impl RequestHandler {
             _ => header.correlation_id,
         };
         match response_frame(&response, version, correlation_id, Vec::new()) {
-            Ok(frame) => with_fault(frame, fault),
+            Ok(frame) => with_fault(frame, fault).muted_for(context.muted.get()),
             Err(error) => {
                 let (id, api) = (self.id, Q::API);
                 log::error!("broker {id} cannot encode a response to {api}: {error}");

@@ -1,0 +1,82 @@
+//! The request after a response with a throttle time.
+
+use std::thread;
+
+use super::*;
+use crate::support::wait_until;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// A broker of 2.8, and one of 1.1.
+const MUTING: i16 = 12;
+const DELAYING: i16 = 7;
+
+/// Starts a broker with this highest version of Fetch, whose first response to Metadata has a throttle time.
+fn throttling(highest_fetch: i16, time: Duration) -> FakeBroker {
+    builder()
+        .respond(move |_: ApiVersionsRequest| serving(&[(3, 0, 5), (1, 0, highest_fetch)]))
+        .on::<MetadataRequest>(move |received, stream| {
+            let response = MetadataResponse {
+                throttle_time: Some(time).filter(|_| received.before == 0),
+                ..MetadataResponse::default()
+            };
+            received.send(stream, &response);
+            Then::Continue
+        })
+        .start()
+}
+
+/// Returns a channel that has received the throttle time.
+fn throttled(broker: &FakeBroker) -> RequestChannel {
+    let options = SimpleConsumerOptions {
+        broker_version: ProtocolVersion::V0_10,
+        socket_timeout: LONG,
+        ..SimpleConsumerOptions::default()
+    };
+    let mut channel = RequestChannel::new(broker.address(), options, Canceller::new());
+    let version = channel.common_version::<MetadataRequest>(4..=4).unwrap();
+    channel.call(&MetadataRequest::default(), version).unwrap();
+    channel
+}
+
+#[test]
+fn request_waits_for_the_throttle_time() {
+    let (broker, began) = (throttling(MUTING, SHORT), Instant::now());
+    let mut channel = throttled(&broker);
+    let (_, deadline) = channel.send(&FetchRequest::default(), 4).unwrap();
+    assert!(began.elapsed() >= SHORT && deadline >= began + SHORT + LONG);
+    assert_eq!(channel.silence.take_throttle_time(), Some(SHORT));
+    assert_eq!(channel.silence.take_throttle_time(), None);
+}
+
+#[test]
+fn delay_of_an_old_broker_only_extends_the_deadline() {
+    let (broker, began) = (throttling(DELAYING, HOUR), Instant::now());
+    let mut channel = throttled(&broker);
+    channel.silence.start(Duration::ZERO);
+    let (_, deadline) = channel.send(&FetchRequest::default(), 4).unwrap();
+    assert!(deadline >= began + HOUR + LONG);
+    assert_eq!(channel.silence.elapsed(), Duration::ZERO);
+}
+
+#[test]
+fn cancelling_ends_the_wait() {
+    let broker = throttling(MUTING, HOUR);
+    let mut channel = throttled(&broker);
+    let (canceller, silence) = (channel.canceller.clone(), channel.silence.clone());
+    silence.start(Duration::ZERO);
+    let sending = thread::spawn(move || channel.send(&FetchRequest::default(), 4));
+    wait_until(LONG, "the wait", || silence.elapsed().is_zero());
+    canceller.cancel();
+    assert!(matches!(sending.join().unwrap(), Err(Error::Closed)));
+    assert_eq!(requests(&broker), [API_VERSIONS, (3, 4)]);
+}
+
+#[test]
+fn closed_connection_ends_the_wait() {
+    let broker = throttling(MUTING, HOUR);
+    let mut channel = throttled(&broker);
+    broker.hang_up();
+    channel.await_quota();
+    assert!(channel.is_stale());
+}
