@@ -95,8 +95,9 @@ mod support;
 mod tests;
 
 pub use admin::{
-    GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition, OffsetChange,
-    PartitionHealth, PartitionLog, PartitionStatus, ResetPlan, ResetTarget, TopicSelection,
+    GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition, GroupType,
+    OffsetChange, PartitionHealth, PartitionLog, PartitionStatus, ResetPlan, ResetTarget,
+    TopicSelection,
 };
 pub use cluster::TopicPartition;
 pub use config::{

@@ -1,36 +1,29 @@
 //! Reads and deletes the groups that brokers coordinate.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::admin::brokers::{Brokers, Topology};
 use crate::admin::group_description::{GroupDescription, GroupMember};
-use crate::cluster::OFFSETS_TOPIC;
+use crate::admin::group_type::GroupType;
+use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::error::Error;
+use crate::net::{CallEnd, OffsetChannel};
 use crate::protocol::OffsetFetchRequest;
-use crate::protocol::group::consumer_protocol::{
-    PROTOCOL_TYPE, decode_assignment, decode_subscription,
+use crate::protocol::group::consumer_group_describe::{
+    ConsumerGroupDescribeRequest, DescribedConsumerGroup,
 };
+use crate::protocol::group::consumer_protocol::{decode_assignment, decode_subscription};
 use crate::protocol::group::delete_groups::DeleteGroupsRequest;
-use crate::protocol::group::describe_groups::{DEAD, DescribeGroupsRequest, DescribedMember};
+use crate::protocol::group::describe_groups::{DEAD, DescribeGroupsRequest, DescribedGroup};
+use crate::protocol::group::list_groups::{EMPTY, ListedGroup};
 use crate::protocol::group::offset_delete::OffsetDeleteRequest;
 
-/// The consumer groups of all coordinators.
+/// The groups of all coordinators.
 pub(super) struct BrokerGroups<'a>(pub(super) &'a Brokers);
 
 impl BrokerGroups<'_> {
     pub(super) fn names(&self) -> Result<Vec<String>, Error> {
-        self.0.retry(|| {
-            let mut names = BTreeSet::new();
-            for client in self.0.topology()?.clients.values() {
-                let groups = client.list_groups()?.into_iter();
-                names.extend(
-                    groups
-                        .filter(|it| is_consumer(&it.protocol_type))
-                        .map(|it| it.group),
-                );
-            }
-            Ok(names.into_iter().collect())
-        })
+        Ok(self.list()?.into_keys().collect())
     }
 
     /// Reads members, assignments and offsets. Returns `None` for an unknown group.
@@ -39,36 +32,28 @@ impl BrokerGroups<'_> {
         name: &str,
         topology: &Topology,
     ) -> Result<Option<GroupDescription>, Error> {
-        let is_listed = || self.names().map(|names| names.iter().any(|it| it == name));
         // The search for a coordinator would create the topic. An ACL can hide it, so check the list too.
-        if topology.partitions(OFFSETS_TOPIC).is_empty() && !is_listed()? {
+        if topology.partitions(OFFSETS_TOPIC).is_empty() && !self.list()?.contains_key(name) {
             return Ok(None);
         }
-        let describe = DescribeGroupsRequest {
-            groups: vec![name.to_owned()],
-        };
         let fetch = OffsetFetchRequest {
             group: name.to_owned(),
             partitions: None,
         };
-        let (mut described, fetched) = self.0.with_coordinator(name, |channel, end| {
-            let described = channel.call(&describe, end, |it| it.groups.first()?.error)?;
+        let (described, fetched) = self.0.with_coordinator(name, |channel, end| {
+            let described = describe(name, channel, end)?;
             let fetched = channel.call(&fetch, end, |it| {
                 it.error.or(it.partitions.iter().find_map(|it| it.error))
             })?;
-            Ok((described.groups, fetched.partitions))
+            Ok((described, fetched.partitions))
         })?;
-        let Some(described) = described.pop().filter(|it| is_consumer(&it.protocol_type)) else {
-            return Ok(None);
+        let mut group = match described {
+            Some(group) => group,
+            None => match self.list()?.get(name) {
+                Some(listed) => of_listed(listed),
+                None => return Ok(None),
+            },
         };
-        let mut group = GroupDescription::new(name);
-        group.hides_members = described.state == DEAD;
-        if group.hides_members && !is_listed()? {
-            return Ok(None);
-        }
-        for member in described.members {
-            add_member(&mut group, member);
-        }
         for partition in group
             .subscribed_topics()
             .iter()
@@ -108,30 +93,176 @@ impl BrokerGroups<'_> {
                 .map(drop)
         })
     }
-}
 
-/// A group with offsets that never had members has no protocol type.
-fn is_consumer(protocol_type: &str) -> bool {
-    matches!(protocol_type, "" | PROTOCOL_TYPE)
-}
-
-fn add_member(group: &mut GroupDescription, member: DescribedMember) {
-    let assigned = decode_assignment(&member.assignment).unwrap_or_else(|error| {
-        group
-            .problems
-            .push(format!("invalid assignment of {}: {error}", member.member));
-        Vec::new()
-    });
-    for partition in assigned {
-        group.partition(partition).owner = Some(member.member.clone());
+    fn list(&self) -> Result<BTreeMap<String, ListedGroup>, Error> {
+        self.0.retry(|| {
+            let mut all = BTreeMap::new();
+            for client in self.0.topology()?.clients.values() {
+                let groups = client.list_groups()?.into_iter();
+                all.extend(groups.map(|it| (it.group.clone(), it)));
+            }
+            Ok(all)
+        })
     }
-    let host = member.host.trim_start_matches('/');
-    group.members.push(GroupMember {
-        id: member.member,
-        name: member.client_id,
+}
+
+/// Requests the members of a group. Returns `None` if the coordinator does not describe them.
+fn describe(
+    name: &str,
+    channel: &OffsetChannel,
+    end: &CallEnd,
+) -> Result<Option<GroupDescription>, Error> {
+    let request = DescribeGroupsRequest {
+        groups: vec![name.to_owned()],
+        ..DescribeGroupsRequest::default()
+    };
+    let mut response = channel.call(&request, end, |it| it.groups.first()?.error)?;
+    if let Some(group) = response.groups.pop().filter(|it| it.state != DEAD) {
+        return Ok(Some(of_classic(group)));
+    }
+    let request = ConsumerGroupDescribeRequest {
+        groups: request.groups,
+        ..ConsumerGroupDescribeRequest::default()
+    };
+    match channel.call(&request, end, |it| it.groups.first()?.error) {
+        Ok(mut response) => Ok(response.groups.pop().map(of_consumers)),
+        Err(Error::UnsupportedVersion { .. }) => Ok(None),
+        // The group has another type, or an ACL hides one of its topics.
+        Err(Error::Refused { code, .. }) if !code.is_retriable() => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn of_classic(described: DescribedGroup) -> GroupDescription {
+    let mut group = GroupDescription::new(&described.group);
+    group.group_type = GroupType::of_classic(&described.protocol_type);
+    for it in described.members {
+        let mut member = new_member(it.member, it.client_id, &it.host);
+        // Other protocols have their own layouts of these bytes.
+        if group.group_type == GroupType::Classic {
+            member.topics = decode_subscription(&it.subscription)
+                .ok()
+                .map(BTreeSet::from_iter);
+            let assigned = decode_assignment(&it.assignment).unwrap_or_else(|error| {
+                group
+                    .problems
+                    .push(format!("invalid assignment of {}: {error}", member.id));
+                Vec::new()
+            });
+            for partition in assigned {
+                group.partition(partition).owner = Some(member.id.clone());
+            }
+        }
+        group.members.push(member);
+    }
+    group
+}
+
+fn of_consumers(described: DescribedConsumerGroup) -> GroupDescription {
+    let mut group = GroupDescription::new(&described.group);
+    group.group_type = GroupType::Consumer;
+    for it in described.members {
+        let mut member = new_member(it.member, it.client_id, &it.host);
+        // The response lacks the topics that match a regular expression.
+        if it.regex.is_none_or(|regex| regex.is_empty()) {
+            member.topics = Some(BTreeSet::from_iter(it.topics));
+        }
+        for assigned in it.assignment.topics {
+            for number in assigned.partitions {
+                let partition = TopicPartition::new(assigned.topic.as_str(), number);
+                group.partition(partition).owner = Some(member.id.clone());
+            }
+        }
+        group.members.push(member);
+    }
+    group
+}
+
+fn of_listed(listed: &ListedGroup) -> GroupDescription {
+    let mut group = GroupDescription::new(&listed.group);
+    group.group_type = GroupType::of_listed(&listed.protocol_type);
+    group.hides_members = listed.state != EMPTY;
+    group
+}
+
+fn new_member(id: String, client_id: String, host: &str) -> GroupMember {
+    let host = host.trim_start_matches('/');
+    GroupMember {
+        id,
+        name: client_id,
         host: (!host.is_empty()).then(|| host.to_owned()),
-        topics: decode_subscription(&member.subscription)
-            .ok()
-            .map(BTreeSet::from_iter),
-    });
+        topics: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeResponse;
+    use crate::protocol::group::describe_groups::DescribeGroupsResponse;
+    use crate::protocol::group::list_groups::ListGroupsResponse;
+    use crate::protocol::tests::recorded::frame;
+    use crate::protocol::{Reader, Response};
+
+    fn recorded<P: Response>(name: &str, version: i16) -> P {
+        P::decode(version, &mut Reader::new(&frame(name, "response")[8..])).unwrap()
+    }
+
+    fn readers() -> DescribedConsumerGroup {
+        let mut response: ConsumerGroupDescribeResponse =
+            recorded("k440-consumer-group-describe-v0", 0);
+        response.groups.remove(0)
+    }
+
+    #[test]
+    fn consumer_group_has_its_owners() {
+        let group = of_consumers(readers());
+        let owner = |it| {
+            group
+                .owner_of(it)
+                .map(|it| (it.name.as_str(), it.host.as_deref()))
+        };
+        let owners = Vec::from_iter(group.partitions.values().map(owner));
+        assert_eq!(owners, [Some(("a", Some("127.0.0.1"))); 2]);
+        assert!(group.check_stopped(Some("orders")).is_err());
+        assert!(group.check_stopped(Some("bills")).is_ok());
+    }
+
+    #[test]
+    fn member_with_a_regex_may_read_any_topic() {
+        let mut described = readers();
+        described.members[0].regex = Some("b.*".into());
+        assert!(
+            of_consumers(described)
+                .check_stopped(Some("bills"))
+                .is_err()
+        );
+    }
+
+    #[test]
+    fn connect_group_has_members_without_assignments() {
+        let mut response: DescribeGroupsResponse = recorded("k440-describe-groups-v4-types", 4);
+        let group = of_classic(response.groups.remove(0));
+        assert_eq!(
+            group.notes(),
+            ["a group of type connect has no consumer offsets"]
+        );
+        assert!(group.partitions.is_empty() && group.check_stopped(None).is_err());
+    }
+
+    #[test]
+    fn listed_group_runs_unless_it_is_empty() {
+        let response: ListGroupsResponse = recorded("k440-list-groups-v4-types", 4);
+        let groups = response.groups.iter().map(of_listed);
+        let found =
+            groups.map(|it| format!("{} {}", it.group_type, it.check_stopped(Some("t")).is_err()));
+        let expected = [
+            "share true",
+            "connect true",
+            "streams true",
+            "classic false",
+            "consumer true",
+        ];
+        assert_eq!(Vec::from_iter(found), expected);
+    }
 }

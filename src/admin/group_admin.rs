@@ -73,7 +73,7 @@ impl GroupAdmin {
         })
     }
 
-    /// Returns the sorted names of all consumer groups.
+    /// Returns the sorted names of the groups of all types.
     pub fn groups(&self) -> Result<Vec<String>, Error> {
         match &self.zookeeper {
             Some(zookeeper) => zookeeper.names(),
@@ -151,7 +151,7 @@ impl GroupAdmin {
     ///
     /// # Errors
     ///
-    /// [`Error::GroupRunning`] if the group has a member, or one that subscribes to `topic`.
+    /// [`Error::GroupRunning`] if the group has a member, or one that subscribes to `topic`, or unknown members.
     pub fn delete(&self, group: &str, topic: Option<&str>) -> Result<(), Error> {
         topic.map(check_topic).transpose()?;
         match &self.zookeeper {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::admin::group_type::GroupType;
 use crate::admin::topic_selection::TopicSelection;
 use crate::cluster::TopicPartition;
 use crate::error::Error;
@@ -12,11 +13,13 @@ use crate::error::Error;
 pub struct GroupDescription {
     /// The name of the group.
     pub name: String,
+    /// The protocol of its members.
+    pub group_type: GroupType,
     /// The live members.
     pub members: Vec<GroupMember>,
     /// Ids whose znode is persistent. They are assigned partitions, but read none.
     pub persistent_members: Vec<String>,
-    /// Whether members and owners are unknown, as with `group.protocol=consumer`.
+    /// Whether members may run but are unknown, as in groups of Streams and share consumers.
     pub hides_members: bool,
     /// The partitions of subscribed topics, and all others with an offset or owner.
     pub partitions: BTreeMap<TopicPartition, GroupPartition>,
@@ -109,6 +112,8 @@ impl GroupDescription {
 
     /// Checks that no member subscribes to `topic`, or with `None` that no member runs.
     ///
+    /// Unknown members count as running.
+    ///
     /// # Errors
     ///
     /// [`Error::GroupRunning`] with these members.
@@ -118,6 +123,9 @@ impl GroupDescription {
             .iter()
             .filter(|it| topic.is_none_or(|topic| it.may_read(topic)));
         let mut members: BTreeSet<String> = running.map(GroupMember::label).collect();
+        if self.hides_members {
+            members.insert(format!("unknown members of type {}", self.group_type));
+        }
         if members.is_empty() {
             let of_topic = self
                 .partitions
@@ -142,9 +150,16 @@ impl GroupDescription {
                 .iter()
                 .map(|it| format!("offsets in Kafka are unknown: {it}")),
         );
+        let group_type = &self.group_type;
         if self.hides_members {
-            notes
-                .push("members are unknown, because the group uses group.protocol=consumer".into());
+            notes.push(format!(
+                "the members of this group of type {group_type} are unknown"
+            ));
+        }
+        if !group_type.has_offsets() {
+            notes.push(format!(
+                "a group of type {group_type} has no consumer offsets"
+            ));
         }
         for id in &self.persistent_members {
             notes.push(format!(

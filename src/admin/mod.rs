@@ -10,6 +10,7 @@
 //! - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
 //! - `brokers`: requests the ends of logs, and retries requests to coordinators
 //! - `group_description`: members, owners, offsets and lag at one time
+//! - `group_type`: the protocol of a group
 //! - `group_monitor`: status and rates, from a series of descriptions
 //! - `reset_plan`: finds, checks and writes new offsets
 //! - `topic_selection`: a topic or some of its partitions
@@ -19,6 +20,7 @@ mod brokers;
 mod group_admin;
 mod group_description;
 mod group_monitor;
+mod group_type;
 mod reset_plan;
 mod topic_selection;
 mod zookeeper_groups;
@@ -27,5 +29,6 @@ pub use brokers::PartitionLog;
 pub use group_admin::GroupAdmin;
 pub use group_description::{GroupDescription, GroupMember, GroupPartition};
 pub use group_monitor::{GroupMonitor, PartitionHealth, PartitionStatus};
+pub use group_type::GroupType;
 pub use reset_plan::{OffsetChange, ResetPlan, ResetTarget};
 pub use topic_selection::TopicSelection;

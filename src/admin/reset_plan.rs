@@ -12,9 +12,6 @@ use crate::coordination::unknown_topic;
 use crate::error::Error;
 use crate::offsets::Offsets;
 
-const UNKNOWN_MEMBERS: &str = "members are unknown, because the group uses group.protocol=consumer; \
-                               the coordinator rejects the reset unless all have stopped";
-
 /// The new offsets of a reset. An offset outside the log moves to its nearer end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -63,7 +60,7 @@ impl ResetPlan {
         Self {
             group: group.name.clone(),
             changes: BTreeMap::new(),
-            notes: Vec::from_iter(group.hides_members.then(|| UNKNOWN_MEMBERS.into())),
+            notes: Vec::new(),
             writes_to_kafka,
             is_forced,
         }

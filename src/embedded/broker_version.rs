@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::embedded::faults::Api;
+use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
 use crate::protocol::group::delete_groups::DeleteGroupsRequest;
 use crate::protocol::group::describe_groups::DescribeGroupsRequest;
 use crate::protocol::group::list_groups::ListGroupsRequest;
@@ -219,6 +220,10 @@ impl Behaviour {
             (SaslAuthenticateRequest::KEY, Api::SaslAuthenticate),
             (DeleteGroupsRequest::KEY, Api::DeleteGroups),
             (OffsetDeleteRequest::KEY, Api::OffsetDelete),
+            (
+                ConsumerGroupDescribeRequest::KEY,
+                Api::ConsumerGroupDescribe,
+            ),
         ];
         let supported = apis.into_iter().filter_map(|(api_key, api)| {
             let (min_version, max_version) = match self.versions(api) {
@@ -249,9 +254,8 @@ impl Behaviour {
             Api::SaslAuthenticate => [None, None, None, UpTo(1), UpTo(1)],
             Api::ApiVersions => [None, None, UpTo(0), UpTo(0), UpTo(0)],
             Api::OffsetForLeaderEpoch => [None, None, None, UpTo(2), Between(2, 2)],
-            Api::ListGroups | Api::DescribeGroups | Api::OffsetDelete => {
-                [None, None, None, None, UpTo(0)]
-            }
+            Api::ListGroups | Api::DescribeGroups => [None, None, None, None, UpTo(4)],
+            Api::OffsetDelete | Api::ConsumerGroupDescribe => [None, None, None, None, UpTo(0)],
             Api::DeleteGroups => [None, None, None, None, Between(1, 1)],
             Api::JoinGroup => [None, None, None, None, Between(5, 5)],
             Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup => {

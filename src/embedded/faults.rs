@@ -51,6 +51,8 @@ pub enum Api {
     DeleteGroups,
     /// Deletes offsets of a group.
     OffsetDelete,
+    /// Returns the members of groups with `group.protocol=consumer`.
+    ConsumerGroupDescribe,
 }
 
 /// A fault of one response.

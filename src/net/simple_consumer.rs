@@ -280,7 +280,7 @@ impl SimpleConsumer {
 
     /// Requests the groups that this broker coordinates.
     pub(crate) fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
-        let response = self.call(&ListGroupsRequest, ListGroupsRequest::VERSIONS)?;
+        let response = self.call(&ListGroupsRequest::default(), ListGroupsRequest::VERSIONS)?;
         match response.error {
             Some(code) => Err(self.channel.lock().refused(ListGroupsRequest::API, code)),
             None => Ok(response.groups),

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use uuid::Uuid;
 
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::config::IsolationLevel;
@@ -222,6 +223,23 @@ pub(crate) trait Item: Sized {
         name: &'static str,
         body: &mut Reader<R>,
     ) -> Result<Option<Vec<Self>>, DecodeError>;
+}
+
+impl Field for Uuid {
+    fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        let (high, low) = self.as_u64_pair();
+        body.i64(high.cast_signed());
+        body.i64(low.cast_signed());
+        Ok(())
+    }
+
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        let (high, low) = (body.i64(name)?, body.i64(name)?);
+        Ok(Self::from_u64_pair(
+            high.cast_unsigned(),
+            low.cast_unsigned(),
+        ))
+    }
 }
 
 /// The id and address of a broker. `None` if its port is invalid, so that other brokers remain usable.

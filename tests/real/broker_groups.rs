@@ -219,24 +219,18 @@ fn mix(
 }
 
 /// Checks `kzc groups` for a group whose only member is Java's.
-fn describe_java(cluster: &impl Coordinators, group: &BrokerGroup, is_hidden: bool) {
+fn describe_java(cluster: &impl Coordinators, group: &BrokerGroup, is_kip_848: bool) {
     let (kzc, name) = (Operator::of_brokers(&cluster.servers()), group.name);
     let reset = format!("reset-offsets {name} --all-topics --to-earliest --execute");
-    if is_hidden {
-        let table = kzc.reports(&format!("describe {name}"), 0, "group.protocol=consumer");
-        assert_eq!(columns(&table, &[6]), ["-"; 4]);
-        kzc.reports(&reset, 1, "KafkaConsumer");
-        kzc.reports(&format!("delete {name} --execute"), 1, "(code 68)");
-    } else {
-        kzc.groups(&format!("check {name} --wait 120"));
-        assert_eq!(
-            kzc.groups(&format!("describe {name}"))
-                .matches(" console-consumer-")
-                .count(),
-            4
-        );
-        kzc.reports(&reset, 1, " on 127.0.0.1");
-    }
+    kzc.groups(&format!("check {name} --wait 120"));
+    let group_type = if is_kip_848 { "consumer" } else { "classic" };
+    let list = kzc.groups(&format!("list {name}"));
+    assert_eq!(
+        columns(&list, &[1, 2, 3, 6]),
+        [format!("1 4 0 {group_type}")]
+    );
+    kzc.reports(&reset, 1, " on 127.0.0.1");
+    kzc.reports(&format!("delete {name} --execute"), 1, " on 127.0.0.1");
 }
 
 fn start_java(

@@ -1,6 +1,7 @@
 //! The DescribeGroups request.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -8,7 +9,7 @@ use crate::error::ErrorCode;
 use crate::protocol::field::fields;
 use crate::protocol::request::{Request, Response};
 
-/// The state of an unknown group, and of a group with the protocol of KIP-848.
+/// The state of an unknown group, and of all groups without the classic protocol.
 pub(crate) const DEAD: &str = "Dead";
 
 fields! {
@@ -16,10 +17,12 @@ fields! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct DescribeGroupsRequest {
         pub(crate) groups: Vec<String>,
+        pub(crate) include_authorized_operations: bool where version >= 3,
     }
 
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct DescribeGroupsResponse {
+        pub(crate) throttle_time: Duration where version >= 1,
         pub(crate) groups: Vec<DescribedGroup>,
     }
 
@@ -31,11 +34,13 @@ fields! {
         pub(crate) protocol_type: String,
         pub(crate) protocol: String,
         pub(crate) members: Vec<DescribedMember>,
+        pub(crate) authorized_operations: i32 where version >= 3,
     }
 
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct DescribedMember {
         pub(crate) member: String,
+        pub(crate) instance_id: Option<String> where version >= 4,
         pub(crate) client_id: String,
         pub(crate) host: String,
         pub(crate) subscription: Bytes,
@@ -46,7 +51,7 @@ fields! {
 impl Request for DescribeGroupsRequest {
     const API: &'static str = "DescribeGroups";
     const KEY: i16 = 15;
-    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const VERSIONS: RangeInclusive<i16> = 0..=4;
     type Response = DescribeGroupsResponse;
 }
 

@@ -5,9 +5,10 @@
 //! ```
 //!
 //! - `join_group`, `sync_group`, `heartbeat`, `leave_group`: the request of that name and its response
-//! - `list_groups`, `describe_groups`, `delete_groups`, `offset_delete`: the requests of tools
+//! - `list_groups`, `describe_groups`, `consumer_group_describe`, `delete_groups`, `offset_delete`: the requests of tools
 //! - `consumer_protocol`: the subscriptions and assignments inside them
 
+pub(crate) mod consumer_group_describe;
 pub(crate) mod consumer_protocol;
 pub(crate) mod delete_groups;
 pub(crate) mod describe_groups;

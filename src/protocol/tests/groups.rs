@@ -4,7 +4,10 @@ use serde_json::{Value, json};
 
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
+use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
 use crate::protocol::group::consumer_protocol::*;
+use crate::protocol::group::describe_groups::DescribeGroupsRequest;
+use crate::protocol::group::list_groups::ListGroupsRequest;
 use crate::protocol::group::*;
 use crate::protocol::tests::recorded;
 use crate::protocol::tests::recorded::from_hex;
@@ -52,6 +55,44 @@ fn recorded_group_frames_match_the_index_and_round_trip() {
         response.error
     });
     assert_eq!([joins, syncs, heartbeats, leaves], [10, 6, 5, 2]);
+}
+
+#[test]
+fn recorded_tool_frames_match_the_index_and_round_trip() {
+    let lists = check(|request: ListGroupsRequest, response, sent, expected| {
+        assert_eq!(sent["states_filter"], json!(request.states));
+        let groups = response
+            .groups
+            .iter()
+            .map(|it| json!([it.group, it.protocol_type, it.state]));
+        assert_eq!(expected["groups"], Value::from_iter(groups));
+        response.error
+    });
+    let classic = check(|request: DescribeGroupsRequest, response, sent, expected| {
+        assert_eq!(sent["groups"], json!(request.groups));
+        let groups = response
+            .groups
+            .iter()
+            .map(|it| json!([it.group, it.state, it.members.len()]));
+        assert_eq!(expected["groups"], Value::from_iter(groups));
+        response.groups[0].error
+    });
+    let consumers = check(
+        |request: ConsumerGroupDescribeRequest, response, sent, expected| {
+            assert_eq!(sent["group_ids"], json!(request.groups));
+            let groups = response.groups.iter();
+            let groups = groups.map(|it| {
+                json!([
+                    it.group,
+                    it.error.map_or(0, ErrorCode::code),
+                    it.members.len()
+                ])
+            });
+            assert_eq!(expected["groups"], Value::from_iter(groups));
+            response.groups[0].error
+        },
+    );
+    assert_eq!([lists, classic, consumers], [1; 3]);
 }
 
 #[test]

@@ -5,6 +5,9 @@ use proptest::prelude::any;
 use proptest::{prop_assert, prop_assert_eq, proptest};
 
 use crate::cluster::TopicPartition;
+use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
+use crate::protocol::group::describe_groups::DescribeGroupsRequest;
+use crate::protocol::group::list_groups::ListGroupsRequest;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
@@ -302,7 +305,7 @@ fn with_checksums(set: &[u8]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn arbitrary_bodies_do_not_panic(key in 0..16i16, version in -1..13i16, bytes in vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bodies_do_not_panic(key in 0..20i16, version in -1..13i16, bytes in vec(any::<u8>(), 0..200)) {
         let _ = decode_response(key, version, &mut Reader::new(&bytes));
         let mut request = key.to_be_bytes().to_vec();
         request.extend(version.to_be_bytes());
@@ -396,7 +399,10 @@ fn decode_request(key: i16, frame: &[u8]) -> Result<(), DecodeError> {
         12 => request::<HeartbeatRequest>(header.api_version, &mut body),
         13 => request::<LeaveGroupRequest>(header.api_version, &mut body),
         14 => request::<SyncGroupRequest>(header.api_version, &mut body),
-        15 | 23 => request::<OffsetForLeaderEpochRequest>(header.api_version, &mut body),
+        15 => request::<DescribeGroupsRequest>(header.api_version, &mut body),
+        16 => request::<ListGroupsRequest>(header.api_version, &mut body),
+        19 | 69 => request::<ConsumerGroupDescribeRequest>(header.api_version, &mut body),
+        17 | 23 => request::<OffsetForLeaderEpochRequest>(header.api_version, &mut body),
         _ => request::<MetadataRequest>(header.api_version, &mut body),
     }
 }
@@ -421,7 +427,10 @@ fn decode_response(key: i16, version: i16, body: &mut Reader<&[u8]>) -> Result<(
         12 => response::<<HeartbeatRequest as Request>::Response>(version, body),
         13 => response::<<LeaveGroupRequest as Request>::Response>(version, body),
         14 => response::<<SyncGroupRequest as Request>::Response>(version, body),
-        15 | 23 => response::<OffsetForLeaderEpochResponse>(version, body),
+        15 => response::<<DescribeGroupsRequest as Request>::Response>(version, body),
+        16 => response::<<ListGroupsRequest as Request>::Response>(version, body),
+        19 | 69 => response::<<ConsumerGroupDescribeRequest as Request>::Response>(version, body),
+        17 | 23 => response::<OffsetForLeaderEpochResponse>(version, body),
         _ => response::<MetadataResponse>(version, body),
     }
 }

@@ -23,7 +23,7 @@ const INCOMPLETE_INDEX: [&str; 2] = ["k082-produce-v0-timed-out", "k090-produce-
 
 #[test]
 fn index_is_complete() {
-    assert_eq!(recorded::all().len(), 438);
+    assert_eq!(recorded::all().len(), 441);
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn recorded_requests_round_trip() {
                     check_request::<FindCoordinatorRequest>(vector, &header, reader, &frame, index);
                 }
                 // `groups` checks these.
-                11..=14 => {}
+                11..=16 | 69 => {}
                 18 => check_request::<ApiVersionsRequest>(vector, &header, reader, &frame, index),
                 key => panic!("{}: key {key}", vector.name()),
             }
@@ -100,7 +100,7 @@ fn recorded_responses_match_the_index_and_round_trip() {
                         vector, version, response, expected, None,
                     );
                 }
-                11..=14 => continue,
+                11..=16 | 69 => continue,
                 18 => {
                     check_response::<ApiVersionsResponse>(
                         vector, version, response, expected, None,

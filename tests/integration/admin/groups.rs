@@ -236,20 +236,33 @@ fn odd_names_are_not_printed_as_other_groups() {
 }
 
 #[test]
-fn dry_run_reports_unknown_members() {
+fn unknown_members_count_as_running() {
     let cluster = brokers_with_orders();
     let kzc = Operator::of_brokers(&cluster.servers());
-    kzc.import("g", "orders,0,0");
-    // The broker then describes a listed group as dead, as with KIP-848.
-    let fault = ResponseFault::Error(ErrorCode::GroupIdNotFound);
-    cluster
-        .spoil_response(0, Api::DescribeGroups, fault)
-        .unwrap();
-    kzc.reports(
-        "reset-offsets g --all-topics --to-latest",
-        0,
-        "rejects the reset unless all have stopped",
+    kzc.import("a", "orders,0,0");
+    let connector = connect(broker_config(&cluster.servers(), "b"));
+    let _stream = only_stream(&connector, TOPIC);
+    kzc.groups("check b --wait 60");
+    // The broker then describes a listed group as dead, as it does with those of Streams.
+    let hide_next = || {
+        let fault = ResponseFault::Error(ErrorCode::GroupIdNotFound);
+        cluster
+            .spoil_response(0, Api::DescribeGroups, fault)
+            .unwrap();
+    };
+    let running = "b has running members: unknown members of type consumer";
+    hide_next();
+    kzc.reports("reset-offsets b --topic orders --to-latest", 1, running);
+    hide_next();
+    hide_next();
+    kzc.reports("delete a b --execute", 1, running);
+    assert_eq!(
+        columns(&kzc.groups("list"), &[0, 1, 6]),
+        ["a 0 classic", "b 1 classic"]
     );
+    hide_next();
+    kzc.groups("delete a --execute");
+    assert_eq!(kzc.groups("list --names"), "b\n");
 }
 
 #[test]

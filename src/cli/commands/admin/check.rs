@@ -44,7 +44,10 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
             Err(Error::UnknownGroup { .. }) if may_wait => {}
             Err(error) if may_wait && error.is_retriable() => log::warn!("{}", error.chain()),
             groups => {
-                let groups: Vec<CheckedGroup> = groups?.into_iter().map(&mut sample).collect();
+                let mut groups = groups?;
+                // Otherwise a check of all groups would fail on every cluster with Kafka Connect.
+                groups.retain(|it| it.group_type.has_offsets() || !names.is_empty());
+                let groups: Vec<CheckedGroup> = groups.into_iter().map(&mut sample).collect();
                 let has_failed =
                     groups.is_empty() || groups.iter().any(|it| problem(it, arguments).is_some());
                 let is_certain = groups

@@ -17,7 +17,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::status_line::print_status;
 
-const LIST: &str = "group members partitions unowned lag last_commit";
+const LIST: &str = "group members partitions unowned lag last_commit type";
 const DESCRIBE: &str =
     "group topic partition offset=CURRENT-OFFSET log_end_offset lag owner=CONSUMER-ID last_commit";
 
@@ -90,6 +90,7 @@ fn summary(group: &GroupDescription) -> Value {
         "unowned": (!group.hides_members).then_some(unowned.count()),
         "lag": group.lag(),
         "last_commit": group.last_commit(),
+        "type": group.group_type.to_string(),
     })
 }
 

@@ -72,6 +72,7 @@ impl ConsumerGroup {
         let protocol = self.common_protocol(leader).unwrap_or_default();
         let members = self.members.iter().map(|it| DescribedMember {
             member: it.request.member.clone(),
+            instance_id: None,
             // An id consists of the client id and the five parts of a UUID.
             client_id: it
                 .request

@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::CommittedOffset;
+use crate::protocol::group::consumer_group_describe::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedConsumerGroup,
+};
 use crate::protocol::group::consumer_protocol::decode_subscription;
 use crate::protocol::group::delete_groups::{
     DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup,
@@ -12,13 +15,15 @@ use crate::protocol::group::delete_groups::{
 use crate::protocol::group::describe_groups::{
     DEAD, DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
 };
-use crate::protocol::group::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use crate::protocol::group::list_groups::{
+    EMPTY, ListGroupsRequest, ListGroupsResponse, ListedGroup,
+};
 use crate::protocol::group::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
 
 impl RequestHandler {
     pub(crate) fn list_groups(
         &self,
-        _: &ListGroupsRequest,
+        request: &ListGroupsRequest,
         context: &RequestContext<'_>,
     ) -> ListGroupsResponse {
         let mut names: BTreeSet<String> = self.groups_with_offsets();
@@ -26,17 +31,23 @@ impl RequestHandler {
             .read(|state| names.extend(state.groups.keys().cloned()));
         let mut response = ListGroupsResponse {
             error: context.fault,
-            groups: Vec::new(),
+            ..ListGroupsResponse::default()
         };
         for group in names {
             match self.described(&group, context) {
                 Ok(it) => response.groups.push(ListedGroup {
                     group,
                     protocol_type: it.protocol_type,
+                    state: it.state,
                 }),
                 Err(code @ ErrorCode::CoordinatorLoadInProgress) => response.error = Some(code),
                 Err(_) => {}
             }
+        }
+        if !request.states.is_empty() {
+            response
+                .groups
+                .retain(|it| request.states.contains(&it.state));
         }
         response
     }
@@ -58,6 +69,27 @@ impl RequestHandler {
         });
         DescribeGroupsResponse {
             groups: groups.collect(),
+            ..DescribeGroupsResponse::default()
+        }
+    }
+
+    /// Finds no group, because all groups of these brokers have the classic protocol.
+    pub(crate) fn consumer_group_describe(
+        &self,
+        request: &ConsumerGroupDescribeRequest,
+        context: &RequestContext<'_>,
+    ) -> ConsumerGroupDescribeResponse {
+        let groups = request.groups.iter().map(|name| DescribedConsumerGroup {
+            error: self
+                .described(name, context)
+                .err()
+                .or(Some(ErrorCode::GroupIdNotFound)),
+            group: name.clone(),
+            ..DescribedConsumerGroup::default()
+        });
+        ConsumerGroupDescribeResponse {
+            groups: groups.collect(),
+            ..ConsumerGroupDescribeResponse::default()
         }
     }
 
@@ -123,7 +155,7 @@ impl RequestHandler {
             Some(group) => Ok(group),
             None if stored.is_empty() => Err(ErrorCode::GroupIdNotFound),
             None => Ok(DescribedGroup {
-                state: "Empty".into(),
+                state: EMPTY.into(),
                 ..DescribedGroup::default()
             }),
         }

@@ -16,6 +16,7 @@ use crate::embedded::broker::requests::group_offsets::LoadedOffsets;
 use crate::embedded::broker_version::{Behaviour, Unreadable};
 use crate::embedded::faults::{Api, BrokerFaults, ResponseFault};
 use crate::error::ErrorCode;
+use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
 use crate::protocol::group::delete_groups::DeleteGroupsRequest;
 use crate::protocol::group::describe_groups::DescribeGroupsRequest;
 use crate::protocol::group::list_groups::ListGroupsRequest;
@@ -134,6 +135,11 @@ impl RequestHandler {
             DescribeGroupsRequest::KEY => {
                 self.respond(Api::DescribeGroups, request, Self::describe_groups)
             }
+            ConsumerGroupDescribeRequest::KEY => self.respond(
+                Api::ConsumerGroupDescribe,
+                request,
+                Self::consumer_group_describe,
+            ),
             DeleteGroupsRequest::KEY => {
                 self.respond(Api::DeleteGroups, request, Self::delete_groups)
             }
