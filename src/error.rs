@@ -475,7 +475,9 @@ pub(crate) fn did_you_mean(nearest: Option<&str>) -> String {
 
 fn cure(code: ErrorCode) -> String {
     match code {
-        ErrorCode::InconsistentGroupProtocol => format!("; {SAME_STRATEGY}"),
+        ErrorCode::InconsistentGroupProtocol => format!(
+            "; {SAME_STRATEGY}; if Java members have only CooperativeStickyAssignor, add RangeAssignor to them"
+        ),
         ErrorCode::GroupAuthorizationFailed => String::from(GRANT_GROUP),
         ErrorCode::InvalidSessionTimeout => String::from(
             "; set session.timeout.ms within the broker's limits, by default 6000 to 1800000",
