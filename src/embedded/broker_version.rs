@@ -249,7 +249,7 @@ impl Behaviour {
             Api::Metadata => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(1), UpTo(5)],
             Api::OffsetCommit => [UpTo(1), UpTo(2), UpTo(2), UpTo(2), Between(2, 3)],
             Api::OffsetFetch => [AnyAs(1), AnyAs(1), UpTo(2), UpTo(3), Between(1, 3)],
-            Api::FindCoordinator => [AnyAs(0), UpTo(0), UpTo(0), UpTo(0), UpTo(1)],
+            Api::FindCoordinator => [AnyAs(0), UpTo(0), UpTo(0), UpTo(0), UpTo(2)],
             Api::SaslHandshake => [None, None, UpTo(0), UpTo(1), UpTo(1)],
             Api::SaslAuthenticate => [None, None, None, UpTo(1), UpTo(1)],
             Api::ApiVersions => [None, None, UpTo(0), UpTo(0), UpTo(0)],

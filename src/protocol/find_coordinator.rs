@@ -13,7 +13,7 @@ use crate::protocol::reader::Reader;
 use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
-/// Requests the coordinator of a group from any broker. Versions 0 and 1.
+/// Requests the coordinator of a group from any broker. Versions 0 to 2.
 ///
 /// Kafka 0.8.2 calls it "ConsumerMetadata". The first request in a cluster creates the offsets topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,7 +43,7 @@ fields! {
 impl Request for FindCoordinatorRequest {
     const API: &'static str = "FindCoordinator";
     const KEY: i16 = 10;
-    const VERSIONS: RangeInclusive<i16> = 0..=1;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
     type Response = FindCoordinatorResponse;
 }
 

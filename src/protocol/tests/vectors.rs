@@ -23,7 +23,7 @@ const INCOMPLETE_INDEX: [&str; 2] = ["k082-produce-v0-timed-out", "k090-produce-
 
 #[test]
 fn index_is_complete() {
-    assert_eq!(recorded::all().len(), 441);
+    assert_eq!(recorded::all().len(), 442);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn recorded_responses_match_the_index_and_round_trip() {
             checked += 1;
         }
     }
-    assert_eq!(checked, 325);
+    assert_eq!(checked, 326);
 }
 
 #[test]
