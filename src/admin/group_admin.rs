@@ -308,7 +308,8 @@ impl GroupAdmin {
     /// These members commit to the coordinator, which reports the group as empty.
     fn check_migration(&self, group: &str) -> Result<(), Error> {
         let config = &self.brokers.config;
-        if self.zookeeper.is_some() || config.zookeeper_connect().is_none() {
+        let fits_znode = !group.contains('/') && !matches!(group, "." | "..");
+        if self.zookeeper.is_some() || config.zookeeper_connect().is_none() || !fits_znode {
             return Ok(());
         }
         let (zk, _events) = ZkClient::connect(ZkConfig::of(config))?;

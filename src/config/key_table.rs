@@ -14,7 +14,7 @@ macro_rules! keys {
         $section:literal {$(
             $(#[doc = $about:literal])+
             $name:ident($key:literal): $type:ident $(<$of:ident>)?
-                $(= $default:tt)? $(, $limit:ident $(($bound:literal))?)*;
+                $(= $default:tt)? $(, $limit:ident $(($bound:expr))?)*;
         )+}
     )+) => {
         /// Each key, and whether its value can be logged.

@@ -55,7 +55,7 @@ keys! {
         zookeeper_sync_time("zookeeper.sync.time.ms"): Duration = "2000";
 
         /// Group to join.
-        group_id("group.id"): String, not_empty, name, node;
+        group_id("group.id"): String, not_empty, id(zookeeper_connect.is_some()), node(zookeeper_connect.is_some());
 
         /// Replacement for the generated part of the member id.
         ///
@@ -63,7 +63,7 @@ keys! {
         consumer_id("consumer.id"): Option<String>, name;
 
         /// Client name in each request, for the logs and quotas of the brokers.
-        client_id("client.id"): String = (group_id, "`group.id`"), name;
+        client_id("client.id"): String = (group_id, "`group.id`"), id(zookeeper_connect.is_some());
 
         /// Time limit for connecting to a broker, and for each complete response.
         socket_timeout("socket.timeout.ms"): Duration = "30000", at_least(1);
@@ -259,7 +259,8 @@ keys! {
         /// Time without a heartbeat after which the coordinator removes the member.
         ///
         /// Brokers accept 6000 to 1800000 by default. Without a successful heartbeat, delivery stops after nine tenths
-        /// of this time, or of `rebalance.timeout.ms` if that is shorter.
+        /// of this time, or of `rebalance.timeout.ms` if that is shorter. In a cluster with several brokers, it also
+        /// stops if no other broker has confirmed the coordinator for that long.
         session_timeout("session.timeout.ms"): Duration = "45000", at_least(1);
 
         /// Pause between heartbeats, and so the time until the member notices a rebalance.

@@ -22,8 +22,11 @@ macro_rules! describe {
     (name) => {
         "only `a-z A-Z 0-9 . _ -`"
     };
-    (node) => {
-        "neither `.` nor `..`"
+    (id($has_zookeeper:expr)) => {
+        "with `zookeeper.connect` only `a-z A-Z 0-9 . _ -`"
+    };
+    (node($has_zookeeper:expr)) => {
+        "and then neither `.` nor `..`"
     };
     (brokers) => {
         "`host:port[,host:port]`"
@@ -56,12 +59,25 @@ pub(super) fn not_empty(key: &str, text: String) -> Result<String, Error> {
     Ok(text)
 }
 
-/// Accepts the characters that paths in ZooKeeper and names of metrics can contain.
-pub(super) fn name(key: &str, text: String) -> Result<String, Error> {
+/// Accepts a [`name`], and without ZooKeeper any text that fits into a request.
+pub(super) fn id(key: &str, text: String, has_zookeeper: bool) -> Result<String, Error> {
+    if has_zookeeper {
+        return name(key, text);
+    }
+    fitting(key, text)
+}
+
+fn fitting(key: &str, text: String) -> Result<String, Error> {
     if text.len() > LONGEST_NAME {
-        let reason = format!("{} characters are more than {LONGEST_NAME}", text.len());
+        let reason = format!("{} bytes are more than {LONGEST_NAME}", text.len());
         return Err(invalid(key, reason));
     }
+    Ok(text)
+}
+
+/// Accepts the characters that paths in ZooKeeper and names of metrics can contain.
+pub(super) fn name(key: &str, text: String) -> Result<String, Error> {
+    let text = fitting(key, text)?;
     let is_illegal = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '.' | '_' | '-');
     match text.chars().find(|c| is_illegal(*c)) {
         None => Ok(text),
@@ -73,8 +89,8 @@ pub(super) fn name(key: &str, text: String) -> Result<String, Error> {
 }
 
 /// Rejects names that a ZooKeeper node cannot have.
-pub(super) fn node(key: &str, text: String) -> Result<String, Error> {
-    if text == "." || text == ".." {
+pub(super) fn node(key: &str, text: String, has_zookeeper: bool) -> Result<String, Error> {
+    if has_zookeeper && (text == "." || text == "..") {
         return Err(invalid(
             key,
             format!("`{text}` cannot name a ZooKeeper node"),

@@ -16,7 +16,7 @@ pub struct SimpleConsumerOptions {
     pub receive_buffer_bytes: usize,
     /// Names this client in the broker's logs, quotas and metrics. Default empty.
     ///
-    /// Allowed are ASCII letters, digits, `.`, `_` and `-`.
+    /// Allowed are ASCII letters, digits, `.`, `_` and `-`, and with [`ProtocolVersion::V0_10`] all characters.
     pub client_id: String,
     /// The Kafka version of the broker. Default [`ProtocolVersion::Probe`], which detects it.
     pub broker_version: ProtocolVersion,
@@ -51,14 +51,16 @@ impl SimpleConsumerOptions {
         }
     }
 
-    /// Rejects characters that are invalid in the name of a broker's metric, and timeouts out of range.
+    /// Rejects characters that are invalid in the name of an old broker's metric, and timeouts out of range.
     pub(super) fn check(&self) -> Result<(), Error> {
         let is_allowed = |it: char| it.is_ascii_alphanumeric() || matches!(it, '.' | '_' | '-');
-        if !self.client_id.chars().all(is_allowed) {
+        if self.broker_version != ProtocolVersion::V0_10 && !self.client_id.chars().all(is_allowed)
+        {
             return Err(Error::InvalidArgument {
                 name: "client id",
                 reason: format!(
-                    "{:?} contains other characters than ASCII letters, digits, `.`, `_` and `-`",
+                    "{:?} contains other characters than ASCII letters, digits, `.`, `_` and `-`; \
+                     for brokers from 0.10.0 on, set broker_version to V0_10",
                     self.client_id
                 ),
             });

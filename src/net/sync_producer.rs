@@ -24,7 +24,7 @@ pub struct SyncProducerOptions {
     pub socket_timeout: Duration,
     /// Names this client in the broker's logs, quotas and metrics. Default empty.
     ///
-    /// Allowed are ASCII letters, digits, `.`, `_` and `-`.
+    /// Allowed are ASCII letters, digits, `.`, `_` and `-`, and with [`ProtocolVersion::V0_10`] all characters.
     pub client_id: String,
     /// The Kafka version of the broker. Default [`ProtocolVersion::Probe`], which detects it.
     pub broker_version: ProtocolVersion,

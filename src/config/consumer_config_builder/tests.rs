@@ -268,6 +268,20 @@ fn names_have_only_characters_that_kafka_allows() {
     assert_eq!(built(&[("client.id", "")]).unwrap().client_id(), "");
 }
 
+#[test]
+fn ids_have_any_characters_without_zookeeper() {
+    let build = |id: &str| {
+        let builder = ConsumerConfig::builder().bootstrap_servers("b:9092");
+        builder.group_id(id).build()
+    };
+    for id in ["a/b", "a b", "a:b", "\u{e4}", "$Default", ".."] {
+        let config = build(id).unwrap();
+        assert_eq!((config.group_id(), config.client_id()), (id, id));
+    }
+    assert!(build("").is_err());
+    assert!(build(&"\u{e4}".repeat(16_384)).is_err());
+}
+
 /// Otherwise these values would fail later and repeatedly, without an error for the application.
 #[test]
 fn unusable_values_are_an_error() {

@@ -140,8 +140,14 @@ fn rejects_client_id_with_special_characters() {
             client_id: String::from(id),
             ..SimpleConsumerOptions::default()
         };
-        let error = SimpleConsumer::new(BrokerAddress::new("h", 1), options).unwrap_err();
+        let error = SimpleConsumer::new(BrokerAddress::new("h", 1), options.clone()).unwrap_err();
         assert!(error.to_string().contains("client id"), "{error}");
+        let broker_version = ProtocolVersion::V0_10;
+        let for_later_brokers = SimpleConsumerOptions {
+            broker_version,
+            ..options
+        };
+        assert!(for_later_brokers.check().is_ok());
     }
     let options = SimpleConsumerOptions {
         client_id: String::from("Az09._-"),

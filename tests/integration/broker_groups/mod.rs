@@ -1,6 +1,7 @@
 //! Groups that a broker coordinates.
 
 mod faults;
+mod names;
 mod rebalances;
 
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, ClusterBuilder, EmbeddedCluster};
