@@ -55,7 +55,9 @@ pub(crate) use broker_directory::{BrokerDirectory, RegisteredBrokers};
 pub(crate) use canceller::CallEnd;
 pub(crate) use cluster_metadata::{ClusterMetadata, ClusterMetadataOptions, means_stale};
 pub(crate) use cluster_view::ClusterView;
-pub(crate) use coordinator::{CoordinatorOptions, Generation, GroupChannel, OffsetChannel};
+pub(crate) use coordinator::{
+    CoordinatorDoubts, CoordinatorOptions, Generation, GroupChannel, OffsetChannel,
+};
 pub(crate) use fetch_session::FetchSession;
 pub use protocol_version::ProtocolVersion;
 pub use simple_consumer::SimpleConsumer;

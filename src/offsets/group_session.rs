@@ -1,10 +1,11 @@
 //! The session under which a member owns partitions and commits.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::coordination::{TopicPartitions, TopicRegistry};
 use crate::error::Error;
-use crate::net::Generation;
+use crate::net::{CoordinatorDoubts, Generation};
 use crate::thread::StopSignal;
 use crate::zk::ZkClient;
 
@@ -20,6 +21,14 @@ pub(crate) trait GroupSession: Send + Sync {
     fn generation(&self, _id: i64) -> Option<Generation> {
         None
     }
+
+    /// Returns the doubts that commits share with heartbeats, if the same broker gets both.
+    fn coordinator_doubts(&self) -> Arc<CoordinatorDoubts> {
+        Arc::default()
+    }
+
+    /// Receives the error of a partition in a commit under session `id`, which may end that session.
+    fn on_commit_error(&self, _id: i64, _error: &Error) {}
 
     /// Returns all topics, sorted.
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error>;

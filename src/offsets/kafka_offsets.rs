@@ -43,8 +43,12 @@ impl KafkaOffsets {
         directory: Arc<dyn BrokerDirectory>,
         session: Arc<dyn GroupSession>,
     ) -> Self {
+        let options = CoordinatorOptions {
+            doubts: session.coordinator_doubts(),
+            ..CoordinatorOptions::of(&context.config)
+        };
         Self {
-            channel: OffsetChannel::new(directory, CoordinatorOptions::of(&context.config)),
+            channel: OffsetChannel::new(directory, options),
             session,
             stats: Arc::clone(&context.stats),
             retries: context.config.offsets_commit_max_retries(),
@@ -217,6 +221,10 @@ impl OffsetStore for KafkaOffsets {
         let generation = call.session().and_then(|id| self.session.generation(id));
         let results = self.channel.commit(offsets, generation, &self.end(call));
         let results = results.map_err(|error| Self::explain(error, call))?;
+        if let Some(id) = call.session() {
+            let errors = results.iter().filter_map(|result| result.as_ref().err());
+            errors.for_each(|error| self.session.on_commit_error(id, error));
+        }
         let stored = results.iter().filter(|result| result.is_ok()).count();
         self.stats
             .kafka_commits

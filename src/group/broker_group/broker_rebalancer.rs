@@ -88,7 +88,9 @@ impl BrokerRebalancer {
                 MemberStatus::LeaseEnded => {
                     self.delivery.lose();
                     self.context.events.send(Event::LeaseEnded);
-                    return Some("the coordinator did not respond");
+                    return Some(
+                        "the coordinator did not respond, or no other broker confirmed it",
+                    );
                 }
             };
             self.show_consuming();

@@ -9,16 +9,20 @@ use crate::context::Context;
 use crate::coordination::TopicPartitions;
 use crate::error::Error;
 use crate::group::broker_group::membership::Membership;
-use crate::net::{BrokerDirectory, CallEnd, ClusterMetadata, Generation, GroupChannel};
+use crate::net::{
+    BrokerDirectory, CallEnd, ClusterMetadata, CoordinatorDoubts, Generation, GroupChannel,
+};
 use crate::offsets::GroupSession;
 use crate::sync::Mutex;
 use crate::thread::{ShutdownableThread, StopSignal, Stopper};
 
-/// Owns the thread `heartbeat`, which must outlast `on_revoke` and the last commit of a shutdown.
+/// Owns the threads that renew the lease, which must outlast `on_revoke` and the last commit of a shutdown.
 pub(crate) struct BrokerSession {
     pub(super) membership: Arc<Membership>,
     pub(super) metadata: Arc<ClusterMetadata>,
     heartbeat: Mutex<Option<ShutdownableThread>>,
+    /// A separate thread, because a silent broker must not delay the heartbeats.
+    coordinator_check: Mutex<Option<ShutdownableThread>>,
     cancel: Stopper,
     cancel_timer: Mutex<Option<ShutdownableThread>>,
 }
@@ -35,10 +39,15 @@ impl BrokerSession {
         let heartbeat = ShutdownableThread::start("heartbeat", move |stop| {
             send_heartbeats(&shared, &config, &stop);
         })?;
+        let (shared, config) = (Arc::clone(&membership), Arc::clone(&context.config));
+        let coordinator_check = ShutdownableThread::start("coordinator-check", move |stop| {
+            confirm_coordinators(&shared, &config, &stop);
+        })?;
         Ok(Self {
             membership,
             metadata,
             heartbeat: Mutex::new(Some(heartbeat)),
+            coordinator_check: Mutex::new(Some(coordinator_check)),
             cancel: Stopper::new(),
             cancel_timer: Mutex::default(),
         })
@@ -56,6 +65,14 @@ impl GroupSession for BrokerSession {
 
     fn generation(&self, id: i64) -> Option<Generation> {
         self.membership.generation(id)
+    }
+
+    fn coordinator_doubts(&self) -> Arc<CoordinatorDoubts> {
+        self.membership.doubts()
+    }
+
+    fn on_commit_error(&self, id: i64, error: &Error) {
+        self.membership.on_commit_error(id, error);
     }
 
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {
@@ -100,6 +117,7 @@ impl GroupSession for BrokerSession {
         self.cancel_later();
         self.cancel.stop();
         replace(&self.heartbeat, None);
+        replace(&self.coordinator_check, None);
         self.membership.leave();
     }
 }
@@ -119,6 +137,17 @@ fn send_heartbeats(membership: &Arc<Membership>, config: &ConsumerConfig, stop: 
             && !membership.is_connected()
         {
             pause = pause.min(config.refresh_leader_backoff());
+        }
+    }
+}
+
+fn confirm_coordinators(membership: &Membership, config: &ConsumerConfig, stop: &StopSignal) {
+    let pause = config
+        .heartbeat_interval()
+        .min(config.heartbeat_lease() / 12);
+    while stop.pause(pause) {
+        if let Err(error) = membership.confirm_coordinator(stop) {
+            log::debug!("{}", error.chain());
         }
     }
 }

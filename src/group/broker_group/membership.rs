@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
+use crate::group::broker_group::lease::Lease;
 use crate::group::rebalance_schedule::SHORTEST_BACKOFF;
-use crate::net::{CallEnd, Generation, GroupChannel};
+use crate::net::{CallEnd, CoordinatorDoubts, Generation, GroupChannel};
 use crate::protocol::Request;
 use crate::protocol::group::consumer_protocol::{PROTOCOL_TYPE, encode_subscription};
 use crate::protocol::group::{
@@ -24,13 +25,13 @@ use crate::thread::{StopSignal, Stopper};
 /// Time limit for leaving. After a failure, the other members wait for the session timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Sends the requests of a member, and tracks its state. Shared by the threads `rebalance` and `heartbeat`.
+/// Sends the requests of a member, and tracks its state. Shared by its threads.
 pub(super) struct Membership {
     context: Context,
     channel: GroupChannel,
     state: Mutex<MemberState>,
     notify: Sender<()>,
-    /// Receives a message after each heartbeat, which may change the [`status`](Self::status).
+    /// Receives a message after each heartbeat or rejected commit, which may change the [`status`](Self::status).
     pub(super) changes: Receiver<()>,
 }
 
@@ -43,9 +44,10 @@ struct MemberState {
     session_id: i64,
     /// `None` while joining, and after the coordinator has rejected it.
     generation: Option<i32>,
-    /// `None` before the first heartbeat of the generation.
-    lease_ends: Option<Instant>,
+    lease: Lease,
     is_rebalancing: bool,
+    /// Whether the member has left. Its coordinator needs no confirmation then.
+    has_left: bool,
 }
 
 /// The state of a member in its last generation.
@@ -55,7 +57,7 @@ pub(super) enum MemberStatus {
     Stable(Instant),
     /// The member still owns its partitions, and the group waits for their release.
     Rebalancing,
-    /// No heartbeat has succeeded for too long.
+    /// No heartbeat or no confirmation of the coordinator has succeeded for too long.
     LeaseEnded,
     /// The member has no generation.
     Out,
@@ -79,6 +81,10 @@ impl Membership {
 
     pub(super) fn is_connected(&self) -> bool {
         self.channel.is_connected()
+    }
+
+    pub(super) fn doubts(&self) -> Arc<CoordinatorDoubts> {
+        self.channel.doubts()
     }
 
     pub(super) fn session_id(&self) -> Option<i64> {
@@ -111,7 +117,10 @@ impl Membership {
         topics: &[String],
         stop: &StopSignal,
     ) -> Result<JoinGroupResponse, Error> {
-        self.state.lock().generation = None;
+        self.state.lock().end_generation(false);
+        // Without a confirmation, the member would take partitions from the others and could not read them.
+        self.channel.locate(&CallEnd::at(stop))?;
+        self.confirm_coordinator(stop)?;
         // A new member gets only its id in the first response (KIP-394).
         for _ in 0..2 {
             let request = self.join_request(topics)?;
@@ -145,14 +154,35 @@ impl Membership {
         };
         let partitions = self.channel.sync(&request, &CallEnd::at(stop));
         let partitions = partitions.inspect_err(|error| self.drop_unknown_id(error))?;
-        let mut state = self.state.lock();
-        *state = MemberState {
-            id: request.member,
-            session_id: state.session_id.wrapping_add(1),
-            generation: Some(request.generation),
-            ..MemberState::default()
+        let session_id = self.state.lock().start(request.member, request.generation);
+        // The coordinator may have moved since JoinGroup, and the next heartbeat must start the lease.
+        self.confirm_coordinator(stop)?;
+        Ok((session_id, partitions))
+    }
+
+    /// Confirms the coordinator with another broker, unless the last confirmation is recent.
+    pub(super) fn confirm_coordinator(&self, stop: &StopSignal) -> Result<(), Error> {
+        let lease = self.context.config.heartbeat_lease();
+        let Some(target) = self.channel.target() else {
+            return Ok(());
         };
-        Ok((state.session_id, partitions))
+        if self.state.lock().needs_confirmation(&target.address, lease) {
+            let end = self.channel.confirm(&target, &CallEnd::at(stop))? + lease;
+            self.state.lock().lease.on_confirmation(target.address, end);
+        }
+        Ok(())
+    }
+
+    /// Ends the generation of `session_id` if a commit has failed because the group continued without this member.
+    pub(super) fn on_commit_error(&self, session_id: i64, error: &Error) {
+        use ErrorCode::{IllegalGeneration, UnknownMemberId};
+        if let Error::Partition {
+            code: code @ (IllegalGeneration | UnknownMemberId),
+            ..
+        } = error
+        {
+            self.update(session_id, |state| Some(state.reject(*code, error)));
+        }
     }
 
     /// Sends a heartbeat, which renews the lease of `session_id` or ends its generation.
@@ -176,21 +206,16 @@ impl Membership {
         });
         let lease_ends = sync::now() + self.context.config.heartbeat_lease();
         let result = self.channel.heartbeat(&request, &end);
-        let event = self.state.lock().apply(session_id, &result, lease_ends);
-        if let Some(event) = event {
-            self.context.events.send(event);
-        }
-        // Fails if the last message is still unread.
-        let _ = self.notify.try_send(());
+        self.update(session_id, |state| state.on_heartbeat(&result, lease_ends));
         match result {
             Err(Error::Closed) if !stop.is_stopped() => Err(Error::GroupChanged),
-            result => result,
+            result => result.map(drop),
         }
     }
 
     /// Leaves the group, if the member has an id.
     pub(super) fn leave(&self) {
-        self.state.lock().generation = None;
+        self.state.lock().end_generation(true);
         let member = mem::take(&mut self.state.lock().id);
         if member.is_empty() {
             return;
@@ -213,6 +238,18 @@ impl Membership {
             };
         };
         log::warn!("cannot leave the group before session.timeout.ms has passed: {reason}");
+    }
+
+    /// Applies a response, unless the generation has changed since the request was sent.
+    fn update(&self, session_id: i64, apply: impl FnOnce(&mut MemberState) -> Option<Event>) {
+        let event = Some(self.state.lock())
+            .filter(|state| state.session_id == session_id && state.generation.is_some())
+            .and_then(|mut state| apply(&mut state));
+        if let Some(event) = event {
+            self.context.events.send(event);
+        }
+        // Fails if the last message is still unread.
+        let _ = self.notify.try_send(());
     }
 
     fn join_request(&self, topics: &[String]) -> Result<JoinGroupRequest, Error> {
@@ -242,7 +279,7 @@ impl Membership {
 
 impl MemberState {
     fn status(&self) -> MemberStatus {
-        match self.lease_ends.filter(|end| sync::now() < *end) {
+        match self.lease.ends().filter(|end| sync::now() < *end) {
             _ if self.generation.is_none() => MemberStatus::Out,
             None => MemberStatus::LeaseEnded,
             Some(_) if self.is_rebalancing => MemberStatus::Rebalancing,
@@ -250,30 +287,56 @@ impl MemberState {
         }
     }
 
-    /// Applies the result of a heartbeat, unless the generation has changed since it was sent.
-    fn apply(
+    /// Starts a generation, and returns the id of its session.
+    fn start(&mut self, id: String, generation: i32) -> i64 {
+        (self.id, self.generation) = (id, Some(generation));
+        self.is_rebalancing = false;
+        self.lease.on_new_generation();
+        self.session_id = self.session_id.wrapping_add(1);
+        self.session_id
+    }
+
+    fn end_generation(&mut self, has_left: bool) {
+        (self.generation, self.has_left) = (None, has_left);
+    }
+
+    /// Returns whether a quarter of the `lease` has passed since the confirmation of `coordinator`.
+    fn needs_confirmation(&self, coordinator: &BrokerAddress, lease: Duration) -> bool {
+        let end = self.lease.confirmed_until(coordinator);
+        !self.has_left && end.is_none_or(|end| end <= sync::now() + lease * 3 / 4)
+    }
+
+    fn on_heartbeat(
         &mut self,
-        session_id: i64,
-        result: &Result<(), Error>,
+        result: &Result<BrokerAddress, Error>,
         lease_ends: Instant,
     ) -> Option<Event> {
-        if self.session_id != session_id || self.generation.is_none() {
-            return None;
-        }
-        if let Err(error) = result {
-            let code = code_of(error).filter(|code| !code.is_retriable())?;
-            if code != ErrorCode::RebalanceInProgress {
-                self.generation = None;
-                if code != ErrorCode::IllegalGeneration {
-                    self.id.clear();
-                }
-                let reason = error.chain();
-                return Some(Event::MembershipLost { reason });
+        let coordinator = match result {
+            Ok(address) => address,
+            Err(Error::Refused {
+                address,
+                code: ErrorCode::RebalanceInProgress,
+                ..
+            }) => {
+                self.is_rebalancing = true;
+                address
             }
-            self.is_rebalancing = true;
-        }
-        self.lease_ends = self.lease_ends.max(Some(lease_ends));
+            Err(error) => {
+                let code = code_of(error).filter(|code| !code.is_retriable())?;
+                return Some(self.reject(code, error));
+            }
+        };
+        self.lease.on_heartbeat(coordinator.clone(), lease_ends);
         None
+    }
+
+    fn reject(&mut self, code: ErrorCode, error: &Error) -> Event {
+        self.generation = None;
+        if code != ErrorCode::IllegalGeneration {
+            self.id.clear();
+        }
+        let reason = error.chain();
+        Event::MembershipLost { reason }
     }
 }
 

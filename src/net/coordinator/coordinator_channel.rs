@@ -11,16 +11,14 @@ use crate::cluster::{Broker, BrokerAddress};
 use crate::config::{BrokerAddressMap, ConsumerConfig};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::BrokerDirectory;
-use crate::net::broker_order::BrokerOrder;
+use crate::net::broker_order::is_timeout;
 use crate::net::canceller::{CallEnd, Canceller};
+use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{FindCoordinatorRequest, Request};
 use crate::security::Security;
-
-/// The only version that all brokers from 0.8.2 on support.
-const FIND_VERSION: i16 = 0;
 
 /// The options of [`CoordinatorChannel`].
 #[derive(Clone, Debug)]
@@ -39,6 +37,8 @@ pub(crate) struct CoordinatorOptions {
     pub(crate) backoff: Duration,
     /// The number of rounds of a search, at least 1.
     pub(crate) rounds: u32,
+    /// Shared with the other channels of the member.
+    pub(crate) doubts: Arc<CoordinatorDoubts>,
 }
 
 impl CoordinatorOptions {
@@ -51,6 +51,7 @@ impl CoordinatorOptions {
             socket_timeout: config.offsets_channel_socket_timeout(),
             backoff: config.offsets_channel_backoff(),
             rounds: config.commit_attempts(),
+            doubts: Arc::default(),
         }
     }
 }
@@ -58,22 +59,25 @@ impl CoordinatorOptions {
 /// A client of the coordinator of one group, which any live broker can name.
 ///
 /// Calls run one at a time over one connection. Each call sends its request once; the
-/// caller retries. After a lost connection or a move of the coordinator, the next call searches for it again.
+/// caller retries. After a lost connection or a doubt about the coordinator, the next call searches for it again.
 ///
 /// Each connection uses the versions of the coordinator's current registration, which a rolling upgrade changes.
 ///
 /// Unlike Kafka 0.8.2.2, the search is limited, and commits do not use its connections.
 pub(super) struct CoordinatorChannel {
-    directory: Arc<dyn BrokerDirectory>,
+    pub(super) directory: Arc<dyn BrokerDirectory>,
     pub(super) options: CoordinatorOptions,
     canceller: Canceller,
-    order: BrokerOrder,
+    /// The result of the last search. Unlike `coordinator`, it can be read during a call.
+    pub(super) found: Mutex<Option<Broker>>,
     /// Held for a whole call.
     pub(super) coordinator: Mutex<Option<Coordinator>>,
 }
 
 pub(super) struct Coordinator {
     broker: Broker,
+    /// The number of doubts before the search.
+    doubts: u64,
     pub(super) channel: RequestChannel,
 }
 
@@ -83,14 +87,30 @@ impl CoordinatorChannel {
             directory,
             options,
             canceller: Canceller::with_reason(|| false),
-            order: BrokerOrder::default(),
+            found: Mutex::new(None),
             coordinator: Mutex::new(None),
         }
     }
 
-    /// Makes the next call search for the coordinator.
+    /// Makes the next call of each channel search for the coordinator, and send that request to the old one last.
     pub(super) fn forget(&self) {
-        *self.coordinator.lock() = None;
+        let forgotten = self.coordinator.lock().take();
+        if let Some(coordinator) = forgotten {
+            self.options.doubts.raise(coordinator.broker.id);
+        }
+    }
+
+    /// Makes `end` cancel the requests of this channel.
+    pub(super) fn observe(&self, end: &CallEnd) {
+        let reason = end.clone();
+        self.canceller.replace_reason(move || reason.is_reached());
+    }
+
+    /// Searches for the coordinator, unless it is known.
+    pub(super) fn locate(&self, end: &CallEnd) -> Result<(), Error> {
+        let mut slot = self.coordinator.lock();
+        *slot = Some(self.current(slot.take(), end)?);
+        Ok(())
     }
 
     /// Returns the coordinator and its response. `timeout` replaces the socket timeout for this response.
@@ -105,28 +125,49 @@ impl CoordinatorChannel {
         if end.is_reached() {
             return Err(Error::Closed);
         }
-        let reason = end.clone();
-        self.canceller.replace_reason(move || reason.is_reached());
-        let mut coordinator = match slot.take() {
-            Some(coordinator) => coordinator,
-            None => self.find(end)?,
-        };
-        if coordinator.channel.is_stale() {
-            coordinator = self.coordinator(coordinator.broker, end)?;
+        let mut coordinator = self.current(slot.take(), end)?;
+        let (broker, channel) = (coordinator.broker.clone(), &mut coordinator.channel);
+        let response = channel.common_version::<Q>(versions).and_then(|version| {
+            log::debug!("sending {} v{version} to coordinator {broker}", Q::API);
+            let timeout = timeout.unwrap_or(self.options.socket_timeout);
+            channel.call_within(request, version, timeout)
+        });
+        let doubts = &self.options.doubts;
+        match &response {
+            Err(error) if is_timeout(error) => doubts.raise(broker.id),
+            // A response must not clear a doubt that another channel has raised during the call.
+            _ if coordinator.doubts == doubts.count() => doubts.order.note(broker.id, &response),
+            _ => {}
         }
-        let version = coordinator.channel.common_version::<Q>(versions)?;
-        let broker = coordinator.broker.clone();
-        log::debug!("sending {} v{version} to coordinator {broker}", Q::API);
-        let timeout = timeout.unwrap_or(self.options.socket_timeout);
-        let response = coordinator.channel.call_within(request, version, timeout);
-        self.order.note(coordinator.broker.id, &response);
         let response = response?;
         *slot = Some(coordinator);
         Ok((broker, response))
     }
 
+    /// Returns `known` with a usable connection, or searches if there is a doubt about it.
+    fn current(&self, known: Option<Coordinator>, end: &CallEnd) -> Result<Coordinator, Error> {
+        self.observe(end);
+        let doubts = self.options.doubts.count();
+        let broker = match known.filter(|it| it.doubts == doubts) {
+            Some(mut known) => {
+                if !known.channel.is_stale() {
+                    return Ok(known);
+                }
+                known.broker
+            }
+            None => self.find(end)?,
+        };
+        *self.found.lock() = Some(broker.clone());
+        let version = self.directory.version_of(broker.id, &end.stop)?;
+        Ok(Coordinator {
+            channel: self.connection(&broker.address, version.without_probe()),
+            broker,
+            doubts,
+        })
+    }
+
     /// Searches for the coordinator in rounds.
-    fn find(&self, end: &CallEnd) -> Result<Coordinator, Error> {
+    fn find(&self, end: &CallEnd) -> Result<Broker, Error> {
         let mut left = self.options.rounds;
         loop {
             left = left.saturating_sub(1);
@@ -134,7 +175,7 @@ impl CoordinatorChannel {
                 Ok(broker) => {
                     let group = &self.options.group;
                     log::info!("broker {broker} is the coordinator of group {group}");
-                    return self.coordinator(broker, end);
+                    return Ok(broker);
                 }
                 Err(error) => error,
             };
@@ -152,11 +193,14 @@ impl CoordinatorChannel {
     fn request_from_any(&self, end: &CallEnd) -> Result<Broker, Error> {
         let registered = self.directory.brokers(&end.stop)?;
         let may_be_old = registered.versions.values().all(|version| *version <= 1);
-        let brokers = self.order.sort(&registered.brokers);
+        let order = &self.options.doubts.order;
+        let brokers = order.sort(&registered.brokers);
         let mut last = None;
         for broker in &brokers {
-            let response = self.request_from(&broker.address);
-            self.order.note(broker.id, &response);
+            let registration = registered.versions.get(&broker.id).copied();
+            let version = ProtocolVersion::of_registration(registration).without_probe();
+            let response = self.request_from(&broker.address, version);
+            order.note(broker.id, &response);
             match response {
                 Ok(coordinator) => return coordinator,
                 Err(Error::Closed) => return Err(Error::Closed),
@@ -175,13 +219,18 @@ impl CoordinatorChannel {
     }
 
     /// Requests the coordinator from one broker. The inner error is the broker's.
-    fn request_from(&self, address: &BrokerAddress) -> Result<Result<Broker, Error>, Error> {
+    pub(super) fn request_from(
+        &self,
+        address: &BrokerAddress,
+        version: ProtocolVersion,
+    ) -> Result<Result<Broker, Error>, Error> {
         let request = FindCoordinatorRequest {
             group: self.options.group.clone(),
         };
-        let response = self
-            .connection(address, ProtocolVersion::V0_8)
-            .call(&request, FIND_VERSION)?;
+        let mut connection = self.connection(address, version);
+        let version = connection
+            .common_version::<FindCoordinatorRequest>(FindCoordinatorRequest::VERSIONS)?;
+        let response = connection.call(&request, version)?;
         Ok(match (response.coordinator, response.error) {
             (Some(broker), None) => Ok(broker),
             (_, Some(code)) => {
@@ -195,16 +244,11 @@ impl CoordinatorChannel {
         })
     }
 
-    /// Creates an unconnected client of the coordinator, for the version of its current registration.
-    fn coordinator(&self, broker: Broker, end: &CallEnd) -> Result<Coordinator, Error> {
-        let version = self.directory.version_of(broker.id, &end.stop)?;
-        Ok(Coordinator {
-            channel: self.connection(&broker.address, version.without_probe()),
-            broker,
-        })
-    }
-
-    fn connection(&self, address: &BrokerAddress, version: ProtocolVersion) -> RequestChannel {
+    pub(super) fn connection(
+        &self,
+        address: &BrokerAddress,
+        version: ProtocolVersion,
+    ) -> RequestChannel {
         let options = SimpleConsumerOptions {
             socket_timeout: self.options.socket_timeout,
             receive_buffer_bytes: 0,
@@ -216,7 +260,7 @@ impl CoordinatorChannel {
         RequestChannel::new(address.clone(), options, self.canceller.clone())
     }
 
-    fn not_found(
+    pub(super) fn not_found(
         &self,
         reason: String,
         code: Option<ErrorCode>,
@@ -231,11 +275,11 @@ impl CoordinatorChannel {
     }
 }
 
-/// Whether the broker is not the coordinator.
+/// Whether the broker may not be the coordinator. Commits time out at one that is cut off from its cluster.
 pub(super) fn is_elsewhere(code: ErrorCode) -> bool {
     matches!(
         code,
-        ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator
+        ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator | ErrorCode::RequestTimedOut
     )
 }
 

@@ -1,11 +1,12 @@
 //! Sends the requests of a member to the coordinator of its group.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::cluster::{Broker, TopicPartition};
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::events::{Event, EventSender};
@@ -15,6 +16,8 @@ use crate::net::canceller::CallEnd;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
 };
+use crate::net::coordinator::coordinator_check::CoordinatorCheck;
+use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::protocol::Request;
 use crate::protocol::group::consumer_protocol::decode_assignment;
 use crate::protocol::group::{
@@ -29,6 +32,10 @@ pub(crate) struct GroupChannel {
     channel: CoordinatorChannel,
     /// The timeout of requests that wait for other members.
     long_timeout: Duration,
+    /// The timeout of each request of a confirmation.
+    check_timeout: Duration,
+    /// Counts the coordinators that another broker has reported as replaced. Each one ends the current request.
+    replacements: Arc<AtomicU64>,
     events: EventSender,
     /// `None` if the last request did not reach the coordinator.
     coordinator: Mutex<Option<Broker>>,
@@ -42,6 +49,9 @@ impl GroupChannel {
         options.socket_timeout = options.socket_timeout.min(config.heartbeat_lease() / 3);
         options.rounds = 1;
         Self {
+            // After three silent brokers, the fourth can still confirm the coordinator within the lease.
+            check_timeout: options.socket_timeout.min(config.heartbeat_lease() / 5),
+            replacements: Arc::default(),
             channel: CoordinatorChannel::new(directory, options),
             long_timeout: config.rebalance_timeout() + RESPONSE_TIME,
             events: context.events.clone(),
@@ -51,6 +61,51 @@ impl GroupChannel {
 
     pub(crate) fn is_connected(&self) -> bool {
         self.coordinator.lock().is_some()
+    }
+
+    pub(crate) fn doubts(&self) -> Arc<CoordinatorDoubts> {
+        Arc::clone(&self.channel.options.doubts)
+    }
+
+    /// Searches for the coordinator, unless it is known.
+    pub(crate) fn locate(&self, end: &CallEnd) -> Result<(), Error> {
+        self.channel
+            .locate(end)
+            .inspect_err(|error| self.report_lost(error))
+    }
+
+    /// Returns the broker that gets the requests, even if it has not responded yet.
+    pub(crate) fn target(&self) -> Option<Broker> {
+        self.channel.found.lock().clone()
+    }
+
+    /// Returns a time at which the rest of the cluster still had `target` as the coordinator.
+    ///
+    /// If it has another one, this fails, and the current request is sent again after a search.
+    pub(crate) fn confirm(&self, target: &Broker, end: &CallEnd) -> Result<Instant, Error> {
+        let options = CoordinatorOptions {
+            socket_timeout: self.check_timeout,
+            ..self.channel.options.clone()
+        };
+        let named = CoordinatorCheck::run(&self.channel.directory, options, target, end)?;
+        if named.coordinator.id == target.id {
+            return Ok(named.as_of);
+        }
+        let reason = format!("broker {} has replaced broker {target}", named.coordinator);
+        let code = Some(ErrorCode::NotCoordinator);
+        let error = self.channel.not_found(reason, code, None);
+        let is_current = self
+            .channel
+            .found
+            .lock()
+            .take_if(|it| it == target)
+            .is_some();
+        if is_current {
+            self.report_lost(&error);
+            self.channel.options.doubts.raise(target.id);
+            self.replacements.fetch_add(1, Ordering::SeqCst);
+        }
+        Err(error)
     }
 
     /// Waits for the next generation. [`ErrorCode::MemberIdRequired`] stays in the response, which has the id.
@@ -78,8 +133,13 @@ impl GroupChannel {
         })
     }
 
-    pub(crate) fn heartbeat(&self, request: &HeartbeatRequest, end: &CallEnd) -> Result<(), Error> {
-        self.call(request, None, end, |it| it.error).map(drop)
+    /// Returns the address of the broker that has responded.
+    pub(crate) fn heartbeat(
+        &self,
+        request: &HeartbeatRequest,
+        end: &CallEnd,
+    ) -> Result<BrokerAddress, Error> {
+        Ok(self.call(request, None, end, |it| it.error)?.0.address)
     }
 
     pub(crate) fn leave(&self, request: &LeaveGroupRequest, end: &CallEnd) -> Result<(), Error> {
@@ -95,9 +155,10 @@ impl GroupChannel {
         code: impl Fn(&Q::Response) -> Option<ErrorCode>,
     ) -> Result<(Broker, Q::Response), Error> {
         let (broker, response) = loop {
-            let sent = Instant::now();
+            let (sent, attempt_end) = (Instant::now(), self.until_replaced(end));
             let has_waited = || wait.is_some_and(|wait| sent.elapsed() >= wait);
-            match self.channel.call(request, Q::VERSIONS, wait, end) {
+            match self.channel.call(request, Q::VERSIONS, wait, &attempt_end) {
+                Err(Error::Closed) if attempt_end.is_reached() && !end.is_reached() => {}
                 Err(error) if is_timeout(&error) && has_waited() => {}
                 result => break result.inspect_err(|error| self.report_lost(error))?,
             }
@@ -115,6 +176,16 @@ impl GroupChannel {
             self.report_found(&broker);
         }
         Err(error)
+    }
+
+    /// Returns an end that is also reached when the coordinator is replaced.
+    fn until_replaced(&self, end: &CallEnd) -> CallEnd {
+        let (replacements, is_entitled) =
+            (Arc::clone(&self.replacements), Arc::clone(&end.is_entitled));
+        let before = replacements.load(Ordering::SeqCst);
+        CallEnd::unless(&end.stop, move || {
+            replacements.load(Ordering::SeqCst) == before && is_entitled()
+        })
     }
 
     fn report_found(&self, broker: &Broker) {

@@ -7,13 +7,18 @@
 //! ```
 //!
 //! - `coordinator_channel`: finds the coordinator, and keeps one connection to it
+//! - `coordinator_doubts`: makes both channels search again after a failure in one
+//! - `coordinator_check`: confirms the coordinator with another broker
 //! - `offset_channel`: commits and fetches offsets that Kafka stores
 //! - `group_channel`: joins and leaves a group without ZooKeeper
 
 mod coordinator_channel;
+mod coordinator_check;
+mod coordinator_doubts;
 mod group_channel;
 mod offset_channel;
 
 pub(crate) use coordinator_channel::CoordinatorOptions;
+pub(crate) use coordinator_doubts::CoordinatorDoubts;
 pub(crate) use group_channel::GroupChannel;
 pub(crate) use offset_channel::{Generation, OffsetChannel};

@@ -3,6 +3,7 @@
 mod faults;
 mod names;
 mod rebalances;
+mod replaced_coordinators;
 
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use kafka_zk_consumer::{ConsumerConnector, Error};

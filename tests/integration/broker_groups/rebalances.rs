@@ -103,7 +103,8 @@ fn streams_share_partitions_and_a_surplus_one_is_idle() {
 
 #[test]
 fn only_the_leader_requests_a_thousand_partitions() {
-    let cluster = kafka_4().topic(TOPIC, 1000, 1).start().unwrap();
+    // With one broker, the confirmation of the coordinator would request metadata too.
+    let cluster = kafka_4().brokers(2).topic(TOPIC, 1000, 1).start().unwrap();
     let of = |id| broker_config(&cluster.servers(), GROUP).client_id(id);
     let first_rebalance = |config, id| {
         let (connector, calls, release) = blocking_in("assign", config);

@@ -180,6 +180,7 @@ fn commits_without_generation_member_and_retention() {
 #[test]
 fn next_call_finds_moved_coordinator() {
     for code in [
+        ErrorCode::RequestTimedOut,
         ErrorCode::NotCoordinator,
         ErrorCode::CoordinatorNotAvailable,
     ] {
@@ -191,6 +192,44 @@ fn next_call_finds_moved_coordinator() {
         assert!(refused.is_retriable(), "{refused}");
         assert!(bench.commit().unwrap()[0].is_ok());
         assert_eq!((keys(&old).len(), keys(&new).len()), (1, 1));
+    }
+}
+
+#[test]
+fn search_after_a_failed_commit_tries_that_broker_last() {
+    // Broker 5 is cut off from its cluster, and would name itself again.
+    for _ in 0..10 {
+        let old = coordinator(|_| Some(ErrorCode::RequestTimedOut));
+        let new = coordinator(|_| None);
+        let stale = guide(vec![named(old.as_broker(5))]);
+        let informed = guide(vec![named(old.as_broker(5)), named(new.as_broker(6))]);
+        let bench = ChannelHarness::new(vec![stale.as_broker(5), informed.as_broker(6)]);
+        assert!(bench.commit().unwrap()[0].is_err());
+        let before = keys(&stale).len();
+        assert!((0..2).any(|_| bench.commit().unwrap()[0].is_ok()));
+        assert_eq!(keys(&stale).len(), before);
+    }
+}
+
+#[test]
+fn search_uses_the_highest_common_version() {
+    for (max_version, expected) in [(0, 0), (1, 1), (6, 2)] {
+        let keeper = coordinator(|_| None);
+        let found = named(keeper.as_broker(5));
+        let guide = FakeBrokerBuilder::default()
+            .respond(move |_: ApiVersionsRequest| ApiVersionsResponse {
+                api_versions: vec![ApiVersion {
+                    api_key: FindCoordinatorRequest::KEY,
+                    min_version: 0,
+                    max_version,
+                }],
+                ..ApiVersionsResponse::default()
+            })
+            .respond(move |_: FindCoordinatorRequest| found.clone())
+            .start();
+        let bench = ChannelHarness::with(vec![guide.as_broker(1)], BTreeMap::from([(1, 5)]), LONG);
+        assert!(bench.commit().unwrap()[0].is_ok());
+        assert_eq!(keys(&guide), [(18, 0), (10, expected)]);
     }
 }
 

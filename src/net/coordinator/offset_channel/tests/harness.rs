@@ -49,6 +49,7 @@ impl ChannelHarness {
             socket_timeout,
             backoff: Duration::from_millis(10),
             rounds: 3,
+            doubts: Arc::default(),
         };
         let shared: Arc<dyn BrokerDirectory> = directory.clone();
         Self {
