@@ -16,6 +16,8 @@ mod job_partition;
 mod job_state;
 mod job_watcher;
 mod log_ends;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
