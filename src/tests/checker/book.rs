@@ -41,11 +41,13 @@ pub(super) struct Line {
     is_compacted: bool,
     /// A commit may cover it: the application has committed a later offset itself, or a reset has passed it.
     is_waived: bool,
+    /// It is outside the ranges of the job.
+    is_unwanted: bool,
 }
 
 impl Line {
     fn is_visible(&self) -> bool {
-        !matches!(self.content, Content::Aborted | Content::Control(_))
+        !self.is_unwanted && !matches!(self.content, Content::Aborted | Content::Control(_))
     }
 
     fn is_open(&self) -> bool {
@@ -186,14 +188,16 @@ impl Book {
     fn append_entry(&mut self, setup: &Setup, content: Content, count: u32) {
         let ids: Vec<u32> = (self.ids..self.ids + count).collect();
         self.ids += count;
+        let offsets = self.log.end..;
         self.log.append(setup, content, &ids);
-        self.lines.extend(ids.into_iter().map(|id| Line {
+        self.lines.extend(offsets.zip(ids).map(|(offset, id)| Line {
             id,
             content,
             duty: Duty::Owed,
             spare: 0,
             is_compacted: false,
             is_waived: false,
+            is_unwanted: !setup.wants(offset),
         }));
     }
 

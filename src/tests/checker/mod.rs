@@ -4,13 +4,14 @@
 //! |---|---|
 //! | gap | no message is left out without a seek, a skip or a reported reset |
 //! | repeat | no message comes again without a cause |
-//! | hidden | no control record and no aborted message is delivered |
+//! | hidden | no control record, no aborted message and no message outside the ranges of a job is delivered |
 //! | stopped | no message comes during a pause or a rebalance |
 //! | ahead | no commit covers a message that the application has not processed |
 //! | back | no commit goes back without a seek, a reported reset or a reported truncation |
 //! | drain | a rebalance or a shutdown waits for the messages in flight, and no longer |
 //! | limit | a job delivers no message that was written after its start |
 //! | end | a stream of a job ends only after all messages and their commit, or names the partitions that are short |
+//! | ranges | a job of ranges reports exactly those as read |
 //! | error | no valid message is reported as bad |
 //! | stall | when the faults end, every message arrives |
 //! | wake | no thread needs a timer to notice what another one has done |

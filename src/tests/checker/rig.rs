@@ -130,6 +130,24 @@ impl Rig {
         self.delivery.shut_down();
     }
 
+    /// Checks that a job has committed a partition, or that it has read exactly its ranges there.
+    pub(super) fn check_result(&self, number: usize) {
+        let (servers, book) = (&self.servers, &self.servers.books[number]);
+        let Some(ranges) = servers.setup.offset_ranges() else {
+            return servers.check(book.lock().check_committed());
+        };
+        let mut read = self.delivery.job().unwrap().ranges_read();
+        read.retain(|(of, _)| *of == partition(number));
+        let is_exact = read.iter().map(|(_, it)| it.clone()).eq(ranges.iter());
+        let book = book.lock();
+        // The ranges lack a skipped message.
+        if !is_exact && !book.is_incomplete && !book.is_disturbed {
+            servers.check(Err(format!(
+                "ranges: {read:?} is read instead of {ranges:?}"
+            )));
+        }
+    }
+
     /// Checks that nothing is left, after the shutdown and the drop of the streams.
     pub(super) fn check_leaks(&self) {
         for queue in self.delivery.queues().all() {
@@ -152,8 +170,13 @@ fn set_streams(
     let (context, logs) = (&delivery.context, ModelLogs(Arc::clone(servers)));
     let job = servers.setup.settings.stops_at_end.then(|| {
         let partitions = logs.partitions(&delivery.stop).unwrap();
-        let job = Job::new(Proof::GroupCommitted, partitions, queues, &context.config);
-        Arc::new(job)
+        Arc::new(match servers.setup.offset_ranges() {
+            None => Job::new(Proof::GroupCommitted, partitions, queues, &context.config),
+            Some(ranges) => {
+                let ranges = partitions.into_iter().map(|it| (it, ranges.clone()));
+                Job::of_ranges(ranges.collect(), queues, &context.config)
+            }
+        })
     });
     delivery.set_streams(queues.clone(), job.clone());
     let committer = Arc::clone(&delivery.committer);

@@ -12,17 +12,12 @@ use crate::tests::search::{seeds, shrink};
 
 #[test]
 fn random_sequences_break_no_rule() {
-    let (began, seeds) = (Instant::now(), seeds(5_000));
-    for seed in seeds.clone() {
-        let mut random = Random::new(seed);
-        let setup = Setup::random(&mut random);
-        let ops = random_sequence(&mut random, setup.partitions);
-        if run(setup, &ops).is_err() {
-            let time = began.elapsed();
-            panic!("seed {seed}, after {time:.1?}: {}", describe(setup, ops));
-        }
-    }
-    println!("{} sequences in {:.1?}", seeds.count(), began.elapsed());
+    search(5_000, Setup::random);
+}
+
+#[test]
+fn random_sequences_deliver_exactly_the_ranges() {
+    search(300, Setup::random_ranges);
 }
 
 #[test]
@@ -57,6 +52,20 @@ fn no_sequence_of_three_operations_breaks_a_rule() {
             assert!(run(setup, &ops).is_ok(), "{}", describe(setup, ops));
         }
     }
+}
+
+fn search(count: u64, random_setup: fn(&mut Random) -> Setup) {
+    let (began, seeds) = (Instant::now(), seeds(count));
+    for seed in seeds.clone() {
+        let mut random = Random::new(seed);
+        let setup = random_setup(&mut random);
+        let ops = random_sequence(&mut random, setup.partitions);
+        if run(setup, &ops).is_err() {
+            let time = began.elapsed();
+            panic!("seed {seed}, after {time:.1?}: {}", describe(setup, ops));
+        }
+    }
+    println!("{} sequences in {:.1?}", seeds.count(), began.elapsed());
 }
 
 /// Shrinks a sequence that breaks a rule, and describes the result.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::config::ConsumerConfig;
 use crate::context::Context;
+use crate::fetch::OffsetRanges;
 use crate::protocol::MessageFormat;
 use crate::support::Random;
 
@@ -26,6 +27,8 @@ pub(super) struct Setup {
     pub(super) partitions: usize,
     pub(super) streams: usize,
     pub(super) stored: Option<i64>,
+    /// One bit for each offset that a job of ranges reads in each partition. 0 for other members.
+    pub(super) ranges: u16,
 }
 
 /// The values of the keys in [`Settings::config`].
@@ -53,6 +56,7 @@ impl Setup {
         partitions: 1,
         streams: 1,
         stored: Some(0),
+        ranges: 0,
     };
 
     pub(super) fn random(random: &mut Random) -> Self {
@@ -76,12 +80,34 @@ impl Setup {
             partitions,
             streams: 1 + random.below(partitions),
             stored: (!random.is_one_in(4)).then_some(0),
+            ranges: 0,
         }
+    }
+
+    /// Returns a job that reads ranges of the first twelve offsets.
+    pub(super) fn random_ranges(random: &mut Random) -> Self {
+        let mut setup = Self::random(random);
+        (setup.settings.stops_at_end, setup.stored) = (true, Some(0));
+        setup.ranges = u16::try_from(1 + random.below(0xfff)).unwrap();
+        setup
+    }
+
+    /// Whether the member must deliver this offset.
+    pub(super) fn wants(&self, offset: i64) -> bool {
+        self.ranges == 0 || (offset < 16 && self.ranges >> offset & 1 == 1)
+    }
+
+    /// Returns the ranges of each partition, if the member has some.
+    pub(super) fn offset_ranges(&self) -> Option<OffsetRanges> {
+        let mut ranges = OffsetRanges::default();
+        ranges.extend((0..16).filter(|it| self.wants(*it)).map(|it| it..it + 1));
+        (self.ranges != 0).then_some(ranges)
     }
 
     /// Returns how many pairs of messages a log has at the start. A part needs nine entries.
     pub(super) fn appends(&self) -> usize {
         match self.format {
+            _ if !self.has_parts && self.ranges != 0 => 6,
             _ if !self.has_parts => 2,
             MessageFormat::V0 if !self.is_compressed => 6,
             _ => 10,
@@ -94,7 +120,8 @@ impl Setup {
             ($($($field:ident).+),*) => {$(
                 let mut simpler = self;
                 simpler.$($field).+ = Self::PLAIN.$($field).+;
-                if simpler != self && fails(simpler) {
+                let is_valid = simpler.ranges == 0 || simpler.settings.stops_at_end;
+                if simpler != self && is_valid && fails(simpler) {
                     self = simpler;
                 }
             )*};

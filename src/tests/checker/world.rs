@@ -126,6 +126,9 @@ impl World {
         match op {
             _ if self.phase.get() == Phase::ShutDown => false,
             Op::Compact(..) => !setup.is_tiered,
+            // A job of ranges needs all their messages, and ignores the stored offsets.
+            Op::Expire(_) | Op::Cut(_) | Op::Seek(..) if setup.ranges != 0 => false,
+            Op::Commit | Op::CommitAt(..) | Op::StreamCommit(_) if setup.ranges != 0 => false,
             // These messages count as returned before the seek, but the books learn of them after it.
             Op::Seek(..) if is_in(Actor::Batch) && setup.settings.consumed_on == "return" => false,
             // No stream may be left to read the messages.
@@ -511,7 +514,7 @@ impl World {
             };
             let mut book = servers.book(topic_partition);
             let has_bad = book.lines.iter().any(|line| line.content == Content::Bad);
-            let may_fail = has_bad || book.is_disturbed || servers.setup.is_tiered;
+            let may_fail = has_bad || book.is_disturbed;
             if !may_fail && !is_shut_down {
                 servers.check(Err(format!("end: there is no cause for {error}")));
             }
@@ -527,7 +530,7 @@ impl World {
                     .infos_of(queue)
                     .any(|it| number(it.topic_partition()) == p)
             {
-                servers.check(book.lock().check_committed());
+                self.rig.check_result(p);
                 servers.check(book.lock().check_processed());
             }
         }
