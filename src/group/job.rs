@@ -74,6 +74,8 @@ impl StreamEnd for Job {
         let has_all =
             self.has_taken_all(&shared, stream) && !self.queues.get(stream).is_some_and(is_busy);
         let is_waiting = has_all || shared.state.phase != JobPhase::Assigned;
+        // Entries can have arrived while the application did not call the stream.
+        let has_read = has_read || self.queues.get(stream).is_some_and(|it| it.entries() > 0);
         if shared.state.on_idle(stream, has_read, is_waiting, now) {
             self.wake_watcher();
         }

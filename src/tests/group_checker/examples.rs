@@ -145,6 +145,16 @@ fn job_fails_if_another_member_stalls() {
 }
 
 #[test]
+fn timer_does_not_end_a_stream_with_queued_messages() {
+    // The application gets an empty batch, and does other work for longer than `stop.wait.ms`.
+    let history = History {
+        messages: 3,
+        ..job(1, &[Join(0), Wait(1), Consume(0), Wait(6000), Consume(0)])
+    };
+    assert_eq!(errors(history), [""; 0]);
+}
+
+#[test]
 fn shutdown_makes_an_awaited_share_incomplete() {
     let steps = [&TWO_WORKERS[..], &read(1), &[Leave(1)]].concat();
     let errors = errors(job(2, &steps));
