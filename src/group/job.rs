@@ -229,11 +229,15 @@ impl Job {
         } else if owned.partitions.is_empty() {
             return;
         }
+        // Before the progress is copied, because the application can finish these messages at any moment.
+        let in_flight: BTreeMap<_, _> = owned.infos().filter_map(in_flight_until).collect();
         self.adopt(&mut shared, owned);
         let commits = shared.state.proof() != Proof::OwnConsumed;
         for info in owned.infos() {
             if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {
-                partition.on_release(&info.update(|state| state.ranges_read()), commits);
+                let read = info.update(|state| state.ranges_read());
+                let returned = in_flight.get(info.topic_partition()).copied();
+                partition.on_release(&read, returned, commits);
             }
         }
         self.wake_streams();
@@ -361,6 +365,13 @@ impl SharedJob {
             owned.infos().for_each(set_limit);
         }
     }
+}
+
+/// Returns the offset after the returned messages of a partition, if the application still processes some.
+fn in_flight_until(info: &Arc<PartitionTopicInfo>) -> Option<(&TopicPartition, i64)> {
+    let is_busy = info.queue().in_flight().is_any(&[]);
+    let returned = info.update(|state| state.stream_view().returned);
+    Some((info.topic_partition(), returned.filter(|_| is_busy)?))
 }
 
 fn address(queue: &Arc<ChunkQueue>) -> usize {

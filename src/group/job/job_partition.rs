@@ -85,8 +85,8 @@ impl JobPartition {
         self.reach(position)
     }
 
-    /// Records the end of the ownership, after the last progress.
-    pub(super) fn on_release(&mut self, read: &OffsetRanges, commits: bool) {
+    /// Records the end of the ownership, after the last progress. `returned` is the end of the messages in flight.
+    pub(super) fn on_release(&mut self, read: &OffsetRanges, returned: Option<i64>, commits: bool) {
         if self.is_deleted {
             return;
         }
@@ -96,7 +96,9 @@ impl JobPartition {
         self.read.extend(read.iter());
         self.is_deleted = self.progress.is_deleted;
         let is_open = !self.progress.is_committed && !self.is_deleted;
-        let is_lost = is_open && !commits && position > stored && !self.read.is_empty();
+        let has_consumed = is_open && position > stored && !self.read.is_empty();
+        let is_processing = returned > position.max(stored) && !self.is_deleted;
+        let is_lost = !commits && (has_consumed || is_processing);
         self.lost_by = self.stream.filter(|_| is_lost);
         self.resume = position.filter(|_| is_open && (!commits || position < stored));
     }

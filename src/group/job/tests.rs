@@ -94,7 +94,7 @@ fn job_after_seek_back() -> (JobState, Instant) {
     let (mut state, began) = waiting_job(false);
     partition(&mut state).set_stream(Some(0));
     state.on_progress(&orders(), at(3, 10), began);
-    partition(&mut state).on_release(&OffsetRanges::default(), true);
+    partition(&mut state).on_release(&OffsetRanges::default(), None, true);
     state.phase = JobPhase::Released;
     (state, began)
 }

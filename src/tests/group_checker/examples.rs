@@ -195,6 +195,21 @@ fn worker_with_nothing_to_do_does_not_join() {
     assert_eq!(errors(job(1, &steps)), [""; 0]);
 }
 
+#[test]
+fn commit_fails_if_its_partition_moved_during_the_batch() {
+    // The batch is the first since the last commit, and takes longer than the rebalance waits.
+    let slow = [Join(1), Wait(1), Process(1, 2500), Wait(1)];
+    let next = [Join(0), Wait(3000), Commit(1)];
+    let errors = errors(History {
+        auto_commits: false,
+        ..job(1, &[&slow[..], &next].concat())
+    });
+    assert!(
+        matches!(&errors[..], [it] if it.contains("t/0")),
+        "{errors:?}"
+    );
+}
+
 /// Members 0 and 1 get one of two partitions each.
 const TWO_WORKERS: [Step; 4] = [Join(0), Wait(1), Join(1), Wait(400)];
 

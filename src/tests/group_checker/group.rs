@@ -69,6 +69,9 @@ impl Group {
             Step::Leave(member) => self.with(member, Process::leave),
             Step::Crash(member) => self.with(member, Process::crash),
             Step::Consume(member) => self.with(member, Process::consume),
+            Step::Process(member, time) => {
+                self.with(member, |it| it.read(2, Duration::from_millis(time)));
+            }
             Step::Commit(member) => self.with(member, Process::commit),
             Step::Arm(member, trap) => {
                 self.with(member, |it| {
@@ -165,7 +168,7 @@ impl Group {
     fn read_on(&mut self) -> bool {
         for process in self.live() {
             if !process.has_ended() {
-                process.read(100);
+                process.read(100, Duration::ZERO);
             } else if !self.history.lingers {
                 process.leave();
             } else if process.is_consuming() {

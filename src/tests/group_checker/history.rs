@@ -43,6 +43,8 @@ pub(super) enum Step {
     Crash(usize),
     /// The member processes one message of each partition. A worker processes two, and its streams can end.
     Consume(usize),
+    /// As `Consume`, but a worker needs this time for its first batch.
+    Process(usize, u64),
     Commit(usize),
     /// A later request of the member fails.
     Arm(usize, Trap),
@@ -149,6 +151,18 @@ fn add_job_steps(steps: &mut Vec<Step>, random: &mut Random) {
         }
         8 => steps.push(Step::Leave(member)),
         9 => steps.push(Step::Crash(member)),
+        // A rebalance or the end of the session comes during a batch.
+        10..12 => {
+            let time = pick(random, &[150, 900, 2500]);
+            let expiry = Step::Disconnect {
+                member,
+                silence: 0,
+                outage: 700,
+            };
+            steps.extend([Step::Process(member, time), Step::Wait(1)]);
+            steps.extend([pick(random, &[join, expiry]), Step::Wait(time)]);
+            steps.push(Step::Commit(member));
+        }
         _ => add_steps(steps, random),
     }
 }

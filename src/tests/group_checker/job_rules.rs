@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::{Error, IncompleteReason, StreamError};
 use crate::offsets::Offsets;
-use crate::tests::group_checker::rules::{Ledger, MAX_PARTITIONS, number};
+use crate::tests::group_checker::rules::{Ledger, MAX_PARTITIONS, Reader, number};
 use crate::tests::simulation::now;
 
 /// The time in which a group without faults makes progress. Shorter than `stop.wait.ms`.
@@ -66,11 +66,12 @@ impl Ledger {
                 let consumed = *consumed;
                 self.require_stored(consumed, &format!("worker {process} commits"));
             }
-            Err(Error::CommitFailed { failed, .. }) => {
+            Err(error @ Error::CommitFailed { failed, .. }) => {
                 let lost = failed
                     .iter()
                     .filter(|(_, error)| matches!(error, Error::PartitionLost { .. }));
                 lost.for_each(|(of, _)| consumed[number(of)] = 0);
+                self.errors.push(error.chain());
             }
             Err(_) => {}
         }
@@ -136,6 +137,12 @@ impl JobLedger {
     pub(super) fn fix_limits(&mut self, process: usize) {
         let worker = self.worker(process);
         worker.limits.get_or_insert(worker.received);
+    }
+
+    /// Records that a worker receives its messages again from the position of `reader` on.
+    pub(super) fn rewind(&mut self, reader: &Reader) {
+        let consumed = &mut self.worker(reader.process).consumed[reader.partition];
+        *consumed = reader.position.min(*consumed);
     }
 
     fn worker(&mut self, process: usize) -> &mut WorkerRecord {

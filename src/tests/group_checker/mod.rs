@@ -11,8 +11,8 @@
 //! 6. When the streams of a worker have ended without an error, the ends of the logs at its start are stored.
 //! 7. Every stream ends.
 //! 8. When the faults end, no worker fails, unless a worker whose streams have ended keeps its partitions.
-//! 9. Without automatic commits, a worker repeats messages only after it has lost its session or reported their loss.
-//!    A successful commit covers all messages that the worker has consumed.
+//! 9. Without automatic commits, a worker repeats messages only after a lost session, a slow batch or a failed commit.
+//!    A successful commit covers all messages that the worker has consumed and will not receive again.
 //!
 //! ```text
 //!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Job, Committer, ZkClient

@@ -147,7 +147,7 @@ impl Process {
         delivery.shut_down();
         self.zookeeper.with(|server| server.close(self.number));
         if !self.state.lock().has_crashed {
-            worker.inspect(|it| it.read(0));
+            worker.inspect(|it| it.read(0, Duration::ZERO));
         }
     }
 
@@ -172,7 +172,7 @@ impl Process {
     /// Processes one message of each partition, or two in a job.
     pub(super) fn consume(self: &Arc<Self>) {
         if self.worker.get().is_some() || !self.state.lock().has_started {
-            return self.read(2);
+            return self.read(2, Duration::ZERO);
         }
         let ledger = self.ledger.lock();
         let own = ledger.readers.iter().filter(|it| it.process == self.number);
@@ -184,10 +184,10 @@ impl Process {
         }
     }
 
-    /// Lets the worker of a job read up to `count` messages of each partition.
-    pub(super) fn read(self: &Arc<Self>, count: i64) {
+    /// See [`Worker::read`].
+    pub(super) fn read(self: &Arc<Self>, count: i64, time: Duration) {
         if self.state.lock().has_started && !self.has_ended() {
-            self.spawn(move |process| process.worker.get().unwrap().read(count));
+            self.spawn(move |process| process.worker.get().unwrap().read(count, time));
         }
     }
 
@@ -277,6 +277,9 @@ impl Fetchers for ModelFetchers {
                 position: info.consumed().unwrap_or(0),
                 info,
             };
+            if process.worker.get().is_some_and(Worker::may_repeat) {
+                process.ledger.lock().job.rewind(&reader);
+            }
             if !process.state.lock().has_crashed {
                 process
                     .zookeeper

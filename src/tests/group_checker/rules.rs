@@ -131,7 +131,7 @@ pub(super) struct Ledger {
     pub(super) processed: [i64; MAX_PARTITIONS],
     pub(super) stored: [i64; MAX_PARTITIONS],
     pub(super) job: JobLedger,
-    /// The errors of the streams and of the first rebalances.
+    /// The errors of the streams, of the first rebalances, and of the application's commits.
     pub(super) errors: Vec<String>,
     /// Whether a fault has waited for its request in vain.
     pub(super) has_unused_faults: bool,

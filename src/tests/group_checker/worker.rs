@@ -9,6 +9,7 @@ use crate::stream::{MessageStream, StreamEnd, StreamQueues};
 use crate::sync;
 use crate::tests::group_checker::logs::ModelLogs;
 use crate::tests::group_checker::rules::number;
+use crate::tests::simulation::{now, wait_for};
 
 pub(super) struct Worker {
     logs: ModelLogs,
@@ -16,6 +17,8 @@ pub(super) struct Worker {
     /// The streams that have not ended. The application reads them in turn, and commits in the same thread.
     streams: sync::Mutex<Vec<MessageStream>>,
     has_ended: AtomicBool,
+    /// Whether a batch has taken longer than a rebalance waits.
+    was_slow: AtomicBool,
 }
 
 impl Worker {
@@ -25,6 +28,7 @@ impl Worker {
             delivery,
             streams: sync::Mutex::default(),
             has_ended: AtomicBool::new(false),
+            was_slow: AtomicBool::new(false),
         }
     }
 
@@ -58,7 +62,9 @@ impl Worker {
     }
 
     /// Fetches up to `count` messages of each partition, and reads each stream until it would wait.
-    pub(super) fn read(&self, count: i64) {
+    ///
+    /// The first batch takes `time`, unless the faults end earlier.
+    pub(super) fn read(&self, count: i64, mut time: Duration) {
         let mut streams = self.streams.lock();
         if streams.is_empty() {
             return;
@@ -69,7 +75,7 @@ impl Worker {
         let infos = Vec::from_iter(own.map(|it| Arc::clone(&it.info)));
         drop(ledger);
         infos.iter().for_each(|info| self.logs.fetch(info, count));
-        streams.retain_mut(|stream| self.read_stream(stream));
+        streams.retain_mut(|stream| self.read_stream(stream, &mut time));
         if streams.is_empty() {
             self.has_ended.store(true, Ordering::Relaxed);
             if self.commits_automatically() {
@@ -94,17 +100,24 @@ impl Worker {
         self.delivery.context.config.auto_commit_enable()
     }
 
+    /// Returns whether the worker has a reason to receive messages again.
+    pub(super) fn may_repeat(&self) -> bool {
+        self.commits_automatically()
+            || self.delivery.context.stats.sessions_lost.get() > 0
+            || self.was_slow.load(Ordering::Relaxed)
+    }
+
     /// Returns whether all streams have ended.
     pub(super) fn has_ended(&self) -> bool {
         self.has_ended.load(Ordering::Relaxed)
     }
 
     /// Returns `false` at the end of the stream.
-    fn read_stream(&self, stream: &mut MessageStream) -> bool {
-        let (process, stats) = (self.logs.process, &self.delivery.context.stats);
+    fn read_stream(&self, stream: &mut MessageStream, time: &mut Duration) -> bool {
+        let process = self.logs.process;
         loop {
             let batch = stream.next_batch(Duration::ZERO);
-            let may_repeat = self.commits_automatically() || stats.sessions_lost.get() > 0;
+            let may_repeat = self.may_repeat();
             let mut ledger = self.logs.ledger.lock();
             match batch {
                 Ok(None) => return false,
@@ -115,6 +128,15 @@ impl Worker {
                 }),
                 Err(error) => ledger.on_error(process, &error, self.delivery.stop.is_stopped()),
             }
+            drop(ledger);
+            self.work_for(std::mem::take(time));
         }
+    }
+
+    fn work_for(&self, time: Duration) {
+        let is_slow = time >= self.delivery.context.config.drain_timeout();
+        self.was_slow.fetch_or(is_slow, Ordering::Relaxed);
+        let is_calm = || self.logs.ledger.lock().job.calm_since.is_some();
+        wait_for(Some(now() + time), is_calm);
     }
 }
