@@ -9,6 +9,8 @@ pub(crate) struct CommitHistory {
     last: Option<(i64, Option<i64>)>,
     /// The last offset that is known to be stored.
     stored: Option<i64>,
+    /// Whether a commit of a lower offset may have replaced `stored`.
+    is_in_doubt: bool,
     /// The highest offset from which a reset or a truncation has gone back.
     replaced_until: Option<i64>,
     /// Set once the topic is deleted. A stored offset would apply to the next topic of the same name.
@@ -29,6 +31,7 @@ impl CommitHistory {
         Self {
             last: stored.map(|offset| (offset, stored)),
             stored,
+            is_in_doubt: false,
             replaced_until: None,
             successor: None,
         }
@@ -43,6 +46,7 @@ impl CommitHistory {
         }
         let offset = consumed.max(self.least(consumed))?;
         self.last = Some((offset, consumed));
+        self.is_in_doubt |= Some(offset) < self.stored;
         Some(offset)
     }
 
@@ -63,6 +67,7 @@ impl CommitHistory {
             _ if returned < Some(offset) && Some(offset) <= self.replaced_until => Ok(()),
             _ => {
                 self.last = Some((offset, consumed));
+                self.is_in_doubt |= Some(offset) < self.stored;
                 Ok(())
             }
         }
@@ -93,12 +98,12 @@ impl CommitHistory {
 
     /// Records that a commit stored `offset`.
     pub(crate) fn set_stored(&mut self, offset: i64) {
-        self.stored = Some(offset);
+        (self.stored, self.is_in_doubt) = (Some(offset), false);
     }
 
     /// Whether the offset that a commit would store for `consumed` is stored.
     pub(super) fn covers(&self, consumed: Option<i64>) -> bool {
-        consumed.max(self.least(consumed)) == self.stored
+        !self.is_in_doubt && consumed.max(self.least(consumed)) == self.stored
     }
 
     pub(super) fn stored(&self) -> Option<i64> {

@@ -104,3 +104,12 @@ fn a_job_ends_at_a_gap_after_a_damaged_entry() {
     let ops = [Append(0, Bad), Append(0, Messages), Compact(0, 0)];
     assert_eq!(run(JOB, &ops), Ok(()));
 }
+
+#[test]
+fn a_job_commits_again_after_a_lost_commit_backwards() {
+    // The store has written offset 0, but the last confirmed commit is still that of the end.
+    let read = [Fetch(0, Entries(4)), Batch(0, 4), StreamCommit(0)];
+    let back = [Seek(0, 0), RefuseCommits(2), Commit];
+    let again = [Fetch(0, Entries(4)), Batch(0, 4), Next(0)];
+    assert_eq!(run(JOB, &[read, back, again].concat()), Ok(()));
+}
