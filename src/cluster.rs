@@ -1,5 +1,6 @@
 //! Basic types of a Kafka cluster, shared by all layers.
 
+mod log_origin;
 mod topic_partition;
 
 use std::fmt;
@@ -7,6 +8,7 @@ use std::str::FromStr;
 
 use crate::error::Error;
 
+pub(crate) use log_origin::{LogOrigin, TopicId, partition_counts};
 pub use topic_partition::TopicPartition;
 
 /// The topic in which brokers store the offsets of groups.

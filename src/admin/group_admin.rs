@@ -10,6 +10,7 @@ use crate::admin::group_description::GroupDescription;
 use crate::admin::reset_plan::{ResetPlan, ResetTarget, invalid, select, topics_of};
 use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
+use crate::cluster::partition_counts;
 use crate::cluster::{INTERNAL_TOPICS, TopicPartition};
 use crate::config::{ConsumerConfig, GroupCoordination, OffsetsStorage, nearest};
 use crate::context::Context;
@@ -233,6 +234,7 @@ impl GroupAdmin {
         if !force {
             self.check_migration(&group.name)?;
         }
+        plan.counts = partition_counts(topology.logs.keys());
         topology.logs.retain(|name, _| selected.contains(name));
         let mut at_time = BTreeMap::new();
         if let ResetTarget::Time(time) = *target {

@@ -1,12 +1,12 @@
 //! Finds, checks and writes new offsets of a group.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::admin::brokers::{Brokers, Topology};
 use crate::admin::group_description::{GroupDescription, GroupPartition};
 use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
-use crate::cluster::TopicPartition;
+use crate::cluster::{LogOrigin, TopicPartition};
 use crate::config::OffsetsStorage;
 use crate::coordination::unknown_topic;
 use crate::error::Error;
@@ -43,6 +43,8 @@ pub struct ResetPlan {
     pub notes: Vec<String>,
     writes_to_kafka: bool,
     is_forced: bool,
+    /// The number of partitions of each topic. The commit stores it, so that a member recognises later ones.
+    pub(super) counts: BTreeMap<String, i32>,
 }
 
 /// The offsets of a partition before and after a reset.
@@ -63,7 +65,19 @@ impl ResetPlan {
             notes: Vec::new(),
             writes_to_kafka,
             is_forced,
+            counts: BTreeMap::new(),
         }
+    }
+
+    fn origins(&self) -> HashMap<TopicPartition, LogOrigin> {
+        let origin = |of: &TopicPartition| LogOrigin {
+            partitions: self.counts.get(of.topic()).copied(),
+            ..LogOrigin::default()
+        };
+        self.changes
+            .keys()
+            .map(|of| (of.clone(), origin(of)))
+            .collect()
     }
 
     pub(super) fn is_forced(&self) -> bool {
@@ -88,7 +102,7 @@ impl ResetPlan {
                 let mut failed = Vec::new();
                 let committed = succeeded(
                     &committed,
-                    channel.commit(&committed, None, end)?,
+                    channel.commit(&committed, &self.origins(), None, end)?,
                     &mut failed,
                 );
                 outcome(committed, failed)

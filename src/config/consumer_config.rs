@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::cluster::BrokerAddress;
-use crate::config::GroupCoordination;
 use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 use crate::config::keys::Values;
 use crate::config::limits::broker_addresses;
+use crate::config::{GroupCoordination, OffsetsStorage};
 use crate::error::Error;
 use crate::security::Security;
 
@@ -32,6 +32,7 @@ pub struct ConsumerConfig {
     pub(super) security: Security,
     /// The known keys that are set.
     pub(super) explicit_keys: Vec<&'static str>,
+    pub(super) reset_duration: Option<Duration>,
     pub(super) unrecognised_keys: Vec<String>,
 }
 
@@ -64,6 +65,16 @@ impl ConsumerConfig {
     /// Returns whether `fetch.message.max.bytes` is set. If not, fetches can be larger than its default.
     pub(crate) fn is_fetch_size_explicit(&self) -> bool {
         self.is_explicit("fetch.message.max.bytes")
+    }
+
+    pub(crate) fn stores_offsets_in_kafka(&self) -> bool {
+        self.group_coordination() == GroupCoordination::Kafka
+            || self.offsets_storage() == OffsetsStorage::Kafka
+    }
+
+    /// Returns the duration of `auto.offset.reset=by_duration`.
+    pub(crate) fn reset_duration(&self) -> Option<Duration> {
+        self.reset_duration
     }
 
     /// Returns how long a rebalance waits for messages in flight.

@@ -8,6 +8,7 @@ use crate::config::choices::GroupCoordination;
 use crate::config::consumer_config::ConsumerConfig;
 use crate::config::key_table::trimmed;
 use crate::config::keys::{KEYS, Values};
+use crate::config::reset_duration;
 use crate::config::value::invalid;
 use crate::config::{nearest_key, property_file};
 use crate::error::{Error, did_you_mean};
@@ -76,6 +77,9 @@ impl ConsumerConfigBuilder {
                 .map(|(key, _)| *key)
                 .filter(|key| self.properties.contains_key(*key))
                 .collect(),
+            reset_duration: self
+                .get("auto.offset.reset")
+                .and_then(|it| reset_duration::parse(reset_duration::duration_text(it.trim())?)),
             unrecognised_keys,
         };
         if config.group_coordination() == GroupCoordination::ZooKeeper {

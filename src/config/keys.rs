@@ -110,8 +110,11 @@ keys! {
 
         /// Start position of a partition without a usable offset.
         ///
-        /// With `none` the partition waits for a seek, regardless of `on.bad.message`.
-        auto_offset_reset("auto.offset.reset"): AutoOffsetReset = "largest";
+        /// With `none` the partition waits for a seek, regardless of `on.bad.message`. With `largest`, a partition that
+        /// was added after the group had begun to read its topic starts at its first message.
+        ///
+        /// The text `by_duration:PT6M` is like `largest`, but starts that long before the present time.
+        auto_offset_reset("auto.offset.reset"): AutoOffsetReset = "largest", by_duration;
 
         /// Excludes Kafka's own topics, such as `__consumer_offsets`, from all topic filters.
         ///

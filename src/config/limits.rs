@@ -2,6 +2,7 @@
 
 use crate::cluster::BrokerAddress;
 use crate::config::connect_string::ConnectString;
+use crate::config::reset_duration;
 use crate::config::value::invalid;
 use crate::error::Error;
 
@@ -15,6 +16,9 @@ macro_rules! describe {
     };
     (raised_to($least:literal)) => {
         concat!("less than ", $least, " counts as ", $least)
+    };
+    (by_duration) => {
+        "or `by_duration:` with a duration of ISO 8601"
     };
     (not_empty) => {
         "not empty"
@@ -49,6 +53,18 @@ pub(super) fn raised_to(_: &str, text: String, least: i64) -> Result<String, Err
     match text.parse() {
         Ok(number) if (0..least).contains(&number) => Ok(least.to_string()),
         _ => Ok(text),
+    }
+}
+
+/// Turns a valid duration into `largest`, because the enum of the key cannot get another variant.
+pub(super) fn by_duration(key: &str, text: String) -> Result<String, Error> {
+    match reset_duration::duration_text(&text) {
+        None => Ok(text),
+        Some(duration) if reset_duration::parse(duration).is_some() => Ok(String::from("largest")),
+        Some(duration) => Err(invalid(
+            key,
+            format!("`{duration}` is not a duration such as PT6M or P1DT12H"),
+        )),
     }
 }
 

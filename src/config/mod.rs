@@ -11,7 +11,7 @@
 //! - `key_table`, `limits`, `value`, `choices`: what an entry of the table consists of
 //! - `consumer_config`, `consumer_config_builder`: the checked configuration, and the properties before the checks
 //! - `property_file`: the format of Java's `.properties` files
-//! - `connect_string`, `broker_address_map`: values with a syntax of their own
+//! - `connect_string`, `broker_address_map`, `reset_duration`: values with a syntax of their own
 //! - `nearest_key`: suggestions for mistyped keys
 
 mod broker_address_map;
@@ -24,6 +24,7 @@ mod keys;
 mod limits;
 mod nearest_key;
 mod property_file;
+mod reset_duration;
 mod value;
 
 pub(crate) use connect_string::ConnectString;

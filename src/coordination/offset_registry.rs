@@ -119,6 +119,31 @@ impl OffsetRegistry {
         Ok(offsets)
     }
 
+    /// Returns the `partitions` that were created after the group had stored its first offset of their topic.
+    pub(crate) fn added(
+        &self,
+        partitions: Vec<TopicPartition>,
+    ) -> Result<Vec<TopicPartition>, Error> {
+        let paths = |of: &TopicPartition| {
+            [
+                self.parent_of(of.topic()),
+                TopicRegistry::partition_path(of),
+            ]
+        };
+        let paths: Vec<String> = partitions.iter().flat_map(paths).collect();
+        let created: Vec<_> = self
+            .zk
+            .created_all(&paths)
+            .into_iter()
+            .collect::<Result<_, _>>()?;
+        // The controller creates the node of a new partition a moment after the topic lists it.
+        let is_added = |nodes: &[Option<i64>]| matches!(nodes, [Some(offsets), log] if log.is_none_or(|it| it > *offsets));
+        let all = partitions.into_iter().zip(created.chunks(2));
+        Ok(all
+            .filter_map(|(of, nodes)| is_added(nodes).then_some(of))
+            .collect())
+    }
+
     /// Returns the topics that were deleted after the transactions that `created` them.
     ///
     /// Takes one round trip. Omits topics whose node cannot be read.

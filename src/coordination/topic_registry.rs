@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicId, TopicPartition};
 use crate::config::nearest;
 use crate::coordination::redo::reread;
 use crate::coordination::topic_count::check_topic;
@@ -22,6 +22,15 @@ pub(crate) struct TopicRegistry {
 }
 
 impl TopicRegistry {
+    /// Returns the node that the controller creates for a partition.
+    pub(super) fn partition_path(of: &TopicPartition) -> String {
+        format!(
+            "{}/partitions/{}",
+            Self::path_of(of.topic()),
+            of.partition()
+        )
+    }
+
     /// Returns the error for a topic of a job whose node shows no partitions.
     pub(crate) fn without_partitions(topic: &str) -> Error {
         Error::ZooKeeper {
@@ -141,8 +150,7 @@ fn paths(topics: &[String]) -> Vec<String> {
 }
 
 fn state_path(partition: &TopicPartition) -> String {
-    let topic = TopicRegistry::path_of(partition.topic());
-    format!("{topic}/partitions/{}/state", partition.partition())
+    format!("{}/state", TopicRegistry::partition_path(partition))
 }
 
 /// The partitions of the requested topics.
@@ -152,6 +160,8 @@ pub(crate) struct TopicPartitions {
     pub(crate) partitions: BTreeMap<String, Vec<i32>>,
     /// The transaction that created each existing topic. A topic that is deleted and created again has a new one.
     pub(crate) created: BTreeMap<String, i64>,
+    /// The ids of the topics, if they come from a broker that has them.
+    pub(crate) ids: BTreeMap<String, TopicId>,
     /// Topics that do not exist.
     pub(crate) missing: Vec<String>,
     /// Topics with an unusable node, each with the reason.

@@ -246,14 +246,14 @@ impl Behaviour {
             Api::Produce => [AnyAs(0), AnyAs(1), UpTo(2), UpTo(3), Between(3, 3)],
             Api::Fetch => [AnyAs(0), AnyAs(1), UpTo(3), UpTo(11), Between(4, 11)],
             Api::ListOffsets => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(2), Between(1, 8)],
-            Api::Metadata => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(1), UpTo(5)],
-            Api::OffsetCommit => [UpTo(1), UpTo(2), UpTo(2), UpTo(2), Between(2, 3)],
-            Api::OffsetFetch => [AnyAs(1), AnyAs(1), UpTo(2), UpTo(3), Between(1, 3)],
+            Api::Metadata => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(1), UpTo(10)],
+            Api::OffsetCommit => [UpTo(1), UpTo(2), UpTo(2), UpTo(6), Between(2, 6)],
+            Api::OffsetFetch => [AnyAs(1), AnyAs(1), UpTo(2), UpTo(5), Between(1, 7)],
             Api::FindCoordinator => [AnyAs(0), UpTo(0), UpTo(0), UpTo(0), UpTo(2)],
             Api::SaslHandshake => [None, None, UpTo(0), UpTo(1), UpTo(1)],
             Api::SaslAuthenticate => [None, None, None, UpTo(1), UpTo(1)],
             Api::ApiVersions => [None, None, UpTo(0), UpTo(0), UpTo(0)],
-            Api::OffsetForLeaderEpoch => [None, None, None, UpTo(2), Between(2, 2)],
+            Api::OffsetForLeaderEpoch => [None, None, None, UpTo(3), Between(2, 3)],
             Api::ListGroups | Api::DescribeGroups => [None, None, None, None, UpTo(4)],
             Api::OffsetDelete | Api::ConsumerGroupDescribe => [None, None, None, None, UpTo(0)],
             Api::DeleteGroups => [None, None, None, None, Between(1, 1)],
@@ -275,6 +275,7 @@ impl Behaviour {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::{FullCommitRequest, FullMetadataRequest, FullOffsetFetchRequest};
 
     #[test]
     fn later_versions_support_all_earlier_requests() {
@@ -299,9 +300,9 @@ mod tests {
             ProduceRequest::VERSIONS,
             FetchRequest::VERSIONS,
             ListOffsetsRequest::VERSIONS,
-            MetadataRequest::VERSIONS,
-            OffsetCommitRequest::VERSIONS,
-            OffsetFetchRequest::VERSIONS,
+            FullMetadataRequest::VERSIONS,
+            FullCommitRequest::VERSIONS,
+            FullOffsetFetchRequest::VERSIONS,
             FindCoordinatorRequest::VERSIONS,
             #[cfg(feature = "security")]
             SaslHandshakeRequest::VERSIONS,

@@ -295,7 +295,19 @@ impl EmbeddedCluster {
     /// Makes another replica in sync the leader. Fails if the broker is down or not in sync.
     pub fn move_leader(&self, topic: &str, partition: i32, broker: i32) -> Result<(), Error> {
         let tp = TopicPartition::new(topic, partition);
-        self.controller.move_leader(&tp, broker)
+        self.controller.move_leader(&tp, broker, None)
+    }
+
+    /// Makes a running replica the leader, as if it had been out of sync. The messages from `log_end` on are lost.
+    pub fn elect_uncleanly(
+        &self,
+        topic: &str,
+        partition: i32,
+        broker: i32,
+        log_end: i64,
+    ) -> Result<(), Error> {
+        let tp = TopicPartition::new(topic, partition);
+        self.controller.move_leader(&tp, broker, Some(log_end))
     }
 
     /// Disturbs all connections of a broker until [`heal`](Self::heal) or a restart.

@@ -17,7 +17,7 @@ use crate::fetch::partition::{FetchSize, LookupTicket, Next, Ticket};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::room::{Full, TURN_RENEWAL};
 use crate::net::FetchSession;
-use crate::protocol::FetchRequest;
+use crate::protocol::{FetchPartition, FetchRequest};
 use crate::sync;
 
 /// Minimum wait of a request that shares `fetch.wait.max.ms` with others. Less would be sent as 0.
@@ -29,6 +29,12 @@ const IDLE_PAUSE: Duration = Duration::from_millis(10);
 /// Maximum wait of a request while another partition has a backlog and no room.
 const WAIT_BEFORE_BACKLOG: Duration = Duration::from_millis(2);
 
+/// The time without a request after which a topic may have been created again without an error.
+const UNSEEN: Duration = Duration::from_millis(200);
+
+/// The time without a request that makes a check of topic ids cheap, in multiples of the duration of a check.
+const UNSEEN_PER_CHECK: u32 = 100;
+
 /// One slot for each partition of a fetcher, with its part of the current request and its result.
 ///
 /// The leader finder can remove a partition during a request. That releases its room, which a silent broker would keep
@@ -37,12 +43,16 @@ pub(crate) struct FetchRound {
     /// In the order of the next request.
     slots: IndexMap<TopicPartition, Slot>,
     wake: Sender<()>,
+    /// How long the last check of topic ids took.
+    check_time: Duration,
 }
 
 struct Slot {
     info: Arc<PartitionTopicInfo>,
     /// Whether the partition has not been requested since it was added.
     is_new: bool,
+    /// When it was last requested, or its topic id was checked. `None` if it has no id.
+    seen: Option<Instant>,
     /// Until the response has reached the partition.
     request: Option<RequestedPartition>,
     result: PartitionResult,
@@ -80,19 +90,26 @@ impl FetchRound {
     /// `wake` receives a token when there may be more to request.
     pub(super) fn new(wake: Sender<()>) -> Self {
         let slots = IndexMap::new();
-        Self { slots, wake }
+        Self {
+            slots,
+            wake,
+            check_time: Duration::ZERO,
+        }
     }
 
     /// Plans the next request: missing offsets first, then a fetch of each partition with room in its queue.
     pub(super) fn plan(&mut self, config: &ConsumerConfig, session: &mut FetchSession) -> Plan {
         let (mut starts, mut unverified) = (Vec::new(), Vec::new());
         let mut request = RequestBuilder::new(config, &self.wake);
+        let unseen = config.fetch_wait_max() + UNSEEN.max(self.check_time * UNSEEN_PER_CHECK);
+        let mut needs_ids = false;
         self.slots.retain(|partition, slot| {
             slot.result = PartitionResult::Omitted;
             let info = &slot.info;
-            let (next, size, has_backlog, least_wait) = next_step(info, &self.wake);
+            let (next, needs) = next_step(info, &self.wake);
             match next {
-                Next::Fetch(ticket) => slot.request = request.add(info, ticket, size, has_backlog),
+                Next::Fetch(ticket) => slot.request = request.add(info, ticket, needs),
+                Next::Identify => needs_ids = true,
                 Next::FindStart(ticket) => starts.push((Arc::clone(info), ticket)),
                 Next::Verify(position) => unverified.push((Arc::clone(info), position)),
                 // This may have been the last partition for which the stream waits.
@@ -102,18 +119,37 @@ impl FetchRound {
             }
             if slot.request.is_some() {
                 slot.result = PartitionResult::Requested;
-                request.least_wait = request.least_wait.max(least_wait);
+                if let Some(seen) = &mut slot.seen {
+                    needs_ids |=
+                        request.now.duration_since(mem::replace(seen, request.now)) > unseen;
+                }
                 if mem::take(&mut slot.is_new) {
                     session.restart_for(partition);
                 }
             }
             true
         });
-        let Some(lookup) = Lookup::first_of(starts, unverified) else {
+        let ids = needs_ids.then(|| Lookup::Ids(self.positions()));
+        let Some(lookup) = ids.or_else(|| Lookup::first_of(starts, unverified)) else {
             return request.build();
         };
         self.slots.values_mut().for_each(|slot| slot.request = None);
         Plan::LookUp(lookup)
+    }
+
+    /// Records that a check of all topic ids has ended, which `took` this long.
+    pub(super) fn record_ids(&mut self, took: Duration) {
+        // A check that has waited for a connection or a quota must not suspend the next ones for long.
+        self.check_time = took.min(Duration::from_millis(100));
+        let now = sync::now();
+        self.slots
+            .values_mut()
+            .for_each(|slot| slot.seen = slot.seen.and(Some(now)));
+    }
+
+    fn positions(&self) -> Wanted<LookupTicket> {
+        let position = |slot: &Slot| (Arc::clone(&slot.info), slot.info.update(|it| it.ticket()));
+        self.slots.values().map(position).collect()
     }
 
     /// Returns the request of a partition that has no response yet. `None` also if the partition has moved.
@@ -220,6 +256,7 @@ impl FetchRound {
     pub(super) fn insert(&mut self, info: Arc<PartitionTopicInfo>) {
         let partition = info.topic_partition().clone();
         let slot = Slot {
+            seen: info.update(|state| state.topic_id()).map(|_| sync::now()),
             info,
             is_new: true,
             request: None,
@@ -258,20 +295,33 @@ impl FetchRound {
     }
 }
 
-/// Returns the next step for a partition, its sizes, whether it has a backlog, and the wait that it needs.
+/// The part of a partition's state that a fetch needs.
+#[derive(Clone, Copy)]
+struct FetchNeeds {
+    size: FetchSize,
+    has_backlog: bool,
+    /// The wait that reads of tiered storage need.
+    least_wait: Duration,
+    leader_epoch: Option<i32>,
+}
+
+/// Returns the next step for a partition.
 ///
 /// If the fetcher must wait, `wake` receives a token after a change.
-fn next_step(
-    info: &Arc<PartitionTopicInfo>,
-    wake: &Sender<()>,
-) -> (Next, FetchSize, bool, Duration) {
+fn next_step(info: &Arc<PartitionTopicInfo>, wake: &Sender<()>) -> (Next, FetchNeeds) {
     info.update(|state| {
         let next = state.next();
         if matches!(next, Next::Wait | Next::AtEnd) {
             // Under the lock, so that no resume or seek can come in between.
             info.queue().notify_when_woken(wake);
         }
-        (next, state.size, state.has_backlog(), state.least_wait())
+        let needs = FetchNeeds {
+            size: state.size,
+            has_backlog: state.has_backlog(),
+            least_wait: state.least_wait(),
+            leader_epoch: state.leaders.epoch(),
+        };
+        (next, needs)
     })
 }
 
@@ -326,15 +376,23 @@ impl<'a> RequestBuilder<'a> {
         &mut self,
         info: &Arc<PartitionTopicInfo>,
         ticket: Ticket,
-        size: FetchSize,
-        has_backlog: bool,
+        needs: FetchNeeds,
     ) -> Option<RequestedPartition> {
+        let FetchNeeds {
+            size, has_backlog, ..
+        } = needs;
         let longest_wait = match self.reserve(info, size, has_backlog) {
             Ok(charge) => {
                 let fetch_size = size.bytes(self.config.fetch_message_max_bytes());
-                let partition = info.topic_partition().clone();
-                self.request =
-                    mem::take(&mut self.request).fetch(partition, ticket.offset, fetch_size);
+                self.least_wait = self.least_wait.max(needs.least_wait);
+                self.request.partitions.push(FetchPartition {
+                    topic_partition: info.topic_partition().clone(),
+                    // Without it, a former leader would serve the fetch as a follower.
+                    current_leader_epoch: needs.leader_epoch,
+                    fetch_offset: ticket.offset,
+                    log_start_offset: None,
+                    max_bytes: fetch_size,
+                });
                 let info = Arc::clone(info);
                 return Some(RequestedPartition {
                     info,

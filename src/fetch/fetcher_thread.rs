@@ -107,7 +107,7 @@ impl Fetcher {
             checks.run(response.gap_steps);
         }
         if !out_of_range.is_empty() {
-            self.look_up(&Lookup::Starts(out_of_range), stop)
+            self.look_up(&Lookup::Resets(out_of_range), stop)
         } else if response.has_data || has_failed {
             Pause::None
         } else {
@@ -147,14 +147,19 @@ impl Fetcher {
 
     /// Requests offsets that partitions need before their next fetch.
     fn look_up(&mut self, lookup: &Lookup, stop: &StopSignal) -> Pause {
-        self.has_verified = matches!(lookup, Lookup::Verify(_));
+        self.has_verified = matches!(lookup, Lookup::Verify(_) | Lookup::Ids(_));
         let (leader, context) = (&*self.consumer, &self.context);
+        let began = sync::now();
         let failed = Lookups {
             leader,
+            leader_id: self.broker.id,
             context,
             stop,
         }
         .send(lookup);
+        if let Lookup::Ids(_) = lookup {
+            self.round.lock().record_ids(sync::now() - began);
+        }
         if failed.is_empty() {
             return Pause::None;
         }

@@ -1,12 +1,17 @@
 //! The requests that a fetcher sends to its broker.
 
-use crate::cluster::TopicPartition;
-use crate::error::Error;
+use std::collections::BTreeMap;
+
+use crate::cluster::{TopicId, TopicPartition};
+use crate::error::{Error, ErrorCode};
 use crate::net::{Absence, FetchSession, OffsetLookup, SimpleConsumer};
 use crate::protocol::{
     FetchRequest, FetchResponse, FetchSink, IsolationLevel, OffsetForLeaderEpochRequest,
     OffsetForLeaderEpochResponse, OffsetTime,
 };
+
+/// The id of each topic. `None` if it has none.
+pub(crate) type TopicIds = BTreeMap<String, Result<Option<TopicId>, ErrorCode>>;
 
 /// A blocking connection to the leader of some partitions. This is a [`SimpleConsumer`], except in tests.
 pub(crate) trait LeaderConnection: Send + Sync {
@@ -27,10 +32,10 @@ pub(crate) trait LeaderConnection: Send + Sync {
         partitions: &[&TopicPartition],
     ) -> Result<Vec<Result<i64, Error>>, Error>;
 
-    /// Requests the start or the end of each log. Returns the results in the order of `partitions`.
+    /// Requests an offset of each log, from a leader with that epoch. Returns the results in the same order.
     fn list_offsets(
         &self,
-        partitions: &[&TopicPartition],
+        partitions: &[(&TopicPartition, Option<i32>)],
         time: OffsetTime,
         isolation: IsolationLevel,
     ) -> Result<Vec<Result<i64, Error>>, Error>;
@@ -43,6 +48,8 @@ pub(crate) trait LeaderConnection: Send + Sync {
 
     /// Waits until the broker's quota, if it has one, allows the next request.
     fn await_quota(&self) {}
+
+    fn topic_ids(&self, topics: Vec<String>) -> Result<TopicIds, Error>;
 
     fn needs_connection(&self) -> bool;
 
@@ -72,11 +79,11 @@ impl LeaderConnection for SimpleConsumer {
 
     fn list_offsets(
         &self,
-        partitions: &[&TopicPartition],
+        partitions: &[(&TopicPartition, Option<i32>)],
         time: OffsetTime,
         isolation: IsolationLevel,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        OffsetLookup::new(self, isolation).ends(partitions.iter().copied(), time)
+        OffsetLookup::new(self, isolation).of_leader(partitions, time)
     }
 
     fn epoch_end_offsets(
@@ -88,6 +95,15 @@ impl LeaderConnection for SimpleConsumer {
 
     fn await_quota(&self) {
         self.await_quota();
+    }
+
+    fn topic_ids(&self, topics: Vec<String>) -> Result<TopicIds, Error> {
+        let response = self.metadata_with_ids(topics)?;
+        let ids = response.basic.topics.into_iter().map(|it| {
+            let id = response.topic_ids.get(&it.topic).copied();
+            (it.topic, it.error.map_or(Ok(id), Err))
+        });
+        Ok(ids.collect())
     }
 
     fn needs_connection(&self) -> bool {

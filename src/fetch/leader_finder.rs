@@ -9,15 +9,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::cluster::{Broker, TopicPartition, java_hash};
-use crate::error::Error;
+use crate::config::GroupCoordination;
+use crate::error::{Error, ErrorCode};
 use crate::events::{Event, ReportedReasons};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetcher_thread::FetcherThread;
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
+use crate::fetch::log_checks::{has_moved, known_epochs, topics_of};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::reminders::due_reminders;
 use crate::fetch::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
-use crate::net::{ClusterView, ProtocolVersion};
+use crate::net::ClusterView;
 use crate::thread::StopSignal;
 
 /// The fetcher of a partition: broker id, and number among the broker's fetchers.
@@ -32,6 +34,8 @@ pub(super) struct LeaderFinder {
     /// The last fetcher of each partition. Prevents two fetchers for one partition.
     places: HashMap<TopicPartition, FetcherKey>,
     silent_brokers: SilentBrokers,
+    /// When the leaders were last confirmed.
+    confirmed: Instant,
     reported: ReportedReasons,
 }
 
@@ -62,6 +66,7 @@ impl LeaderFinder {
         self.context.stats().leader_lookups.increment();
         let leaderless = Arc::clone(&self.context.leaderless);
         let wanted = leaderless.snapshot();
+        self.context.metadata.expect_epochs(known_epochs(&wanted));
         let partitions = wanted.iter().map(|info| info.topic_partition().clone());
         let view = self
             .context
@@ -76,6 +81,7 @@ impl LeaderFinder {
             }
             let of = info.topic_partition();
             let Some(leader) = view.leader(of) else {
+                self.forget_if_deleted(info, &view);
                 let reason = why_leaderless(&self.context, &view, of);
                 if leaderless.record_failure(of, &reason, ELECTION_TIME) {
                     missing.entry(reason).or_default().push(of.clone());
@@ -85,7 +91,7 @@ impl LeaderFinder {
             if !leaderless.remove(info) {
                 continue;
             }
-            match self.place(info, leader, view.broker_version(leader.id)) {
+            match self.place(info, leader, &view) {
                 // The fetcher reports it once a request succeeds.
                 Ok(()) if leaderless.has_failed(of) => {}
                 Ok(()) => placed.entry(leader.clone()).or_default().push(of.clone()),
@@ -105,20 +111,21 @@ impl LeaderFinder {
         outcome
     }
 
-    /// Moves `info` to the fetcher of `broker`, which has this `version`. Starts that fetcher if necessary.
+    /// Moves `info` to the fetcher of `broker`, its leader in `view`. Starts that fetcher if necessary.
     fn place(
         &mut self,
         info: &Arc<PartitionTopicInfo>,
         broker: &Broker,
-        version: ProtocolVersion,
+        view: &ClusterView,
     ) -> Result<(), Error> {
-        let of = info.topic_partition();
+        let (of, version) = (info.topic_partition(), view.broker_version(broker.id));
         let number = fetcher_number(of, self.context.config().num_consumer_fetchers());
         let key = (broker.id, number);
         let former = self.places.insert(of.clone(), key);
         if let Some(former) = former.and_then(|key| self.fetchers.get(&key)) {
             former.remove(of);
         }
+        info.update(|state| state.leaders.set_epoch(view.leader_epoch(of)));
         if let Some(fetcher) = self
             .fetchers
             .get(&key)
@@ -144,6 +151,7 @@ impl LeaderFinder {
             fetchers: HashMap::new(),
             places: HashMap::new(),
             silent_brokers: SilentBrokers::new(),
+            confirmed: Instant::now(),
             reported: ReportedReasons::default(),
         }
     }
@@ -163,8 +171,49 @@ impl LeaderFinder {
     fn check_partitions(&mut self, stop: &StopSignal) {
         self.silent_brokers
             .check(self.fetchers.values(), &self.context, stop);
+        self.confirm_leaders(stop);
         for event in due_reminders(&self.infos, Instant::now()) {
             self.context.report(event);
+        }
+    }
+
+    /// Without ZooKeeper and topic ids, the next topic of that name must not look like a truncated log.
+    fn forget_if_deleted(&self, info: &Arc<PartitionTopicInfo>, view: &ClusterView) {
+        let error = view
+            .topic(info.topic_partition().topic())
+            .and_then(|it| it.error);
+        if error == Some(ErrorCode::UnknownTopicOrPartition)
+            && self.context.config().group_coordination() == GroupCoordination::Kafka
+            && info.update(|state| state.topic_id().is_none())
+        {
+            info.update(|state| state.leaders.forget_batch());
+        }
+    }
+
+    /// Requests the leaders after each `metadata.max.age.ms`. A leader that is cut off does not know of its successor.
+    fn confirm_leaders(&mut self, stop: &StopSignal) {
+        if self.confirmed.elapsed() < self.context.config().metadata_max_age().max(CHECK_INTERVAL) {
+            return;
+        }
+        self.confirmed = Instant::now();
+        // Without leader epochs, nothing shows which of two responses is newer.
+        if !self
+            .infos
+            .iter()
+            .any(|it| it.update(|state| state.leaders.epoch().is_some()))
+        {
+            return;
+        }
+        match self
+            .context
+            .metadata
+            .refresh_elsewhere(&topics_of(self.infos.iter()), None, stop)
+        {
+            Ok(view) => {
+                let moved = self.infos.iter().filter(|info| has_moved(info, &view));
+                self.context.leaderless.add(moved.cloned());
+            }
+            Err(error) => log::debug!("leaders not confirmed: {}", error.chain()),
         }
     }
 

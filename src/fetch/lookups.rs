@@ -1,7 +1,8 @@
 //! Requests the offsets that a partition needs before it can be fetched.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::config::{AutoOffsetReset, IsolationLevel, OnBadMessage};
 use crate::error::{Error, ErrorCode, StreamError};
@@ -9,9 +10,12 @@ use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::leader_connection::LeaderConnection;
 use crate::fetch::leaderless_partitions::{Failures, FetchFailure};
+use crate::fetch::log_checks::{check_leaders, check_topic_ids};
 use crate::fetch::partition::{LookupTicket, UnverifiedPosition};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::protocol::{EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetTime};
+use crate::protocol::{
+    EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetTime, Replica,
+};
 use crate::sync;
 use crate::thread::StopSignal;
 
@@ -22,6 +26,10 @@ pub(super) type Wanted<T> = Vec<(Arc<PartitionTopicInfo>, T)>;
 pub(super) enum Lookup {
     /// Where partitions without a usable offset continue, by `auto.offset.reset`.
     Starts(Wanted<LookupTicket>),
+    /// As `Starts`, for offsets that are out of range. First excludes that the log or its leader is the wrong one.
+    Resets(Wanted<LookupTicket>),
+    /// Whether topics were created again.
+    Ids(Wanted<LookupTicket>),
     /// Whether a new leader has lost messages that were fetched from an earlier one (KIP-320).
     Verify(Wanted<UnverifiedPosition>),
 }
@@ -43,6 +51,7 @@ impl Lookup {
 /// Sends lookups to a leader, and applies the responses.
 pub(super) struct Lookups<'a> {
     pub(super) leader: &'a dyn LeaderConnection,
+    pub(super) leader_id: i32,
     pub(super) context: &'a FetchContext,
     pub(super) stop: &'a StopSignal,
 }
@@ -52,8 +61,34 @@ impl Lookups<'_> {
     pub(super) fn send(&self, lookup: &Lookup) -> Failures {
         match lookup {
             Lookup::Starts(wanted) => self.find_starts(wanted),
+            Lookup::Resets(wanted) => self.find_resets(wanted.clone()),
+            Lookup::Ids(wanted) => {
+                self.unless_stopped(check_topic_ids(wanted, self.leader, self.context))
+            }
             Lookup::Verify(wanted) => self.verify(wanted),
         }
+    }
+
+    fn find_resets(&self, mut wanted: Wanted<LookupTicket>) -> Failures {
+        let mut failed = check_leaders(&wanted, self.leader_id, self.context, self.stop);
+        let omit = |wanted: &mut Wanted<_>, failed: &Failures| {
+            let failed: HashSet<_> = failed
+                .iter()
+                .map(|(info, _)| info.topic_partition())
+                .collect();
+            wanted.retain(|(info, _)| !failed.contains(info.topic_partition()));
+        };
+        omit(&mut wanted, &failed);
+        failed.extend(check_topic_ids(&wanted, self.leader, self.context));
+        omit(&mut wanted, &failed);
+        failed.extend(self.find_starts(&wanted));
+        self.unless_stopped(failed)
+    }
+
+    /// The stop of a fetcher ends its requests, which is no failure.
+    fn unless_stopped(&self, mut failed: Failures) -> Failures {
+        failed.retain(|_| !self.stop.is_stopped());
+        failed
     }
 
     /// Passes each result of a response to `apply`, with its partition. Returns the partitions that have failed.
@@ -109,7 +144,7 @@ impl Lookups<'_> {
         let may_have_expired =
             |(info, ticket): &(_, LookupTicket)| ticket.offset.and(limit_of(info)).is_some();
         let found = self
-            .list_offsets(wanted, OffsetTime::Latest)
+            .list_offsets(wanted, self.largest_time())
             .and_then(|ends| {
                 let mut starts = Vec::new();
                 if wanted.iter().any(may_have_expired) {
@@ -125,6 +160,22 @@ impl Lookups<'_> {
             };
             self.reset(info, ticket, to)
         })
+    }
+
+    /// Returns the end of the log, or the time of `by_duration`.
+    fn largest_time(&self) -> OffsetTime {
+        let Some(duration) = self.context.config().reset_duration() else {
+            return OffsetTime::Latest;
+        };
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        OffsetTime::Timestamp(
+            now.saturating_sub(duration)
+                .as_millis()
+                .try_into()
+                .unwrap_or(0),
+        )
     }
 
     /// Continues at the offset `to`, which `auto.offset.reset` has chosen.
@@ -225,7 +276,15 @@ impl Lookups<'_> {
         time: OffsetTime,
         isolation: IsolationLevel,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        let partitions: Vec<_> = wanted.iter().map(|(it, _)| it.topic_partition()).collect();
+        let partitions: Vec<_> = wanted
+            .iter()
+            .map(|(it, _)| {
+                (
+                    it.topic_partition(),
+                    it.update(|state| state.leaders.epoch()),
+                )
+            })
+            .collect();
         self.leader.list_offsets(&partitions, time, isolation)
     }
 
@@ -233,12 +292,14 @@ impl Lookups<'_> {
     fn verify(&self, wanted: &Wanted<UnverifiedPosition>) -> Failures {
         let partitions = wanted.iter().map(|(info, position)| EpochOfPartition {
             topic_partition: info.topic_partition().clone(),
+            current_leader_epoch: info.update(|state| state.leaders.epoch()),
             leader_epoch: position.last_batch.leader_epoch,
         });
         let partitions = partitions.collect();
-        let response = self
-            .leader
-            .epoch_end_offsets(&OffsetForLeaderEpochRequest { partitions });
+        let response = self.leader.epoch_end_offsets(&OffsetForLeaderEpochRequest {
+            replica: Replica::Consumer,
+            partitions,
+        });
         if let Err(Error::UnsupportedVersion { .. }) = response {
             // The broker is older than 0.11.
             for (info, position) in wanted {

@@ -30,6 +30,7 @@
 //! - `gap_checks`: finds out why responses are empty
 //! - `leader_connection`: the requests that it can send
 //! - `lookups`: requests where partitions start, and compares the logs of leaders
+//! - `log_checks`: checks topic ids and leader epochs
 //! - `response_sink`: checks and queues the message sets of a response
 //!
 //! Refinements:
@@ -53,6 +54,7 @@ mod in_flight;
 mod leader_connection;
 mod leader_finder;
 mod leaderless_partitions;
+mod log_checks;
 mod lookups;
 mod partition;
 mod partition_topic_info;
@@ -78,7 +80,7 @@ pub(crate) use partition_topic_info::PartitionTopicInfo;
 pub(crate) use {
     fetch_round::FetchRound,
     fetcher_thread::Fetcher,
-    leader_connection::LeaderConnection,
+    leader_connection::{LeaderConnection, TopicIds},
     partition::{Next, Ticket},
     reminders::due_reminders,
 };

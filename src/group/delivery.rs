@@ -5,11 +5,11 @@
 //! A *commit* stores how far the application has come, in ZooKeeper or on a broker, so that the next owner continues
 //! there. A member commits at intervals, and before it releases a partition.
 
-use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicId, TopicPartition};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
@@ -19,8 +19,10 @@ use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::job::Job;
 use crate::group::listener_calls::ListenerCalls;
 use crate::group::pauses::Pauses;
-use crate::offsets::offset_store::{OffsetStore, StartOffset};
-use crate::offsets::{Committer, GroupSession, OwnedPartitions, Share, StartingPositions};
+use crate::offsets::offset_store::{OffsetStore, StoredOffsets};
+use crate::offsets::{
+    Committer, GroupSession, KnownTopics, OwnedPartitions, Share, StartingPositions,
+};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
 use crate::thread::{StopSignal, Stopper};
@@ -43,6 +45,10 @@ pub(crate) struct Delivery {
     /// Stopped when a shutdown begins. Ends the waits of a rebalance.
     pub(crate) stop: StopSignal,
     pub(super) pauses: Pauses,
+    /// Set before the first assignment in the group. Other partitions are new.
+    pub(super) first_topics: OnceLock<KnownTopics>,
+    /// See [`StartingPositions::last_ids`].
+    last_ids: Mutex<BTreeMap<String, TopicId>>,
     fetchers: Arc<dyn Fetchers>,
     /// Empty until the application creates streams.
     queues: Mutex<Arc<StreamQueues>>,
@@ -73,21 +79,16 @@ impl Delivery {
         let shares = self.find_queues(assigned)?;
         let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
         let stored_offsets = self.stored_offsets(&partitions, session)?;
-        let positions = StartingPositions {
-            context: &self.context,
-            before: &self.owned(),
-            session,
-            renewed_topics,
-        };
-        let owned = Arc::new(positions.create_partitions(shares, stored_offsets));
-        self.pauses.restore(&owned, renewed_topics);
-        self.with_job(|job| job.prepare(&owned, renewed_topics));
+        let (owned, renewed_topics) =
+            &self.create_partitions(shares, &stored_offsets, session, renewed_topics);
+        self.pauses.restore(owned, renewed_topics);
+        self.with_job(|job| job.prepare(owned, renewed_topics));
         // From here on, commits cover the partitions, and the application can seek in them.
-        self.committer.publish(Arc::clone(&owned));
-        self.call_on_assign(&owned)
+        self.committer.publish(Arc::clone(owned));
+        self.call_on_assign(owned)
             .and_then(|()| self.fetchers.start(owned.infos().cloned().collect()))
             .inspect_err(|_| self.abandon())?;
-        self.with_job(|job| job.on_assign(&owned));
+        self.with_job(|job| job.on_assign(owned));
         Ok(())
     }
 
@@ -179,6 +180,8 @@ impl Delivery {
             state,
             stop: closing.signal(),
             pauses: Pauses::default(),
+            first_topics: OnceLock::new(),
+            last_ids: Mutex::default(),
             fetchers,
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
             job: Mutex::default(),
@@ -284,12 +287,35 @@ impl Delivery {
         &self,
         partitions: &[TopicPartition],
         session: Option<i64>,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    ) -> Result<StoredOffsets, Error> {
         if self.has_ranges() {
-            return Ok(HashMap::new());
+            return Ok(StoredOffsets::default());
         }
         self.committer
             .stored_offsets(partitions, session, &self.stop)
+    }
+
+    /// Returns the next assignment, and the topics that were created again since the last one.
+    fn create_partitions(
+        &self,
+        shares: Vec<Share>,
+        stored: &StoredOffsets,
+        session: Option<i64>,
+        renewed_topics: &BTreeSet<String>,
+    ) -> (Arc<OwnedPartitions>, BTreeSet<String>) {
+        let before = self.owned();
+        let mut positions = StartingPositions {
+            context: &self.context,
+            before: &before,
+            session,
+            renewed_topics: renewed_topics.clone(),
+            first_topics: self.first_topics.get(),
+            last_ids: &mut self.last_ids.lock(),
+        };
+        (
+            Arc::new(positions.create_partitions(shares, stored)),
+            positions.renewed_topics,
+        )
     }
 
     /// Adds the queue of its stream to each partition.

@@ -28,7 +28,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
-use crate::error::{Error, StreamError};
+use crate::error::{Error, StreamError, Truncated};
 use crate::fetch::{ChunkQueue, OffsetRanges, PartitionTopicInfo};
 use crate::group::job::job_partition::JobPartition;
 use crate::group::job::job_state::{EndCause, JobPhase, JobState, StallTimer};
@@ -64,6 +64,8 @@ struct SharedJob {
     owned: Arc<OwnedPartitions>,
     /// Counts assignments and releases. A poll or a commit that spans one is outdated.
     changes: u64,
+    /// Whether an assignment is being started. Its listener may commit, and must not wait for it.
+    is_starting: bool,
 }
 
 impl StreamEnd for Job {
@@ -83,7 +85,14 @@ impl StreamEnd for Job {
         if !is_waiting && now < deadline {
             return Verdict::Wait(deadline);
         }
-        shared.refresh();
+        if let Some(queue) = self
+            .queues
+            .get(stream)
+            .filter(|_| shared.state.phase == JobPhase::Assigned)
+        {
+            let owned = Arc::clone(&shared.owned);
+            shared.copy_progress_of(owned.infos_of(queue));
+        }
         let verdict = shared.state.decide(stream, has_all, now);
         self.wake_streams_after(&shared, matches!(verdict, Verdict::End(_)));
         verdict
@@ -116,6 +125,7 @@ impl StreamEnd for Job {
             let shared = self.shared.lock();
             let (changes, state) = (shared.changes, &shared.state);
             let may_return = state.phase == JobPhase::Released
+                && !shared.is_starting
                 && sync::now() < began + state.wait()
                 && state
                     .partitions
@@ -152,6 +162,7 @@ impl Job {
                 state,
                 owned: Arc::default(),
                 changes: 0,
+                is_starting: false,
             }),
             numbers: queues.all().map(address).zip(0..).collect(),
             queues: queues.all().cloned().collect(),
@@ -180,10 +191,14 @@ impl Job {
         self.ranges.is_some()
     }
 
-    /// Whether all streams have ended, and no commit of the application is expected.
+    /// Whether all streams have ended, and the application has nothing left to commit.
     pub(super) fn is_over(&self) -> bool {
-        let state = &self.shared.lock().state;
-        state.proof() == Proof::GroupCommitted && !state.has_open_stream()
+        let shared = self.shared.lock();
+        let is_committed =
+            |info: &Arc<PartitionTopicInfo>| info.update(|it| it.progress().is_committed);
+        !shared.state.has_open_stream()
+            && (shared.state.proof() == Proof::GroupCommitted
+                || shared.owned.infos().all(is_committed))
     }
 
     /// Returns `queue`, or that of another stream for `topic` if its own stream has ended.
@@ -199,6 +214,7 @@ impl Job {
     pub(super) fn prepare(&self, owned: &OwnedPartitions, deleted_topics: &BTreeSet<String>) {
         self.on_deleted(deleted_topics);
         let mut shared = self.shared.lock();
+        shared.is_starting = true;
         for info in owned.infos() {
             let of = info.topic_partition();
             let ranges = self.ranges.as_ref().and_then(|all| all.get(of));
@@ -218,6 +234,13 @@ impl Job {
         // The watcher may have found the ends since `prepare`.
         shared.set_limits(owned);
         shared.state.phase = JobPhase::Assigned;
+        let partitions = shared.state.unread_of_ended_streams();
+        if !partitions.is_empty() {
+            log::warn!(
+                "the streams of this worker have ended, so {} stay unread until it leaves",
+                Truncated(&partitions)
+            );
+        }
         self.wake_streams();
     }
 
@@ -293,6 +316,7 @@ impl Job {
     /// Makes `owned` the last assignment.
     fn adopt(&self, shared: &mut SharedJob, owned: &Arc<OwnedPartitions>) {
         (shared.owned, shared.changes) = (Arc::clone(owned), shared.changes + 1);
+        shared.is_starting = false;
         for (of, partition) in &mut shared.state.partitions {
             let info = owned.info(of).filter(|_| !partition.is_deleted);
             partition.set_stream(info.and_then(|it| self.number_of(it.queue())));
@@ -346,8 +370,13 @@ impl SharedJob {
     }
 
     fn copy_progress(&mut self) {
+        let owned = Arc::clone(&self.owned);
+        self.copy_progress_of(owned.infos());
+    }
+
+    fn copy_progress_of<'a>(&mut self, infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>) {
         let now = sync::now();
-        for info in self.owned.infos() {
+        for info in infos {
             let progress = info.update(|state| state.progress());
             self.state
                 .on_progress(info.topic_partition(), progress, now);

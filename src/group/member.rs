@@ -5,7 +5,7 @@ mod group_view;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicPartition, partition_counts};
 use crate::coordination::{
     BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, unix_millis,
 };
@@ -76,6 +76,12 @@ impl Member {
         let assignment = self.view.assign(&self.group, &members)?;
         self.end_renewed_topics();
         self.view.check_partitions(&assignment)?;
+        self.delivery.first_topics.get_or_init(|| {
+            let counts = partition_counts(assignment.owners().keys()).into_iter();
+            counts
+                .map(|(topic, count)| (topic, (count, None)))
+                .collect()
+        });
         let mine = assignment.of_member(&self.id);
         if self.owns_already(&mine, session)? {
             self.delivery

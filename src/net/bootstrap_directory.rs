@@ -16,7 +16,7 @@ use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
-use crate::protocol::{MetadataRequest, Request};
+use crate::protocol::{FullMetadataRequest, MetadataRequest, Request};
 use crate::thread::StopSignal;
 
 /// A version of registrations that means [`ProtocolVersion::V0_10`].
@@ -100,10 +100,13 @@ fn request_brokers(
     channel.common_version::<SyncGroupRequest>(SyncGroupRequest::VERSIONS)?;
     channel.common_version::<HeartbeatRequest>(HeartbeatRequest::VERSIONS)?;
     channel.common_version::<LeaveGroupRequest>(LeaveGroupRequest::VERSIONS)?;
-    let version = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS)?;
+    let version = channel.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
     let request = MetadataRequest {
         topics: Some(Vec::new()),
         allow_auto_topic_creation: false,
     };
-    Ok(channel.call(&request, version)?.brokers)
+    Ok(channel
+        .call(&FullMetadataRequest(request), version)?
+        .basic
+        .brokers)
 }

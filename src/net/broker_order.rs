@@ -13,6 +13,8 @@ use crate::error::Error;
 #[derive(Debug, Default)]
 pub(super) struct BrokerOrder {
     unresponsive: Mutex<BTreeSet<i32>>,
+    /// The broker that has responded last.
+    latest: Mutex<Option<i32>>,
 }
 
 impl BrokerOrder {
@@ -29,6 +31,10 @@ impl BrokerOrder {
         brokers
     }
 
+    pub(super) fn latest(&self) -> Option<i32> {
+        *self.latest.lock()
+    }
+
     /// Puts a broker last until it responds.
     pub(super) fn put_last(&self, id: i32) {
         self.unresponsive.lock().insert(id);
@@ -39,6 +45,7 @@ impl BrokerOrder {
         match result {
             Ok(_) => {
                 self.unresponsive.lock().remove(&id);
+                *self.latest.lock() = Some(id);
             }
             Err(error) if is_timeout(error) => self.put_last(id),
             Err(_) => {}

@@ -11,7 +11,7 @@ use std::{mem, slice};
 use crossbeam_channel::select;
 use parking_lot::Mutex;
 
-use crate::cluster::{Broker, TopicPartition};
+use crate::cluster::{Broker, TopicId, TopicPartition};
 use crate::config::{IsolationLevel, SecurityProtocol};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
@@ -19,13 +19,13 @@ use crate::net::broker_order::BrokerOrder;
 use crate::net::canceller::{CallEnd, Canceller};
 use crate::net::cluster_metadata::elected_leaders::ElectedLeaders;
 use crate::net::cluster_view::ClusterView;
-use crate::net::metadata_round::MetadataRound;
+use crate::net::metadata_round::{Expectation, MetadataRound};
 use crate::net::probe::probe;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer::{OffsetLookup, OffsetMap, SimpleConsumer, Times};
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
-use crate::protocol::{MetadataResponse, OffsetTime};
+use crate::protocol::{FullMetadata, MetadataResponse, OffsetTime};
 use crate::thread::{StopSignal, Stopper};
 
 pub(crate) use options::ClusterMetadataOptions;
@@ -38,6 +38,9 @@ const UNAVAILABLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The sorted partitions of each topic.
+type Partitions = BTreeMap<String, Vec<i32>>;
 
 /// Brokers, partitions and leaders, as immutable [`ClusterView`]s with increasing versions.
 ///
@@ -56,6 +59,10 @@ struct RefreshState {
     refreshed: BTreeSet<String>,
     /// The topics that a view keeps when a refresh is for others. `None` keeps all.
     kept: Option<BTreeSet<String>>,
+    /// The broker that has sent the view.
+    source: Option<i32>,
+    /// Leader epochs that the next refresh expects, beside those of the view.
+    least_epochs: BTreeMap<TopicPartition, i32>,
     /// Whether the view is known to be out of date.
     is_stale: bool,
     last_try: Option<Instant>,
@@ -66,6 +73,13 @@ struct RefreshState {
     finished: Stopper,
     /// The id of the next metadata request.
     correlation_id: i32,
+}
+
+impl RefreshState {
+    fn doubts(&self, response: &FullMetadata) -> bool {
+        let is_lower = |(of, least)| response.leader_epochs.get(of).is_some_and(|it| it < least);
+        self.view.contradicts(response) || self.least_epochs.iter().any(is_lower)
+    }
 }
 
 /// Whether an error code means that the metadata is out of date.
@@ -98,6 +112,8 @@ impl ClusterMetadata {
             view: Arc::default(),
             refreshed: BTreeSet::new(),
             kept: None,
+            source: None,
+            least_epochs: BTreeMap::new(),
             is_stale: false,
             last_try: None,
             last_success: None,
@@ -155,6 +171,16 @@ impl ClusterMetadata {
         self.state.lock().is_stale = true;
     }
 
+    /// Makes the view reach these leader epochs, unless the brokers agree on lower ones.
+    pub(crate) fn expect_epochs(&self, mut epochs: BTreeMap<TopicPartition, i32>) {
+        let mut state = self.state.lock();
+        epochs.retain(|of, epoch| state.view.leader_epoch(of) < Some(*epoch));
+        state.is_stale |= epochs
+            .keys()
+            .any(|of| state.view.leader_epoch(of).is_some());
+        state.least_epochs.extend(epochs);
+    }
+
     /// Sends requests to broker `id` only if no other broker responds.
     pub(crate) fn put_last(&self, id: i32) {
         self.order.put_last(id);
@@ -201,10 +227,31 @@ impl ClusterMetadata {
         topics: &[String],
         stop: &StopSignal,
     ) -> Result<Arc<ClusterView>, Error> {
-        let known = self.view().version();
+        self.refresh_after(topics, Some(self.view().version()), None, stop)
+    }
+
+    /// As [`refresh`](Self::refresh), from another broker than `avoided`, or than the last one, if there is any.
+    pub(crate) fn refresh_elsewhere(
+        &self,
+        topics: &[String],
+        avoided: Option<i32>,
+        stop: &StopSignal,
+    ) -> Result<Arc<ClusterView>, Error> {
+        let source = self.state.lock().source;
+        self.refresh_after(topics, None, avoided.or(source), stop)
+    }
+
+    /// Refreshes the view. The refresh of another thread suffices if its version is after `known`.
+    fn refresh_after(
+        &self,
+        topics: &[String],
+        known: Option<u64>,
+        avoided: Option<i32>,
+        stop: &StopSignal,
+    ) -> Result<Arc<ClusterView>, Error> {
         while !stop.is_stopped() {
-            match self.next_step(topics, known, stop) {
-                Step::Run(refresh) => return self.run(topics, refresh, stop),
+            match self.next_step(topics, known.unwrap_or(u64::MAX), stop) {
+                Step::Run(refresh) => return self.run(topics, refresh, avoided, stop),
                 Step::Done(view) => return Ok(view),
                 Step::Pause(until) => {
                     stop.pause_until(until);
@@ -227,15 +274,32 @@ impl ClusterMetadata {
         &self,
         topics: Option<&[String]>,
         end: &CallEnd,
-    ) -> Result<BTreeMap<String, Vec<i32>>, Error> {
+    ) -> Result<Partitions, Error> {
+        self.identified_partitions(topics, end)
+            .map(|(partitions, _)| partitions)
+    }
+
+    /// As [`partitions`](Self::partitions), with the ids of the topics that have one.
+    pub(crate) fn identified_partitions(
+        &self,
+        topics: Option<&[String]>,
+        end: &CallEnd,
+    ) -> Result<(Partitions, BTreeMap<String, TopicId>), Error> {
         let all = [String::from("all topics")];
         let names = topics.unwrap_or(&all);
         if names.is_empty() {
-            return Ok(BTreeMap::new());
+            return Ok(Default::default());
         }
         let reason = end.clone();
         let canceller = Canceller::with_reason(move || reason.is_reached());
-        let (_, response) = self.request(names, topics.is_none(), &canceller, &end.stop)?;
+        let (_, full) = self.request(
+            names,
+            topics.is_none(),
+            Expectation::NONE,
+            &canceller,
+            &end.stop,
+        )?;
+        let response = full.basic;
         // A broker that has just started knows no brokers and no topics, which does not mean that they were deleted.
         let mut codes = response.topics.iter().filter_map(|topic| topic.error);
         let is_temporary =
@@ -251,15 +315,20 @@ impl ClusterMetadata {
             let numbers: BTreeSet<i32> = topic.partitions.iter().map(|it| it.partition).collect();
             (topic.topic, numbers.into_iter().collect())
         });
-        Ok(topics.collect())
+        Ok((topics.collect(), full.topic_ids))
     }
 
     /// Requests the metadata of all topics. Does not change the view.
     pub(crate) fn all_topics(&self, stop: &StopSignal) -> Result<MetadataResponse, Error> {
         let names = [String::from("all topics")];
-        Ok(self
-            .request(&names, true, &Canceller::observing(stop), stop)?
-            .1)
+        let (_, full) = self.request(
+            &names,
+            true,
+            Expectation::NONE,
+            &Canceller::observing(stop),
+            stop,
+        )?;
+        Ok(full.basic)
     }
 
     /// Returns the `topics` that an ACL hides. Only a request by name reveals them.
@@ -274,8 +343,15 @@ impl ClusterMetadata {
         if is_deleting || existing.is_empty() {
             return Ok(Vec::new());
         }
-        let (_, response) = self.request(&existing, false, &Canceller::observing(stop), stop)?;
+        let (_, response) = self.request(
+            &existing,
+            false,
+            Expectation::NONE,
+            &Canceller::observing(stop),
+            stop,
+        )?;
         let denied = response
+            .basic
             .topics
             .into_iter()
             .filter(|it| it.error == Some(ErrorCode::TopicAuthorizationFailed));
@@ -334,21 +410,33 @@ impl ClusterMetadata {
         &self,
         topics: &[String],
         refresh: Refresh<'_>,
+        avoided: Option<i32>,
         stop: &StopSignal,
     ) -> Result<Arc<ClusterView>, Error> {
         let is_deleting = self.directory.is_deleting(topics, stop)?;
         let existing = self.directory.existing_topics(topics, stop)?;
         let (registered, response) = if existing.is_empty() {
-            (RegisteredBrokers::default(), MetadataResponse::default())
+            (RegisteredBrokers::default(), FullMetadata::default())
         } else {
-            let (mut registered, mut response) =
-                self.request(&existing, is_deleting, &refresh.canceller, stop)?;
+            let is_doubtful = &|response: &FullMetadata| self.state.lock().doubts(response);
+            let expectation = Expectation {
+                is_doubtful,
+                avoided,
+            };
+            let (mut registered, mut response) = self.request(
+                &existing,
+                is_deleting,
+                expectation,
+                &refresh.canceller,
+                stop,
+            )?;
             // Other topics would stay in the view forever.
             let wanted: BTreeSet<&String> = existing.iter().collect();
             response
+                .basic
                 .topics
                 .retain(|topic| wanted.contains(&topic.topic));
-            if has_unregistered_leader(&response, &registered) {
+            if has_unregistered_leader(&response.basic, &registered) {
                 // The leader has registered since, and its registration contains its version.
                 registered = self.directory.brokers(stop)?;
             }
@@ -364,7 +452,11 @@ impl ClusterMetadata {
             let is_kept = |topic: &str| !requested.contains(topic) && is_kept(topic);
             let view = Arc::new(state.view.updated(response, &registered, is_kept));
             state.view = Arc::clone(&view);
+            state
+                .least_epochs
+                .retain(|of, _| !requested.contains(of.topic()));
             state.refreshed = requested;
+            state.source = self.order.latest();
             state.last_success = Some(Instant::now());
             view
         };
@@ -379,9 +471,10 @@ impl ClusterMetadata {
         &self,
         topics: &[String],
         finds_all: bool,
+        expectation: Expectation<'_>,
         canceller: &Canceller,
         stop: &StopSignal,
-    ) -> Result<(RegisteredBrokers, MetadataResponse), Error> {
+    ) -> Result<(RegisteredBrokers, FullMetadata), Error> {
         let longest = self.options.socket_timeout;
         let mut timeout = FIRST_TIMEOUT.min(longest);
         loop {
@@ -390,6 +483,7 @@ impl ClusterMetadata {
                 options: &self.options,
                 canceller,
                 order: &self.order,
+                expectation,
                 timeout,
                 correlation_id: self.state.lock().correlation_id,
                 has_timed_out: false,
@@ -402,7 +496,7 @@ impl ClusterMetadata {
                 }
                 Err(error) => return Err(error),
                 Ok(response) => {
-                    self.directory.update(&response.brokers);
+                    self.directory.update(&response.basic.brokers);
                     return Ok((registered, response));
                 }
             }

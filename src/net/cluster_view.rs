@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::{Broker, TopicPartition};
+use crate::cluster::{Broker, TopicId, TopicPartition};
 use crate::error::ErrorCode;
 use crate::net::broker_directory::RegisteredBrokers;
 use crate::net::protocol_version::ProtocolVersion;
-use crate::protocol::{MetadataResponse, TopicMetadata};
+use crate::protocol::{FullMetadata, TopicMetadata};
 
 /// The brokers and the requested topics, as of the last metadata response.
 ///
@@ -28,6 +28,9 @@ pub(crate) struct TopicView {
     pub(crate) error: Option<ErrorCode>,
     /// The id of each partition's leader. `None` if there is none or its address is unknown.
     pub(crate) partitions: BTreeMap<i32, Option<i32>>,
+    pub(crate) id: Option<TopicId>,
+    /// By partition. Empty before Kafka 2.4.
+    leader_epochs: BTreeMap<i32, i32>,
 }
 
 impl ClusterView {
@@ -46,6 +49,21 @@ impl ClusterView {
         let topic = self.topic(topic_partition.topic())?;
         let leader = topic.partitions.get(&topic_partition.partition())?;
         self.brokers.get(leader.as_ref()?)
+    }
+
+    pub(crate) fn leader_epoch(&self, of: &TopicPartition) -> Option<i32> {
+        self.topic(of.topic())?
+            .leader_epochs
+            .get(&of.partition())
+            .copied()
+    }
+
+    /// Whether `response` has a lower leader epoch or another topic id. Then it is outdated, or the topic is new.
+    pub(super) fn contradicts(&self, response: &FullMetadata) -> bool {
+        let mut ids = response.topic_ids.iter();
+        let mut epochs = response.leader_epochs.iter();
+        ids.any(|(name, id)| TopicId::differ(self.topic(name).and_then(|it| it.id), Some(*id)))
+            || epochs.any(|(of, epoch)| Some(*epoch) < self.leader_epoch(of))
     }
 
     /// The version of broker `id`, from its registration.
@@ -67,7 +85,7 @@ impl ClusterView {
     /// `registered` is empty if no request was sent.
     pub(super) fn updated(
         &self,
-        response: MetadataResponse,
+        response: FullMetadata,
         registered: &RegisteredBrokers,
         is_kept: impl Fn(&str) -> bool,
     ) -> Self {
@@ -75,6 +93,7 @@ impl ClusterView {
         view.version += 1;
         view.topics.retain(|name, _| is_kept(name));
         let listed: BTreeMap<i32, Broker> = response
+            .basic
             .brokers
             .into_iter()
             .map(|broker| (broker.id, broker))
@@ -90,9 +109,15 @@ impl ClusterView {
         if !registered.versions.is_empty() {
             view.registrations.clone_from(&registered.versions);
         }
-        for topic in response.topics {
+        for topic in response.basic.topics {
+            let id = response.topic_ids.get(&topic.topic).copied();
             view.topics
-                .insert(topic.topic.clone(), TopicView::new(topic, &known));
+                .insert(topic.topic.clone(), TopicView::new(topic, id, &known));
+        }
+        for (of, epoch) in response.leader_epochs {
+            if let Some(topic) = view.topics.get_mut(of.topic()) {
+                topic.leader_epochs.insert(of.partition(), epoch);
+            }
         }
         view.brokers.extend(known);
         view
@@ -101,7 +126,7 @@ impl ClusterView {
 
 impl TopicView {
     /// Ignores the error codes of partitions: the leader is valid with code 9, and absent with any other.
-    fn new(topic: TopicMetadata, brokers: &BTreeMap<i32, Broker>) -> Self {
+    fn new(topic: TopicMetadata, id: Option<TopicId>, brokers: &BTreeMap<i32, Broker>) -> Self {
         let partitions = topic.partitions.into_iter().map(|partition| {
             let leader = partition.leader.filter(|id| brokers.contains_key(id));
             (partition.partition, leader)
@@ -109,6 +134,8 @@ impl TopicView {
         Self {
             error: topic.error,
             partitions: partitions.collect(),
+            id,
+            leader_epochs: BTreeMap::new(),
         }
     }
 }

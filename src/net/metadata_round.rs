@@ -1,9 +1,9 @@
 //! Requests metadata from one broker after the other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::cluster::BrokerAddress;
+use crate::cluster::{Broker, BrokerAddress};
 use crate::error::Error;
 use crate::net::broker_directory::RegisteredBrokers;
 use crate::net::broker_order::{BrokerOrder, is_timeout};
@@ -11,7 +11,9 @@ use crate::net::canceller::Canceller;
 use crate::net::cluster_metadata::ClusterMetadataOptions;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
-use crate::protocol::{MetadataRequest, MetadataResponse, Request};
+use crate::protocol::{
+    FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
+};
 
 /// The version that all brokers from 0.8.0 on support.
 const OLDEST: i16 = 0;
@@ -19,11 +21,28 @@ const OLDEST: i16 = 0;
 /// The first version with `allow_auto_topic_creation` (0.11, KAFKA-5291).
 const FIRST_WITHOUT_CREATION: i16 = 4;
 
+/// The knowledge of the cluster before a request.
+#[derive(Clone, Copy)]
+pub(super) struct Expectation<'a> {
+    /// Whether a response contradicts what is known. A broker that is cut off from its cluster sends such ones.
+    pub(super) is_doubtful: &'a dyn Fn(&FullMetadata) -> bool,
+    /// The broker to try last.
+    pub(super) avoided: Option<i32>,
+}
+
+impl Expectation<'_> {
+    pub(super) const NONE: Self = Self {
+        is_doubtful: &|_| false,
+        avoided: None,
+    };
+}
+
 /// Sends the request to each broker once, in random order, until one sends a valid response.
 pub(super) struct MetadataRound<'a> {
     pub(super) options: &'a ClusterMetadataOptions,
     pub(super) canceller: &'a Canceller,
     pub(super) order: &'a BrokerOrder,
+    pub(super) expectation: Expectation<'a>,
     /// For connecting to one broker, and again for its response.
     pub(super) timeout: Duration,
     /// The id of the next request.
@@ -33,7 +52,7 @@ pub(super) struct MetadataRound<'a> {
 }
 
 impl MetadataRound<'_> {
-    /// Returns the first valid response.
+    /// Returns the first valid response. A doubtful one counts only if the brokers that it lists agree.
     ///
     /// Before 0.11, a broker with `auto.create.topics.enable` creates those of `topics` that are missing. With
     /// `finds_all`, requests all topics instead, which never creates one.
@@ -42,21 +61,55 @@ impl MetadataRound<'_> {
         registered: &RegisteredBrokers,
         topics: &[String],
         finds_all: bool,
-    ) -> Result<MetadataResponse, Error> {
+    ) -> Result<FullMetadata, Error> {
         let names = if finds_all { &[][..] } else { topics };
-        let brokers = self.order.sort(&registered.brokers);
+        let mut brokers = self.order.sort(&registered.brokers);
+        brokers.sort_by_key(|it| Some(it.id) == self.expectation.avoided);
         // By id, so that the error does not depend on the random order.
         let mut failures = BTreeMap::new();
-        for broker in &brokers {
+        let mut quorum = Quorum::default();
+        let mut brokers = VecDeque::from(brokers);
+        while let Some(broker) = &brokers.pop_front() {
             if self.canceller.is_cancelled() {
                 return Err(Error::Closed);
             }
-            let registration = registered.versions.get(&broker.id).copied();
-            let version = ProtocolVersion::of_registration(registration).without_probe();
+            // A broker that only a response lists counts as old as the oldest registered one.
+            let oldest = || {
+                registered
+                    .versions
+                    .values()
+                    .min()
+                    .filter(|_| quorum.has_begun())
+            };
+            let registration = registered.versions.get(&broker.id).or_else(oldest);
+            let version = ProtocolVersion::of_registration(registration.copied()).without_probe();
             let response = self.request(&broker.address, version, names);
             self.order.note(broker.id, &response);
             match response {
-                Ok(response) => return Ok(response),
+                Ok(response) if !(self.expectation.is_doubtful)(&response) => return Ok(response),
+                Ok(response) => {
+                    if !quorum.has_begun() {
+                        // The directory may have its list from a broker that is cut off.
+                        let has_failed = |it: &&Broker| failures.contains_key(&it.id);
+                        let others = response
+                            .basic
+                            .brokers
+                            .iter()
+                            .filter(|it| !is_same(it, broker));
+                        let known = |it: &Broker| {
+                            registered
+                                .brokers
+                                .iter()
+                                .find(|known| known.id == it.id)
+                                .unwrap_or(it)
+                                .clone()
+                        };
+                        brokers = others.filter(|it| !has_failed(it)).map(known).collect();
+                    }
+                    if let Some(response) = quorum.add(response) {
+                        return Ok(response);
+                    }
+                }
                 Err(Error::Closed) => return Err(Error::Closed),
                 Err(error) => {
                     self.has_timed_out |= is_timeout(&error);
@@ -65,7 +118,7 @@ impl MetadataRound<'_> {
                 }
             }
         }
-        Err(Error::Metadata {
+        quorum.without_others().ok_or_else(|| Error::Metadata {
             topics: topics.to_vec(),
             brokers: registered
                 .brokers
@@ -81,12 +134,12 @@ impl MetadataRound<'_> {
         address: &BrokerAddress,
         version: ProtocolVersion,
         topics: &[String],
-    ) -> Result<MetadataResponse, Error> {
+    ) -> Result<FullMetadata, Error> {
         let options = self.options.for_channel(version, self.timeout);
         let mut channel = RequestChannel::new(address.clone(), options, self.canceller.clone())
             .numbered_from(self.correlation_id);
-        let mut response = MetadataResponse::default();
-        let version = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS);
+        let mut response = FullMetadata::default();
+        let version = channel.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS);
         let result = version.and_then(|common| {
             let version = match common {
                 FIRST_WITHOUT_CREATION.. => common,
@@ -106,21 +159,54 @@ fn request_in_parts(
     channel: &mut RequestChannel,
     version: i16,
     topics: &[String],
-    response: &mut MetadataResponse,
+    response: &mut FullMetadata,
 ) -> Result<(), Error> {
     let request = MetadataRequest {
         topics: Some(topics.to_vec()).filter(|topics| !topics.is_empty()),
         allow_auto_topic_creation: false,
     };
-    let part = channel.call(&request, version)?;
-    if topics.len() > 1 && has_failed(&part) {
+    let part = channel.call(&FullMetadataRequest(request), version)?;
+    if topics.len() > 1 && has_failed(&part.basic) {
         let (left, right) = topics.split_at(topics.len() / 2);
         request_in_parts(channel, version, left, response)?;
         return request_in_parts(channel, version, right, response);
     }
-    response.brokers.extend(part.brokers);
-    response.topics.extend(part.topics);
+    response.basic.brokers.extend(part.basic.brokers);
+    response.basic.topics.extend(part.basic.topics);
+    response.topic_ids.extend(part.topic_ids);
+    response.leader_epochs.extend(part.leader_epochs);
     Ok(())
+}
+
+/// Counts the brokers that agree on doubtful metadata.
+#[derive(Default)]
+struct Quorum {
+    response: Option<FullMetadata>,
+    count: usize,
+}
+
+impl Quorum {
+    fn has_begun(&self) -> bool {
+        self.count > 0
+    }
+
+    /// Returns the response once three brokers agree, or all that it lists.
+    fn add(&mut self, response: FullMetadata) -> Option<FullMetadata> {
+        self.count += 1;
+        self.response = Some(response);
+        self.response
+            .take_if(|it| self.count >= it.basic.brokers.len().min(3))
+    }
+
+    /// Returns the response if two brokers agree, and the others cannot be reached.
+    fn without_others(self) -> Option<FullMetadata> {
+        self.response.filter(|_| self.count >= 2)
+    }
+}
+
+/// Compares addresses too, because a bootstrap server has no real id.
+fn is_same(one: &Broker, other: &Broker) -> bool {
+    one.id == other.id || one.address == other.address
 }
 
 /// Whether the whole request failed. One illegal topic name suffices.

@@ -18,11 +18,12 @@ use crate::net::silence_timer::SilenceTimer;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::group::list_groups::{ListGroupsRequest, ListedGroup};
 use crate::protocol::{
-    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchRequest, FetchResponse, FetchResponseHeader,
-    FetchSink, FindCoordinatorRequest, FindCoordinatorResponse, ListOffsetsRequest,
-    ListOffsetsResponse, MetadataRequest, MetadataResponse, OffsetCommitRequest,
-    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse, OffsetTime, PartitionHeader, Request, read_fetch_response,
+    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FIRST_WITH_TOPIC_IDS, FetchRequest, FetchResponse,
+    FetchResponseHeader, FetchSink, FindCoordinatorRequest, FindCoordinatorResponse, FullMetadata,
+    FullMetadataRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
+    MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime,
+    PartitionHeader, Request, read_fetch_response,
 };
 use crate::thread::StopSignal;
 
@@ -226,6 +227,18 @@ impl SimpleConsumer {
             allow_auto_topic_creation: true,
         };
         self.call(&request, MetadataRequest::VERSIONS)
+    }
+
+    /// Requests the metadata of `topics` in a version with their ids.
+    pub(crate) fn metadata_with_ids(&self, topics: Vec<String>) -> Result<FullMetadata, Error> {
+        let request = FullMetadataRequest(MetadataRequest {
+            topics: Some(topics),
+            allow_auto_topic_creation: false,
+        });
+        self.call(
+            &request,
+            FIRST_WITH_TOPIC_IDS..=*FullMetadataRequest::VERSIONS.end(),
+        )
     }
 
     /// Requests where leader epochs end. The response contains the errors of single partitions.

@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{LogOrigin, TopicPartition};
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::ChunkQueue;
-use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
@@ -53,10 +53,12 @@ impl Committer {
         partitions: &[TopicPartition],
         session: Option<i64>,
         stop: &StopSignal,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    ) -> Result<StoredOffsets, Error> {
         let call = OffsetCall::new(session, stop);
         let mut offsets = self.store.fetch(partitions, &call)?;
-        offsets.retain(|_, offset| *offset >= StartOffset::At(0));
+        offsets
+            .offsets
+            .retain(|_, offset| *offset >= StartOffset::At(0));
         Ok(offsets)
     }
 
@@ -65,9 +67,11 @@ impl Committer {
         &self,
         partitions: &[TopicPartition],
         stop: &StopSignal,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    ) -> Result<StoredOffsets, Error> {
         let mut offsets = self.store.peek(partitions, &OffsetCall::new(None, stop))?;
-        offsets.retain(|_, offset| *offset >= StartOffset::At(0));
+        offsets
+            .offsets
+            .retain(|_, offset| *offset >= StartOffset::At(0));
         Ok(offsets)
     }
 
@@ -75,10 +79,13 @@ impl Committer {
     pub(crate) fn keep(
         &self,
         offsets: &[(TopicPartition, i64)],
+        origins: HashMap<TopicPartition, LogOrigin>,
         stop: &StopSignal,
     ) -> Result<(), Error> {
         let _writing = self.writing.lock();
-        let results = self.store.keep(offsets, &OffsetCall::new(None, stop))?;
+        let mut call = OffsetCall::new(None, stop);
+        call.origins = origins;
+        let results = self.store.keep(offsets, &call)?;
         results.into_iter().collect()
     }
 
@@ -250,7 +257,7 @@ impl Committer {
         }
         self.check_session(&owned)?;
         let call = OffsetCall::new(owned.session, stop);
-        self.write(writing, &offsets(&owned), Vec::new(), &call)
+        self.write(writing, &offsets(&owned), Vec::new(), call)
     }
 
     /// Fails if the session of the owner nodes has ended, because other members may own the partitions.
@@ -279,7 +286,7 @@ impl Committer {
             }
         }
         let call = OffsetCall::given(owned.session, stop);
-        self.write(writing, &allowed, refused, &call)
+        self.write(writing, &allowed, refused, call)
     }
 
     /// Writes `offsets`. The result includes `failed`, the partitions that were rejected before.
@@ -288,12 +295,18 @@ impl Committer {
         _writing: &MutexGuard<'_, ()>,
         offsets: &[(TopicPartition, i64)],
         mut failed: Vec<(TopicPartition, Error)>,
-        call: &OffsetCall,
+        mut call: OffsetCall,
     ) -> Result<Offsets, Error> {
-        let results = self.store.commit(offsets, call);
+        let owned = self.owned();
+        if self.context.config.stores_offsets_in_kafka() {
+            let origin = |(of, offset): &(TopicPartition, i64)| {
+                Some((of.clone(), owned.info(of)?.update(|it| it.origin(*offset))))
+            };
+            call.origins = offsets.iter().filter_map(origin).collect();
+        }
+        let results = self.store.commit(offsets, &call);
         let results = results.inspect_err(|_| self.count_failures(offsets.len()))?;
         let mut committed = Offsets::new();
-        let owned = self.owned();
         for ((partition, offset), result) in offsets.iter().zip(results) {
             match result {
                 Ok(()) => {

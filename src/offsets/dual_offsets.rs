@@ -1,10 +1,8 @@
 //! Stores offsets in Kafka and ZooKeeper.
 
-use std::collections::HashMap;
-
 use crate::cluster::TopicPartition;
 use crate::error::Error;
-use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StoredOffsets};
 
 /// The offset store for `dual.commit.enabled`. Lets a group move to another store member by member.
 pub(crate) struct DualOffsets<K, Z> {
@@ -17,18 +15,18 @@ impl<K: OffsetStore, Z: OffsetStore> OffsetStore for DualOffsets<K, Z> {
         &self,
         partitions: &[TopicPartition],
         call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    ) -> Result<StoredOffsets, Error> {
         let of_kafka = self.kafka.fetch(partitions, call)?;
-        Ok(larger(of_kafka, self.zookeeper.fetch(partitions, call)?))
+        Ok(of_kafka.merged(self.zookeeper.fetch(partitions, call)?))
     }
 
     fn peek(
         &self,
         partitions: &[TopicPartition],
         call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    ) -> Result<StoredOffsets, Error> {
         let of_kafka = self.kafka.peek(partitions, call)?;
-        Ok(larger(of_kafka, self.zookeeper.peek(partitions, call)?))
+        Ok(of_kafka.merged(self.zookeeper.peek(partitions, call)?))
     }
 
     fn keep(
@@ -63,24 +61,13 @@ impl<K: OffsetStore, Z: OffsetStore> OffsetStore for DualOffsets<K, Z> {
     }
 }
 
-/// Returns the larger offsets, because members that know only one store update only that one.
-///
-/// [`StartOffset::Unusable`] is larger than any offset.
-fn larger(
-    mut offsets: HashMap<TopicPartition, StartOffset>,
-    others: HashMap<TopicPartition, StartOffset>,
-) -> HashMap<TopicPartition, StartOffset> {
-    for (partition, offset) in others {
-        let larger = offsets.entry(partition).or_insert(offset);
-        *larger = offset.max(*larger);
-    }
-    offsets
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::HashMap;
+
     use parking_lot::Mutex;
 
+    use crate::offsets::offset_store::StartOffset;
     use crate::thread::Stopper;
 
     use super::*;
@@ -109,7 +96,7 @@ mod tests {
             &self,
             partitions: &[TopicPartition],
             _call: &OffsetCall,
-        ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+        ) -> Result<StoredOffsets, Error> {
             let stored = self.stored.lock();
             let found = partitions
                 .iter()
@@ -158,7 +145,10 @@ mod tests {
             (5, unusable),
         ]
         .map(|(it, offset)| (partition(it), offset));
-        assert_eq!(dual.fetch(&all, &call).unwrap(), HashMap::from(expected));
+        assert_eq!(
+            dual.fetch(&all, &call).unwrap().offsets,
+            HashMap::from(expected)
+        );
     }
 
     #[test]

@@ -1,15 +1,17 @@
 //! Stores offsets in Kafka.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
+use parking_lot::Mutex;
+
+use crate::cluster::{LogOrigin, TopicId, TopicPartition};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel};
 use crate::offsets::group_session::GroupSession;
-use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::stats::Stats;
 
 /// The offset store for `offsets.storage=kafka`.
@@ -22,6 +24,8 @@ use crate::stats::Stats;
 pub(crate) struct KafkaOffsets {
     channel: OffsetChannel,
     session: Arc<dyn GroupSession>,
+    /// The topics as of the last request for them.
+    topics: Mutex<BTreeMap<String, ListedTopic>>,
     stats: Arc<Stats>,
     /// `offsets.commit.max.retries`.
     retries: u32,
@@ -29,10 +33,18 @@ pub(crate) struct KafkaOffsets {
     backoff: Duration,
 }
 
+#[derive(Clone, Debug)]
+struct ListedTopic {
+    id: Option<TopicId>,
+    partitions: Vec<i32>,
+}
+
+type FoundOffsets = HashMap<TopicPartition, (i64, LogOrigin)>;
+
 /// The results of a request.
 #[derive(Default)]
 struct Fetched {
-    offsets: HashMap<TopicPartition, i64>,
+    offsets: FoundOffsets,
     /// Partitions without a final result, with the reason.
     open: Vec<(TopicPartition, Error)>,
 }
@@ -50,6 +62,7 @@ impl KafkaOffsets {
         Self {
             channel: OffsetChannel::new(directory, options),
             session,
+            topics: Mutex::default(),
             stats: Arc::clone(&context.stats),
             retries: context.config.offsets_commit_max_retries(),
             backoff: context.config.offsets_channel_backoff(),
@@ -72,25 +85,37 @@ impl KafkaOffsets {
     }
 
     /// Repeats the request until each partition has a result, up to `retries` times.
+    ///
+    /// Also requests the `others`. They matter only if one of `partitions` has no offset.
     fn fetch_repeatedly(
         &self,
         partitions: &[TopicPartition],
+        others: Vec<TopicPartition>,
         call: &OffsetCall,
     ) -> Result<Fetched, Error> {
         let mut fetched = Fetched::default();
-        let mut wanted = partitions.to_vec();
+        let mut wanted = [partitions.to_vec(), others].concat();
         let mut retries = self.retries;
         loop {
             let failure = match self.fetch_once(&wanted, call) {
                 Ok(some) => {
                     fetched.offsets.extend(some.offsets);
                     fetched.open = some.open;
+                    if partitions.iter().all(|it| fetched.offsets.contains_key(it)) {
+                        fetched.open.clear();
+                    }
                     wanted = fetched.open.iter().map(|(of, _)| of.clone()).collect();
                     None
                 }
                 Err(error) => Some(error),
             };
             let is_settled = failure.is_none() && wanted.is_empty();
+            // A transaction can stay open for minutes, and each new attempt to rebalance would stop the whole group.
+            let is_unstable =
+                |(_, error): &(_, Error)| has_code(error, ErrorCode::UnstableOffsetCommit);
+            if failure.is_none() && fetched.open.iter().any(is_unstable) {
+                retries = retries.saturating_add(1);
+            }
             if is_settled || retries == 0 || failure.as_ref().is_some_and(|it| !it.is_retriable()) {
                 return failure.map_or(Ok(fetched), Err);
             }
@@ -111,7 +136,9 @@ impl KafkaOffsets {
         call: &OffsetCall,
     ) -> Result<Fetched, Error> {
         let mut fetched = Fetched::default();
-        let results = self.channel.fetch(partitions, &self.end(call));
+        let results =
+            self.channel
+                .fetch_with_origins(partitions, call.session().is_some(), &self.end(call));
         let results = results.map_err(|error| Self::explain(error, call))?;
         for (partition, result) in partitions.iter().zip(results) {
             match result {
@@ -138,7 +165,7 @@ impl KafkaOffsets {
         &self,
         open: Vec<(TopicPartition, Error)>,
         call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, i64>, Error> {
+    ) -> Result<FoundOffsets, Error> {
         let mut unknown = Vec::with_capacity(open.len());
         for (partition, error) in open {
             if !is_unknown(&error) {
@@ -162,21 +189,117 @@ impl KafkaOffsets {
     }
 
     fn exist(&self, partitions: &[TopicPartition], call: &OffsetCall) -> Result<bool, Error> {
-        let mut topics: Vec<String> = partitions.iter().map(|it| it.topic().to_owned()).collect();
-        topics.sort_unstable();
-        topics.dedup();
-        let existing = self.session.partitions(&topics, call.stop())?.partitions;
+        let topics = self.topics(partitions, false, call)?;
         Ok(partitions.iter().all(|it| {
-            existing
-                .get(it.topic())
-                .is_some_and(|numbers| numbers.contains(&it.partition()))
+            let topic = topics.get(it.topic());
+            topic.is_some_and(|topic| topic.partitions.contains(&it.partition()))
         }))
+    }
+
+    /// Returns the topics of `partitions`. With `may_be_old`, requests them only if one is unknown.
+    fn topics(
+        &self,
+        partitions: &[TopicPartition],
+        may_be_old: bool,
+        call: &OffsetCall,
+    ) -> Result<BTreeMap<String, ListedTopic>, Error> {
+        let mut names: Vec<&str> = partitions.iter().map(TopicPartition::topic).collect();
+        names.sort_unstable();
+        names.dedup();
+        let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
+        let known = |name: &String| Some((name.clone(), self.topics.lock().get(name)?.clone()));
+        if may_be_old && let Some(topics) = names.iter().map(known).collect() {
+            return Ok(topics);
+        }
+        let found = self.session.partitions(&names, call.stop())?;
+        let topics = found.partitions.into_iter().map(|(name, partitions)| {
+            let id = found.ids.get(&name).copied();
+            (name, ListedTopic { id, partitions })
+        });
+        let topics: BTreeMap<_, _> = topics.collect();
+        self.topics.lock().clone_from(&topics);
+        Ok(topics)
     }
 }
 
+/// Returns where `partitions` start, given the offsets of their topics.
+fn start_offsets(
+    partitions: &[TopicPartition],
+    topics: &BTreeMap<String, ListedTopic>,
+    found: &FoundOffsets,
+) -> StoredOffsets {
+    let counts: HashMap<&str, _> = topics
+        .iter()
+        .map(|(name, topic)| (name.as_str(), started_partitions(name, topic, found)))
+        .collect();
+    let is_outdated = |(of, (_, origin)): &(&TopicPartition, &(i64, LogOrigin))| {
+        TopicId::differ(origin.topic_id, topics.get(of.topic()).and_then(|it| it.id))
+    };
+    let recreated: HashSet<&str> = found
+        .iter()
+        .filter(is_outdated)
+        .map(|(of, _)| of.topic())
+        .collect();
+    let mut stored = StoredOffsets::default();
+    for of in partitions {
+        let mut origin = LogOrigin {
+            leader_epoch: None,
+            topic_id: topics.get(of.topic()).and_then(|it| it.id),
+            partitions: counts.get(of.topic()).copied().flatten(),
+        };
+        match found.get(of) {
+            Some((_, old)) if TopicId::differ(old.topic_id, origin.topic_id) => {
+                stored.offsets.insert(of.clone(), StartOffset::First);
+            }
+            Some((offset, old)) => {
+                stored.offsets.insert(of.clone(), StartOffset::At(*offset));
+                stored
+                    .current
+                    .extend(old.topic_id.and(origin.topic_id).map(|_| of.clone()));
+                origin.leader_epoch = old.leader_epoch;
+            }
+            None if recreated.contains(of.topic())
+                || origin.partitions.is_some_and(|it| of.partition() >= it) =>
+            {
+                stored.added.insert(of.clone());
+            }
+            None => {}
+        }
+        stored.origins.insert(of.clone(), origin);
+    }
+    stored
+}
+
+/// Returns the number of partitions for which the group has chosen a start.
+///
+/// That another partition has an offset proves nothing: in a new group, one member commits before the other starts.
+fn started_partitions(name: &str, topic: &ListedTopic, found: &FoundOffsets) -> Option<i32> {
+    let name: Arc<str> = name.into();
+    let origin = |number: &i32| {
+        Some(
+            found
+                .get(&TopicPartition::new(Arc::clone(&name), *number))?
+                .1,
+        )
+    };
+    let origins: Vec<LogOrigin> = topic.partitions.iter().filter_map(origin).collect();
+    let present = topic.partitions.last().map(|it| it.saturating_add(1));
+    if origins.len() == topic.partitions.len() {
+        return present;
+    }
+    origins
+        .iter()
+        .filter_map(|it| it.partitions)
+        .chain(present)
+        .min()
+}
+
 fn is_unknown(error: &Error) -> bool {
-    let unknown = ErrorCode::UnknownTopicOrPartition;
-    matches!(error, Error::Partition { code, .. } if *code == unknown)
+    has_code(error, ErrorCode::UnknownTopicOrPartition)
+}
+
+fn has_code(error: &Error, wanted: ErrorCode) -> bool {
+    matches!(error, Error::Partition { code, .. } if *code == wanted)
 }
 
 impl OffsetStore for KafkaOffsets {
@@ -184,30 +307,37 @@ impl OffsetStore for KafkaOffsets {
         &self,
         partitions: &[TopicPartition],
         call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    ) -> Result<StoredOffsets, Error> {
         // Some brokers return all offsets of the group for a request without partitions.
         if partitions.is_empty() {
-            return Ok(HashMap::new());
+            return Ok(StoredOffsets::default());
         }
-        let Fetched { mut offsets, open } = self.fetch_repeatedly(partitions, call)?;
+        let topics = self.topics(partitions, false, call)?;
+        let own: HashSet<_> = partitions.iter().collect();
+        let all = topics.iter().flat_map(|(name, it)| {
+            it.partitions
+                .iter()
+                .map(|number| TopicPartition::new(name.as_str(), *number))
+        });
+        let others = all.filter(|it| !own.contains(it)).collect();
+        let Fetched { mut offsets, open } = self.fetch_repeatedly(partitions, others, call)?;
         if !open.is_empty() {
             offsets.extend(self.fetch_unknown_again(open, call)?);
         }
-        let offsets = offsets.into_iter();
-        Ok(offsets
-            .map(|(partition, offset)| (partition, StartOffset::At(offset)))
-            .collect())
+        Ok(start_offsets(partitions, &topics, &offsets))
     }
 
     fn peek(
         &self,
         partitions: &[TopicPartition],
         call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
-        let offsets = self.fetch_once(partitions, call)?.offsets.into_iter();
-        Ok(offsets
-            .map(|(of, offset)| (of, StartOffset::At(offset)))
-            .collect())
+    ) -> Result<StoredOffsets, Error> {
+        let topics = self.topics(partitions, true, call)?;
+        Ok(start_offsets(
+            partitions,
+            &topics,
+            &self.fetch_once(partitions, call)?.offsets,
+        ))
     }
 
     fn commit(
@@ -219,7 +349,9 @@ impl OffsetStore for KafkaOffsets {
             return Ok(Vec::new());
         }
         let generation = call.session().and_then(|id| self.session.generation(id));
-        let results = self.channel.commit(offsets, generation, &self.end(call));
+        let results = self
+            .channel
+            .commit(offsets, &call.origins, generation, &self.end(call));
         let results = results.map_err(|error| Self::explain(error, call))?;
         if let Some(id) = call.session() {
             let errors = results.iter().filter_map(|result| result.as_ref().err());

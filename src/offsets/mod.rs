@@ -13,6 +13,7 @@
 //! - `owned_partitions`: the partitions of the current generation, as an immutable snapshot
 //! - `group_session`: the session under which they are owned
 //! - `starting_positions`: where newly assigned partitions start
+//! - `stored_offsets`: what a store knows of them
 //! - `offset_store`: the trait of the stores, and `built_in_store`, which chooses one
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`: the stores
 //! - `zookeeper_directory`: the brokers that are registered in ZooKeeper
@@ -26,6 +27,7 @@ mod kafka_offsets;
 pub(crate) mod offset_store;
 pub(crate) mod owned_partitions;
 mod starting_positions;
+mod stored_offsets;
 mod zookeeper_directory;
 mod zookeeper_offsets;
 
@@ -36,7 +38,7 @@ pub use committer::Offsets;
 pub(crate) use group_session::GroupSession;
 pub(crate) use kafka_offsets::KafkaOffsets;
 pub(crate) use owned_partitions::OwnedPartitions;
-pub(crate) use starting_positions::{Share, StartingPositions};
+pub(crate) use starting_positions::{KnownTopics, Share, StartingPositions};
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;
 #[cfg(all(test, feature = "embedded"))]
 pub(crate) use zookeeper_offsets::ZooKeeperOffsets;

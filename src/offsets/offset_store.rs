@@ -3,30 +3,11 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{LogOrigin, TopicPartition};
 use crate::error::Error;
 use crate::thread::StopSignal;
 
-/// The start of a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum StartOffset {
-    /// At the stored offset. A negative one counts as none.
-    At(i64),
-    /// At the first message, because the stored offset belongs to a deleted topic of the same name.
-    First,
-    /// Nowhere until a seek, because the stored value is not an offset.
-    Unusable,
-}
-
-impl StartOffset {
-    /// Returns the stored offset, if it is one of this log.
-    pub(crate) fn number(self) -> Option<i64> {
-        match self {
-            Self::At(offset) => Some(offset),
-            Self::First | Self::Unusable => None,
-        }
-    }
-}
+pub(crate) use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 
 /// Stores the next offset to read of each partition.
 ///
@@ -34,13 +15,11 @@ impl StartOffset {
 /// [`OffsetCall::is_cancelled`] returns `true`.
 pub(crate) trait OffsetStore: Send + Sync {
     /// Returns the stored offsets of `partitions`, which were just assigned to this member.
-    ///
-    /// Omits partitions without an offset. `auto.offset.reset` applies to these.
     fn fetch(
         &self,
         partitions: &[TopicPartition],
         call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error>;
+    ) -> Result<StoredOffsets, Error>;
 
     /// Stores offsets. The results are in the order of `offsets`.
     fn commit(
@@ -54,7 +33,7 @@ pub(crate) trait OffsetStore: Send + Sync {
         &self,
         partitions: &[TopicPartition],
         call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    ) -> Result<StoredOffsets, Error> {
         self.fetch(partitions, call)
     }
 
@@ -74,6 +53,8 @@ pub(crate) struct OffsetCall {
     stop: StopSignal,
     session: Option<i64>,
     is_explicit: bool,
+    /// The data that a commit stores beside the offsets, if the store can.
+    pub(crate) origins: HashMap<TopicPartition, LogOrigin>,
 }
 
 impl OffsetCall {
@@ -82,6 +63,7 @@ impl OffsetCall {
             stop: stop.clone(),
             session,
             is_explicit: false,
+            origins: HashMap::new(),
         }
     }
 

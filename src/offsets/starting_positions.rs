@@ -1,19 +1,22 @@
 //! Finds where newly assigned partitions start.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::cluster::TopicPartition;
-use crate::config::{AutoOffsetReset, OffsetsStorage};
+use crate::cluster::{TopicId, TopicPartition};
+use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::events::Event;
 use crate::fetch::{ChunkQueue, PartitionState, PartitionTopicInfo};
-use crate::offsets::offset_store::StartOffset;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
+use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 
 /// A partition, the thread that it is for, and that thread's queue.
 pub(crate) type Share = (TopicPartition, ConsumerThreadId, Arc<ChunkQueue>);
+
+/// The topics of a member when it joined, each with its number of partitions and its id.
+pub(crate) type KnownTopics = BTreeMap<String, (i32, Option<TopicId>)>;
 
 /// Creates assignments from stored offsets.
 pub(crate) struct StartingPositions<'a> {
@@ -23,52 +26,49 @@ pub(crate) struct StartingPositions<'a> {
     /// The session under which the member owns the partitions. `None` outside the group.
     pub(crate) session: Option<i64>,
     /// Topics that were deleted and created again while the member was running. Their stored offsets are invalid.
-    pub(crate) renewed_topics: &'a BTreeSet<String>,
+    pub(crate) renewed_topics: BTreeSet<String>,
+    /// `None` outside the group.
+    pub(crate) first_topics: Option<&'a KnownTopics>,
+    /// The ids of the topics that the member has released.
+    pub(crate) last_ids: &'a mut BTreeMap<String, TopicId>,
 }
 
 impl StartingPositions<'_> {
     /// Creates the partitions of the next assignment, which start at the `stored` offsets.
     pub(crate) fn create_partitions(
-        &self,
+        &mut self,
         shares: Vec<Share>,
-        mut stored: HashMap<TopicPartition, StartOffset>,
+        stored: &StoredOffsets,
     ) -> OwnedPartitions {
-        let config = &self.context.config;
-        // ZooKeeper shows whether an offset is older than its topic.
-        let is_store_dated = config.offsets_storage() == OffsetsStorage::ZooKeeper;
+        self.find_renewed(stored);
         let mut owned = OwnedPartitions {
             generation: self.before.generation.saturating_add(1),
             session: self.session,
-            partitions: BTreeMap::new(),
-            former: Vec::new(),
+            ..OwnedPartitions::default()
         };
         let mut renewed = Vec::new();
         for (partition, thread, queue) in shares {
-            let start = match stored.remove(&partition) {
-                // Another member has already read a part of the new topic.
-                Some(StartOffset::At(offset)) if is_store_dated && offset > 0 => {
-                    Some(StartOffset::At(offset))
-                }
-                _ if self.renewed_topics.contains(partition.topic()) => Some(StartOffset::First),
-                stored => stored,
-            };
-            let (offset, rule) = match start {
+            // With a current offset, another member has already read a part of the new topic.
+            let is_renewed = self.renewed_topics.contains(partition.topic())
+                && !stored.current.contains(&partition);
+            let start = stored.offsets.get(&partition).copied();
+            let (offset, rule) = match is_renewed.then_some(StartOffset::First).or(start) {
                 Some(StartOffset::At(offset)) => (Some(offset), None),
                 Some(StartOffset::First) => {
                     renewed.push(partition.clone());
                     (None, Some(AutoOffsetReset::Smallest))
                 }
                 Some(StartOffset::Unusable) => (None, Some(AutoOffsetReset::None)),
-                // The partition must know this rule, because it applies even during a pause.
-                None if config.auto_offset_reset() == AutoOffsetReset::Largest => {
-                    (None, Some(AutoOffsetReset::Largest))
-                }
-                None => (None, None),
+                None => (None, self.rule_without_offset(&partition, stored)),
             };
-            let state = PartitionState::new(offset).with_rule(rule);
+            let origin = stored.origins.get(&partition).copied().unwrap_or_default();
+            let state = PartitionState::new(offset)
+                .with_rule(rule)
+                .with_origin(origin);
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
-            let of_thread = OwnedPartition { info, thread };
-            owned.partitions.insert(partition, of_thread);
+            owned
+                .partitions
+                .insert(partition, OwnedPartition { info, thread });
         }
         if !renewed.is_empty() {
             let partitions = renewed;
@@ -77,5 +77,44 @@ impl StartingPositions<'_> {
                 .send(Event::TopicRecreated { partitions });
         }
         owned
+    }
+
+    /// Adds the topics whose id has changed since the member last read them.
+    fn find_renewed(&mut self, stored: &StoredOffsets) {
+        for info in &self.before.former {
+            if let Some(id) = info.update(|state| state.topic_id()) {
+                self.last_ids
+                    .insert(info.topic_partition().topic().to_owned(), id);
+            }
+        }
+        for (of, origin) in &stored.origins {
+            // The partitions of this assignment have the id from here on.
+            if TopicId::differ(self.last_ids.remove(of.topic()), origin.topic_id) {
+                self.renewed_topics.insert(of.topic().to_owned());
+            }
+        }
+    }
+
+    /// `largest` is for a group that is new to a topic. It must not skip the first messages of a new partition.
+    fn rule_without_offset(
+        &self,
+        of: &TopicPartition,
+        stored: &StoredOffsets,
+    ) -> Option<AutoOffsetReset> {
+        if self.context.config.auto_offset_reset() != AutoOffsetReset::Largest {
+            return None;
+        }
+        let id = stored.origins.get(of).and_then(|it| it.topic_id);
+        let has_existed = |topics: &KnownTopics| {
+            let topic = topics.get(of.topic());
+            topic.is_some_and(|(count, first)| {
+                of.partition() < *count && !TopicId::differ(*first, id)
+            })
+        };
+        if stored.added.contains(of) || !self.first_topics.is_none_or(has_existed) {
+            return Some(AutoOffsetReset::Smallest);
+        }
+        // The partition must know this rule, because it applies even during a pause.
+        Some(AutoOffsetReset::Largest)
     }
 }

@@ -5,11 +5,12 @@ use std::collections::HashMap;
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
+use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::{OffsetRegistry, OwnedOffset, SeenNode, SeenOffset};
 use crate::error::Error;
 use crate::events::Event;
-use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 
 /// The offset store for `offsets.storage=zookeeper`, in `/consumers/<group>/offsets`.
 ///
@@ -208,8 +209,8 @@ impl OffsetStore for ZooKeeperOffsets {
         &self,
         partitions: &[TopicPartition],
         _call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
-        let mut offsets = HashMap::new();
+    ) -> Result<StoredOffsets, Error> {
+        let mut stored = StoredOffsets::default();
         let mut all_known = HashMap::new();
         for (partition, seen) in self.nodes.read(partitions)? {
             let start = start_of(&seen);
@@ -228,11 +229,23 @@ impl OffsetStore for ZooKeeperOffsets {
                 topic: seen.topic,
             };
             all_known.insert(partition.clone(), known);
-            offsets.extend(start.map(|start| (partition, start)));
+            // ZooKeeper shows whether an offset is older than its topic.
+            if start.and_then(StartOffset::number) > Some(0) {
+                stored.current.insert(partition.clone());
+            }
+            stored.offsets.extend(start.map(|start| (partition, start)));
+        }
+        if self.context.config.auto_offset_reset() == AutoOffsetReset::Largest {
+            let missing = partitions
+                .iter()
+                .filter(|it| !stored.offsets.contains_key(it));
+            stored
+                .added
+                .extend(self.nodes.added(missing.cloned().collect())?);
         }
         // Forget the partitions of earlier assignments, which are not committed any more.
         *self.known.lock() = all_known;
-        Ok(offsets)
+        Ok(stored)
     }
 
     fn commit(
@@ -251,7 +264,7 @@ impl OffsetStore for ZooKeeperOffsets {
         &self,
         partitions: &[TopicPartition],
         _call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    ) -> Result<StoredOffsets, Error> {
         let seen = self.nodes.read(partitions)?.into_iter();
         Ok(seen
             .filter_map(|(of, seen)| Some((of, start_of(&seen)?)))
@@ -333,7 +346,7 @@ mod tests {
 
         fn fetch(&self) -> Option<StartOffset> {
             let fetched = self.store.fetch(&[partition()], &self.call).unwrap();
-            fetched.get(&partition()).copied()
+            fetched.offsets.get(&partition()).copied()
         }
 
         fn commit(&self, offset: i64) {
@@ -384,7 +397,7 @@ mod tests {
             let fetched = bench
                 .store
                 .fetch(std::slice::from_ref(&partition), &bench.call);
-            assert!(fetched.unwrap().is_empty());
+            assert!(fetched.unwrap().offsets.is_empty());
             let known = bench.store.known.lock();
             assert_eq!(known.keys().collect::<Vec<_>>(), [&partition]);
         }

@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::Broker;
+use uuid::Uuid;
+
+use crate::cluster::{Broker, TopicId, TopicPartition};
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
-use crate::protocol::field::{Field, Item, fields};
+use crate::protocol::field::{Field, fields};
 use crate::protocol::reader::Reader;
 use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
@@ -40,36 +43,89 @@ pub struct MetadataResponse {
     pub topics: Vec<TopicMetadata>,
 }
 
+/// One topic of a [`MetadataResponse`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicMetadata {
+    /// The error of the whole topic.
+    pub error: Option<ErrorCode>,
+    /// The name of the topic.
+    pub topic: String,
+    /// Whether the topic is internal, like `__consumer_offsets`. From version 1 on.
+    pub is_internal: bool,
+    /// The partitions, in any order and possibly with gaps.
+    pub partitions: Vec<PartitionMetadata>,
+}
+
+/// One partition of a [`MetadataResponse`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionMetadata {
+    /// The error of the partition. With [`ErrorCode::ReplicaNotAvailable`], the leader is still valid.
+    pub error: Option<ErrorCode>,
+    /// The number of the partition.
+    pub partition: i32,
+    /// The id of the leader, which may be missing in the list of brokers. `None` without a leader.
+    pub leader: Option<i32>,
+    /// The ids of the replicas. Version 0 omits dead ones.
+    pub replicas: Vec<i32>,
+    /// The ids of the replicas in sync.
+    pub isr: Vec<i32>,
+    /// The ids of the replicas whose brokers or disks are down (KIP-112). From version 5 on.
+    pub offline_replicas: Vec<i32>,
+}
+
+/// A [`MetadataRequest`] in versions 0 to 10.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FullMetadataRequest(pub(crate) MetadataRequest);
+
+/// A [`MetadataResponse`] with the fields of later versions, which the public types cannot get.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FullMetadata {
+    pub(crate) basic: MetadataResponse,
+    /// From version 10 on.
+    pub(crate) topic_ids: BTreeMap<String, TopicId>,
+    /// From version 9 on. Brokers without it report wrong epochs during a reassignment (KAFKA-9212).
+    pub(crate) leader_epochs: BTreeMap<TopicPartition, i32>,
+}
+
+/// The first version with topic ids.
+pub(crate) const FIRST_WITH_TOPIC_IDS: i16 = 10;
+
 fields! {
-    /// One topic of a [`MetadataResponse`].
-    #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct TopicMetadata {
-        /// The error of the whole topic.
-        pub error: Option<ErrorCode>,
-        /// The name of the topic.
-        pub topic: String,
-        /// Whether the topic is internal, like `__consumer_offsets`. From version 1 on.
-        pub is_internal: bool where version >= 1,
-        /// The partitions, in any order and possibly with gaps.
-        pub partitions: Vec<PartitionMetadata>,
+    struct RequestedTopic {
+        id: Option<TopicId> where version >= 10,
+        topics: String,
     }
 
-    /// One partition of a [`MetadataResponse`].
-    #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct PartitionMetadata {
-        /// The error of the partition. With [`ErrorCode::ReplicaNotAvailable`], the leader is still valid.
-        pub error: Option<ErrorCode>,
-        /// The number of the partition.
-        pub partition: i32,
-        /// The id of the leader, which may be missing in the list of brokers. `None` without a leader.
-        pub leader: Option<i32>,
-        /// The ids of the replicas. Version 0 omits dead ones.
-        pub replicas: Vec<i32>,
-        /// The ids of the replicas in sync.
-        pub isr: Vec<i32>,
-        /// The ids of the replicas whose brokers or disks are down (KIP-112). From version 5 on.
-        pub offline_replicas: Vec<i32> where version >= 5,
+    struct TopicEntry {
+        error: Option<ErrorCode>,
+        topic: String,
+        id: Option<TopicId> where version >= 10,
+        is_internal: bool where version >= 1,
+        partitions: Vec<PartitionEntry>,
+        authorized_operations: i32 where version >= 8,
     }
+
+    struct PartitionEntry {
+        error: Option<ErrorCode>,
+        partition: i32,
+        leader: Option<i32>,
+        leader_epoch: Option<i32> where version >= 7,
+        replicas: Vec<i32>,
+        isr: Vec<i32>,
+        offline_replicas: Vec<i32> where version >= 5,
+    }
+}
+
+impl Request for FullMetadataRequest {
+    const API: &'static str = MetadataRequest::API;
+    const KEY: i16 = MetadataRequest::KEY;
+    const VERSIONS: RangeInclusive<i16> = 0..=FIRST_WITH_TOPIC_IDS;
+    const FIRST_FLEXIBLE: i16 = 9;
+    type Response = FullMetadata;
+}
+
+impl Response for FullMetadata {
+    type Request = FullMetadataRequest;
 }
 
 impl Request for MetadataRequest {
@@ -94,20 +150,32 @@ impl Field for MetadataRequest {
                     field: "an empty list of topics",
                 });
             }
-            Some(topics) => topics.write("topics", body)?,
             None if body.version == 0 => body.count("topics", 0)?,
-            None => body.null_array(),
+            topics => {
+                let entry = |name: &String| RequestedTopic {
+                    id: None,
+                    topics: name.clone(),
+                };
+                let entries = topics
+                    .as_ref()
+                    .map(|it| it.iter().map(entry).collect::<Vec<_>>());
+                entries.write("topics", body)?;
+            }
         }
-        match body.version {
-            4.. => self
-                .allow_auto_topic_creation
-                .write("allow_auto_topic_creation", body),
-            _ => Ok(()),
+        if body.version >= 4 {
+            self.allow_auto_topic_creation
+                .write("allow_auto_topic_creation", body)?;
         }
+        if body.version >= 8 {
+            false.write("include_cluster_authorized_operations", body)?;
+            false.write("include_topic_authorized_operations", body)?;
+        }
+        body.tags();
+        Ok(())
     }
 
     fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        let topics = String::read_all("topics", body)?;
+        let topics: Option<Vec<RequestedTopic>> = Field::read("topics", body)?;
         if body.version == 0 && topics.is_none() {
             return Err(DecodeError::Length {
                 field: "topics",
@@ -115,39 +183,74 @@ impl Field for MetadataRequest {
                 left: body.remaining(),
             });
         }
-        Ok(Self {
-            topics: topics.filter(|topics| body.version > 0 || !topics.is_empty()),
+        let topics = topics.filter(|topics| body.version > 0 || !topics.is_empty());
+        let request = Self {
+            topics: topics.map(|all| all.into_iter().map(|it| it.topics).collect()),
             allow_auto_topic_creation: body.version < 4
                 || Field::read("allow_auto_topic_creation", body)?,
-        })
+        };
+        if body.version >= 8 {
+            bool::read("include_cluster_authorized_operations", body)?;
+            bool::read("include_topic_authorized_operations", body)?;
+        }
+        body.tags().map(|()| request)
+    }
+}
+
+impl Field for FullMetadataRequest {
+    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        self.0.write(name, body)
+    }
+
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        Field::read(name, body).map(Self)
     }
 }
 
 impl Field for MetadataResponse {
+    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        FullMetadata::from(self.clone()).write(name, body)
+    }
+
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        FullMetadata::read(name, body).map(|it| it.basic)
+    }
+}
+
+impl Field for FullMetadata {
     fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        let basic = &self.basic;
         if body.version >= 3 {
-            self.throttle_time.write("throttle_time", body)?;
+            basic.throttle_time.write("throttle_time", body)?;
         }
-        body.array("brokers", &self.brokers, |body, broker| {
+        body.array("brokers", &basic.brokers, |body, broker| {
             Some(broker.clone()).write("broker", body)?;
-            match body.version {
-                0 => Ok(()),
-                _ => body.nullable_string("rack", self.racks.get(&broker.id).map(String::as_str)),
+            if body.version >= 1 {
+                body.nullable_string("rack", basic.racks.get(&broker.id).map(String::as_str))?;
             }
+            body.tags();
+            Ok(())
         })?;
         if body.version >= 2 {
-            self.cluster_id.write("cluster_id", body)?;
+            basic.cluster_id.write("cluster_id", body)?;
         }
         if body.version >= 1 {
-            self.controller.write("controller", body)?;
+            basic.controller.write("controller", body)?;
         }
-        self.topics.write("topics", body)
+        body.array("topics", &basic.topics, |body, it| {
+            self.entry(it).write("topics", body)
+        })?;
+        if body.version >= 8 {
+            body.i32(NO_OPERATIONS);
+        }
+        body.tags();
+        Ok(())
     }
 
     fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        let mut response = Self::default();
+        let mut basic = MetadataResponse::default();
         if body.version >= 3 {
-            response.throttle_time = Field::read("throttle_time", body)?;
+            basic.throttle_time = Field::read("throttle_time", body)?;
         }
         for _ in 0..body.length("brokers")? {
             let broker = Option::<Broker>::read("broker", body)?;
@@ -155,18 +258,100 @@ impl Field for MetadataResponse {
                 0 => None,
                 _ => body.nullable_string("rack")?,
             };
+            body.tags()?;
             if let Some(broker) = broker {
-                response.racks.extend(rack.map(|rack| (broker.id, rack)));
-                response.brokers.push(broker);
+                basic.racks.extend(rack.map(|rack| (broker.id, rack)));
+                basic.brokers.push(broker);
             }
         }
         if body.version >= 2 {
-            response.cluster_id = Field::read("cluster_id", body)?;
+            basic.cluster_id = Field::read("cluster_id", body)?;
         }
         if body.version >= 1 {
-            response.controller = Field::read("controller", body)?;
+            basic.controller = Field::read("controller", body)?;
         }
-        response.topics = Field::read("topics", body)?;
-        Ok(response)
+        let mut response = Self::from(basic);
+        for entry in Vec::<TopicEntry>::read("topics", body)? {
+            response.add(entry, body.version >= 9);
+        }
+        if body.version >= 8 {
+            body.i32("cluster_authorized_operations")?;
+        }
+        body.tags().map(|()| response)
+    }
+}
+
+/// The value of authorized operations that were not requested.
+const NO_OPERATIONS: i32 = i32::MIN;
+
+impl FullMetadata {
+    fn add(&mut self, entry: TopicEntry, has_epochs: bool) {
+        let name: Arc<str> = entry.topic.as_str().into();
+        self.topic_ids
+            .extend(entry.id.map(|id| (entry.topic.clone(), id)));
+        let partitions = entry.partitions.into_iter().map(|it| {
+            if let Some(epoch) = it.leader_epoch.filter(|_| has_epochs) {
+                self.leader_epochs
+                    .insert(TopicPartition::new(Arc::clone(&name), it.partition), epoch);
+            }
+            PartitionMetadata {
+                error: it.error,
+                partition: it.partition,
+                leader: it.leader,
+                replicas: it.replicas,
+                isr: it.isr,
+                offline_replicas: it.offline_replicas,
+            }
+        });
+        self.basic.topics.push(TopicMetadata {
+            error: entry.error,
+            topic: entry.topic,
+            is_internal: entry.is_internal,
+            partitions: partitions.collect(),
+        });
+    }
+
+    fn entry(&self, topic: &TopicMetadata) -> TopicEntry {
+        let name: Arc<str> = topic.topic.as_str().into();
+        let partitions = topic.partitions.iter().map(|it| PartitionEntry {
+            error: it.error,
+            partition: it.partition,
+            leader: it.leader,
+            leader_epoch: self
+                .leader_epochs
+                .get(&TopicPartition::new(Arc::clone(&name), it.partition))
+                .copied(),
+            replicas: it.replicas.clone(),
+            isr: it.isr.clone(),
+            offline_replicas: it.offline_replicas.clone(),
+        });
+        TopicEntry {
+            error: topic.error,
+            topic: topic.topic.clone(),
+            id: self.topic_ids.get(&topic.topic).copied(),
+            is_internal: topic.is_internal,
+            partitions: partitions.collect(),
+            authorized_operations: NO_OPERATIONS,
+        }
+    }
+}
+
+impl From<MetadataResponse> for FullMetadata {
+    fn from(basic: MetadataResponse) -> Self {
+        Self {
+            basic,
+            ..Self::default()
+        }
+    }
+}
+
+/// A UUID, in which zeros are `None`.
+impl Field for Option<TopicId> {
+    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        Uuid::from_u128(self.map_or(0, TopicId::number)).write(name, body)
+    }
+
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        Uuid::read(name, body).map(|it| TopicId::new(it.as_u128()))
     }
 }

@@ -74,11 +74,18 @@ pub use find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 pub use list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, OffsetTime, PartitionOffsets,
 };
+pub(crate) use metadata::{FIRST_WITH_TOPIC_IDS, FullMetadata, FullMetadataRequest};
 pub use metadata::{MetadataRequest, MetadataResponse, PartitionMetadata, TopicMetadata};
+#[cfg(any(test, feature = "embedded"))]
+pub(crate) use offset_commit::FullCommitResponse;
 pub use offset_commit::{
     CommittedOffset, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitResponse,
 };
+pub(crate) use offset_commit::{FullCommitPartition, FullCommitRequest};
+pub(crate) use offset_fetch::FullOffsetFetchRequest;
 pub use offset_fetch::{FetchedOffset, OffsetFetchRequest, OffsetFetchResponse};
+#[cfg(any(test, feature = "embedded"))]
+pub(crate) use offset_fetch::{FullFetchedOffset, FullOffsetFetchResponse};
 pub(crate) use offset_for_leader_epoch::{
     EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
 };

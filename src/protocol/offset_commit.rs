@@ -1,11 +1,16 @@
 //! The OffsetCommit request.
 
+use std::io::Read;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::error::ErrorCode;
-use crate::protocol::field::fields;
+use crate::protocol::decode_error::DecodeError;
+use crate::protocol::encode_error::EncodeError;
+use crate::protocol::field::{Field, fields};
+use crate::protocol::reader::Reader;
 use crate::protocol::request::{Request, Response};
+use crate::protocol::writer::Writer;
 
 fields! {
     /// Stores offsets of a group. Version 0 stores them in ZooKeeper, versions 1 to 3 in Kafka.
@@ -62,4 +67,62 @@ impl Request for OffsetCommitRequest {
 
 impl Response for OffsetCommitResponse {
     type Request = OffsetCommitRequest;
+}
+
+fields! {
+    /// An [`OffsetCommitRequest`] in versions 0 to 6, with the field that the public types cannot get.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct FullCommitRequest {
+        pub(crate) group: String,
+        pub(crate) generation: Option<i32> where version >= 1,
+        pub(crate) member: String where version >= 1,
+        pub(crate) retention: Retention where version >= 2,
+        pub(crate) partitions: Vec<FullCommitPartition>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub(crate) struct FullCommitPartition of TopicPartition {
+        pub(crate) offset: i64,
+        /// The leader epoch of the message before the offset (KIP-320).
+        pub(crate) leader_epoch: Option<i32> where version >= 6,
+        pub(crate) timestamp: Option<i64> where version == 1,
+        pub(crate) metadata: Option<String>,
+    }
+
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct FullCommitResponse {
+        pub(crate) throttle_time: Option<Duration> where version >= 3,
+        pub(crate) partitions: Vec<CommittedOffset>,
+    }
+}
+
+impl Request for FullCommitRequest {
+    const API: &'static str = OffsetCommitRequest::API;
+    const KEY: i16 = OffsetCommitRequest::KEY;
+    const VERSIONS: RangeInclusive<i16> = 0..=6;
+    type Response = FullCommitResponse;
+}
+
+impl Response for FullCommitResponse {
+    type Request = FullCommitRequest;
+}
+
+/// How long to keep offsets, in milliseconds. Version 5 has removed it (KIP-211).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Retention(pub(crate) Option<i64>);
+
+impl Field for Retention {
+    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        match body.version {
+            ..5 => self.0.write(name, body),
+            _ => Ok(()),
+        }
+    }
+
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        match body.version {
+            ..5 => Field::read(name, body).map(Self),
+            _ => Ok(Self(None)),
+        }
+    }
 }

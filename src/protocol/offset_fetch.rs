@@ -88,3 +88,60 @@ impl Field for OffsetFetchRequest {
         })
     }
 }
+
+/// An [`OffsetFetchRequest`] in versions 0 to 7.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FullOffsetFetchRequest {
+    pub(crate) basic: OffsetFetchRequest,
+    /// Whether an offset in an open transaction causes an error (KIP-447). From version 7 on.
+    pub(crate) require_stable: bool,
+}
+
+fields! {
+    /// An [`OffsetFetchResponse`] with the field that the public types cannot get.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct FullOffsetFetchResponse {
+        pub(crate) throttle_time: Option<Duration> where version >= 3,
+        pub(crate) partitions: Vec<FullFetchedOffset>,
+        pub(crate) error: Option<ErrorCode> where version >= 2,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub(crate) struct FullFetchedOffset of TopicPartition {
+        pub(crate) offset: Option<i64>,
+        pub(crate) leader_epoch: Option<i32> where version >= 5,
+        pub(crate) metadata: Option<String>,
+        pub(crate) error: Option<ErrorCode>,
+    }
+}
+
+impl Request for FullOffsetFetchRequest {
+    const API: &'static str = OffsetFetchRequest::API;
+    const KEY: i16 = OffsetFetchRequest::KEY;
+    const VERSIONS: RangeInclusive<i16> = 0..=7;
+    const FIRST_FLEXIBLE: i16 = 6;
+    type Response = FullOffsetFetchResponse;
+}
+
+impl Response for FullOffsetFetchResponse {
+    type Request = FullOffsetFetchRequest;
+}
+
+impl Field for FullOffsetFetchRequest {
+    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        self.basic.write(name, body)?;
+        if body.version >= 7 {
+            self.require_stable.write("require_stable", body)?;
+        }
+        body.tags();
+        Ok(())
+    }
+
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        let request = Self {
+            basic: Field::read(name, body)?,
+            require_stable: body.version >= 7 && Field::read("require_stable", body)?,
+        };
+        body.tags().map(|()| request)
+    }
+}

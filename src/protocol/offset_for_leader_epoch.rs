@@ -8,24 +8,27 @@ use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
-use crate::protocol::field::{Field, Item, fields, read_groups, write_groups};
+use crate::protocol::field::{Field, Item, fields};
 use crate::protocol::reader::Reader;
+use crate::protocol::replica::Replica;
 use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 fields! {
-    /// Requests the end offsets of leader epochs. Versions 0 to 2.
+    /// Requests the end offsets of leader epochs. Versions 0 to 3.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct OffsetForLeaderEpochRequest {
+        pub(crate) replica: Replica where version >= 3,
         pub(crate) partitions: Vec<EpochOfPartition>,
     }
-}
 
-/// One partition of an [`OffsetForLeaderEpochRequest`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct EpochOfPartition {
-    pub(crate) topic_partition: TopicPartition,
-    pub(crate) leader_epoch: i32,
+    /// One partition of an [`OffsetForLeaderEpochRequest`].
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub(crate) struct EpochOfPartition of TopicPartition {
+        /// The epoch that the leader must have. `None` accepts any.
+        pub(crate) current_leader_epoch: Option<i32> where version >= 2,
+        pub(crate) leader_epoch: i32,
+    }
 }
 
 fields! {
@@ -52,46 +55,12 @@ pub(crate) struct EpochEndOffset {
 impl Request for OffsetForLeaderEpochRequest {
     const API: &'static str = "OffsetForLeaderEpoch";
     const KEY: i16 = 23;
-    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const VERSIONS: RangeInclusive<i16> = 0..=3;
     type Response = OffsetForLeaderEpochResponse;
 }
 
 impl Response for OffsetForLeaderEpochResponse {
     type Request = OffsetForLeaderEpochRequest;
-}
-
-impl Item for EpochOfPartition {
-    fn write_all(items: &[Self], _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        write_groups(
-            items,
-            |it| &it.topic_partition,
-            body,
-            |item, body| {
-                if body.version >= 2 {
-                    // current_leader_epoch: any.
-                    body.i32(-1);
-                }
-                body.i32(item.leader_epoch);
-                Ok(())
-            },
-        )
-    }
-
-    fn read_all<R: Read>(
-        _: &'static str,
-        body: &mut Reader<R>,
-    ) -> Result<Option<Vec<Self>>, DecodeError> {
-        read_groups(body, |topic_partition, body| {
-            if body.version >= 2 {
-                body.i32("current_leader_epoch")?;
-            }
-            let leader_epoch = body.i32("leader_epoch")?;
-            Ok(Self {
-                topic_partition,
-                leader_epoch,
-            })
-        })
-    }
 }
 
 /// Unlike in other responses, the error code comes before the partition.

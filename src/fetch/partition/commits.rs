@@ -64,7 +64,7 @@ impl CommitHistory {
                 "{offset} of {partition} is before the committed {committed}; only a seek goes back"
             )),
             // The offset may belong to a message that the log has lost, so the next commit must be free to go back.
-            _ if returned < Some(offset) && Some(offset) <= self.replaced_until => Ok(()),
+            _ if returned < Some(offset) && self.is_replaced(offset) => Ok(()),
             _ => {
                 self.last = Some((offset, consumed));
                 self.is_in_doubt |= Some(offset) < self.stored;
@@ -76,6 +76,11 @@ impl CommitHistory {
     /// Records that the log may have other messages before `fetched` than the application has received.
     pub(super) fn replace_until(&mut self, fetched: Option<i64>) {
         self.replaced_until = self.replaced_until.max(fetched);
+    }
+
+    /// Whether the application may know `offset` from a log that was truncated or deleted.
+    pub(super) fn is_replaced(&self, offset: i64) -> bool {
+        Some(offset) <= self.replaced_until
     }
 
     /// Allows lower commits after the position has moved to `offset`.

@@ -5,9 +5,13 @@ use crate::protocol::OuterEntries;
 
 /// The leaders from which a partition was fetched.
 #[derive(Debug, Default)]
-pub(super) struct LeaderHistory {
-    /// The last batch before the fetch offset, or a later one. `None` where it has no leader epoch.
-    last_batch: Option<LastBatch>,
+pub(crate) struct LeaderHistory {
+    /// The first fetched batch of each leader epoch, from the consumed offset on. Empty before message format 2.
+    batches: Vec<LastBatch>,
+    /// The stored offset and its leader epoch, if it has one.
+    stored: Option<(i64, i32)>,
+    /// The epoch of the present leader, from the metadata. `None` before Kafka 2.4.
+    epoch: Option<i32>,
     /// Number of leaders so far.
     current: u64,
     /// The last leader whose log is known to have everything before the fetch offset.
@@ -17,6 +21,55 @@ pub(super) struct LeaderHistory {
 }
 
 impl LeaderHistory {
+    /// Creates the history of a partition that starts at a stored offset, which was committed with a leader epoch.
+    pub(super) fn new(stored: Option<(i64, i32)>) -> Self {
+        let batch = |(first_offset, leader_epoch)| LastBatch {
+            leader_epoch,
+            first_offset,
+        };
+        Self {
+            batches: stored.map(batch).into_iter().collect(),
+            stored,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the epoch that the leader must have, or else reject a request.
+    pub(crate) fn epoch(&self) -> Option<i32> {
+        self.epoch
+    }
+
+    /// Returns the epoch below which metadata is outdated.
+    pub(crate) fn highest_epoch(&self) -> Option<i32> {
+        self.epoch.or(self.batches.last().map(|it| it.leader_epoch))
+    }
+
+    /// Sets the epoch of the next leader.
+    pub(crate) fn set_epoch(&mut self, epoch: Option<i32>) {
+        self.epoch = epoch;
+        // The batches belong to a deleted topic or to another cluster. Java's consumer would wait for their epoch.
+        if epoch.is_some() && epoch < self.batches.last().map(|it| it.leader_epoch) {
+            self.forget_batch();
+        }
+    }
+
+    /// Returns the leader epoch of the last message before `offset`, which must not be after the fetch offset.
+    pub(super) fn epoch_before(&self, offset: i64) -> Option<i32> {
+        let batch = self.batches.iter().rfind(|it| it.first_offset < offset);
+        let stored = self.stored.filter(|(at, _)| *at == offset);
+        let epoch = batch
+            .map(|it| it.leader_epoch)
+            .or(stored.map(|(_, epoch)| epoch));
+        // No checksum covers the epoch of a batch.
+        epoch.filter(|epoch| self.epoch.is_none_or(|highest| *epoch <= highest))
+    }
+
+    /// Forgets the leader epochs that have ended before `offset`.
+    pub(super) fn forget_before(&mut self, offset: i64) {
+        let begun = self.batches.partition_point(|it| it.first_offset < offset);
+        self.batches.drain(..begun.saturating_sub(1));
+    }
+
     pub(super) fn current(&self) -> u64 {
         self.current
     }
@@ -32,7 +85,8 @@ impl LeaderHistory {
             .next()
             .and_then(|entry| entry.leader_epoch());
         let has_new_leader = self
-            .last_batch
+            .batches
+            .last()
             .is_some_and(|last| Some(last.leader_epoch) < first);
         // A broker can lose and regain the leadership between two fetches, so that no request fails.
         if has_new_leader && !self.expects_new_leader_epoch {
@@ -40,18 +94,40 @@ impl LeaderHistory {
             return false;
         }
         self.expects_new_leader_epoch = false;
-        self.last_batch = LastBatch::after(set, self.last_batch);
+        for entry in OuterEntries::new(set) {
+            let Some(leader_epoch) = entry.leader_epoch() else {
+                break;
+            };
+            // Leader epochs never decrease within a log. A lower one is damaged.
+            if self
+                .batches
+                .last()
+                .is_none_or(|last| last.leader_epoch < leader_epoch)
+            {
+                let first_offset = entry.offset;
+                self.batches.push(LastBatch {
+                    leader_epoch,
+                    first_offset,
+                });
+            }
+        }
         true
     }
 
     /// Forgets the last batch, because the fetch offset has moved away from it.
-    pub(super) fn forget_batch(&mut self) {
-        self.last_batch = None;
+    pub(crate) fn forget_batch(&mut self) {
+        self.batches.clear();
+        self.stored = None;
     }
 
     /// Returns what the fetcher must verify before it fetches with `ticket`.
     pub(super) fn unverified(&mut self, ticket: Ticket) -> Option<UnverifiedPosition> {
-        match self.last_batch {
+        // Without an election, a shorter log belongs to another topic, to which `auto.offset.reset` applies.
+        let is_unelected = |(at, epoch)| at == ticket.offset && self.epoch == Some(epoch);
+        if self.current != self.verified && self.stored.is_some_and(is_unelected) {
+            self.set_verified();
+        }
+        match self.batches.last().copied() {
             Some(last_batch) if self.current != self.verified => {
                 Some(UnverifiedPosition { ticket, last_batch })
             }
@@ -76,25 +152,6 @@ pub(crate) struct LastBatch {
     pub(crate) leader_epoch: i32,
     /// The offset of the first fetched batch of that leader epoch.
     first_offset: i64,
-}
-
-impl LastBatch {
-    /// Returns the last batch after `set` was fetched. `before` is the previous one.
-    fn after(set: &[u8], before: Option<Self>) -> Option<Self> {
-        let entries = OuterEntries::new(set).map_while(|entry| {
-            let leader_epoch = entry.leader_epoch()?;
-            let first_offset = entry.offset;
-            Some(Self {
-                leader_epoch,
-                first_offset,
-            })
-        });
-        // Leader epochs never decrease within a log. A lower one is damaged, and no checksum covers it.
-        entries.fold(before, |last, batch| {
-            last.filter(|last| last.leader_epoch >= batch.leader_epoch)
-                .or(Some(batch))
-        })
-    }
 }
 
 /// A position that was fetched from an earlier leader, whose log may have been longer.

@@ -18,6 +18,7 @@
 //! - `end`: where a job reads; `progress` is the copy for the job
 //! - `fetch_size`: the size of the next response
 //! - `gap`: empty responses before the end of the log
+//! - `identity`: the id of the topic, which may be created again
 //! - `leaders`: new leaders, which may have lost messages
 
 mod acks;
@@ -26,6 +27,7 @@ mod damage;
 mod end;
 mod fetch_size;
 mod gap;
+mod identity;
 mod leaders;
 mod progress;
 mod state;

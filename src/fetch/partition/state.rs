@@ -10,7 +10,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{LogOrigin, TopicId, TopicPartition};
 use crate::config::{AutoOffsetReset, OnBadMessage};
 use crate::error::{Shortfall, StreamError};
 use crate::events::Event;
@@ -20,6 +20,7 @@ use crate::fetch::partition::damage::{Damage, Passage};
 use crate::fetch::partition::end::ReadingEnd;
 use crate::fetch::partition::fetch_size::FetchSize;
 use crate::fetch::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
+use crate::fetch::partition::identity::TopicIdentity;
 use crate::fetch::partition::leaders::{LeaderHistory, UnverifiedPosition};
 use crate::fetch::partition::progress::{OffsetRanges, Progress};
 use crate::fetch::partition::stop::{REPORT_INTERVAL, StopReason, StoppedAt};
@@ -60,7 +61,8 @@ pub(crate) struct PartitionState {
     damage: Damage,
     pub(crate) end: ReadingEnd,
     gap: Gap,
-    leaders: LeaderHistory,
+    identity: TopicIdentity,
+    pub(crate) leaders: LeaderHistory,
     pub(crate) size: FetchSize,
 }
 
@@ -73,6 +75,8 @@ pub(crate) enum Next {
     Fetch(Ticket),
     /// First request an offset according to `auto.offset.reset`.
     FindStart(LookupTicket),
+    /// First request the id of the topic. If it was created again, the partition starts at its first message.
+    Identify,
     /// First compare the log of a new leader. If it lacks fetched messages, the partition goes back to its end.
     Verify(UnverifiedPosition),
     /// Everything up to the end has been fetched.
@@ -95,6 +99,7 @@ impl PartitionState {
             None if self.rule == Some(AutoOffsetReset::Largest) => Next::FindStart(ticket),
             _ if self.is_paused => Next::Wait,
             None => Next::FindStart(ticket),
+            Some(_) if self.identity.is_doubted() => Next::Identify,
             Some(offset) => match self.leaders.unverified(ticket.at(offset)) {
                 Some(position) => Next::Verify(position),
                 None => Next::Fetch(ticket.at(offset)),
@@ -114,6 +119,7 @@ impl PartitionState {
         }
         self.fetched = Some(next);
         self.damage.set_entry_start(Some(next));
+        self.leaders.forget_before(self.committable().unwrap_or(0));
         self.stop_at_end(ticket.offset, next);
         true
     }
@@ -144,6 +150,7 @@ impl PartitionState {
             damage: Damage::default(),
             end: ReadingEnd::default(),
             gap: Gap::default(),
+            identity: TopicIdentity::default(),
             leaders: LeaderHistory::default(),
             size: FetchSize::default(),
         }
@@ -152,6 +159,15 @@ impl PartitionState {
     /// Replaces `auto.offset.reset` by `rule` while the partition has no offset.
     pub(crate) fn with_rule(self, rule: Option<AutoOffsetReset>) -> Self {
         Self { rule, ..self }
+    }
+
+    /// Records the log to which the stored offset belongs.
+    pub(crate) fn with_origin(self, origin: LogOrigin) -> Self {
+        Self {
+            identity: TopicIdentity::new(origin),
+            leaders: LeaderHistory::new(self.fetched.zip(origin.leader_epoch)),
+            ..self
+        }
     }
 
     /// Makes this a partition of a job that ends at `limit`, if there is one.
@@ -237,7 +253,11 @@ impl PartitionState {
 
     /// Records that a response begins with damage. Returns whether that is the second time, which confirms it.
     pub(crate) fn on_corrupt_response(&mut self, ticket: Ticket) -> bool {
-        self.awaits(ticket) && self.damage.confirms(ticket.offset)
+        if !self.awaits(ticket) {
+            return false;
+        }
+        self.identity.doubt();
+        self.damage.confirms(ticket.offset)
     }
 
     /// Stops before a bad message. The stream reports it after the queued messages. Returns whether it applied.
@@ -304,7 +324,7 @@ impl PartitionState {
         if self.fetched > Some(offset) {
             self.go_back_to(offset);
         } else {
-            self.end.restart(self.fetched, offset);
+            self.end.pass(self.committable(), self.fetched, offset);
             self.jump_to(offset);
         }
         self.reset_to = Some(offset);
@@ -324,7 +344,31 @@ impl PartitionState {
     /// Records that the leader may have changed. After an unclean election, the log has other entries.
     pub(crate) fn on_new_leader(&mut self) {
         self.leaders.add();
+        self.identity.doubt();
         self.damage.set_entry_start(None);
+    }
+
+    /// Records the leader's id of the topic. Returns whether the partition starts again, in a new topic.
+    ///
+    /// The position does not matter for that, so only the leader of the ticket must be the present one.
+    pub(crate) fn on_topic_id(&mut self, ticket: LookupTicket, id: Option<TopicId>) -> bool {
+        let applies = self.ownership == Ownership::Owned && ticket.leader == self.leaders.current();
+        if !applies || !self.identity.differs_from(id) {
+            return false;
+        }
+        if self.end.is_wanted() {
+            self.on_deleted();
+            self.marker = self.fetched.map(Marker::Reposition);
+            return false;
+        }
+        self.identity.replace(id);
+        self.commits.replace_until(self.fetched);
+        self.move_to(0);
+        // Retention may have deleted the first messages already.
+        (self.fetched, self.rule) = (None, Some(AutoOffsetReset::Smallest));
+        (self.high_watermark, self.reset_to) = (None, None);
+        self.damage = Damage::default();
+        true
     }
 
     /// Records that the leader's log has everything before the fetch offset.
@@ -373,6 +417,7 @@ impl PartitionState {
             self.damage.set_entry_start(Some(position));
         }
         self.rewind(Some(position), epoch);
+        self.identity.doubt();
         let is_reported = self.damage.confirms(at.offset);
         self.stopped = is_reported.then_some(StopReason::BadMessage { at, is_reported });
         is_reported
@@ -509,6 +554,18 @@ impl PartitionState {
 
     pub(crate) fn is_committed(&self) -> bool {
         self.committable() == self.commits.stored()
+    }
+
+    pub(crate) fn topic_id(&self) -> Option<TopicId> {
+        self.identity.id()
+    }
+
+    /// Returns what a commit must store with `offset`.
+    pub(crate) fn origin(&self, offset: i64) -> LogOrigin {
+        let is_reached = Some(offset) <= self.returned.max(self.consumed);
+        let epoch = self.leaders.epoch_before(offset).filter(|_| is_reached);
+        self.identity
+            .origin(epoch, !is_reached && self.commits.is_replaced(offset))
     }
 
     /// Returns the epoch that the last seek began. It has replaced the messages of earlier ones.

@@ -330,3 +330,36 @@ fn fetch_batch(state: &mut PartitionState) -> Ticket {
     assert_eq!(position.last_batch.leader_epoch, 3);
     position.ticket
 }
+
+#[test]
+fn a_reset_counts_only_consumed_offsets_as_read() {
+    let mut state = PartitionState::new(Some(0)).with_limit(Some(100));
+    receive(&mut state, 50);
+    state.on_marks(Some(10), Some(10));
+    assert!(state.on_start(state.ticket(), 80));
+    assert_eq!(state.ranges_read().span(), Some(0..10));
+    receive(&mut state, 90);
+    state.on_marks(Some(85), Some(85));
+    assert_eq!(Vec::from_iter(state.ranges_read().iter()), [0..50, 80..85]);
+}
+
+#[test]
+fn a_late_commit_keeps_the_id_of_the_deleted_topic() {
+    let [old, new] = [1, 2].map(crate::cluster::TopicId::new);
+    let origin = crate::cluster::LogOrigin {
+        leader_epoch: Some(3),
+        topic_id: old,
+        partitions: Some(2),
+    };
+    let mut state = PartitionState::new(Some(50)).with_origin(origin);
+    assert_eq!(state.origin(50), origin);
+    state.on_new_leader();
+    assert_eq!(state.next(), Next::Identify);
+    assert!(state.on_topic_id(state.ticket(), new));
+    assert_eq!(state.next_commit(), Some(0));
+    let ids = [0, 50, 51].map(|offset| state.origin(offset).topic_id);
+    assert_eq!(
+        (ids, state.origin(50).leader_epoch),
+        ([new, old, new], None)
+    );
+}

@@ -19,7 +19,8 @@ fn within_a_session_a_partition_without_data_has_not_failed() {
     let whole: Vec<_> = later
         .requests()
         .into_iter()
-        .filter(|it| partitions(it).contains(&1))
+        // The search for a gap has no session.
+        .filter(|it| it.metadata != FetchMetadata::default() && partitions(it).contains(&1))
         .collect();
     assert_eq!(whole.len(), 1);
     assert_eq!(harness.context.stats().snapshot().partition_errors, 0);

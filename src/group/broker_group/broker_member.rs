@@ -5,7 +5,7 @@ use std::mem;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::config::PartitionAssignmentStrategy;
+use crate::config::{AutoOffsetReset, PartitionAssignmentStrategy};
 use crate::coordination::{
     Assignment, AssignmentContext, PartitionAssignor, RangeAssignor, RoundRobinAssignor,
     TopicCount, invalid_filter, nearest_topic,
@@ -20,7 +20,7 @@ use crate::group::delivery::Delivery;
 use crate::group::idle_threads::idle_threads;
 use crate::group::reported_problems::ReportedProblems;
 use crate::net::CallEnd;
-use crate::offsets::GroupSession;
+use crate::offsets::{GroupSession, KnownTopics};
 
 /// A member with everything that a rebalance needs.
 pub(super) struct BrokerMember {
@@ -75,6 +75,7 @@ impl BrokerMember {
         let membership = Arc::clone(&self.session.membership);
         self.subscribed = self.resolve_filter(&end)?;
         let topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
+        self.record_first_topics(&topics, &end)?;
         let joined = membership.join(&topics, &end.stop)?;
         if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {
             // The coordinator has removed this member, so others may have had its partitions.
@@ -96,6 +97,38 @@ impl BrokerMember {
             Some(session_id),
             &BTreeSet::new(),
         )
+    }
+
+    /// Records the partitions that exist before the first join. Only `largest` treats later ones differently.
+    fn record_first_topics(&self, topics: &[String], end: &CallEnd) -> Result<(), Error> {
+        let Delivery {
+            context,
+            first_topics,
+            ..
+        } = &*self.delivery;
+        if first_topics.get().is_none()
+            && context.config.auto_offset_reset() == AutoOffsetReset::Largest
+        {
+            let (partitions, ids) = self
+                .session
+                .metadata
+                .identified_partitions(Some(topics), end)?;
+            let known = partitions.into_iter().map(|(name, numbers)| {
+                let (count, id) = (
+                    numbers.last().map_or(0, |it| it.saturating_add(1)),
+                    ids.get(&name).copied(),
+                );
+                (name, (count, id))
+            });
+            let mut known: KnownTopics = known.collect();
+            let missing = known.iter().filter(|(_, (count, _))| *count == 0);
+            let missing: Vec<String> = missing.map(|(name, _)| name.clone()).collect();
+            // A topic that an ACL hides is not new when the member gets access to it.
+            let denied = self.session.metadata.denied(&missing, &end.stop)?;
+            known.extend(denied.into_iter().map(|name| (name, (i32::MAX, None))));
+            first_topics.get_or_init(|| known);
+        }
+        Ok(())
     }
 
     /// Checks whether other topics pass the filter, or the leader finds other partitions.

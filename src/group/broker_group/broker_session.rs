@@ -81,11 +81,14 @@ impl GroupSession for BrokerSession {
     }
 
     fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<TopicPartitions, Error> {
-        let partitions = self.metadata.partitions(Some(topics), &CallEnd::at(stop))?;
+        let (partitions, ids) = self
+            .metadata
+            .identified_partitions(Some(topics), &CallEnd::at(stop))?;
         let is_missing = |topic: &&String| partitions.get(*topic).is_none_or(Vec::is_empty);
         Ok(TopicPartitions {
             missing: topics.iter().filter(is_missing).cloned().collect(),
             partitions,
+            ids,
             ..TopicPartitions::default()
         })
     }

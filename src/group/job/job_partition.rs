@@ -31,7 +31,7 @@ pub(super) struct JobPartition {
 
 impl JobPartition {
     /// Whether the group's offset has reached the goal.
-    pub(super) fn is_committed(&self) -> bool {
+    pub(super) fn has_reached_goal(&self) -> bool {
         let Some(ends) = self.ends else {
             return false;
         };

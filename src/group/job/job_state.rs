@@ -199,8 +199,11 @@ impl JobState {
             _ if it.is_reported => false,
             Some(own) if own == stream && owns => !self.is_finished(it),
             _ if !is_last => false,
-            _ if self.is_shared() => !it.is_committed() || self.phase == JobPhase::Joining,
-            _ => (is_unassigned || it.is_deleted) && !self.is_finished(it),
+            _ if self.is_shared() => !it.has_reached_goal() || self.phase == JobPhase::Joining,
+            _ => {
+                (is_unassigned || it.is_deleted || (owns && it.stream.is_some()))
+                    && !self.is_finished(it)
+            }
         };
         let short = self.of_stream(stream).filter(|(_, it)| is_short(it));
         let (names, errors): (Vec<_>, _) = short
@@ -228,6 +231,19 @@ impl JobState {
         self.streams.iter().position(reads).unwrap_or(stream)
     }
 
+    /// Returns the owned partitions that have messages left, but no stream to read them.
+    pub(super) fn unread_of_ended_streams(&self) -> Vec<TopicPartition> {
+        let has_ended = |stream| {
+            self.streams
+                .get(stream)
+                .is_some_and(|it: &JobStream| !it.is_open)
+        };
+        let is_unread =
+            |it: &JobPartition| it.stream.is_some_and(has_ended) && !it.progress.is_read;
+        let unread = self.partitions.iter().filter(|(_, it)| is_unread(it));
+        unread.map(|(of, _)| of.clone()).collect()
+    }
+
     pub(super) fn has_open_stream(&self) -> bool {
         self.streams.iter().any(|it| it.is_open)
     }
@@ -241,7 +257,7 @@ impl JobState {
     /// Returns the partitions whose offsets only a poll can show.
     pub(super) fn partitions_to_poll(&self) -> Vec<TopicPartition> {
         let is_owned = |it: &JobPartition| self.phase == JobPhase::Assigned && it.stream.is_some();
-        let is_open = |it: &JobPartition| !is_owned(it) && !it.is_deleted && !it.is_committed();
+        let is_open = |it: &JobPartition| !is_owned(it) && !it.is_deleted && !it.has_reached_goal();
         let open = self
             .partitions
             .iter()
@@ -321,26 +337,28 @@ impl JobState {
 
     fn has_finished_own(&self, stream: usize) -> bool {
         let mut own = self
-            .partitions
-            .values()
+            .of_stream(stream)
+            .map(|(_, it)| it)
             .filter(|it| it.stream == Some(stream));
         own.all(|it| self.is_finished(it) || it.failure().is_some())
     }
 
     fn is_group_done(&self, stream: usize) -> bool {
-        self.of_stream(stream).all(|(_, it)| it.is_committed())
+        self.of_stream(stream).all(|(_, it)| it.has_reached_goal())
     }
 
     fn has_failed(&self, stream: usize) -> bool {
         let mut partitions = self.of_stream(stream);
-        partitions.any(|(_, it)| !it.is_committed() && (it.is_reported || it.failure().is_some()))
+        partitions
+            .any(|(_, it)| !it.has_reached_goal() && (it.is_reported || it.failure().is_some()))
     }
 
     /// Returns the partitions of the topics of a stream.
     fn of_stream(&self, stream: usize) -> impl Iterator<Item = (&TopicPartition, &JobPartition)> {
         let topic = self.streams.get(stream).and_then(|it| it.topic.as_deref());
-        let partitions = self.partitions.iter();
-        partitions.filter(move |(of, _)| topic.is_none_or(|it| it == of.topic()))
+        let first = TopicPartition::new(topic.unwrap_or_default(), 0);
+        let partitions = self.partitions.range(first..);
+        partitions.take_while(move |(of, _)| topic.is_none_or(|it| it == of.topic()))
     }
 
     fn incomplete(&self, of: &TopicPartition, it: &JobPartition, cause: EndCause) -> StreamError {

@@ -11,7 +11,7 @@ use crate::events::ReportedReasons;
 use crate::group::job::Job;
 use crate::group::job::job_state::{JobPhase, Proof};
 use crate::group::job::log_ends::{JobLogs, find_ends};
-use crate::offsets::offset_store::StartOffset;
+use crate::offsets::offset_store::{StartOffset, StoredOffsets};
 use crate::offsets::{Committer, Offsets};
 use crate::protocol::OffsetTime;
 use crate::sync;
@@ -110,21 +110,22 @@ impl JobWatcher {
     /// Returns whether the group has committed everything already, so that the worker need not join.
     ///
     /// Stores the offsets of empty partitions, whose first messages the next job could skip otherwise. The same
-    /// commit renews offsets in Kafka.
+    /// commit renews offsets in Kafka, for a group in ZooKeeper.
     pub(crate) fn skips_join(&self, stop: &StopSignal) -> bool {
-        let Some((offsets, is_all_stored)) = self.final_offsets(stop) else {
+        let Some((offsets, stored)) = self.final_offsets(stop) else {
             return false;
         };
         // A coordinator rejects this while the group has members.
-        let skips = self.committer.keep(&offsets, stop).is_ok() || is_all_stored;
+        let is_all_stored = stored.offsets.len() == offsets.len();
+        let skips = self.committer.keep(&offsets, stored.origins, stop).is_ok() || is_all_stored;
         if skips {
             self.job.shared.lock().state.phase = JobPhase::Idle;
         }
         skips
     }
 
-    /// Returns the offset of each partition, and whether all are stored. `None` if there may be something to do.
-    fn final_offsets(&self, stop: &StopSignal) -> Option<(Offsets, bool)> {
+    /// Returns the offset of each partition, and what is stored. `None` if there may be something to do.
+    fn final_offsets(&self, stop: &StopSignal) -> Option<(Offsets, StoredOffsets)> {
         let shared = self.job.shared.lock();
         if shared.state.proof() != Proof::GroupCommitted || shared.state.lookup_failure.is_some() {
             return None;
@@ -134,12 +135,12 @@ impl JobWatcher {
         let stored = self.committer.peek(&partitions, stop).ok()?;
         let may_start = self.context.config.auto_offset_reset() != AutoOffsetReset::None;
         let (state, now) = (&mut self.job.shared.lock().state, sync::now());
-        for (partition, offset) in &stored {
+        for (partition, offset) in &stored.offsets {
             state.on_stored(partition, offset.number(), now);
         }
         let offsets = state.partitions.iter().map(|(of, partition)| {
             let ends = partition.ends?;
-            let offset = match stored.get(of) {
+            let offset = match stored.offsets.get(of) {
                 Some(offset) => offset.number()?,
                 None => (may_start && ends.start >= ends.goal).then_some(ends.goal)?,
             };
@@ -147,7 +148,7 @@ impl JobWatcher {
             is_final.then(|| (of.clone(), offset))
         });
         let offsets: Offsets = offsets.collect::<Option<_>>()?;
-        Some((offsets, stored.len() == partitions.len()))
+        Some((offsets, stored))
     }
 
     /// Commits once if a partition has reached its limit. The next round repeats a commit that has failed.
@@ -188,6 +189,7 @@ impl JobWatcher {
         }
         for partition in &partitions {
             let offset = stored
+                .offsets
                 .get(partition)
                 .and_then(|it| StartOffset::number(*it));
             shared.state.on_stored(partition, offset, now);

@@ -1,6 +1,6 @@
 //! A `Delivery` without sockets or threads.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::events::{Event, Events};
 use crate::fetch::{Fetchers, PartitionTopicInfo};
 use crate::group::{Delivery, ThreadPartition};
-use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::{GroupSession, Offsets};
 use crate::stream::StreamQueues;
 use crate::thread::{StopSignal, Stopper};
@@ -131,11 +131,7 @@ impl GroupSession for FakeServers {
 }
 
 impl OffsetStore for FakeServers {
-    fn fetch(
-        &self,
-        partitions: &[TopicPartition],
-        _: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    fn fetch(&self, partitions: &[TopicPartition], _: &OffsetCall) -> Result<StoredOffsets, Error> {
         let stored = |it: &TopicPartition| (it.clone(), StartOffset::At(STORED));
         Ok(partitions.iter().map(stored).collect())
     }

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
-use crate::protocol::MetadataResponse;
+use crate::protocol::FullMetadata;
 use crate::thread::StopSignal;
 
 /// The leaders from ZooKeeper that no metadata response has confirmed yet.
@@ -22,16 +22,16 @@ impl ElectedLeaders {
     /// Corrects leaders that are missing, unregistered, or differ from an earlier correction.
     pub(super) fn correct(
         &self,
-        response: &mut MetadataResponse,
+        response: &mut FullMetadata,
         registered: &RegisteredBrokers,
         directory: &dyn BrokerDirectory,
         stop: &StopSignal,
     ) {
         let is_live = |id: &i32| registered.versions.contains_key(id);
-        let listed = response.brokers.iter().map(|broker| broker.id);
+        let listed = response.basic.brokers.iter().map(|broker| broker.id);
         let usable: BTreeSet<i32> = listed.filter(is_live).collect();
         let mut doubtful = BTreeMap::new();
-        for topic in &mut response.topics {
+        for topic in &mut response.basic.topics {
             for partition in &mut topic.partitions {
                 let name = TopicPartition::new(topic.topic.as_str(), partition.partition);
                 let earlier = self.unconfirmed.lock().remove(&name);
@@ -58,6 +58,7 @@ impl ElectedLeaders {
             {
                 log::debug!("outdated metadata for {name}: ZooKeeper names broker {id} as leader");
                 partition.leader = Some(id);
+                response.leader_epochs.remove(&name);
                 self.unconfirmed.lock().insert(name, id);
             }
         }

@@ -303,9 +303,9 @@ fn requests_to(registration: Option<i32>, most: i16) -> (Vec<(i16, i16)>, Vec<bo
     let (sender, may_create) = unbounded();
     let broker = FakeBrokerBuilder::default()
         .respond(move |_: ApiVersionsRequest| serving(most))
-        .respond(move |request: MetadataRequest| {
+        .respond(move |crate::protocol::FullMetadataRequest(request)| {
             sender.send(request.allow_auto_topic_creation).unwrap();
-            healthy(request)
+            healthy(request).into()
         })
         .start();
     let directory = Directory::of(vec![broker.as_broker(1)]);
@@ -322,7 +322,7 @@ fn disables_topic_creation_if_broker_supports_it() {
     // The request would create a topic that was deleted after the check in ZooKeeper.
     for registration in [3, 4, 5] {
         let (requests, may_create) = requests_to(Some(registration), 9);
-        assert_eq!(requests, [(18, 0), (3, 5)], "registration {registration}");
+        assert_eq!(requests, [(18, 0), (3, 9)], "registration {registration}");
         assert_eq!(may_create, [false]);
     }
     assert_eq!(

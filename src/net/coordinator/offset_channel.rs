@@ -4,20 +4,25 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crate::cluster::{Broker, BrokerAddress, TopicPartition};
+use crate::cluster::{Broker, BrokerAddress, LogOrigin, TopicPartition};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::BrokerDirectory;
 use crate::net::canceller::CallEnd;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
 };
-use crate::protocol::{OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest, Request};
+use crate::protocol::{
+    FullCommitPartition, FullCommitRequest, FullOffsetFetchRequest, OffsetFetchRequest, Request,
+};
 
-/// Version 0 reads ZooKeeper. Version 2 adds an error code for the whole group.
-const FETCH_VERSIONS: RangeInclusive<i16> = 1..=2;
+/// Version 0 reads ZooKeeper. Version 5 adds leader epochs, and 7 knows of transactions.
+const FETCH_VERSIONS: RangeInclusive<i16> = 1..=7;
 
-/// Version 0 writes to ZooKeeper. Version 2 uses the broker's retention time.
-const COMMIT_VERSIONS: RangeInclusive<i16> = 1..=2;
+/// Version 0 writes to ZooKeeper. Version 2 uses the broker's retention time, and 6 adds leader epochs.
+const COMMIT_VERSIONS: RangeInclusive<i16> = 1..=6;
+
+/// A stored offset, with its origin.
+type KafkaOffset = (i64, LogOrigin);
 
 /// The identity under which a member of a broker-coordinated group commits.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +45,7 @@ impl OffsetChannel {
         }
     }
 
-    /// Commits offsets. Returns the result of each, in the order of `offsets`.
+    /// Commits offsets, with the `origins` of some. Returns the result of each, in the order of `offsets`.
     ///
     /// # Errors
     ///
@@ -49,30 +54,33 @@ impl OffsetChannel {
     pub(crate) fn commit(
         &self,
         offsets: &[(TopicPartition, i64)],
+        origins: &HashMap<TopicPartition, LogOrigin>,
         generation: Option<Generation>,
         end: &CallEnd,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        let partitions = offsets
-            .iter()
-            .map(|(topic_partition, offset)| OffsetCommitPartition {
+        let partitions = offsets.iter().map(|(topic_partition, offset)| {
+            let origin = origins.get(topic_partition).copied().unwrap_or_default();
+            FullCommitPartition {
                 topic_partition: topic_partition.clone(),
                 offset: *offset,
+                leader_epoch: origin.leader_epoch,
                 timestamp: None,
-                metadata: Some(String::new()),
-            });
-        let request = OffsetCommitRequest {
+                metadata: Some(origin.metadata()),
+            }
+        });
+        let request = FullCommitRequest {
             group: self.group.clone(),
             generation: generation.as_ref().map(|it| it.number),
             member: generation.map(|it| it.member).unwrap_or_default(),
             partitions: partitions.collect(),
-            ..OffsetCommitRequest::default()
+            ..FullCommitRequest::default()
         };
         let (Broker { address, .. }, response) =
             self.channel.call(&request, COMMIT_VERSIONS, None, end)?;
         let partitions = response.partitions.into_iter();
         let found = partitions.map(|it| (it.topic_partition, it.error.map_or(Ok(()), Err)));
         let wanted = offsets.iter().map(|(topic_partition, _)| topic_partition);
-        Ok(self.results(&address, OffsetCommitRequest::API, wanted, found))
+        Ok(self.results(&address, FullCommitRequest::API, wanted, found))
     }
 
     /// Fetches the stored offset of each partition, in the order of `partitions`. `None` if there is none.
@@ -85,9 +93,26 @@ impl OffsetChannel {
         partitions: &[TopicPartition],
         end: &CallEnd,
     ) -> Result<Vec<Result<Option<i64>, Error>>, Error> {
-        let request = OffsetFetchRequest {
+        let results = self.fetch_with_origins(partitions, false, end)?.into_iter();
+        Ok(results
+            .map(|it| Ok(it?.map(|(offset, _)| offset)))
+            .collect())
+    }
+
+    /// As [`fetch`](Self::fetch), with the origins. `require_stable` rejects offsets in open transactions.
+    pub(crate) fn fetch_with_origins(
+        &self,
+        partitions: &[TopicPartition],
+        require_stable: bool,
+        end: &CallEnd,
+    ) -> Result<Vec<Result<Option<KafkaOffset>, Error>>, Error> {
+        let basic = OffsetFetchRequest {
             group: self.group.clone(),
             partitions: Some(partitions.to_vec()),
+        };
+        let request = FullOffsetFetchRequest {
+            basic,
+            require_stable,
         };
         let (Broker { address, .. }, response) =
             self.channel.call(&request, FETCH_VERSIONS, None, end)?;
@@ -102,7 +127,12 @@ impl OffsetChannel {
             });
         }
         let found = response.partitions.into_iter();
-        let found = found.map(|it| (it.topic_partition, it.error.map_or(Ok(it.offset), Err)));
+        let found = found.map(|it| {
+            let origin =
+                LogOrigin::of_commit(it.leader_epoch, it.metadata.as_deref().unwrap_or_default());
+            let offset = it.offset.map(|offset| (offset, origin));
+            (it.topic_partition, it.error.map_or(Ok(offset), Err))
+        });
         Ok(self.results(&address, OffsetFetchRequest::API, partitions, found))
     }
 

@@ -33,6 +33,8 @@ type Found = (TopicPartition, OffsetTime, Result<LogPosition, Error>);
 pub(crate) struct OffsetLookup<'a> {
     leader: &'a SimpleConsumer,
     isolation: IsolationLevel,
+    /// The epochs that the leader must have.
+    leader_epochs: HashMap<TopicPartition, i32>,
 }
 
 /// The result of a lookup by time.
@@ -48,7 +50,41 @@ enum LogPosition {
 
 impl<'a> OffsetLookup<'a> {
     pub(crate) fn new(leader: &'a SimpleConsumer, isolation: IsolationLevel) -> Self {
-        Self { leader, isolation }
+        let leader_epochs = HashMap::new();
+        Self {
+            leader,
+            isolation,
+            leader_epochs,
+        }
+    }
+
+    /// Requests an offset of each partition from a leader with that epoch. Returns the results in the same order.
+    pub(crate) fn of_leader(
+        mut self,
+        partitions: &[(&TopicPartition, Option<i32>)],
+        time: OffsetTime,
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
+        let epochs = partitions
+            .iter()
+            .filter_map(|(of, epoch)| Some(((*of).clone(), (*epoch)?)));
+        self.leader_epochs = epochs.collect();
+        let names = || partitions.iter().map(|(of, _)| *of);
+        if !matches!(time, OffsetTime::Timestamp(_)) {
+            return self.ends(names(), time);
+        }
+        let mut found = OffsetMap::new();
+        self.find(
+            names().map(|of| (of.clone(), time)).collect(),
+            false,
+            &mut found,
+        )?;
+        let offset = |of| {
+            found
+                .get(of)
+                .copied()
+                .ok_or_else(|| self.lacks(format!("an offset of {of}")))
+        };
+        Ok(names().map(offset).collect())
     }
 
     /// Requests the start or the end of each log. Returns the results in the order of `partitions`.
@@ -173,9 +209,12 @@ impl<'a> OffsetLookup<'a> {
                 isolation: self.isolation,
                 ..ListOffsetsRequest::default()
             };
-            let request = wanted.iter().fold(request, |request, (of, time)| {
+            let mut request = wanted.iter().fold(request, |request, (of, time)| {
                 request.list(of.clone(), requested_time(*time, version))
             });
+            for it in &mut request.partitions {
+                it.current_leader_epoch = self.leader_epochs.get(&it.topic_partition).copied();
+            }
             Ok((version, channel.call(&request, version)?))
         };
         let (version, response) = self.leader.with_retry(Duration::ZERO, attempt, || true)?;

@@ -80,8 +80,10 @@ fn produce_response_has_a_time_from_version_2_on() {
 #[test]
 fn epoch_request_has_the_layout_of_its_version() {
     let request = OffsetForLeaderEpochRequest {
+        replica: crate::protocol::Replica::Consumer,
         partitions: vec![EpochOfPartition {
             topic_partition: TopicPartition::new("t", 5),
+            current_leader_epoch: None,
             leader_epoch: 7,
         }],
     };

@@ -1,4 +1,4 @@
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use crate::fetch::{
     PooledBuffer, StoppedAt, Ticket,
 };
 use crate::group::Job;
-use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartition;
 use crate::offsets::{Committer, OwnedPartitions};
 use crate::protocol::tests::recorded;

@@ -1,7 +1,6 @@
 //! The brokers, the offset store and the session of the member.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,7 +13,7 @@ use crate::error::{Error, ErrorCode};
 use crate::fetch::LeaderConnection;
 use crate::net::{Absence, FetchSession};
 use crate::offsets::GroupSession;
-use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset};
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::protocol::{
     ArrivingSet, EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchResponse,
     FetchSink, IsolationLevel, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
@@ -140,11 +139,7 @@ impl Servers {
 }
 
 impl OffsetStore for Servers {
-    fn fetch(
-        &self,
-        partitions: &[TopicPartition],
-        _: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
+    fn fetch(&self, partitions: &[TopicPartition], _: &OffsetCall) -> Result<StoredOffsets, Error> {
         let stored =
             |of: &TopicPartition| Some((of.clone(), StartOffset::At(self.book(of).stored?)));
         Ok(partitions.iter().filter_map(stored).collect())
@@ -304,16 +299,17 @@ impl LeaderConnection for ModelBroker {
         &self,
         partitions: &[&TopicPartition],
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        self.list_offsets(partitions, OffsetTime::Latest, IsolationLevel::default())
+        let partitions: Vec<_> = partitions.iter().map(|it| (*it, None)).collect();
+        self.list_offsets(&partitions, OffsetTime::Latest, IsolationLevel::default())
     }
 
     fn list_offsets(
         &self,
-        partitions: &[&TopicPartition],
+        partitions: &[(&TopicPartition, Option<i32>)],
         time: OffsetTime,
         _: IsolationLevel,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        let offset = |of: &&TopicPartition| match &self.servers.book(of).log {
+        let offset = |(of, _): &(&TopicPartition, _)| match &self.servers.book(of).log {
             log if log.leader != self.id => Err(refusal(of, ErrorCode::NotLeaderOrFollower)),
             log if time == OffsetTime::Earliest => Ok(log.start),
             log => Ok(log.end),
@@ -321,6 +317,10 @@ impl LeaderConnection for ModelBroker {
         let offsets = partitions.iter().map(offset).collect();
         reach(Point::Lookup);
         Ok(offsets)
+    }
+
+    fn topic_ids(&self, topics: Vec<String>) -> Result<crate::fetch::TopicIds, Error> {
+        Ok(topics.into_iter().map(|it| (it, Ok(None))).collect())
     }
 
     fn epoch_end_offsets(

@@ -6,6 +6,7 @@ mod failing_brokers;
 mod isolated_broker;
 mod keeping;
 mod later_versions;
+mod log_identity;
 mod new_leaders;
 mod quotas;
 mod truncated_logs;

@@ -59,3 +59,19 @@ fn a_commit_fails_once_for_a_partition_that_has_moved() {
         });
     }
 }
+
+#[test]
+fn a_worker_that_has_ended_and_committed_gives_up_its_share() {
+    in_both_modes(2, 5, |cluster| {
+        let config = || cluster.config().auto_commit_enable(false);
+        let (_, mut ended) = worker(config());
+        assert_eq!(ended.by_ref().count(), 10);
+        ended.commit().unwrap();
+        produce_numbers(&cluster.servers, TOPIC, 2, 5..8);
+        let (connector, stream) = worker(config());
+        wait_until(LIMIT, "both partitions", || {
+            connector.owned_partitions().len() == 2
+        });
+        assert_eq!(read_all([stream]).all_values().len(), 6);
+    });
+}

@@ -60,7 +60,9 @@ impl JobCluster {
             let shares = workers
                 .each_ref()
                 .map(|(it, _)| it.owned_partitions().len());
-            shares[0] > 0 && shares[1] > 0 && shares[0] + shares[1] == self.partitions as usize
+            shares[0] > 0
+                && shares[1] > 0
+                && shares[0] + shares[1] == usize::try_from(self.partitions).unwrap()
         });
         workers
     }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use crate::error::ErrorCode;
-use crate::protocol::OffsetCommitRequest;
+use crate::protocol::FullCommitRequest;
 use crate::protocol::group::describe_groups::{DescribedGroup, DescribedMember};
 use crate::protocol::group::{JoinGroupRequest, JoinGroupResponse, JoinedMember, SyncGroupRequest};
 
@@ -204,7 +204,7 @@ impl ConsumerGroup {
 
     pub(crate) fn admit_commit(
         &mut self,
-        request: &OffsetCommitRequest,
+        request: &FullCommitRequest,
         now: Instant,
     ) -> Result<(), ErrorCode> {
         if request.generation.is_none() && self.members.is_empty() {

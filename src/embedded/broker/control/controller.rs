@@ -1,11 +1,13 @@
 //! The controller: elects leaders, and creates and deletes topics.
 
 use std::fs;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use parking_lot::Mutex;
 
+use crate::cluster::TopicId;
 use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::embedded::broker::control::cluster_state::{BrokerState, ClusterState, SharedState};
 use crate::embedded::broker::control::registry::Registry;
@@ -46,7 +48,10 @@ impl Controller {
             if state.topics.contains_key(topic) {
                 return Ok::<_, Error>(None);
             }
-            let partitions = new_partitions(state, topic, 0, assign(state)?)?;
+            let mut partitions = new_partitions(state, topic, 0, assign(state)?)?;
+            if let Some(first) = partitions.first_mut() {
+                first.topic_id = TopicId::new(RandomState::new().hash_one(topic).into());
+            }
             let count = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
             state.topics.insert(topic.to_owned(), partitions);
             Ok(Some(count))
@@ -94,12 +99,21 @@ impl Controller {
         Ok(())
     }
 
-    pub(crate) fn move_leader(&self, tp: &TopicPartition, broker: i32) -> Result<(), Error> {
+    pub(crate) fn move_leader(
+        &self,
+        tp: &TopicPartition,
+        broker: i32,
+        log_end: Option<i64>,
+    ) -> Result<(), Error> {
         let mut updates = self.updates.lock();
         let has_moved = self.shared.change(|state| {
             let is_running = state.is_running(broker);
             state.change_partition(tp, |partition, keeps_up| {
-                let has_moved = is_running && partition.move_leader(broker);
+                let has_moved = is_running
+                    && match log_end {
+                        Some(end) => partition.force_leader(broker, end),
+                        None => partition.move_leader(broker),
+                    };
                 partition.replicate(keeps_up);
                 has_moved
             })

@@ -5,6 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::cluster::TopicId;
 use crate::embedded::broker::log::append_rules::AppendRules;
 use crate::embedded::broker::log::partition_store::PartitionStore;
 use crate::embedded::broker::log::replica_log::ReplicaLog;
@@ -21,6 +22,8 @@ pub(crate) struct Partition {
     pub(crate) replicas: Vec<i32>,
     pub(crate) leader: Option<i32>,
     pub(crate) leader_epoch: i32,
+    /// Set in the first partition of a topic. A data folder does not store it.
+    pub(crate) topic_id: Option<TopicId>,
     term: u64,
     led_since: Instant,
     pub(crate) isr: Vec<i32>,
@@ -60,6 +63,7 @@ impl Partition {
             replicas,
             leader: isr.first().copied(),
             leader_epoch: 0,
+            topic_id: None,
             term: 1,
             led_since: Instant::now(),
             isr,
@@ -105,6 +109,15 @@ impl Partition {
     pub(crate) fn replicas_with(&self, offset: i64) -> usize {
         let in_sync = self.isr.iter().filter_map(|id| self.logs.get(id));
         in_sync.filter(|log| log.log_end() >= offset).count()
+    }
+
+    /// Fails if a client expects another leader epoch (KIP-320).
+    pub(crate) fn check_epoch(&self, expected: Option<i32>) -> Result<(), ErrorCode> {
+        match expected {
+            Some(epoch) if epoch < self.leader_epoch => Err(ErrorCode::FencedLeaderEpoch),
+            Some(epoch) if epoch > self.leader_epoch => Err(ErrorCode::UnknownLeaderEpoch),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the log of `broker`, or an error code if it is not the leader.
@@ -231,6 +244,16 @@ impl Partition {
             self.set_leader(leader);
         }
         elected.is_some()
+    }
+
+    /// Makes `broker` the leader, with a log up to `log_end`. Returns `false` if it has no replica.
+    pub(crate) fn force_leader(&mut self, broker: i32, log_end: i64) -> bool {
+        if !self.replicas.contains(&broker) {
+            return false;
+        }
+        self.truncate(log_end.max(0));
+        self.leader = None;
+        self.elect_uncleanly(|id| id == broker)
     }
 
     /// Makes `broker` the leader. Returns `false` if it is not in sync.

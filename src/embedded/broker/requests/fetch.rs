@@ -9,6 +9,7 @@ use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::replica_log::{Oversize, ReadError, ReplicaLog};
 use crate::embedded::broker::requests::fetch_sessions::SessionFetch;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
+use crate::embedded::broker_version::BrokerVersion;
 use crate::error::ErrorCode;
 use crate::protocol::{
     ConversionError, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, IsolationLevel,
@@ -128,7 +129,7 @@ impl RequestHandler {
         };
         let read_one = |wanted: &FetchPartition| {
             let max_bytes = wanted.max_bytes.min(left.max(0));
-            let found = self.read(state, request, wanted, max_bytes, oversize)?;
+            let found = self.read(state, (request, version), wanted, max_bytes, oversize)?;
             if is_bounded && !found.set.is_empty() {
                 let size = i32::try_from(found.size()).unwrap_or(i32::MAX);
                 left = left.saturating_sub(size);
@@ -142,14 +143,25 @@ impl RequestHandler {
     fn read(
         &self,
         state: &ClusterState,
-        request: &FetchRequest,
+        (request, version): (&FetchRequest, i16),
         wanted: &FetchPartition,
         max_bytes: i32,
         oversize: Oversize,
     ) -> Result<LogRead, ErrorCode> {
         let partition = state.known(&wanted.topic_partition)?;
         let high_watermark = partition.high_watermark;
-        let log = readable(partition, self.id, request.replica)?;
+        partition.check_epoch(wanted.current_leader_epoch)?;
+        // As in Kafka 2.4 and later: a follower serves consumers from version 11 on (KIP-392).
+        let serves_as_follower = version >= 11 && state.version(self.id) >= BrokerVersion::V4_4;
+        let (log, high_watermark) = match partition.log(self.id) {
+            Some(log) if serves_as_follower && partition.leader != Some(self.id) => {
+                (log, high_watermark.min(log.log_end()))
+            }
+            _ => (
+                readable(partition, self.id, request.replica)?,
+                high_watermark,
+            ),
+        };
         let is_too_slow = partition.remote_read_time(wanted.fetch_offset) > Some(request.max_wait);
         // Only other brokers may read above the high watermark.
         let limit = match request.replica {

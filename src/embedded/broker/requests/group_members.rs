@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::embedded::broker::control::consumer_group::ConsumerGroup;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
-use crate::protocol::OffsetCommitRequest;
+use crate::protocol::FullCommitRequest;
 use crate::protocol::group::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
     LeaveGroupResponse, LeftMember, SyncGroupRequest, SyncGroupResponse,
@@ -107,7 +107,7 @@ impl RequestHandler {
     }
 
     /// Checks the member and the generation of a commit.
-    pub(super) fn admit_commit(&self, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
+    pub(super) fn admit_commit(&self, request: &FullCommitRequest) -> Result<(), ErrorCode> {
         self.shared
             .change(|state| match state.groups.get_mut(&request.group) {
                 Some(group) => group.admit_commit(request, Instant::now()),

@@ -10,9 +10,9 @@ use crate::embedded::broker::requests::request_handler::{RequestContext, Request
 use crate::embedded::clock::milliseconds_now;
 use crate::error::ErrorCode;
 use crate::protocol::{
-    CommittedOffset, FetchedOffset, FindCoordinatorRequest, FindCoordinatorResponse, MessageSet,
-    MessageSetBuilder, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitResponse,
-    OffsetFetchRequest, OffsetFetchResponse, RequiredAcks,
+    CommittedOffset, FindCoordinatorRequest, FindCoordinatorResponse, FullCommitPartition,
+    FullCommitRequest, FullCommitResponse, FullFetchedOffset, FullOffsetFetchRequest,
+    FullOffsetFetchResponse, MessageSet, MessageSetBuilder, OffsetFetchRequest, RequiredAcks,
 };
 use crate::thread::StopSignal;
 
@@ -63,9 +63,9 @@ impl RequestHandler {
 
     pub(crate) fn offset_commit(
         &self,
-        request: &OffsetCommitRequest,
+        request: &FullCommitRequest,
         context: &RequestContext<'_>,
-    ) -> OffsetCommitResponse {
+    ) -> FullCommitResponse {
         match context.version {
             0 => self.commit_to_zookeeper(request, context),
             _ => self.commit_to_log(request, context),
@@ -74,9 +74,9 @@ impl RequestHandler {
 
     pub(crate) fn offset_fetch(
         &self,
-        request: &OffsetFetchRequest,
+        FullOffsetFetchRequest { basic: request, .. }: &FullOffsetFetchRequest,
         context: &RequestContext<'_>,
-    ) -> OffsetFetchResponse {
+    ) -> FullOffsetFetchResponse {
         match context.version {
             0 => self.offsets_of_zookeeper(request, context),
             _ => self.offsets_of_log(request, context),
@@ -118,9 +118,9 @@ impl RequestHandler {
 
     fn commit_to_zookeeper(
         &self,
-        request: &OffsetCommitRequest,
+        request: &FullCommitRequest,
         context: &RequestContext<'_>,
-    ) -> OffsetCommitResponse {
+    ) -> FullCommitResponse {
         committed(request, |partition| {
             context.check()?;
             self.check_known(&partition.topic_partition)?;
@@ -139,7 +139,7 @@ impl RequestHandler {
         &self,
         request: &OffsetFetchRequest,
         context: &RequestContext<'_>,
-    ) -> OffsetFetchResponse {
+    ) -> FullOffsetFetchResponse {
         fetched(request.partitions.iter().flatten(), |tp| {
             context.check()?;
             self.check_known(tp)?;
@@ -152,16 +152,16 @@ impl RequestHandler {
             let text = std::str::from_utf8(&text).ok();
             let offset = text.and_then(|text| text.parse().ok());
             let offset = offset.ok_or(ErrorCode::UnknownServerError)?;
-            Ok(Some((offset, Some(String::new()))))
+            Ok(Some((offset, None, Some(String::new()))))
         })
     }
 
     /// Appends the offsets to the offsets topic. They can be fetched after all replicas have them.
     fn commit_to_log(
         &self,
-        request: &OffsetCommitRequest,
+        request: &FullCommitRequest,
         context: &RequestContext<'_>,
-    ) -> OffsetCommitResponse {
+    ) -> FullCommitResponse {
         let behaviour = self.behaviour();
         let now = milliseconds_now();
         let admitted = if behaviour.checks_generations {
@@ -192,15 +192,15 @@ impl RequestHandler {
         &self,
         request: &OffsetFetchRequest,
         context: &RequestContext<'_>,
-    ) -> OffsetFetchResponse {
+    ) -> FullOffsetFetchResponse {
         let behaviour = self.behaviour();
         let group = &request.group;
         let loaded = |()| self.with_loaded(group, |loaded| loaded.of_group(group));
         let stored = match context.check().and_then(loaded) {
             Err(code) if context.version >= GROUP_ERROR_VERSION && concerns_group(code) => {
-                return OffsetFetchResponse {
+                return FullOffsetFetchResponse {
                     error: Some(code),
-                    ..OffsetFetchResponse::default()
+                    ..FullOffsetFetchResponse::default()
                 };
             }
             stored => stored,
@@ -217,7 +217,7 @@ impl RequestHandler {
                 self.check_known(tp)?;
             }
             let stored = stored.as_ref().map_err(|code| *code)?.get(tp);
-            Ok(stored.map(|stored| (stored.offset, stored.metadata.clone())))
+            Ok(stored.map(|stored| (stored.offset, stored.leader_epoch, stored.metadata.clone())))
         })
     }
 
@@ -303,7 +303,7 @@ impl RequestHandler {
     }
 
     /// Rejects too long metadata. As in Java, its length is in UTF-16 code units.
-    fn check_metadata(&self, partition: &OffsetCommitPartition) -> Result<(), ErrorCode> {
+    fn check_metadata(&self, partition: &FullCommitPartition) -> Result<(), ErrorCode> {
         let limit = self
             .shared
             .read(|state| state.settings.offset_metadata_max_bytes);
@@ -378,18 +378,19 @@ fn coordinator_error(code: ErrorCode) -> ErrorCode {
 }
 
 fn record(
-    request: &OffsetCommitRequest,
-    partition: &OffsetCommitPartition,
+    request: &FullCommitRequest,
+    partition: &FullCommitPartition,
     now: i64,
 ) -> (OffsetKey, OffsetValue) {
     let commit_timestamp = partition.timestamp.unwrap_or(now);
-    let retention = request.retention.unwrap_or(RETENTION);
+    let retention = request.retention.0.unwrap_or(RETENTION);
     let key = OffsetKey {
         group: request.group.clone(),
         topic_partition: partition.topic_partition.clone(),
     };
     let stored = OffsetValue {
         offset: partition.offset,
+        leader_epoch: partition.leader_epoch,
         metadata: partition.metadata.clone(),
         commit_timestamp,
         expire_timestamp: commit_timestamp.saturating_add(retention),
@@ -398,37 +399,40 @@ fn record(
 }
 
 fn committed(
-    request: &OffsetCommitRequest,
-    mut commit: impl FnMut(&OffsetCommitPartition) -> Result<(), ErrorCode>,
-) -> OffsetCommitResponse {
+    request: &FullCommitRequest,
+    mut commit: impl FnMut(&FullCommitPartition) -> Result<(), ErrorCode>,
+) -> FullCommitResponse {
     let partitions = request.partitions.iter().map(|partition| CommittedOffset {
         topic_partition: partition.topic_partition.clone(),
         error: commit(partition).err(),
     });
-    OffsetCommitResponse {
+    FullCommitResponse {
         partitions: partitions.collect(),
-        ..OffsetCommitResponse::default()
+        ..FullCommitResponse::default()
     }
 }
 
 fn fetched<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
-    mut fetch: impl FnMut(&TopicPartition) -> Result<Option<(i64, Option<String>)>, ErrorCode>,
-) -> OffsetFetchResponse {
+    mut fetch: impl FnMut(
+        &TopicPartition,
+    ) -> Result<Option<(i64, Option<i32>, Option<String>)>, ErrorCode>,
+) -> FullOffsetFetchResponse {
     let partitions = partitions.into_iter().map(|tp| {
         let found = fetch(tp);
         let error = found.as_ref().err().copied();
         let found = found.ok().flatten();
-        FetchedOffset {
+        FullFetchedOffset {
             topic_partition: tp.clone(),
-            offset: found.as_ref().map(|(offset, _)| *offset),
-            metadata: found.map_or(Some(String::new()), |(_, metadata)| metadata),
+            offset: found.as_ref().map(|(offset, ..)| *offset),
+            leader_epoch: found.as_ref().and_then(|(_, epoch, _)| *epoch),
+            metadata: found.map_or(Some(String::new()), |(.., metadata)| metadata),
             error,
         }
     });
-    OffsetFetchResponse {
+    FullOffsetFetchResponse {
         partitions: partitions.collect(),
-        ..OffsetFetchResponse::default()
+        ..FullOffsetFetchResponse::default()
     }
 }
 
@@ -436,7 +440,9 @@ fn fetched<'a>(
 fn concerns_group(code: ErrorCode) -> bool {
     !matches!(
         code,
-        ErrorCode::UnknownTopicOrPartition | ErrorCode::TopicAuthorizationFailed
+        ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::TopicAuthorizationFailed
+            | ErrorCode::UnstableOffsetCommit
     )
 }
 
@@ -473,6 +479,7 @@ mod tests {
         };
         let stored = |offset| OffsetValue {
             offset,
+            leader_epoch: None,
             metadata: None,
             commit_timestamp: 0,
             expire_timestamp: 0,

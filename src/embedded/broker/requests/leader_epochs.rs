@@ -42,6 +42,7 @@ fn end_offset(
     broker: i32,
     wanted: &EpochOfPartition,
 ) -> Result<EpochEndOffset, ErrorCode> {
+    partition.check_epoch(wanted.current_leader_epoch)?;
     let log = partition.led_by(broker)?;
     let stored = log.entries_from(log.log_start());
     let batches = stored.iter().filter_map(|stored| {

@@ -24,6 +24,12 @@ impl RequestHandler {
         let partitions = request.partitions.iter().map(|wanted| {
             let found = context
                 .check()
+                .and_then(|()| {
+                    self.shared.read(|it| {
+                        it.known(&wanted.topic_partition)?
+                            .check_epoch(wanted.current_leader_epoch)
+                    })
+                })
                 .and_then(|()| match (context.version, wanted.time) {
                     (0, _) => self.shared.read(|state| {
                         let offsets = before(state, self.id, replica, wanted)?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::{Broker, OFFSETS_TOPIC};
+use crate::cluster::{Broker, OFFSETS_TOPIC, TopicPartition};
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::control::replica_assignment::spread;
 use crate::embedded::broker::control::topic_name;
@@ -10,22 +10,25 @@ use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::broker_version::Behaviour;
 use crate::error::ErrorCode;
-use crate::protocol::{MetadataRequest, MetadataResponse, PartitionMetadata, TopicMetadata};
+use crate::protocol::{
+    FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, PartitionMetadata,
+    TopicMetadata,
+};
 
 impl RequestHandler {
     /// Describes topics, and creates missing ones if `auto.create.topics.enable` is set.
     pub(crate) fn metadata(
         &self,
-        request: &MetadataRequest,
+        FullMetadataRequest(request): &FullMetadataRequest,
         context: &RequestContext<'_>,
-    ) -> MetadataResponse {
+    ) -> FullMetadata {
         if let Some(code) = context.fault {
             let mut response = refused(request, code);
             // An ACL hides only topics. Without brokers, the response would count as incomplete.
             if code == ErrorCode::TopicAuthorizationFailed {
                 response.brokers = self.shared.read(ClusterState::registered);
             }
-            return response;
+            return response.into();
         }
         let behaviour = self.behaviour();
         // Duplicate topics get one response.
@@ -41,7 +44,7 @@ impl RequestHandler {
                 Ok(true) => drop(failures.insert(*topic, ErrorCode::LeaderNotAvailable)),
                 Ok(false) => (),
                 Err(code) if behaviour.fails_whole_metadata => {
-                    return refused(request, code);
+                    return refused(request, code).into();
                 }
                 Err(ErrorCode::UnknownServerError) => {
                     failures.insert(*topic, ErrorCode::InvalidReplicationFactor);
@@ -60,12 +63,13 @@ impl RequestHandler {
                 Some(code) => failed(topic, *code),
                 None => described(state, topic, context.version),
             });
-            MetadataResponse {
+            let response = MetadataResponse {
                 brokers: brokers(state, behaviour),
                 controller: state.registered().first().map(|broker| broker.id),
                 topics: topics.collect(),
                 ..MetadataResponse::default()
-            }
+            };
+            identified(state, response)
         })
     }
 
@@ -101,6 +105,23 @@ impl RequestHandler {
             }
         }
     }
+}
+
+/// Adds the topic ids and leader epochs.
+fn identified(state: &ClusterState, basic: MetadataResponse) -> FullMetadata {
+    let mut response = FullMetadata::from(basic);
+    for topic in response.basic.topics.iter().filter(|it| it.error.is_none()) {
+        let (name, partitions) = (&topic.topic, state.topics.get(&topic.topic));
+        let id = partitions.and_then(|it| it.first()?.topic_id);
+        response.topic_ids.extend(id.map(|id| (name.clone(), id)));
+        for (number, partition) in (0..).zip(partitions.into_iter().flatten()) {
+            response.leader_epochs.insert(
+                TopicPartition::new(name.as_str(), number),
+                partition.leader_epoch,
+            );
+        }
+    }
+    response
 }
 
 fn refused(request: &MetadataRequest, code: ErrorCode) -> MetadataResponse {

@@ -12,6 +12,8 @@ pub(crate) struct OffsetKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OffsetValue {
     pub(crate) offset: i64,
+    /// Only in version 3.
+    pub(crate) leader_epoch: Option<i32>,
     /// `None` becomes empty in the log.
     pub(crate) metadata: Option<String>,
     /// Milliseconds since 1970.
@@ -50,11 +52,15 @@ impl OffsetKey {
 }
 
 impl OffsetValue {
-    /// Encodes the value in version `schema`. Returns `None` if the metadata is too long.
+    /// Encodes the value in version `schema`, or 3 with a leader epoch. Returns `None` if the metadata is too long.
     pub(crate) fn encode(&self, schema: i16) -> Option<Vec<u8>> {
         let mut record = Writer::frame(Vec::new());
+        let schema = self.leader_epoch.map_or(schema, |_| 3);
         record.i16(schema);
         record.i64(self.offset);
+        self.leader_epoch
+            .into_iter()
+            .for_each(|epoch| record.i32(epoch));
         let metadata = self.metadata.as_deref().unwrap_or_default();
         record.string("metadata", metadata).ok()?;
         record.i64(self.commit_timestamp);
@@ -72,11 +78,13 @@ impl OffsetValue {
             return Ok(None);
         }
         let offset = record.i64("offset")?;
-        if version == 3 {
-            record.i32("leader_epoch")?;
-        }
+        let leader_epoch = match version {
+            3 => Some(record.i32("leader_epoch")?).filter(|it| *it >= 0),
+            _ => None,
+        };
         Ok(Some(Self {
             offset,
+            leader_epoch,
             metadata: Some(record.string("metadata")?),
             commit_timestamp: record.i64("commit_timestamp")?,
             expire_timestamp: match version {
@@ -113,6 +121,7 @@ mod tests {
             assert_eq!(OffsetKey::decode(&encoded).unwrap(), Some(key()));
             let value = OffsetValue {
                 offset: 7,
+                leader_epoch: None,
                 metadata: Some("why".into()),
                 commit_timestamp: 1000,
                 expire_timestamp: if schema == 0 { i64::MAX } else { 2000 },

@@ -12,7 +12,8 @@ use crate::net::broker_directory::RegisteredBrokers;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Then, await_hang_up, closed_port};
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, CommittedOffset, FetchedOffset,
-    FindCoordinatorRequest, FindCoordinatorResponse, OffsetCommitResponse, OffsetFetchResponse,
+    FindCoordinatorRequest, FindCoordinatorResponse, FullCommitResponse, FullFetchedOffset,
+    FullOffsetFetchResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse,
 };
 use crate::security::Security;
 use crate::thread::{StopSignal, Stopper};
@@ -66,7 +67,7 @@ fn uses_versions_of_coordinators_registration() {
         (Some(2), (2, 2), &[(8, 2), (9, 1)]),
         (Some(3), (2, 1), &[(18, 0), (8, 2), (9, 1)]),
         (Some(4), (2, 2), &[(18, 0), (8, 2), (9, 2)]),
-        (Some(5), (9, 9), &[(18, 0), (8, 2), (9, 2)]),
+        (Some(5), (9, 9), &[(18, 0), (8, 6), (9, 7)]),
     ] {
         let keeper = keeper(served.0, served.1);
         let guide = guide(vec![named(keeper.as_broker(5))]);
@@ -112,7 +113,7 @@ fn uses_new_version_after_upgrade_or_move() {
     assert!(bench.fetch().unwrap()[0].is_ok());
     assert_eq!(
         (keys(&old), keys(&new)),
-        (vec![(8, 2)], vec![(18, 0), (9, 2)])
+        (vec![(8, 2)], vec![(18, 0), (9, 3)])
     );
 }
 
@@ -365,7 +366,11 @@ fn call_ends_when_caller_is_no_longer_entitled() {
         stop: bench.stopper.signal(),
         is_entitled: Arc::new(move || observed.load(Ordering::Relaxed)),
     };
-    let commit = || bench.channel.commit(&[(partition(0), 7)], None, &end);
+    let commit = || {
+        bench
+            .channel
+            .commit(&[(partition(0), 7)], &HashMap::new(), None, &end)
+    };
     std::thread::scope(|scope| {
         let call = scope.spawn(commit);
         while keeper.received().is_empty() {
@@ -408,7 +413,10 @@ fn returns_one_result_per_partition() {
     assert!(lacking.to_string().ends_with("lacks orders/1"), "{lacking}");
 
     let offsets = [(partition(0), 1), (partition(1), 2)];
-    let results = bench.channel.commit(&offsets, None, &bench.end()).unwrap();
+    let results = bench
+        .channel
+        .commit(&offsets, &HashMap::new(), None, &bench.end())
+        .unwrap();
     let refused = results[0].as_ref().unwrap_err();
     assert!(!refused.is_retriable(), "{refused}");
     assert!(results[1].is_ok());
@@ -426,6 +434,9 @@ fn duplicate_partition_has_its_result_twice() {
     let guide = guide(vec![named(keeper.as_broker(5))]);
     let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     let offsets = [(partition(0), 1), (partition(0), 2)];
-    let results = bench.channel.commit(&offsets, None, &bench.end()).unwrap();
+    let results = bench
+        .channel
+        .commit(&offsets, &HashMap::new(), None, &bench.end())
+        .unwrap();
     assert!(results.iter().all(Result::is_ok), "{results:?}");
 }

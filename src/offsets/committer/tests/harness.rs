@@ -24,8 +24,8 @@ impl OffsetStore for Notebook {
         &self,
         _partitions: &[TopicPartition],
         _call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
-        Ok(HashMap::new())
+    ) -> Result<StoredOffsets, Error> {
+        Ok(StoredOffsets::default())
     }
 
     fn commit(

@@ -23,8 +23,8 @@ impl OffsetStore for Store {
         &self,
         _partitions: &[TopicPartition],
         _call: &OffsetCall,
-    ) -> Result<HashMap<TopicPartition, StartOffset>, Error> {
-        Ok(HashMap::new())
+    ) -> Result<StoredOffsets, Error> {
+        Ok(StoredOffsets::default())
     }
 
     fn commit(

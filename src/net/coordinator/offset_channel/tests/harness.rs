@@ -82,7 +82,8 @@ impl ChannelHarness {
     }
 
     pub(super) fn commit(&self) -> Result<Vec<Result<(), Error>>, Error> {
-        self.channel.commit(&[(partition(0), 7)], None, &self.end())
+        self.channel
+            .commit(&[(partition(0), 7)], &HashMap::new(), None, &self.end())
     }
 
     pub(super) fn fetch(&self) -> Result<Vec<Result<Option<i64>, Error>>, Error> {
@@ -147,10 +148,15 @@ pub(super) fn keeper(commit: i16, fetch: i16) -> FakeBroker {
         min_version: 0,
         max_version,
     });
-    let fetched = |partition: &TopicPartition| FetchedOffset {
+    let fetched = |partition: &TopicPartition| FullFetchedOffset {
         topic_partition: partition.clone(),
         offset: Some(7),
+        leader_epoch: None,
         metadata: None,
+        error: None,
+    };
+    let stored = |it: &FullCommitPartition| CommittedOffset {
+        topic_partition: it.topic_partition.clone(),
         error: None,
     };
     FakeBrokerBuilder::default()
@@ -158,11 +164,22 @@ pub(super) fn keeper(commit: i16, fetch: i16) -> FakeBroker {
             api_versions: served.to_vec(),
             ..ApiVersionsResponse::default()
         })
-        .respond(|request: OffsetCommitRequest| committed(&request, None))
-        .respond(move |request: OffsetFetchRequest| OffsetFetchResponse {
-            partitions: request.partitions.iter().flatten().map(fetched).collect(),
-            ..OffsetFetchResponse::default()
+        .respond(move |request: FullCommitRequest| FullCommitResponse {
+            partitions: request.partitions.iter().map(stored).collect(),
+            throttle_time: None,
         })
+        .respond(
+            move |request: FullOffsetFetchRequest| FullOffsetFetchResponse {
+                partitions: request
+                    .basic
+                    .partitions
+                    .iter()
+                    .flatten()
+                    .map(fetched)
+                    .collect(),
+                ..FullOffsetFetchResponse::default()
+            },
+        )
         .start()
 }
 
@@ -179,10 +196,10 @@ pub(super) fn refusing(
             }],
             ..ApiVersionsResponse::default()
         })
-        .on::<OffsetFetchRequest>(move |received, stream| {
-            let refused = OffsetFetchResponse {
+        .on::<FullOffsetFetchRequest>(move |received, stream| {
+            let refused = FullOffsetFetchResponse {
                 error: code(received.before),
-                ..OffsetFetchResponse::default()
+                ..FullOffsetFetchResponse::default()
             };
             received.send(stream, &refused);
             Then::Continue

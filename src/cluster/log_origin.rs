@@ -1,0 +1,123 @@
+//! Identifies the log to which an offset belongs.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::cluster::topic_partition::TopicPartition;
+
+/// The id that a cluster gives each new topic, from Kafka 2.8 on (KIP-516). Never zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TopicId([u8; 16]);
+
+impl TopicId {
+    /// Returns `None` for zero, which means unknown.
+    pub(crate) fn new(number: u128) -> Option<Self> {
+        (number != 0).then_some(Self(number.to_be_bytes()))
+    }
+
+    pub(crate) fn number(self) -> u128 {
+        u128::from_be_bytes(self.0)
+    }
+
+    /// Whether both ids are known, and belong to different topics.
+    pub(crate) fn differ(one: Option<Self>, other: Option<Self>) -> bool {
+        one.zip(other).is_some_and(|(one, other)| one != other)
+    }
+}
+
+impl fmt::Display for TopicId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:032x}", self.number())
+    }
+}
+
+/// The data that a commit to Kafka stores beside an offset. Each part is `None` if it is unknown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LogOrigin {
+    /// The leader epoch of the message before the offset.
+    pub(crate) leader_epoch: Option<i32>,
+    pub(crate) topic_id: Option<TopicId>,
+    /// The number of partitions for which the group has chosen a start. Later ones were added.
+    pub(crate) partitions: Option<i32>,
+}
+
+/// The beginning of the metadata of a commit. It is stored data, so another layout needs another version.
+const PREFIX: &str = "kzc1 ";
+
+impl LogOrigin {
+    /// Reads what a commit has stored. Ignores the metadata of other clients.
+    pub(crate) fn of_commit(leader_epoch: Option<i32>, metadata: &str) -> Self {
+        let words = || metadata.strip_prefix(PREFIX).unwrap_or_default().split(' ');
+        let value = |name| words().find_map(|word| word.strip_prefix(name));
+        let topic_id = value("topic=").filter(|it| it.len() == 32);
+        Self {
+            leader_epoch,
+            topic_id: topic_id.and_then(|it| TopicId::new(u128::from_str_radix(it, 16).ok()?)),
+            partitions: value("partitions=")
+                .and_then(|it| it.parse().ok())
+                .filter(|it| *it > 0),
+        }
+    }
+
+    /// Returns the metadata for a commit. Empty if there is nothing to store.
+    pub(crate) fn metadata(&self) -> String {
+        match (self.partitions, self.topic_id) {
+            (Some(count), Some(id)) => format!("{PREFIX}partitions={count} topic={id}"),
+            (Some(count), None) => format!("{PREFIX}partitions={count}"),
+            (None, Some(id)) => format!("{PREFIX}topic={id}"),
+            (None, None) => String::new(),
+        }
+    }
+}
+
+/// Returns the number of partitions of each topic, given all its partitions in order.
+pub(crate) fn partition_counts<'a>(
+    partitions: impl Iterator<Item = &'a TopicPartition>,
+) -> BTreeMap<String, i32> {
+    let counts: BTreeMap<_, _> = partitions
+        .map(|it| (it.topic(), it.partition().saturating_add(1)))
+        .collect();
+    counts
+        .into_iter()
+        .map(|(topic, count)| (topic.to_owned(), count))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_text_stays_readable() {
+        let text = "kzc1 partitions=12 topic=000000000000000100000000000000ff";
+        let origin = LogOrigin {
+            leader_epoch: Some(3),
+            topic_id: TopicId::new(1 << 64 | 0xff),
+            partitions: Some(12),
+        };
+        assert_eq!(origin.metadata(), text);
+        assert_eq!(LogOrigin::of_commit(Some(3), text), origin);
+        assert_eq!(
+            LogOrigin::of_commit(Some(3), &format!("{text} more=1")),
+            origin
+        );
+    }
+
+    #[test]
+    fn other_metadata_has_no_meaning() {
+        for text in [
+            "",
+            "partitions=2",
+            "kzc2 partitions=2",
+            "kzc1 partitions=-1 topic=ff",
+            "kzc1 ",
+            "\u{e9}",
+        ] {
+            assert_eq!(
+                LogOrigin::of_commit(None, text),
+                LogOrigin::default(),
+                "{text}"
+            );
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Detects that a topic was deleted and created again.
+
+use crate::cluster::{LogOrigin, TopicId};
+
+/// The topic to which the offsets of a partition belong.
+#[derive(Debug, Default)]
+pub(super) struct TopicIdentity {
+    /// `None` if the cluster has no topic ids, or ZooKeeper reports new topics.
+    id: Option<TopicId>,
+    /// The id of the deleted topic that this one has replaced.
+    former: Option<TopicId>,
+    /// See [`LogOrigin::partitions`].
+    partitions: Option<i32>,
+    /// Whether the leader must confirm the id before the next fetch.
+    is_doubted: bool,
+}
+
+impl TopicIdentity {
+    pub(super) fn new(origin: LogOrigin) -> Self {
+        Self {
+            id: origin.topic_id,
+            partitions: origin.partitions,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn id(&self) -> Option<TopicId> {
+        self.id
+    }
+
+    /// Records something that another topic of the same name would explain.
+    pub(super) fn doubt(&mut self) {
+        self.is_doubted = self.id.is_some();
+    }
+
+    pub(super) fn is_doubted(&self) -> bool {
+        self.is_doubted
+    }
+
+    /// Records the id that the leader reports. Returns whether it belongs to another topic.
+    pub(super) fn differs_from(&mut self, id: Option<TopicId>) -> bool {
+        self.is_doubted = false;
+        TopicId::differ(self.id, id)
+    }
+
+    /// Follows a new topic. The group has chosen a start for none of its other partitions.
+    pub(super) fn replace(&mut self, id: Option<TopicId>) {
+        self.former = std::mem::replace(&mut self.id, id);
+        self.partitions = Some(1);
+    }
+
+    /// Returns the origin of an offset. `may_be_former` is whether it can belong to the deleted topic.
+    pub(super) fn origin(&self, leader_epoch: Option<i32>, may_be_former: bool) -> LogOrigin {
+        LogOrigin {
+            leader_epoch,
+            topic_id: self.former.filter(|_| may_be_former).or(self.id),
+            partitions: self.partitions,
+        }
+    }
+}
