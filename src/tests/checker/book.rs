@@ -117,6 +117,11 @@ impl Book {
         }
     }
 
+    /// Whether the log has a bad message, or any message can look bad.
+    pub(super) fn may_be_bad(&self) -> bool {
+        self.is_disturbed || self.lines.iter().any(|line| line.content == Content::Bad)
+    }
+
     /// Checks that a job has committed the partition, unless it has reported it as incomplete.
     pub(super) fn check_committed(&self) -> Checked {
         match &self.job {

@@ -141,7 +141,7 @@ impl Rig {
         let is_exact = read.iter().map(|(_, it)| it.clone()).eq(ranges.iter());
         let book = book.lock();
         // The ranges lack a skipped message.
-        if !is_exact && !book.is_incomplete && !book.is_disturbed {
+        if !is_exact && !book.is_incomplete && !book.may_be_bad() {
             servers.check(Err(format!(
                 "ranges: {read:?} is read instead of {ranges:?}"
             )));

@@ -513,9 +513,7 @@ impl World {
                 return servers.check(Err(format!("error: {error}")));
             };
             let mut book = servers.book(topic_partition);
-            let has_bad = book.lines.iter().any(|line| line.content == Content::Bad);
-            let may_fail = has_bad || book.is_disturbed;
-            if !may_fail && !is_shut_down {
+            if !book.may_be_bad() && !is_shut_down {
                 servers.check(Err(format!("end: there is no cause for {error}")));
             }
             book.is_incomplete = true;
@@ -531,7 +529,10 @@ impl World {
                     .any(|it| number(it.topic_partition()) == p)
             {
                 self.rig.check_result(p);
-                servers.check(book.lock().check_processed());
+                // Ranges need no commit, so the application can finish them after the shutdown has closed the books.
+                if !is_shut_down || servers.setup.ranges == 0 {
+                    servers.check(book.lock().check_processed());
+                }
             }
         }
     }
