@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, IsolationLevel};
 use crate::context::Context;
 use crate::error::Error;
@@ -62,7 +61,7 @@ impl JobWatcher {
             .next()
             .is_some();
         if (is_awaited || always_polls)
-            && let Err(error) = self.poll(stop)
+            && let Err(error) = self.poll(stop).and_then(|()| self.update_log_ends(stop))
         {
             log::debug!("offsets of the group not read: {}", error.chain());
         }
@@ -194,28 +193,25 @@ impl JobWatcher {
                 .and_then(|it| StartOffset::number(*it));
             shared.state.on_stored(partition, offset, now);
         }
-        let is_doubtful = |of: &TopicPartition| {
-            shared
-                .state
-                .partitions
-                .get(of)
-                .is_some_and(|it| it.is_doubtful())
-        };
-        let doubtful: Vec<_> = partitions.into_iter().filter(is_doubtful).collect();
-        drop(shared);
-        self.update_log_ends(&doubtful, stop)
+        Ok(())
     }
 
-    /// Requests the ends of logs again, which shows whether their stored offsets are valid.
-    fn update_log_ends(
-        &self,
-        partitions: &[TopicPartition],
-        stop: &StopSignal,
-    ) -> Result<(), Error> {
+    /// Requests the ends of logs again whose stored offsets are after them, which shows whether those are valid.
+    ///
+    /// Includes the partitions of this worker, for which the application can commit any offset.
+    fn update_log_ends(&self, stop: &StopSignal) -> Result<(), Error> {
+        let shared = self.job.shared.lock();
+        let all = shared.state.partitions.iter();
+        let doubtful = all.filter(|(_, it)| it.is_doubtful());
+        let partitions: Vec<_> = doubtful.map(|(of, _)| of.clone()).collect();
+        drop(shared);
+        if partitions.is_empty() {
+            return Ok(());
+        }
         let isolation = IsolationLevel::ReadUncommitted;
         for (of, end) in self
             .logs
-            .offsets(partitions, OffsetTime::Latest, isolation, stop)?
+            .offsets(&partitions, OffsetTime::Latest, isolation, stop)?
         {
             if let Some(partition) = self.job.shared.lock().state.partitions.get_mut(&of) {
                 partition.on_log_end(end);

@@ -113,3 +113,11 @@ fn a_job_commits_again_after_a_lost_commit_backwards() {
     let again = [Fetch(0, Entries(4)), Batch(0, 4), Next(0)];
     assert_eq!(run(JOB, &[read, back, again].concat()), Ok(()));
 }
+
+#[test]
+fn a_job_accepts_its_own_commit_after_the_limit() {
+    assert_eq!(
+        run(JOB, &[Watch, Append(0, Messages), CommitAt(0, 6)]),
+        Ok(())
+    );
+}
