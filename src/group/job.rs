@@ -233,7 +233,7 @@ impl Job {
         self.adopt(&mut shared, owned);
         // The watcher may have found the ends since `prepare`.
         shared.set_limits(owned);
-        shared.state.phase = JobPhase::Assigned;
+        shared.state.on_assign();
         let partitions = shared.state.unread_of_ended_streams();
         if !partitions.is_empty() {
             log::warn!(

@@ -137,6 +137,15 @@ impl JobState {
         self.lookup_failure = None;
     }
 
+    /// Records that the delivery of an assignment has started.
+    pub(super) fn on_assign(&mut self) {
+        self.phase = JobPhase::Assigned;
+        // A stream can have read everything already. Its next wait is for a commit, and must wake the watcher.
+        for stream in &mut self.streams {
+            stream.is_waiting = false;
+        }
+    }
+
     /// Records that a stream has no message. Returns whether it has just begun to wait for more than its fetchers.
     pub(super) fn on_idle(
         &mut self,

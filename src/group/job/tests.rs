@@ -75,6 +75,15 @@ fn a_commit_of_another_member_replaces_a_seek_back() {
     assert_eq!(partition(&mut state).take_resume(Some(12)), None);
 }
 
+#[test]
+fn the_first_wait_after_an_assignment_wakes_the_watcher() {
+    // The fetchers start first, so a stream can finish while it still waits for the assignment.
+    let (mut state, began) = waiting_job(false);
+    assert!(!state.on_idle(0, false, true, began));
+    state.on_assign();
+    assert!(state.on_idle(0, false, true, began));
+}
+
 /// Returns a job for the offsets 0 to 10 of one partition, and since when its stream waits. It owns nothing.
 fn waiting_job(limits_application: bool) -> (JobState, Instant) {
     let timer = StallTimer {
@@ -84,7 +93,7 @@ fn waiting_job(limits_application: bool) -> (JobState, Instant) {
     let (topics, now) = ([None].into_iter(), Instant::now());
     let mut state = JobState::new(Proof::GroupCommitted, [orders()], topics, timer, now);
     state.on_ends(BTreeMap::from([(orders(), LogEnds::of(0..10))]));
-    state.phase = JobPhase::Assigned;
+    state.on_assign();
     state.on_idle(0, false, true, now);
     (state, now)
 }
