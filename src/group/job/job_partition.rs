@@ -1,4 +1,4 @@
-//! What a job knows of one partition, whichever member owns it.
+//! What a job knows of one partition, also if another member owns it.
 
 use crate::error::Shortfall;
 use crate::fetch::{OffsetRanges, Progress};
@@ -25,6 +25,8 @@ pub(super) struct JobPartition {
     pub(super) is_deleted: bool,
     /// The offset where this worker continues if it gets the partition back.
     resume: Option<i64>,
+    /// Whether an assignment that has not started yet follows a seek back without a commit.
+    is_rewinding: bool,
     /// The highest offset so far, up to the limit. Only a higher one restarts the timer.
     reached: Option<i64>,
 }
@@ -36,6 +38,7 @@ impl JobPartition {
             return false;
         };
         let offset = self.resume.filter(|_| self.is_rewound()).or(self.stored);
+        let offset = offset.filter(|_| !self.is_rewinding);
         ends.start >= ends.goal
             || offset.is_some_and(|it| (ends.goal..=ends.highest).contains(&it))
             || (self.is_deleted && self.progress.is_read)
@@ -48,7 +51,7 @@ impl JobPartition {
 
     /// Records the stream that reads the partition in a new assignment, whose commits cover it again.
     pub(super) fn set_stream(&mut self, stream: Option<usize>) {
-        self.stream = stream;
+        (self.stream, self.is_rewinding) = (stream, false);
         self.lost_by = self.lost_by.filter(|_| stream.is_none());
     }
 
@@ -105,6 +108,7 @@ impl JobPartition {
 
     /// Returns where to continue instead of the `stored` offset, in a new assignment.
     pub(super) fn take_resume(&mut self, stored: Option<i64>) -> Option<i64> {
+        self.is_rewinding = self.is_rewound();
         let is_unchanged = stored == self.progress.stored;
         let resume = self.resume.take().filter(|_| !self.is_deleted);
         resume.filter(|it| is_unchanged || Some(*it) > stored)

@@ -64,6 +64,7 @@ fn a_seek_back_without_a_commit_voids_the_stored_offset() {
     assert_eq!(reasons(state.decide(0, true, began)), None);
     assert_eq!(state.partitions_to_poll(), [orders()]);
     assert_eq!(partition(&mut state).take_resume(Some(10)), Some(3));
+    assert_eq!(reasons(state.decide(0, true, began)), None);
 }
 
 #[test]

@@ -115,6 +115,15 @@ fn a_job_commits_again_after_a_lost_commit_backwards() {
 }
 
 #[test]
+fn a_seek_back_keeps_a_job_open_during_the_next_assignment() {
+    let read = [Fetch(0, Entries(4)), Batch(0, 4), StreamCommit(0)];
+    let listener = [WaitAt(Point::Listener), Rebalance, Next(0)];
+    // The commit of the seek is stored, but its response is lost.
+    let unconfirmed = [Seek(0, 0), RefuseCommits(3), Rebalance];
+    assert_eq!(run(JOB, &[read, unconfirmed, listener].concat()), Ok(()));
+}
+
+#[test]
 fn a_job_accepts_its_own_commit_after_the_limit() {
     assert_eq!(
         run(JOB, &[Watch, Append(0, Messages), CommitAt(0, 6)]),
