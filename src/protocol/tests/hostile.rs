@@ -17,11 +17,13 @@ use crate::protocol::tests::recorded::Vector;
 use crate::protocol::{
     ApiVersionsRequest, ApiVersionsResponse, ArrivingSet, Codec, CorruptReason, DecodeError,
     EntryCursor, FetchRequest, FetchResponse, FetchSink, FetchedPartition, FindCoordinatorRequest,
-    FindCoordinatorResponse, ListOffsetsRequest, ListOffsetsResponse, MessageFormat, MessageSet,
-    MessageSetBuilder, MetadataRequest, MetadataResponse, OffsetCommitRequest,
-    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse, Outline, PartitionHeader, ProduceRequest, ProduceResponse,
-    Reader, Request, RequestHeader, Response, read_fetch_response, request_frame, response_frame,
+    FindCoordinatorResponse, FullCommitRequest, FullCommitResponse, FullMetadata,
+    FullMetadataRequest, FullOffsetFetchRequest, FullOffsetFetchResponse, ListOffsetsRequest,
+    ListOffsetsResponse, MessageFormat, MessageSet, MessageSetBuilder, MetadataRequest,
+    MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, Outline,
+    PartitionHeader, ProduceRequest, ProduceResponse, Reader, Request, RequestHeader, Response,
+    read_fetch_response, request_frame, response_frame,
 };
 use crate::tests::mutated_bytes::Sample;
 
@@ -391,6 +393,13 @@ fn decode_request(key: i16, frame: &[u8]) -> Result<(), DecodeError> {
         0 => request::<ProduceRequest>(header.api_version, &mut body),
         1 => request::<FetchRequest>(header.api_version, &mut body),
         2 => request::<ListOffsetsRequest>(header.api_version, &mut body),
+        3 if header.api_version >= 6 => {
+            request::<FullMetadataRequest>(header.api_version, &mut body)
+        }
+        8 if header.api_version >= 3 => request::<FullCommitRequest>(header.api_version, &mut body),
+        9 if header.api_version >= 3 => {
+            request::<FullOffsetFetchRequest>(header.api_version, &mut body)
+        }
         4 | 18 => request::<ApiVersionsRequest>(header.api_version, &mut body),
         5 | 8 => request::<OffsetCommitRequest>(header.api_version, &mut body),
         6 | 9 => request::<OffsetFetchRequest>(header.api_version, &mut body),
@@ -419,6 +428,9 @@ fn decode_response(key: i16, version: i16, body: &mut Reader<&[u8]>) -> Result<(
         0 => response::<ProduceResponse>(version, body),
         1 => response::<FetchResponse>(version, body),
         2 => response::<ListOffsetsResponse>(version, body),
+        3 if version >= 6 => response::<FullMetadata>(version, body),
+        8 if version >= 3 => response::<FullCommitResponse>(version, body),
+        9 if version >= 3 => response::<FullOffsetFetchResponse>(version, body),
         4 | 18 => response::<ApiVersionsResponse>(version, body),
         5 | 8 => response::<OffsetCommitResponse>(version, body),
         6 | 9 => response::<OffsetFetchResponse>(version, body),

@@ -25,7 +25,7 @@ pub(super) trait Indexed: Request + PartialEq + std::fmt::Debug {
     fn from_index(index: &Value, decoded: &Self) -> Self;
 }
 
-fn partitions<T>(index: &Value, item: impl Fn(TopicPartition, &Value) -> T) -> Vec<T> {
+pub(super) fn partitions<T>(index: &Value, item: impl Fn(TopicPartition, &Value) -> T) -> Vec<T> {
     let mut items = Vec::new();
     for topic in index["topics"].as_array().unwrap() {
         for partition in topic["partitions"].as_array().unwrap() {
@@ -50,7 +50,7 @@ fn optional<T>(index: &Value, field: &str, decoded: T, read: impl Fn(&Value) -> 
     }
 }
 
-fn replica(index: &Value) -> Replica {
+pub(super) fn replica(index: &Value) -> Replica {
     match int(&index["replica_id"]) {
         -1 => Replica::Consumer,
         -2 => Replica::Debugging,

@@ -22,7 +22,7 @@ pub(super) trait InIndex: Response + PartialEq + std::fmt::Debug {
     fn check_more(&self, _name: &str, _expected: &mut Value, _request: Option<&FetchRequest>) {}
 }
 
-fn grouped<T>(
+pub(super) fn grouped<T>(
     items: &[T],
     of: impl Fn(&T) -> &TopicPartition,
     item: impl Fn(&T) -> Value,
@@ -39,7 +39,7 @@ fn grouped<T>(
     json!(topics.collect::<Vec<_>>())
 }
 
-fn code(error: Option<ErrorCode>) -> i16 {
+pub(super) fn code(error: Option<ErrorCode>) -> i16 {
     error.map_or(0, ErrorCode::code)
 }
 
@@ -177,7 +177,7 @@ impl InIndex for ProduceResponse {
     }
 }
 
-fn throttled(mut index: Value, throttle_time: Option<Duration>) -> Value {
+pub(super) fn throttled(mut index: Value, throttle_time: Option<Duration>) -> Value {
     if let Some(time) = throttle_time {
         index["throttle_time_ms"] = json!(time.as_millis());
     }

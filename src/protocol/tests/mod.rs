@@ -7,6 +7,7 @@
 //! - `indexed_set`: compares message sets with the index
 //! - `layouts`: versions without recorded frames
 //! - `groups`: the requests of broker-coordinated groups
+//! - `log_identity`: the versions that add topic ids and leader epochs
 //! - `hostile`: invalid bytes
 //! - `written_samples`: valid bytes for the decoders without recorded frames
 
@@ -16,6 +17,7 @@ mod indexed_request;
 mod indexed_response;
 mod indexed_set;
 mod layouts;
+mod log_identity;
 pub(crate) mod recorded;
 mod vectors;
 pub(crate) mod written_samples;

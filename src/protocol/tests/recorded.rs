@@ -49,6 +49,13 @@ impl Vector {
         self.entry["kind"] != "record_set"
     }
 
+    /// Whether `log_identity` checks it, with the private types of later versions.
+    pub(super) fn is_about_log_identity(&self) -> bool {
+        let layout = ["api_key", "api_version"].map(|field| self.entry[field].as_i64());
+        self.entry["source"] == "kafka-4.4.0"
+            && matches!(layout, [Some(3), Some(6..)] | [Some(8 | 9 | 23), Some(3..)])
+    }
+
     /// The API key and version of the response to a request with this header.
     pub(super) fn layout(&self, header: Option<&RequestHeader>) -> (i16, i16) {
         let number = |value: &Value| value.as_i64().map(|it| i16::try_from(it).unwrap());

@@ -15,20 +15,24 @@ use crate::protocol::{
     request_frame, response_frame,
 };
 
-/// Responses whose encoding differs, because an empty set is not encoded as null.
-const WRITTEN_DIFFERENTLY: [&str; 1] = ["made-fetch-v4-null-records"];
+/// Responses whose encoding differs: an empty set is not encoded as null, and unreliable epochs are dropped.
+const WRITTEN_DIFFERENTLY: [&str; 3] = [
+    "made-fetch-v4-null-records",
+    "k440-metadata-v7",
+    "k440-metadata-v8",
+];
 
 /// Indexes that describe only a part of the request.
 const INCOMPLETE_INDEX: [&str; 2] = ["k082-produce-v0-timed-out", "k090-produce-v0-timed-out"];
 
 #[test]
 fn index_is_complete() {
-    assert_eq!(recorded::all().len(), 442);
+    assert_eq!(recorded::all().len(), 461);
 }
 
 #[test]
 fn recorded_requests_round_trip() {
-    for vector in recorded::all().iter().filter(|v| v.is_exchange()) {
+    for vector in basic_vectors().filter(|v| v.is_exchange()) {
         for frame in vector.requests() {
             let mut reader = Reader::new(&frame);
             let header = RequestHeader::decode(&mut reader).unwrap();
@@ -58,7 +62,7 @@ fn recorded_requests_round_trip() {
 #[test]
 fn recorded_responses_match_the_index_and_round_trip() {
     let mut checked = 0;
-    for vector in recorded::all().iter().filter(|v| v.has_frames()) {
+    for vector in basic_vectors().filter(|v| v.has_frames()) {
         let expected = vector.expected();
         let responses = vector.responses();
         assert_eq!(expected.len(), responses.len(), "{}", vector.name());
@@ -140,7 +144,13 @@ fn skips_recorded_aborted_transactions() {
     assert_eq!(json!(offsets), expected["deliver_read_committed"]);
 }
 
-fn check_request<Q: Indexed>(
+fn basic_vectors() -> impl Iterator<Item = &'static Vector> {
+    recorded::all()
+        .iter()
+        .filter(|v| !v.is_about_log_identity())
+}
+
+pub(super) fn check_request<Q: Indexed>(
     vector: &Vector,
     header: &RequestHeader,
     mut body: Reader<&[u8]>,
@@ -167,7 +177,7 @@ fn check_request<Q: Indexed>(
     }
 }
 
-fn check_response<P: InIndex>(
+pub(super) fn check_response<P: InIndex>(
     vector: &Vector,
     version: i16,
     frame: &[u8],
