@@ -1,5 +1,9 @@
 //! Groups that real brokers coordinate, also with Java's `KafkaConsumer`. Scenarios share a broker to save time.
 
+use std::thread;
+
+use kafka_zk_consumer::Event;
+
 use crate::members::*;
 use crate::scenarios::{broker_groups, for_broker_groups, leaving_zookeeper, operations};
 use crate::support::*;
@@ -17,6 +21,12 @@ mod on_4_4_0 {
         let node = KRaftNode::start("4.4.0");
         mix_with_classic_protocol(&node);
         mix_with_consumer_protocol(&node);
+    }
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn shares_groups_with_java_across_an_unclean_election() {
+        hand_over_across_an_unclean_election(&KRaftNode::start_unclean("4.4.0"));
     }
 }
 
@@ -114,6 +124,51 @@ fn run_scenarios(cluster: &mut impl Coordinators) {
     }
     operations::manages_a_group_without_zookeeper(cluster);
     for_broker_groups!(run);
+}
+
+/// Two groups commit offset 40, the log is cut at 10 and grows to 70, and the other client takes each group over.
+fn hand_over_across_an_unclean_election(node: &KRaftNode) {
+    // The coordinator must be the broker that keeps running.
+    node.create("__consumer_offsets", 1);
+    let [mut leader, mut follower] = thread::scope(|scope| {
+        let starts = [2, 3].map(|id| scope.spawn(move || node.add_broker(id)));
+        starts.map(|start| start.join().unwrap())
+    });
+    wait_until(LIMIT, "a topic on both brokers", || {
+        node.open().create_assigned_topic(TOPIC, &[2, 3]).is_ok()
+    });
+    let ours = |group| run_job_on(broker_config(&node.servers(), group), TOPIC);
+    let java = |group, count| {
+        let properties = [("group.id", group)];
+        let mut java =
+            ConsoleConsumer::start_without_zookeeper(&node.address(), TOPIC, &properties);
+        java.wait_for_lines(count, LIMIT);
+        java.stop();
+        java.lines()
+    };
+    produce_batches(leader.servers(), TOPIC, 0, 0..10);
+    follower.stop();
+    produce_batches(leader.servers(), TOPIC, 0, 10..40);
+    assert_eq!(ours("ours-first").0, values(0, 0..40));
+    assert_eq!(java("java-first", 40), values(0, 0..40));
+    leader.stop();
+    follower.restart();
+    produce_batches(follower.servers(), TOPIC, 0, 100..160);
+
+    let (read, events) = ours("java-first");
+    assert_eq!(read, values(0, 100..160));
+    let is_report = |it: &Event| {
+        matches!(
+            it,
+            Event::LogTruncated {
+                from: 40,
+                to: 10,
+                ..
+            }
+        )
+    };
+    assert!(events.iter().any(is_report), "{events:?}");
+    assert_eq!(java("ours-first", 60), values(0, 100..160));
 }
 
 fn mix_with_classic_protocol(cluster: &impl Coordinators) {

@@ -7,7 +7,7 @@ use kafka_zk_consumer::net::{SyncProducer, SyncProducerOptions};
 use kafka_zk_consumer::protocol::{
     Codec, MessageFormat, MessageSetBuilder, ProducePartition, ProduceRequest, RequiredAcks,
 };
-use kafka_zk_consumer::{ConsumerConfig, Event, TopicFilter, TopicPartition};
+use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, Event, TopicFilter, TopicPartition};
 
 use crate::members::*;
 use crate::support::*;
@@ -99,6 +99,45 @@ pub(crate) fn follows_new_topics_partitions_and_deletions(cluster: &mut impl Coo
     wait_until(LIMIT, "the release of a deleted topic", || {
         connector.owned_partitions() == [TopicPartition::new("filter-b", 0)]
     });
+    connector.shutdown();
+    assert_eq!(reader.errors(), []);
+}
+
+pub(crate) fn next_job_reads_an_added_partition_from_its_start(cluster: &mut impl Coordinators) {
+    cluster.create("grown", 1);
+    produce_batches(cluster.servers(), "grown", 0, 0..3);
+    let config = ConsumerConfig::builder()
+        .bootstrap_servers(cluster.servers().join(","))
+        .group_id("grown");
+    assert_eq!(run_job_on(config.clone(), "grown").0, [""; 0]);
+    cluster.grow("grown", 2);
+    produce_batches(cluster.servers(), "grown", 1, 0..5);
+    assert_eq!(run_job_on(config, "grown").0, values(1, 0..5));
+}
+
+pub(crate) fn running_member_reads_a_recreated_topic_whole(cluster: &mut impl Coordinators) {
+    cluster.create("phoenix", 1);
+    let config = broker_config(&cluster.servers(), "phoenix")
+        .auto_offset_reset(AutoOffsetReset::Largest)
+        .metadata_max_age(Duration::from_secs(5));
+    let connector = connect(config);
+    connector
+        .commit_offsets_for([(TopicPartition::new("phoenix", 0), 0)])
+        .unwrap();
+    produce_batches(cluster.servers(), "phoenix", 0, 0..5);
+    let reader = Reader::start([only_stream(&connector, "phoenix")]);
+    reader.until_count("phoenix", 5);
+    cluster.delete("phoenix");
+    cluster.create("phoenix", 1);
+    produce_batches(cluster.servers(), "phoenix", 0, 100..108);
+    // Messages of the new topic can come before its first one, if no request has failed in between.
+    reader.until("the new topic", |it| {
+        it.values("phoenix", 0).ends_with(&values(0, 100..108))
+    });
+    wait_for_event(&connector.events(), "the report", |it| {
+        matches!(it, Event::TopicRecreated { .. })
+    });
+    println!("read {:?}", reader.values("phoenix", 0));
     connector.shutdown();
     assert_eq!(reader.errors(), []);
 }

@@ -52,6 +52,7 @@ macro_rules! for_every_version {
             scenarios::topics::consumes_a_topic_again_after_its_recreation,
             scenarios::topics::starts_each_partition_once_its_leader_is_up,
             scenarios::topics::consumes_topics_and_partitions_created_later,
+            scenarios::topics::next_job_reads_an_added_partition_from_its_start,
             scenarios::topics::reads_a_recreated_topic_from_its_first_message,
             scenarios::topics::filter_follows_created_and_deleted_topics,
         }
@@ -115,6 +116,8 @@ macro_rules! for_broker_groups {
             hands_partitions_over_without_repeats,
             takes_over_after_the_session_of_a_killed_member,
             follows_new_topics_partitions_and_deletions,
+            next_job_reads_an_added_partition_from_its_start,
+            running_member_reads_a_recreated_topic_whole,
             rejects_commits_from_outside_a_live_group,
             streams_stop_at_the_end_alone_and_in_a_group,
             kzc_works_with_bootstrap_server,

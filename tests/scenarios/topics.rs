@@ -48,6 +48,19 @@ pub(crate) fn consumes_topics_and_partitions_created_later(version: impl Version
     reader.leave(&connector);
 }
 
+pub(crate) fn next_job_reads_an_added_partition_from_its_start(version: impl Version) {
+    let cluster = version.start(1);
+    cluster.create_topic(TOPIC, 1, 1);
+    produce_to(&cluster, TOPIC, 0, 0..3);
+    let config = config(&cluster.connect_string(), GROUP)
+        .zookeeper_session_timeout(STEADY)
+        .auto_offset_reset(AutoOffsetReset::Largest);
+    assert_eq!(run_job_on(config.clone(), TOPIC).0, [""; 0]);
+    cluster.add_partitions(TOPIC, 2, 1);
+    produce_to(&cluster, TOPIC, 1, 10..15);
+    assert_eq!(run_job_on(config, TOPIC).0, ["10", "11", "12", "13", "14"]);
+}
+
 pub(crate) fn consumes_a_topic_again_after_its_recreation(version: impl Version) {
     // Kafka 0.8.2.2: deleted topics were created again by metadata requests.
     let cluster = version.start_with(1, AUTO_CREATE);

@@ -39,11 +39,7 @@ fn write(cluster: &EmbeddedCluster, numbers: std::ops::Range<i32>) {
 
 /// Runs a job. Returns its values and its events.
 fn run_job(config: ConsumerConfigBuilder) -> (Vec<String>, Vec<Event>) {
-    let connector = connect(config.stop_at_end(true));
-    let reader = Reader::read_to_the_end([only_stream(&connector, TOPIC)]);
-    assert_eq!(reader.errors(), []);
-    connector.shutdown();
-    (reader.all_values(), connector.events().collect())
+    run_job_on(config, TOPIC)
 }
 
 fn recreate(cluster: &EmbeddedCluster, numbers: std::ops::Range<i32>) {

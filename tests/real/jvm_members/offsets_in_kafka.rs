@@ -81,7 +81,10 @@ pub(crate) fn uses_the_newest_offset_requests_of_each_broker(version: KafkaVersi
     let (commit, fetch) = match version {
         KafkaVersion::V0_8_2_2 => (1, 1),
         KafkaVersion::V0_9_0_1 => (2, 1),
-        _ => (2, 2),
+        KafkaVersion::V0_10_2_2 => (2, 2),
+        KafkaVersion::V0_11_0_3 | KafkaVersion::V1_1_1 => (3, 3),
+        KafkaVersion::V2_3_1 => (6, 5),
+        _ => (6, 7),
     };
     for (api, wanted) in [("OffsetCommit", commit), ("OffsetFetch", fetch)] {
         let sent = (0..10).filter(|version| log.contains(&format!("sending {api} v{version} to")));

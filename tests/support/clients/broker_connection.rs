@@ -192,6 +192,16 @@ impl BrokerConnection {
         self.administer(CREATE_TOPICS, 2, topic, &fields)
     }
 
+    /// Creates a topic with one partition on these brokers. The first one leads it.
+    pub fn create_assigned_topic(&mut self, topic: &str, replicas: &[i32]) -> io::Result<()> {
+        let count = i32::try_from(replicas.len()).expect("few replicas");
+        // The assignment of partition 0 replaces the numbers of partitions and replicas. No settings.
+        let assignment = [&[1, 0, count], replicas, &[0]].concat();
+        let mut fields = vec![0xff; 6];
+        fields.extend(assignment.into_iter().flat_map(i32::to_be_bytes));
+        self.administer(CREATE_TOPICS, 2, topic, &fields)
+    }
+
     pub fn add_partitions(&mut self, topic: &str, total: i32) -> io::Result<()> {
         let fields = [total, -1].map(i32::to_be_bytes).concat();
         self.administer(CREATE_PARTITIONS, 0, topic, &fields)

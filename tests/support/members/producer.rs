@@ -1,5 +1,6 @@
 //! Appends numbered messages all the time.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender};
 use std::sync::{Arc, mpsc};
@@ -123,7 +124,20 @@ impl NumberedProducer {
 
 /// Appends the number 0 to a partition, in message format 2.
 pub(crate) fn produce_first(brokers: Vec<String>, topic: &str, partition: i32) {
-    Leader::new(brokers, true).append(topic, partition, &numbered(partition, 0));
+    produce_batches(brokers, topic, partition, 0..1);
+}
+
+/// Appends numbers to a partition, each in its own batch of message format 2.
+pub(crate) fn produce_batches(
+    brokers: Vec<String>,
+    topic: &str,
+    partition: i32,
+    numbers: Range<i32>,
+) {
+    let mut leader = Leader::new(brokers, true);
+    for number in numbers {
+        leader.append(topic, partition, &numbered(partition, number));
+    }
 }
 
 /// Finds the leader of a partition by trial.

@@ -8,8 +8,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{
-    BatchLimits, ConsumerConfigBuilder, ConsumerConnector, Message, MessageStream, StreamError,
-    TopicPartition,
+    BatchLimits, ConsumerConfigBuilder, ConsumerConnector, Event, Message, MessageStream,
+    StreamError, TopicPartition,
 };
 
 use super::{Numbers, connect, numbers, value, values};
@@ -317,4 +317,14 @@ impl InProcess {
     pub(crate) fn leave(self) -> Vec<String> {
         self.reader.leave(&self.connector)
     }
+}
+
+/// Runs a job on a topic, which must end without errors. Returns its values and its events.
+#[track_caller]
+pub(crate) fn run_job_on(config: ConsumerConfigBuilder, topic: &str) -> (Vec<String>, Vec<Event>) {
+    let connector = connect(config.stop_at_end(true));
+    let reader = Reader::read_to_the_end([only_stream(&connector, topic)]);
+    assert_eq!(reader.errors(), []);
+    connector.shutdown();
+    (reader.all_values(), connector.events().collect())
 }

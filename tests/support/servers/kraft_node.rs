@@ -24,10 +24,15 @@ const TIERED: &str = "remote.log.storage.system.enable=true\n\
                       log.initial.task.delay.ms=200\n\
                       log.retention.check.interval.ms=200\n";
 
-/// A combined broker and controller. Creates topics with one partition on request.
+/// Settings that elect a replica outside the ISR without delay.
+const UNCLEAN: &str = "unclean.leader.election.enable=true\n\
+                       unclean.leader.election.interval.ms=500\n";
+
+/// A combined broker and controller, or a further broker. Creates topics with one partition on request.
 pub struct KRaftNode {
     version: &'static str,
     port: u16,
+    controller: u16,
     process: JavaProcess,
     folder: TempDir,
 }
@@ -53,6 +58,34 @@ impl KRaftNode {
             .arguments(["-proc:none", "-d", "classes", "FolderStorage.java"])
             .run(folder.path(), START_LIMIT);
         Self::start_in(folder, version, None, TIERED)
+    }
+
+    /// Like [`start`](Self::start), with unclean elections for all topics.
+    pub fn start_unclean(version: &'static str) -> Self {
+        Self::start_in(temporary_folder(), version, None, UNCLEAN)
+    }
+
+    /// Starts another broker of this node's cluster. This node has the id 1.
+    pub fn add_broker(&self, id: i32) -> Self {
+        let (folder, port, controller) = (temporary_folder(), free_port(), self.controller);
+        let properties = format!(
+            "process.roles=broker\n\
+             node.id={id}\n\
+             controller.quorum.voters=1@127.0.0.1:{controller}\n\
+             controller.listener.names=CONTROLLER\n\
+             listeners=PLAINTEXT://127.0.0.1:{port}\n\
+             broker.heartbeat.interval.ms=500\n\
+             log.dirs={}\n",
+            folder.path().join("logs").display()
+        );
+        format_storage(self.version, &folder, &properties, &[]);
+        Self {
+            version: self.version,
+            port,
+            controller,
+            process: serve(self.version, port, &folder),
+            folder,
+        }
     }
 
     fn start_in(
@@ -95,15 +128,11 @@ impl KRaftNode {
                 format!("--add-scram=SCRAM-SHA-{bits}=[name=alice,password=alice-secret]")
             }));
         }
-        fs::write(folder.path().join("server.properties"), properties).expect("write a file");
-        java(version, "storage", "kafka.tools.StorageTool")
-            .arguments(["format", "--cluster-id", "MkU3OEVBNTcwNTJENDM2Qk"])
-            .arguments(["--config", "server.properties"])
-            .arguments(users)
-            .run(folder.path(), START_LIMIT);
+        format_storage(version, &folder, &properties, &users);
         Self {
             version,
             port,
+            controller,
             process: serve(version, port, &folder),
             folder,
         }
@@ -141,6 +170,15 @@ impl KRaftNode {
 fn temporary_folder() -> TempDir {
     let folder = tempfile::Builder::new().prefix("kzc-kraft-").tempdir();
     folder.expect("temporary folder")
+}
+
+fn format_storage(version: &str, folder: &TempDir, properties: &str, users: &[String]) {
+    fs::write(folder.path().join("server.properties"), properties).expect("write a file");
+    java(version, "storage", "kafka.tools.StorageTool")
+        .arguments(["format", "--cluster-id", "MkU3OEVBNTcwNTJENDM2Qk"])
+        .arguments(["--config", "server.properties"])
+        .arguments(users)
+        .run(folder.path(), START_LIMIT);
 }
 
 fn serve(version: &str, port: u16, folder: &TempDir) -> JavaProcess {
