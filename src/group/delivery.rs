@@ -46,7 +46,7 @@ pub(crate) struct Delivery {
     pub(crate) stop: StopSignal,
     pub(super) pauses: Pauses,
     /// Set before the first assignment in the group. Other partitions are new.
-    pub(super) first_topics: OnceLock<KnownTopics>,
+    pub(crate) first_topics: OnceLock<KnownTopics>,
     /// See [`StartingPositions::last_ids`].
     last_ids: Mutex<BTreeMap<String, TopicId>>,
     fetchers: Arc<dyn Fetchers>,

@@ -34,9 +34,9 @@ pub(crate) struct KafkaOffsets {
 }
 
 #[derive(Clone, Debug)]
-struct ListedTopic {
-    id: Option<TopicId>,
-    partitions: Vec<i32>,
+pub(crate) struct ListedTopic {
+    pub(crate) id: Option<TopicId>,
+    pub(crate) partitions: Vec<i32>,
 }
 
 type FoundOffsets = HashMap<TopicPartition, (i64, LogOrigin)>;
@@ -223,7 +223,7 @@ impl KafkaOffsets {
 }
 
 /// Returns where `partitions` start, given the offsets of their topics.
-fn start_offsets(
+pub(crate) fn start_offsets(
     partitions: &[TopicPartition],
     topics: &BTreeMap<String, ListedTopic>,
     found: &FoundOffsets,

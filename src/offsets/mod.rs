@@ -37,6 +37,8 @@ pub(crate) use committer::Committer;
 pub use committer::Offsets;
 pub(crate) use group_session::GroupSession;
 pub(crate) use kafka_offsets::KafkaOffsets;
+#[cfg(test)]
+pub(crate) use kafka_offsets::{ListedTopic, start_offsets};
 pub(crate) use owned_partitions::OwnedPartitions;
 pub(crate) use starting_positions::{KnownTopics, Share, StartingPositions};
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;

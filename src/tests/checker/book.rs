@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::cluster::{LogOrigin, TopicId};
 use crate::protocol::MessageFormat;
 use crate::tests::checker::log::{Content, Log};
 use crate::tests::checker::setup::Setup;
@@ -61,7 +62,16 @@ pub(super) struct Book {
     /// By offset.
     pub(super) lines: Vec<Line>,
     ids: u32,
+    /// Where the next owner continues in the present log.
     pub(super) stored: Option<i64>,
+    /// The last commit, as Kafka stores it. `None` without origins.
+    pub(super) record: Option<(i64, LogOrigin)>,
+    /// The highest offset that the member has consumed or committed in any topic, with origins.
+    reached: Option<i64>,
+    /// How often the topic was created again.
+    pub(super) recreations: u32,
+    /// Whether the member still has the id of a deleted topic.
+    pub(super) is_stale: bool,
     /// The lowest offset that a commit may store. `None` while a concurrent seek allows any.
     pub(super) floor: Option<i64>,
     /// The highest offset that the application has committed itself.
@@ -90,12 +100,15 @@ impl Book {
         if self.job.as_ref().is_some_and(|job| offset >= job.end) {
             return Err(format!("limit: {offset} was written after the start"));
         }
+        let is_stale = self.is_stale;
         // A message that was fetched before a cut may still be delivered.
         let Some(line) = self.line(offset, id) else {
             return Ok(());
         };
         match (missed, line.duty) {
             _ if !line.is_visible() => return Err(format!("hidden: {offset} was delivered")),
+            // A fetch names no topic id, so it can return messages of the new topic at an old offset.
+            _ if is_stale => line.spare += 1,
             (Some(missed), _) => return Err(format!("gap: {offset} came before {missed}")),
             (_, Duty::Owed) => {}
             _ if line.spare > 0 => line.spare -= 1,
@@ -105,10 +118,11 @@ impl Book {
         Ok(())
     }
 
-    pub(super) fn commit(&mut self, offset: i64) -> Checked {
+    /// Records a commit of `offset`, after which the next owner continues at `start`.
+    pub(super) fn commit(&mut self, offset: i64, start: i64) -> Checked {
         let floor = self.floor;
-        (self.stored, self.floor) = (Some(offset), floor.and(Some(offset)));
-        match self.first_open(offset, |line| !line.is_waived) {
+        (self.stored, self.floor) = (Some(start), floor.and(Some(offset)));
+        match self.first_open(start, |line| !line.is_waived) {
             Some(open) => Err(format!("ahead: the commit of {offset} covers {open}")),
             None if Some(offset) < floor => {
                 Err(format!("back: {offset} is committed after {floor:?}"))
@@ -122,11 +136,71 @@ impl Book {
         self.is_disturbed || self.lines.iter().any(|line| line.content == Content::Bad)
     }
 
+    /// Records a commit to Kafka.
+    pub(super) fn commit_with(&mut self, offset: i64, origin: LogOrigin) -> Checked {
+        self.record = Some((offset, origin));
+        self.reach(Some(offset));
+        if origin.topic_id != self.topic_id() {
+            (self.stored, self.floor) = (None, Some(0));
+            return Ok(());
+        }
+        // The member cannot know the epoch of a message that it has never received.
+        let is_unseen =
+            |(_, line): (_, &mut Line)| line.is_compacted || line.content == Content::Bad;
+        if let Some(epoch) = origin.leader_epoch
+            && !self.log.has_written(offset - 1, epoch)
+            && !self.range(offset - 1..offset).any(is_unseen)
+        {
+            return Err(format!("epoch: {offset} is committed with {epoch}"));
+        }
+        self.commit(offset, self.verified_start().unwrap_or(offset))
+    }
+
+    /// Returns where the next owner continues after it has verified the stored epoch. `None` without one, and in a job.
+    pub(super) fn verified_start(&self) -> Option<i64> {
+        let (offset, origin) = self.record?;
+        let applies = origin.topic_id == self.topic_id() && self.job.is_none();
+        let epoch = origin.leader_epoch.filter(|_| applies)?;
+        Some(offset.min(self.log.end_of_leader_epoch(epoch)))
+    }
+
+    pub(super) fn reach(&mut self, offset: Option<i64>) {
+        self.reached = self.reached.max(offset);
+    }
+
+    pub(super) fn topic_id(&self) -> Option<TopicId> {
+        TopicId::new(u128::from(self.recreations) + 1)
+    }
+
+    /// Replaces the topic by a new one with `entries`. An odd number shifts the boundaries of the batches.
+    pub(super) fn recreate(&mut self, setup: &Setup, entries: usize) {
+        // The report of an old message can still come.
+        self.is_disturbed = self.may_be_bad() || self.was_garbled;
+        (self.log, self.lines) = (self.log.successor(), Vec::new());
+        (self.stored, self.record) = (None, None);
+        (self.is_stale, self.is_blind, self.lacks_start) = (true, false, false);
+        self.recreations += 1;
+        if !entries.is_multiple_of(2) {
+            self.append_entry(setup, Content::Messages, 1);
+        }
+        (0..entries / 2 * 2).for_each(|_| self.append(setup, Content::Messages));
+    }
+
+    /// Records that the member has the id of the new topic. It then owes all of its messages.
+    pub(super) fn follow_topic(&mut self) {
+        for line in &mut self.lines {
+            (line.duty, line.is_waived) = (Duty::Owed, false);
+        }
+        (self.is_stale, self.floor, self.given) = (false, Some(0), 0);
+    }
+
     /// Checks that a job has committed the partition, unless it has reported it as incomplete.
     pub(super) fn check_committed(&self) -> Checked {
         match &self.job {
             _ if self.is_incomplete => Ok(()),
             Some(job) if job.is_empty() || self.stored >= Some(job.end) => Ok(()),
+            // A deleted topic needs no commit.
+            Some(job) if self.recreations > 0 && self.reached >= Some(job.end) => Ok(()),
             job => Err(format!("end: {:?} is stored for {job:?}", self.stored)),
         }
     }
@@ -135,7 +209,9 @@ impl Book {
     pub(super) fn check_processed(&mut self) -> Checked {
         let end = self.job.as_ref().map_or(i64::MAX, |job| job.end);
         match self.first_open(end, |line| !line.is_waived) {
-            Some(open) if !self.is_incomplete => Err(format!("end: it came before {open}")),
+            Some(open) if !self.is_incomplete && self.recreations == 0 => {
+                Err(format!("end: it came before {open}"))
+            }
             _ => Ok(()),
         }
     }
@@ -216,6 +292,7 @@ impl Book {
         if self.log.cut() {
             self.lines.truncate(usize::try_from(self.log.end).unwrap());
             (self.is_blind, self.is_disturbed) = (true, true);
+            self.stored = self.verified_start().or(self.stored);
         }
     }
 
@@ -227,6 +304,10 @@ impl Book {
 
     /// Records the report of a bad message, which the application may give up.
     pub(super) fn give_up(&mut self, offset: i64) -> Checked {
+        if self.is_stale {
+            let error = format!("error: {offset} of the new topic was reported");
+            return self.may_be_bad().then_some(()).ok_or(error);
+        }
         let (entry, is_disturbed) = (self.log.entry_at(offset), self.is_disturbed);
         if offset < self.log.start && !is_disturbed {
             return Ok(());

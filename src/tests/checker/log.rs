@@ -35,6 +35,8 @@ pub(super) struct Log {
     pub(super) entry_size: usize,
     /// Where the leader epochs from 1 on begin.
     leader_epochs: Vec<i64>,
+    /// The offsets and the leader epoch of each entry that the log has ever had.
+    written: Vec<(Range<i64>, usize)>,
 }
 
 /// The producer of all transactions.
@@ -80,6 +82,8 @@ impl Log {
             self.entry_size = bytes.len();
         }
         let offsets = first..self.end;
+        self.written
+            .push((offsets.clone(), self.leader_epochs.len()));
         self.entries.push(Entry {
             offsets,
             content,
@@ -134,6 +138,22 @@ impl Log {
             .iter_mut()
             .for_each(|it| *it = self.end.min(*it));
         true
+    }
+
+    /// Returns the empty log of the next topic of the same name.
+    pub(super) fn successor(&self) -> Self {
+        Self {
+            leader: self.leader,
+            entry_size: self.entry_size,
+            ..Self::default()
+        }
+    }
+
+    /// Whether the leader of this epoch has written `offset`, even if a cut has removed it since.
+    pub(super) fn has_written(&self, offset: i64, leader_epoch: i32) -> bool {
+        let leader_epoch = usize::try_from(leader_epoch).unwrap();
+        let mut written = self.written.iter();
+        written.any(|(offsets, epoch)| offsets.contains(&offset) && *epoch == leader_epoch)
     }
 
     pub(super) fn end_of_leader_epoch(&self, leader_epoch: i32) -> i64 {

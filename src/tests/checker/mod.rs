@@ -12,6 +12,8 @@
 //! | limit | a job delivers no message that was written after its start |
 //! | end | a stream of a job ends only after all messages and their commit, or names the partitions that are short |
 //! | ranges | a job of ranges reports exactly those as read |
+//! | epoch | a commit stores the leader epoch of the message before its offset, or none |
+//! | origin | a commit stores a topic id, and a number of partitions that excludes an added one without an offset |
 //! | error | no valid message is reported as bad |
 //! | stall | when the faults end, every message arrives |
 //! | wake | no thread needs a timer to notice what another one has done |
@@ -19,6 +21,8 @@
 //!
 //! `Fetcher`, `MessageStream`, `Committer`, `Delivery`, `Job` and everything between them are real.
 //! The brokers, the offset store, the session and the leader finder are models.
+//! With origins, the rules also hold across an unclean election between two owners, in a topic that was created
+//! again, and in an added partition. `gap` and `repeat` are suspended until the member has the id of the new topic.
 //!
 //! - `sequences`: the search through orders of operations, in one thread
 //! - `threads`: the search through orders of threads

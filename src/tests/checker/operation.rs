@@ -23,6 +23,8 @@ pub(super) enum Op {
     Cut(usize),
     /// An election, after which the leader finder takes the partition from its fetcher, as from a silent broker.
     Move(usize),
+    /// The topic is deleted with its offsets, and created again with this many entries in each partition.
+    Recreate(usize),
     /// The fetcher of the partition takes one step.
     Fetch(usize, Reply),
     /// The watcher of a job runs one round.
@@ -81,6 +83,32 @@ pub(super) fn random_sequence(random: &mut Random, partitions: usize) -> Vec<Op>
     // An early shutdown would waste the rest.
     if random.is_one_in(4) {
         ops.insert(ops.len() - random.below(6), Op::Shutdown);
+    }
+    ops
+}
+
+/// Returns a sequence in which the topic is created again, or a log is replaced between two owners.
+pub(super) fn random_log_changes(random: &mut Random, partitions: usize) -> Vec<Op> {
+    let mut ops = random_sequence(random, partitions);
+    for _ in 0..=random.below(3) {
+        let p = random.below(partitions);
+        let (fetch, append) = (
+            Op::Fetch(p, Reply::Entries(4)),
+            Op::Append(p, Content::Messages),
+        );
+        // The check of the topic id and the lookup of an offset each take a step.
+        let mut change = vec![fetch; random.below(5)];
+        change.push(Op::Batch(p, 1 + random.below(6)));
+        change.extend(match random.below(4) {
+            0 => vec![Op::Rebalance, Op::Cut(p), append, append, Op::Rebalance],
+            1 => vec![Op::Commit, Op::Cut(p), Op::Lose, append, Op::Rebalance],
+            _ => Vec::new(),
+        });
+        let at = random.below(ops.len());
+        ops.splice(at..at, change);
+    }
+    for _ in 0..random.below(3) {
+        ops.insert(random.below(ops.len()), Op::Recreate(random.below(7)));
     }
     ops
 }

@@ -57,6 +57,11 @@ impl Rig {
         });
         let queues = StreamQueues::of_all_topics(servers.setup.streams, &context.config);
         let delivery = Delivery::new(context, servers.clone(), servers.clone(), fetchers.clone());
+        if servers.setup.settings.has_origins {
+            let count = i32::try_from(servers.setup.partitions).unwrap();
+            let topic = ("t".to_owned(), (count, servers.books[0].lock().topic_id()));
+            delivery.first_topics.get_or_init(|| [topic].into());
+        }
         let watcher = set_streams(&delivery, &queues, &servers);
         let streams = queues.streams(&delivery.stream_parts(None));
         let of_listener = Arc::clone(&servers);

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use crate::support::Random;
 use crate::tests::checker::log::Content;
-use crate::tests::checker::operation::{Op, random_sequence};
+use crate::tests::checker::operation::{Op, random_log_changes, random_sequence};
 use crate::tests::checker::servers::Reply;
 use crate::tests::checker::setup::{Settings, Setup};
 use crate::tests::checker::world::run;
@@ -12,12 +12,17 @@ use crate::tests::search::{seeds, shrink};
 
 #[test]
 fn random_sequences_break_no_rule() {
-    search(5_000, Setup::random);
+    search(5_000, Setup::random, random_sequence);
 }
 
 #[test]
 fn random_sequences_deliver_exactly_the_ranges() {
-    search(300, Setup::random_ranges);
+    search(300, Setup::random_ranges, random_sequence);
+}
+
+#[test]
+fn random_sequences_follow_a_replaced_log() {
+    search(400, Setup::random_origins, random_log_changes);
 }
 
 #[test]
@@ -54,12 +59,16 @@ fn no_sequence_of_three_operations_breaks_a_rule() {
     }
 }
 
-fn search(count: u64, random_setup: fn(&mut Random) -> Setup) {
+fn search(
+    count: u64,
+    random_setup: fn(&mut Random) -> Setup,
+    random_ops: fn(&mut Random, usize) -> Vec<Op>,
+) {
     let (began, seeds) = (Instant::now(), seeds(count));
     for seed in seeds.clone() {
         let mut random = Random::new(seed);
         let setup = random_setup(&mut random);
-        let ops = random_sequence(&mut random, setup.partitions);
+        let ops = random_ops(&mut random, setup.partitions);
         if run(setup, &ops).is_err() {
             let time = began.elapsed();
             panic!("seed {seed}, after {time:.1?}: {}", describe(setup, ops));

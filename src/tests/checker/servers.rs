@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::cluster::{BrokerAddress, TopicPartition};
+use crate::cluster::{BrokerAddress, LogOrigin, TopicPartition};
 use crate::coordination::TopicPartitions;
 use crate::error::{Error, ErrorCode};
 use crate::fetch::LeaderConnection;
 use crate::net::{Absence, FetchSession};
-use crate::offsets::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
+use crate::offsets::{GroupSession, ListedTopic, start_offsets};
 use crate::protocol::{
     ArrivingSet, EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchResponse,
     FetchSink, IsolationLevel, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
@@ -98,9 +98,18 @@ pub(super) struct Servers {
 
 impl Servers {
     pub(super) fn new(setup: Setup) -> Self {
-        let book = |_| {
+        let book = |number| {
             let mut book = Book::default();
-            (book.stored, book.floor) = (setup.stored, Some(0));
+            book.stored = setup.stored.filter(|_| !setup.has_added || number == 0);
+            book.floor = Some(0);
+            let origin = LogOrigin {
+                leader_epoch: None,
+                topic_id: book.topic_id(),
+                partitions: i32::try_from(setup.partitions - usize::from(setup.has_added)).ok(),
+            };
+            book.record = book
+                .stored
+                .zip(setup.settings.has_origins.then_some(origin));
             Mutex::new(book)
         };
         Self {
@@ -136,10 +145,45 @@ impl Servers {
     pub(super) fn book(&self, of: &TopicPartition) -> MutexGuard<'_, Book> {
         self.books[usize::try_from(of.partition()).unwrap()].lock()
     }
+
+    /// Returns the offsets as `KafkaOffsets` does.
+    fn offsets_with_origins(&self, partitions: &[TopicPartition]) -> StoredOffsets {
+        let topic = ListedTopic {
+            id: self.books[0].lock().topic_id(),
+            partitions: (0..).take(self.books.len()).collect(),
+        };
+        let record = |number: &i32| {
+            let of = TopicPartition::new("t", *number);
+            let record = self.book(&of).record?;
+            Some((of, record))
+        };
+        let found = topic.partitions.iter().filter_map(record).collect();
+        start_offsets(partitions, &[("t".to_owned(), topic)].into(), &found)
+    }
+
+    fn store(&self, of: &TopicPartition, offset: i64, call: &OffsetCall) -> Checked {
+        if !self.setup.settings.has_origins {
+            return self.book(of).commit(offset, offset);
+        }
+        let origin = call.origins.get(of).copied().unwrap_or_default();
+        let is_unstarted = |book: &Book| book.recreations == 0 && book.record.is_none();
+        let most = if self.setup.has_added && is_unstarted(&self.books[1].lock()) {
+            1
+        } else {
+            2
+        };
+        if origin.topic_id.is_none() || origin.partitions.is_none_or(|it| it > most) {
+            return Err(format!("origin: {offset} is committed with {origin:?}"));
+        }
+        self.book(of).commit_with(offset, origin)
+    }
 }
 
 impl OffsetStore for Servers {
     fn fetch(&self, partitions: &[TopicPartition], _: &OffsetCall) -> Result<StoredOffsets, Error> {
+        if self.setup.settings.has_origins {
+            return Ok(self.offsets_with_origins(partitions));
+        }
         let stored =
             |of: &TopicPartition| Some((of.clone(), StartOffset::At(self.book(of).stored?)));
         Ok(partitions.iter().filter_map(stored).collect())
@@ -148,7 +192,7 @@ impl OffsetStore for Servers {
     fn commit(
         &self,
         offsets: &[(TopicPartition, i64)],
-        _: &OffsetCall,
+        call: &OffsetCall,
     ) -> Result<Vec<Result<(), Error>>, Error> {
         let refusals = self.faults.lock().commits;
         self.faults.lock().commits = refusals.saturating_sub(1);
@@ -156,7 +200,7 @@ impl OffsetStore for Servers {
         if refusals.is_multiple_of(2) {
             offsets
                 .iter()
-                .for_each(|(of, offset)| self.check(self.book(of).commit(*offset)));
+                .for_each(|(of, offset)| self.check(self.store(of, *offset, call)));
         }
         reach(Point::Commit);
         let result = |(of, _): &(TopicPartition, i64)| match refusals {
@@ -320,7 +364,9 @@ impl LeaderConnection for ModelBroker {
     }
 
     fn topic_ids(&self, topics: Vec<String>) -> Result<crate::fetch::TopicIds, Error> {
-        Ok(topics.into_iter().map(|it| (it, Ok(None))).collect())
+        let id = self.servers.books[0].lock().topic_id();
+        reach(Point::Lookup);
+        Ok(topics.into_iter().map(|it| (it, Ok(id))).collect())
     }
 
     fn epoch_end_offsets(

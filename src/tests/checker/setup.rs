@@ -29,6 +29,8 @@ pub(super) struct Setup {
     pub(super) stored: Option<i64>,
     /// One bit for each offset that a job of ranges reads in each partition. 0 for other members.
     pub(super) ranges: u16,
+    /// Whether partition 1 was added after the group had stored the offset of partition 0.
+    pub(super) has_added: bool,
 }
 
 /// The values of the keys in [`Settings::config`].
@@ -43,6 +45,8 @@ pub(super) struct Settings {
     pub(super) stops_at_end: bool,
     /// Whether `next` waits for a message.
     pub(super) waits: bool,
+    /// Whether the topic has an id, and Kafka stores each offset with its origin.
+    pub(super) has_origins: bool,
 }
 
 impl Setup {
@@ -57,6 +61,7 @@ impl Setup {
         streams: 1,
         stored: Some(0),
         ranges: 0,
+        has_added: false,
     };
 
     pub(super) fn random(random: &mut Random) -> Self {
@@ -71,6 +76,7 @@ impl Setup {
                 pending_acks: [1, 3, 100][random.below(3)],
                 stops_at_end: random.is_one_in(4),
                 waits: false,
+                has_origins: false,
             },
             format: [MessageFormat::V0, MessageFormat::V2][random.below(2)],
             is_compressed: random.is_one_in(3),
@@ -81,6 +87,7 @@ impl Setup {
             streams: 1 + random.below(partitions),
             stored: (!random.is_one_in(4)).then_some(0),
             ranges: 0,
+            has_added: false,
         }
     }
 
@@ -89,6 +96,17 @@ impl Setup {
         let mut setup = Self::random(random);
         (setup.settings.stops_at_end, setup.stored) = (true, Some(0));
         setup.ranges = u16::try_from(1 + random.below(0xfff)).unwrap();
+        setup
+    }
+
+    /// Returns a member that stores its offsets in Kafka.
+    pub(super) fn random_origins(random: &mut Random) -> Self {
+        let mut setup = Self::random(random);
+        setup.settings.has_origins = true;
+        setup.has_added = setup.partitions == 2 && setup.stored.is_some() && random.is_one_in(2);
+        if random.is_one_in(2) {
+            setup.format = MessageFormat::V2;
+        }
         setup
     }
 
@@ -144,7 +162,8 @@ impl Setup {
             has_parts,
             is_tiered,
             streams,
-            stored
+            stored,
+            has_added
         );
         self
     }
@@ -160,6 +179,7 @@ impl Settings {
         pending_acks: 100,
         stops_at_end: false,
         waits: false,
+        has_origins: false,
     };
 
     pub(super) fn config(self) -> Arc<ConsumerConfig> {
@@ -169,7 +189,13 @@ impl Settings {
     }
 
     fn build(self) -> Arc<ConsumerConfig> {
+        let storage = if self.has_origins {
+            "kafka"
+        } else {
+            "zookeeper"
+        };
         let (context, _) = Context::with(&[
+            ("offsets.storage", storage),
             ("consumed.on", self.consumed_on),
             ("auto.offset.reset", self.reset),
             ("on.bad.message", self.on_bad),

@@ -87,6 +87,7 @@ impl World {
     fn apply(&self, op: Op) {
         let (rig, servers) = (&self.rig, self.servers());
         let book = |p: usize| servers.books[p].lock();
+        self.follow_topic();
         match op {
             _ if !self.allows(op) => {}
             Op::WaitAt(point) => self.armed.borrow_mut().push(point),
@@ -96,6 +97,9 @@ impl World {
             Op::Compact(p, from_end) => book(p).compact(from_end),
             Op::Elect(p) => book(p).log.leader ^= 1,
             Op::Cut(p) => self.cut(p),
+            Op::Recreate(entries) => {
+                (0..servers.books.len()).for_each(|p| book(p).recreate(&servers.setup, entries));
+            }
             Op::Move(p) => self.move_to_new_leader(p),
             Op::Fetch(p, reply) => self.fetch(p, reply),
             Op::Watch => rig.with_watcher(|watcher, stop| watcher.step(false, stop)),
@@ -117,6 +121,7 @@ impl World {
             Op::RefuseCommits(count) => servers.faults.lock().commits = count,
             Op::FailListener => servers.faults.lock().listener_fails = true,
         }
+        self.follow_topic();
     }
 
     /// Whether `op` can run now. The thread for it may be waiting, or the books could not follow it.
@@ -133,6 +138,8 @@ impl World {
             Op::Seek(..) if is_in(Actor::Batch) && setup.settings.consumed_on == "return" => false,
             // No stream may be left to read the messages.
             Op::Seek(..) => self.ended_streams.get() == 0,
+            // The batch could have messages from before and after the member notices the new topic.
+            Op::Fetch(..) if is_in(Actor::Batch) => !self.is_stale(),
             Op::Append(..) | Op::Fetch(..) | Op::WaitAt(_) => true,
             // The books learn of a batch only at its end.
             _ if is_in(Actor::Batch) => false,
@@ -208,7 +215,10 @@ impl World {
         let offsets = stats.map(|it| [it.fetched, it.position, book.stored, Some(book.given)]);
         let is_before_end = |offsets: [_; 4]| offsets.iter().all(|it| *it <= Some(book.log.end));
         book.is_blind &= !offsets.is_some_and(is_before_end);
-        if !book.is_blind {
+        let is_verifiable = self.phase.get() == Phase::Released
+            && !self.servers().setup.settings.stops_at_end
+            && book.verified_start().is_some();
+        if !book.is_blind || is_verifiable {
             book.append(&self.servers().setup, content);
         }
     }
@@ -243,9 +253,37 @@ impl World {
         self.act_as(Actor::Fetcher, || fetcher.step(&generation.stop.signal()));
         generation.fetchers.lock()[broker] = Some(fetcher);
         self.follow_events();
+        self.follow_topic();
         // As the thread `auto-commit` does.
         if self.allows(Op::Commit) && self.rig.positions_found.try_recv().is_ok() {
             self.rig.commit();
+        }
+    }
+
+    /// Whether the member has not noticed the new topic in some partition.
+    fn is_stale(&self) -> bool {
+        self.servers().books.iter().any(|book| book.lock().is_stale)
+    }
+
+    /// Enters how far the member has read, and where it has noticed a new topic.
+    fn follow_topic(&self) {
+        if !self.servers().setup.settings.has_origins {
+            return;
+        }
+        for (p, book) in self.servers().books.iter().enumerate() {
+            let Some(info) = self.rig.info(p) else {
+                continue;
+            };
+            let (id, consumed) = info.update(|state| (state.topic_id(), state.committable()));
+            book.lock().reach(consumed);
+            if book.lock().is_stale && id == book.lock().topic_id() {
+                // The events so far concern the offsets of the deleted topic.
+                self.follow_events();
+                let mut book = book.lock();
+                book.follow_topic();
+                // A rebalance ends the pauses of a deleted topic.
+                book.is_paused &= info.stats().paused;
+            }
         }
     }
 
@@ -272,7 +310,7 @@ impl World {
                 } => {
                     let stats = self.rig.info(number(&topic_partition)).unwrap().stats();
                     let mut book = self.servers().book(&topic_partition);
-                    book.go_back(from, stats.fetched.unwrap(), stats.consumed.unwrap());
+                    book.go_back(from, stats.fetched.unwrap_or(0), stats.consumed.unwrap());
                 }
                 Event::CommitFailed { .. } | Event::ListenerFailed { .. } => {
                     self.last_commit.set(LastCommit::None);
@@ -315,7 +353,9 @@ impl World {
     fn start(&self) {
         for book in &self.servers().books {
             let mut book = book.lock();
-            book.lacks_start = book.stored.is_none();
+            // `auto.offset.reset` must not skip the first messages of a new topic or partition.
+            let is_new = book.recreations > 0 || self.servers().setup.has_added;
+            book.lacks_start = book.stored.is_none() && !is_new;
         }
         self.phase.set(Phase::Owning);
         if self.act_as(Actor::Group, || self.rig.start()).is_err() {
@@ -513,7 +553,7 @@ impl World {
                 return servers.check(Err(format!("error: {error}")));
             };
             let mut book = servers.book(topic_partition);
-            if !book.may_be_bad() && !is_shut_down {
+            if !book.may_be_bad() && book.recreations == 0 && !is_shut_down {
                 servers.check(Err(format!("end: there is no cause for {error}")));
             }
             book.is_incomplete = true;
@@ -522,7 +562,12 @@ impl World {
         let is_last = self.ended_streams.get() == servers.setup.streams;
         let queues = self.rig.delivery.queues();
         let (owned, queue) = (self.rig.delivery.owned(), queues.all().nth(index).unwrap());
+        self.follow_topic();
         for (p, book) in servers.books.iter().enumerate() {
+            // The last stream reports the partitions of a deleted topic.
+            if !is_last && book.lock().recreations > 0 {
+                continue;
+            }
             if is_last
                 || owned
                     .infos_of(queue)
@@ -533,6 +578,20 @@ impl World {
                 if !is_shut_down || servers.setup.ranges == 0 {
                     servers.check(book.lock().check_processed());
                 }
+            }
+        }
+    }
+
+    /// Lets time pass before a round without faults.
+    fn begin_round(&self, round: usize) {
+        // After each pause, a fetcher spends a step on the topic id. So the next rounds must follow at once.
+        if !self.servers().setup.settings.has_origins || round.is_multiple_of(4) {
+            simulation::sleep(Duration::from_millis(250));
+        }
+        // As the leader finder does after `metadata.max.age.ms`.
+        for (p, book) in self.servers().books.iter().enumerate() {
+            if round == 20 && book.lock().is_stale {
+                self.apply(Op::Move(p));
             }
         }
     }
@@ -554,10 +613,15 @@ impl World {
         let is_over = || match servers.setup.settings.stops_at_end {
             _ if self.phase.get() == Phase::ShutDown || servers.broken.lock().is_some() => true,
             true => self.streams.borrow().iter().all(Option::is_none),
-            false => first_open().is_none(),
+            false => first_open().is_none() && !self.is_stale(),
         };
-        for _ in (0..100).take_while(|_| !is_over()) {
-            simulation::sleep(Duration::from_millis(250));
+        let rounds = if servers.setup.settings.has_origins {
+            400
+        } else {
+            100
+        };
+        for round in (0..rounds).take_while(|_| !is_over()) {
+            self.begin_round(round);
             for p in partitions.clone() {
                 let ops = [
                     Op::Resume(p),
