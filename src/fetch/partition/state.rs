@@ -363,6 +363,8 @@ impl PartitionState {
         }
         self.identity.replace(id);
         self.commits.replace_until(self.fetched);
+        // The application may have committed an offset after the fetch offset.
+        self.commits.follow(0);
         self.move_to(0);
         // Retention may have deleted the first messages already.
         (self.fetched, self.rule) = (None, Some(AutoOffsetReset::Smallest));

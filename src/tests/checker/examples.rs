@@ -130,3 +130,12 @@ fn a_job_accepts_its_own_commit_after_the_limit() {
         Ok(())
     );
 }
+
+#[test]
+fn a_commit_ahead_of_the_fetcher_ends_with_its_topic() {
+    // The fetch offset is still 0, so the start of the new topic is no move backwards.
+    let mut setup = Setup::PLAIN;
+    setup.settings.has_origins = true;
+    let ops = [CommitAt(0, 4), Recreate(4), Fetch(0, Entries(4)), Commit];
+    assert_eq!(run(setup, &ops), Ok(()));
+}
