@@ -725,7 +725,8 @@ impl PartitionState {
 
     /// Continues at a later `offset`. Queued messages stay valid, and the consumed offset follows after them.
     fn jump_to(&mut self, offset: i64) {
-        if self.consumed == self.fetched {
+        // Without a fetch offset, the queue has no valid messages.
+        if self.consumed == self.fetched || self.fetched.is_none() {
             (self.returned, self.consumed) = (Some(offset), Some(offset));
         } else {
             self.marker = Some(Marker::Reposition(offset));

@@ -139,3 +139,13 @@ fn a_commit_ahead_of_the_fetcher_ends_with_its_topic() {
     let ops = [CommitAt(0, 4), Recreate(4), Fetch(0, Entries(4)), Commit];
     assert_eq!(run(setup, &ops), Ok(()));
 }
+
+#[test]
+fn the_start_of_a_new_topic_does_not_undo_a_later_reset() {
+    // The stream reads its queue only after the reset has been committed.
+    let mut setup = Setup::PLAIN;
+    setup.settings.has_origins = true;
+    let fetch = Fetch(0, Entries(4));
+    let ops = [Recreate(4), fetch, fetch, Expire(0), fetch, Next(0), Commit];
+    assert_eq!(run(setup, &ops), Ok(()));
+}
