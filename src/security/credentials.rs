@@ -76,7 +76,7 @@ impl Credentials {
         if self
             .login
             .as_ref()
-            .is_some_and(|login| login.mechanism == Mechanism::Plain)
+            .is_some_and(|login| login.mechanism() == Mechanism::Plain)
         {
             let can_be_redirected = has_zookeeper && self.zookeeper.tls.is_none();
             match &self.tls {

@@ -59,7 +59,7 @@ impl Security {
 
     /// Returns the name with which the client logs in to brokers.
     pub(crate) fn user(&self) -> Option<String> {
-        Some(self.credentials().login.as_ref()?.user.clone())
+        Some(self.credentials().login.as_ref()?.user())
     }
 
     pub(crate) fn credentials(&self) -> Arc<Credentials> {

@@ -1,52 +1,25 @@
 //! The account with which the client logs in to brokers.
 
+mod exchange;
+mod mechanism;
+mod password;
+
 use crate::config::invalid;
 use crate::error::Error;
 use crate::security::jaas::JaasLogin;
+use crate::security::login::mechanism::MECHANISM;
 use crate::security::properties::Properties;
-use crate::security::scram::ScramHash;
-use crate::security::secret::Secret;
 
-const MECHANISM: &str = "sasl.mechanism";
+pub(crate) use exchange::{Exchange, SaslToken};
+pub(crate) use mechanism::Mechanism;
+pub(crate) use password::PasswordLogin;
+
 const JAAS: &str = "sasl.jaas.config";
 const SECTION: &str = "KafkaClient";
 
-/// A SASL mechanism.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mechanism {
-    Plain,
-    Scram(ScramHash),
-}
-
-impl Mechanism {
-    pub(crate) const ALL: [Self; 3] = [
-        Self::Plain,
-        Self::Scram(ScramHash::Sha256),
-        Self::Scram(ScramHash::Sha512),
-    ];
-
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|mechanism| mechanism.name() == name)
-    }
-
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Plain => "PLAIN",
-            Self::Scram(ScramHash::Sha256) => "SCRAM-SHA-256",
-            Self::Scram(ScramHash::Sha512) => "SCRAM-SHA-512",
-        }
-    }
-}
-
-/// A user with its password and mechanism.
-pub(crate) struct Login {
-    pub(crate) mechanism: Mechanism,
-    pub(crate) user: String,
-    pub(crate) password: Secret,
-    /// Whether user and password are the id and HMAC of a delegation token (KIP-48).
-    pub(crate) is_token: bool,
+/// The account for brokers, by the kind of its proof.
+pub(crate) enum Login {
+    Password(PasswordLogin),
 }
 
 impl Login {
@@ -62,27 +35,27 @@ impl Login {
             None => JaasLogin::load(properties, JAAS, SECTION)?
                 .ok_or_else(|| JaasLogin::missing(JAAS, SECTION))?,
         };
-        let module = match mechanism {
-            Mechanism::Plain => "PlainLoginModule",
-            Mechanism::Scram(_) => "ScramLoginModule",
-        };
-        let (user, password) =
-            jaas.account(&[module], &format!("{MECHANISM} {}", mechanism.name()))?;
-        if mechanism != Mechanism::Plain && !user.is_ascii() {
-            return Err(invalid(
-                jaas.key,
-                "brokers accept only ASCII user names with SCRAM",
-            ));
+        PasswordLogin::new(mechanism, &jaas).map(Self::Password)
+    }
+
+    pub(crate) fn mechanism(&self) -> Mechanism {
+        match self {
+            Self::Password(login) => login.mechanism,
         }
-        let is_token = jaas
-            .option("tokenauth")
-            .is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        Ok(Self {
-            mechanism,
-            user,
-            password,
-            is_token,
-        })
+    }
+
+    /// Returns the name of the account, for messages.
+    pub(crate) fn user(&self) -> String {
+        match self {
+            Self::Password(login) => login.user.clone(),
+        }
+    }
+
+    /// Starts the login on one connection.
+    pub(crate) fn start(&self) -> Result<Box<dyn Exchange + '_>, String> {
+        match self {
+            Self::Password(login) => login.start(),
+        }
     }
 }
 

@@ -57,7 +57,7 @@ pub use handle::Security;
 pub(crate) use {
     crypto_provider::provider,
     key_store::to_pem,
-    login::{Login, Mechanism},
+    login::{Exchange, Login, Mechanism, SaslToken},
     login_pauses::Rejection,
     secret::Secret,
     tls_failure::printable,

@@ -7,7 +7,6 @@ use aws_lc_rs::{constant_time, digest, hmac, pbkdf2, rand};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use zeroize::Zeroizing;
 
-use crate::security::login::Login;
 use crate::security::secret::Secret;
 use crate::security::tls_failure::printable;
 
@@ -24,7 +23,9 @@ pub(crate) enum ScramHash {
 /// The client's side of one login.
 pub(crate) struct ScramClient<'a> {
     pub(crate) hash: ScramHash,
-    pub(crate) login: &'a Login,
+    pub(crate) user: &'a str,
+    pub(crate) password: &'a Secret,
+    pub(crate) is_token: bool,
     pub(crate) nonce: String,
 }
 
@@ -36,12 +37,8 @@ pub(crate) struct ScramProof {
 
 impl ScramClient<'_> {
     pub(crate) fn first_message(&self) -> String {
-        let user = self.login.user.replace('=', "=3D").replace(',', "=2C");
-        let extension = if self.login.is_token {
-            ",tokenauth=true"
-        } else {
-            ""
-        };
+        let user = self.user.replace('=', "=3D").replace(',', "=2C");
+        let extension = if self.is_token { ",tokenauth=true" } else { "" };
         format!("n,,n={user},r={}{extension}", self.nonce)
     }
 
@@ -53,7 +50,7 @@ impl ScramClient<'_> {
         let reply = format!("c=biws,r={nonce}");
         ScramProof::new(
             self.hash,
-            &self.login.password,
+            self.password,
             [&self.first_message(), challenge, &reply],
         )
     }

@@ -7,6 +7,7 @@ use proptest::sample::{Index, select};
 
 use super::credentials::Credentials;
 use super::key_store::{Identity, StoreFormat};
+use super::login::PasswordLogin;
 use super::properties::Properties;
 use super::scram::{ScramClient, ScramHash};
 use super::{Login, Mechanism, Secret, Security, keys};
@@ -290,7 +291,9 @@ fn valid_jaas_lines_yield_their_account() {
             "{SASL}|sasl.mechanism={mechanism}|sasl.jaas.config={line}"
         ))
         .unwrap();
-        let login = credentials.login.as_ref().unwrap();
+        let Some(Login::Password(login)) = &credentials.login else {
+            panic!("{line}");
+        };
         assert_eq!(
             (login.user.as_str(), login.password.expose()),
             ("alice", password)
@@ -401,8 +404,8 @@ fn damaged(text: &'static str) -> impl Strategy<Value = String> {
     })
 }
 
-fn pencil() -> Login {
-    Login {
+fn pencil() -> PasswordLogin {
+    PasswordLogin {
         mechanism: Mechanism::Scram(ScramHash::Sha256),
         user: "user".into(),
         password: Secret::new("pencil"),
@@ -410,10 +413,12 @@ fn pencil() -> Login {
     }
 }
 
-fn client(login: &Login, hash: ScramHash) -> ScramClient<'_> {
+fn client(login: &PasswordLogin, hash: ScramHash) -> ScramClient<'_> {
     ScramClient {
         hash,
-        login,
+        user: &login.user,
+        password: &login.password,
+        is_token: login.is_token,
         nonce: NONCE.into(),
     }
 }

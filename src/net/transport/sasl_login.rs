@@ -17,8 +17,7 @@ use crate::protocol::sasl::{
     MAX_LOGIN_FRAME, SaslAuthenticateRequest, SaslHandshakeRequest, token_frame,
 };
 use crate::protocol::{ApiVersionsRequest, Reader, Request, Response, request_frame};
-use crate::security::scram::{ScramClient, ScramHash, nonce};
-use crate::security::{Login, Mechanism, Rejection, printable};
+use crate::security::{Exchange, Login, Mechanism, Rejection, SaslToken, printable};
 
 const LOGGING_IN: &str = "logging in";
 
@@ -46,12 +45,8 @@ pub(super) fn log_in(
     };
     let supported = sasl.request_versions()?;
     sasl.select_mechanism(&supported)?;
-    match login.mechanism {
-        Mechanism::Plain => {
-            drop(sasl.exchange(["", &login.user, login.password.expose()].join("\0"))?)
-        }
-        Mechanism::Scram(hash) => sasl.scram(hash)?,
-    }
+    let mut exchange = login.start().map_err(|reason| sasl.rejected(reason))?;
+    sasl.run(&mut *exchange)?;
     Ok(SaslSession {
         supported,
         renewal: sasl.renewal,
@@ -90,7 +85,7 @@ impl SaslLogin<'_> {
         if version > 0 {
             self.version = Some(self.common_version::<SaslAuthenticateRequest>(supported)?);
         }
-        let name = self.login.mechanism.name();
+        let name = self.login.mechanism().name();
         let response = self.call(
             &SaslHandshakeRequest {
                 mechanism: name.to_owned(),
@@ -119,35 +114,33 @@ impl SaslLogin<'_> {
         }))
     }
 
-    fn scram(&mut self, hash: ScramHash) -> Result<(), HandshakeError> {
-        let nonce = nonce().map_err(|reason| self.rejected(reason))?;
-        let client = ScramClient {
-            hash,
-            login: self.login,
-            nonce,
-        };
-        let challenge = self.exchange(client.first_message())?;
-        let proof = client
-            .respond(&challenge)
-            .map_err(|reason| self.rejected(reason))?;
-        let signature = self.exchange(proof.message.clone())?;
-        proof
-            .verify(&signature)
-            .map_err(|reason| self.rejected(reason))
+    fn run(&mut self, exchange: &mut dyn Exchange) -> Result<(), HandshakeError> {
+        let mut received = Bytes::new();
+        while let Some(token) = exchange
+            .step(&received)
+            .map_err(|reason| self.rejected(reason))?
+        {
+            received = self.exchange(token, exchange.probable_cause())?;
+        }
+        Ok(())
     }
 
     /// Sends a token, and returns the broker's.
-    fn exchange(&mut self, token: String) -> Result<String, HandshakeError> {
-        let token = Bytes::from_owner(Zeroizing::new(token.into_bytes()));
+    fn exchange(
+        &mut self,
+        token: SaslToken,
+        probable_cause: &str,
+    ) -> Result<Bytes, HandshakeError> {
+        let token = Bytes::from_owner(token);
         let login = format!(
             "the login of {} ({})",
-            self.login.user,
-            self.login.mechanism.name()
+            self.login.user(),
+            self.login.mechanism().name()
         );
         let Some(version) = self.version else {
             return self.exchange_raw(&token).map_err(|error| match error {
                 ReceiveError::Socket(error) if is_closed(&error) => self.rejected(format!(
-                    "connection closed during {login}; the user name or password is probably wrong"
+                    "connection closed during {login}; {probable_cause}"
                 )),
                 error => self.failed("SASL", error),
             });
@@ -159,15 +152,15 @@ impl SaslLogin<'_> {
             return Err(self.rejected(format!("broker rejected {login}: {}", printable(&message))));
         }
         self.renewal = renewal(sent, response.session_lifetime_ms);
-        Ok(String::from_utf8_lossy(&response.token).into_owned())
+        Ok(response.token)
     }
 
-    fn exchange_raw(&mut self, token: &[u8]) -> Result<String, ReceiveError> {
+    fn exchange_raw(&mut self, token: &[u8]) -> Result<Bytes, ReceiveError> {
         self.send(token_frame(token))?;
         let mut frame = Reader::next_frame(&mut *self.transport, 0, MAX_LOGIN_FRAME)?;
         let mut token = Vec::new();
         frame.fill("token", frame.remaining(), &mut token)?;
-        Ok(String::from_utf8_lossy(&token).into_owned())
+        Ok(token.into())
     }
 
     fn call<Q: Request>(
@@ -211,7 +204,7 @@ impl SaslLogin<'_> {
     }
 
     fn rejected(&self, reason: String) -> HandshakeError {
-        HandshakeError::Rejected(Rejection::Login(self.login.mechanism, reason))
+        HandshakeError::Rejected(Rejection::Login(self.login.mechanism(), reason))
     }
 
     fn failed(&self, api: &'static str, error: ReceiveError) -> HandshakeError {
