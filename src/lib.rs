@@ -100,6 +100,9 @@ pub use admin::{
     TopicSelection,
 };
 pub use cluster::TopicPartition;
+// Only for `kzc`, which is a separate crate.
+#[doc(hidden)]
+pub use config::decode_text;
 pub use config::{
     AutoOffsetReset, BrokerAddressMap, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder,
     GroupCoordination, IsolationLevel, OffsetsStorage, OnBadMessage, PartitionAssignmentStrategy,

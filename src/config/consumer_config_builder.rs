@@ -49,7 +49,7 @@ impl ConsumerConfigBuilder {
         security_keys::is_secret(key)
     }
 
-    /// Sets all properties of a Java `.properties` file, in UTF-8 or else ISO-8859-1.
+    /// Sets all properties of a Java `.properties` file, in UTF-16, UTF-8 or else ISO 8859-1.
     ///
     /// # Errors
     ///

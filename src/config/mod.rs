@@ -11,6 +11,7 @@
 //! - `key_table`, `limits`, `value`, `choices`: what an entry of the table consists of
 //! - `consumer_config`, `consumer_config_builder`: the checked configuration, and the properties before the checks
 //! - `property_file`: the format of Java's `.properties` files
+//! - `text_file`: the encodings and line ends of all text files
 //! - `connect_string`, `broker_address_map`, `reset_duration`: values with a syntax of their own
 //! - `nearest_key`: suggestions for mistyped keys
 
@@ -25,6 +26,7 @@ mod limits;
 mod nearest_key;
 mod property_file;
 mod reset_duration;
+mod text_file;
 mod value;
 
 pub(crate) use connect_string::ConnectString;
@@ -43,3 +45,4 @@ pub use choices::{
 };
 pub use consumer_config::ConsumerConfig;
 pub use consumer_config_builder::ConsumerConfigBuilder;
+pub use text_file::decode_text;

@@ -9,14 +9,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::str::Chars;
 
+use crate::config::text_file::decode_text;
 use crate::error::Error;
 
 /// The largest file that is read. A configuration is much smaller.
 const LARGEST_FILE: u64 = 1 << 20;
 
 /// Returns the properties of a file in the order of their lines. A key may be repeated.
-///
-/// The text is UTF-8, or else ISO-8859-1 as in Java.
 pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Error> {
     let failed = |line, reason| Error::PropertyFile {
         path: path.to_owned(),
@@ -24,7 +23,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Error> {
         reason,
     };
     let bytes = read_bounded(path).map_err(|error| failed(None, error.to_string()))?;
-    let properties = parse(&decode(bytes)).map_err(|(line, reason)| failed(Some(line), reason))?;
+    let properties =
+        parse(&decode_text(&bytes)).map_err(|(line, reason)| failed(Some(line), reason))?;
     if properties
         .iter()
         .any(|(key, _)| crate::security::keys::is_secret(key))
@@ -58,14 +58,8 @@ pub(crate) fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     Err(io::Error::other(reason))
 }
 
-fn decode(bytes: Vec<u8>) -> String {
-    String::from_utf8(bytes)
-        .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect())
-}
-
 /// Fails with the line number, from 1, where the malformed property begins.
 fn parse(text: &str) -> Result<Vec<(String, String)>, (usize, String)> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     logical_lines(text)
         .into_iter()
         .map(|(number, line)| split(&line).map_err(|reason| (number, reason)))
@@ -74,10 +68,9 @@ fn parse(text: &str) -> Result<Vec<(String, String)>, (usize, String)> {
 
 /// Joins continued lines, and drops blank lines and comments, which cannot be continued.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
-    let text = text.replace("\r\n", "\n");
     let mut lines = Vec::new();
     let mut begun: Option<(usize, String)> = None;
-    for (number, natural) in (1..).zip(text.split(['\n', '\r'])) {
+    for (number, natural) in (1..).zip(text.split('\n')) {
         let natural = natural.trim_start_matches(is_blank);
         if begun.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
             continue;
@@ -110,6 +103,12 @@ fn split(line: &str) -> Result<(String, String), String> {
         ends
     });
     let (key, rest) = line.split_at(end.unwrap_or(line.len()));
+    // Windows PowerShell's `>>` appends UTF-16 to any file. Such a key must not be ignored as unknown.
+    if key.trim_matches('\0').contains('\0') {
+        return Err(
+            "a key contains NUL, as in a mix of UTF-16 and UTF-8; save the file as UTF-8".into(),
+        );
+    }
     let rest = rest.trim_start_matches(is_blank);
     let value = rest.strip_prefix(['=', ':']).unwrap_or(rest);
     Ok((
@@ -168,7 +167,7 @@ mod tests {
     use super::*;
 
     fn pairs(text: &str) -> Vec<(String, String)> {
-        parse(text).unwrap()
+        parse(&decode_text(text.as_bytes())).unwrap()
     }
 
     fn pair(key: &str, value: &str) -> (String, String) {
@@ -240,9 +239,8 @@ mod tests {
     }
 
     #[test]
-    fn invalid_utf8_is_read_as_latin1() {
-        assert_eq!(decode(vec![b'a', 0xc3, 0xa9]), "a\u{e9}");
-        assert_eq!(decode(vec![b'a', 0xe9]), "a\u{e9}");
-        assert_eq!(pairs("\u{feff}a=1"), [pair("a", "1")]);
+    fn a_line_in_another_encoding_is_an_error() {
+        let (line, reason) = parse(&decode_text(b"a=1\nb\0c\0=\02\0")).unwrap_err();
+        assert!(line == 2 && reason.contains("UTF-16"), "{reason}");
     }
 }

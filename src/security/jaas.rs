@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::invalid;
+use crate::config::{decode_text, invalid};
 use crate::error::Error;
 use crate::security::keys::JAAS_FILE;
 use crate::security::properties::Properties;
@@ -38,7 +38,7 @@ impl JaasLogin {
         let Some(path) = properties.get(JAAS_FILE) else {
             return Ok(None);
         };
-        tokenize(&String::from_utf8_lossy(&properties.file(JAAS_FILE)?))
+        tokenize(&decode_text(&properties.file(JAAS_FILE)?))
             .and_then(|tokens| {
                 find_section(&tokens, section)?
                     .map(|body| Self::parse(JAAS_FILE, body))

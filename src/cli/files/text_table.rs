@@ -7,6 +7,7 @@ use std::io::Read;
 use std::path::Path;
 
 use csv::{ReaderBuilder, StringRecord};
+use kafka_zk_consumer::decode_text;
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
@@ -54,24 +55,10 @@ impl TextTable {
         Ok(table)
     }
 
-    /// Decodes UTF-8 or UTF-16. Replaces invalid bytes, so that comments can have any encoding.
     pub(super) fn decode(name: &str, bytes: &[u8]) -> Self {
-        let utf16 = |unit: fn([u8; 2]) -> u16| {
-            let units = bytes.as_chunks().0.iter().copied().map(unit);
-            String::from_utf16_lossy(&Vec::from_iter(units))
-        };
-        let text = match bytes {
-            [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(u16::from_le_bytes),
-            [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(u16::from_be_bytes),
-            _ => String::from_utf8_lossy(bytes).into_owned(),
-        };
         Self {
             name: name.to_owned(),
-            // Concatenated files have byte order marks in the middle.
-            text: text
-                .replace('\u{feff}', "")
-                .replace("\r\n", "\n")
-                .replace('\r', "\n"),
+            text: decode_text(bytes),
         }
     }
 
