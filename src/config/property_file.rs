@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn a_line_in_another_encoding_is_an_error() {
-        let (line, reason) = parse(&decode_text(b"a=1\nb\0c\0=\02\0")).unwrap_err();
+        let (line, reason) = parse(&decode_text(b"a=1\nb\0c\0=\0d\0")).unwrap_err();
         assert!(line == 2 && reason.contains("UTF-16"), "{reason}");
     }
 }
