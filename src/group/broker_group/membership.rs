@@ -120,7 +120,7 @@ impl Membership {
         self.state.lock().end_generation(false);
         // Without a confirmation, the member would take partitions from the others and could not read them.
         self.channel.locate(&CallEnd::at(stop))?;
-        self.confirm_coordinator(stop)?;
+        self.ensure_confirmed(stop)?;
         // A new member gets only its id in the first response (KIP-394).
         for _ in 0..2 {
             let request = self.join_request(topics)?;
@@ -156,17 +156,27 @@ impl Membership {
         let partitions = partitions.inspect_err(|error| self.drop_unknown_id(error))?;
         let session_id = self.state.lock().start(request.member, request.generation);
         // The coordinator may have moved since JoinGroup, and the next heartbeat must start the lease.
-        self.confirm_coordinator(stop)?;
+        self.ensure_confirmed(stop)?;
         Ok((session_id, partitions))
     }
 
     /// Confirms the coordinator with another broker, unless the last confirmation is recent.
     pub(super) fn confirm_coordinator(&self, stop: &StopSignal) -> Result<(), Error> {
+        self.confirm_unless_left(self.context.config.heartbeat_lease() * 3 / 4, stop)
+    }
+
+    /// Confirms the coordinator only if the lease needs that soon, because a failure restarts the group's rebalance.
+    fn ensure_confirmed(&self, stop: &StopSignal) -> Result<(), Error> {
+        self.confirm_unless_left(self.context.config.heartbeat_lease() / 4, stop)
+    }
+
+    /// Confirms the coordinator, unless the last confirmation lasts for more than `left`.
+    fn confirm_unless_left(&self, left: Duration, stop: &StopSignal) -> Result<(), Error> {
         let lease = self.context.config.heartbeat_lease();
         let Some(target) = self.channel.target() else {
             return Ok(());
         };
-        if self.state.lock().needs_confirmation(&target.address, lease) {
+        if self.state.lock().needs_confirmation(&target.address, left) {
             let end = self.channel.confirm(&target, &CallEnd::at(stop))? + lease;
             self.state.lock().lease.on_confirmation(target.address, end);
         }
@@ -301,9 +311,9 @@ impl MemberState {
     }
 
     /// Returns whether a quarter of the `lease` has passed since the confirmation of `coordinator`.
-    fn needs_confirmation(&self, coordinator: &BrokerAddress, lease: Duration) -> bool {
+    fn needs_confirmation(&self, coordinator: &BrokerAddress, left: Duration) -> bool {
         let end = self.lease.confirmed_until(coordinator);
-        !self.has_left && end.is_none_or(|end| end <= sync::now() + lease * 3 / 4)
+        !self.has_left && end.is_none_or(|end| end <= sync::now() + left)
     }
 
     fn on_heartbeat(

@@ -7,7 +7,7 @@ use std::time::Instant;
 use crate::cluster::Broker;
 use crate::error::Error;
 use crate::net::broker_directory::BrokerDirectory;
-use crate::net::broker_order::is_timeout;
+use crate::net::broker_order::BrokerOrder;
 use crate::net::canceller::CallEnd;
 use crate::net::coordinator::coordinator_channel::{CoordinatorChannel, CoordinatorOptions};
 use crate::net::protocol_version::ProtocolVersion;
@@ -22,6 +22,8 @@ pub(super) struct CoordinatorCheck<'a> {
 /// The coordinator according to the rest of the cluster.
 pub(super) struct NamedCoordinator {
     pub(super) coordinator: Broker,
+    /// The id of the broker that has named it.
+    by: i32,
     /// The time before the request.
     pub(super) as_of: Instant,
 }
@@ -41,24 +43,32 @@ impl<'a> CoordinatorCheck<'a> {
             coordinator,
         };
         let first = match check.request_from_others(&known) {
-            Ok(Some(named)) if named.coordinator.id == coordinator.id => return Ok(named),
+            Ok(Some(named)) if named.coordinator == *coordinator => return Ok(named),
             first => first,
         };
         // The other broker may itself be cut off, or dead. The coordinator does not list it then.
         let as_of = Instant::now();
-        let named = match check.listed_by_coordinator() {
-            Some(listed) => check.request_from_others(&listed),
-            None => first,
+        let listed = check.listed_by_coordinator();
+        // Otherwise each check would first wait for a broker that has left the cluster.
+        listed.iter().for_each(|listed| directory.update(listed));
+        let named = match (listed, first) {
+            (Some(listed), Ok(Some(named))) if listed.iter().any(|it| it.id == named.by) => {
+                Ok(Some(named))
+            }
+            (Some(listed), _) => check.request_from_others(&listed),
+            (None, first) => first,
         };
         Ok(named?.unwrap_or_else(|| NamedCoordinator {
             coordinator: coordinator.clone(),
+            by: coordinator.id,
             as_of,
         }))
     }
 
     /// Returns the first response that names a coordinator. `None` if no other of `brokers` runs.
     fn request_from_others(&self, brokers: &[Broker]) -> Result<Option<NamedCoordinator>, Error> {
-        let order = &self.channel.options.doubts.order;
+        // Without a memory of failures. A former coordinator may be the only broker that knows of the next one.
+        let order = BrokerOrder::default();
         let mut failure = None;
         // An address in `bootstrap.servers`, which has a negative id, can lead to the coordinator itself.
         let is_other = |it: &&Broker| it.id >= 0 && it.id != self.coordinator.id;
@@ -68,15 +78,16 @@ impl<'a> CoordinatorCheck<'a> {
                 .channel
                 .request_from(&broker.address, ProtocolVersion::V0_10);
             match response.and_then(|named| named) {
-                Ok(coordinator) => return Ok(Some(NamedCoordinator { coordinator, as_of })),
+                Ok(coordinator) => {
+                    return Ok(Some(NamedCoordinator {
+                        coordinator,
+                        by: broker.id,
+                        as_of,
+                    }));
+                }
                 Err(Error::Closed) => return Err(Error::Closed),
                 Err(error) if is_refused(&error) => {}
-                Err(error) => {
-                    if is_timeout(&error) {
-                        order.put_last(broker.id);
-                    }
-                    failure = Some(error);
-                }
+                Err(error) => failure = Some(error),
             }
         }
         failure.map_or(Ok(None), |error| Err(self.unconfirmed(error)))

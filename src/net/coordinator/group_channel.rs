@@ -88,7 +88,7 @@ impl GroupChannel {
             ..self.channel.options.clone()
         };
         let named = CoordinatorCheck::run(&self.channel.directory, options, target, end)?;
-        if named.coordinator.id == target.id {
+        if named.coordinator == *target {
             return Ok(named.as_of);
         }
         let reason = format!("broker {} has replaced broker {target}", named.coordinator);
