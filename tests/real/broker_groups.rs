@@ -280,9 +280,11 @@ fn describe_java(cluster: &impl Coordinators, group: &BrokerGroup, is_kip_848: b
     kzc.groups(&format!("check {name} --wait 120"));
     let group_type = if is_kip_848 { "consumer" } else { "classic" };
     let list = kzc.groups(&format!("list {name}"));
-    assert_eq!(
-        columns(&list, &[1, 2, 3, 6]),
-        [format!("1 4 0 {group_type}")]
+    assert_eq!(columns(&list, &[1, 2, 3]), ["1 4 0"]);
+    let json = kzc.groups(&format!("list {name} --json"));
+    assert!(
+        json.contains(&format!("\"type\":\"{group_type}\"")),
+        "{json}"
     );
     kzc.reports(&reset, 1, " on 127.0.0.1");
     kzc.reports(&format!("delete {name} --execute"), 1, " on 127.0.0.1");

@@ -193,7 +193,13 @@ impl Production<'_> {
     fn run(&mut self, batches: &mut LineBatches) -> Result<(), ExitError> {
         while !self.ending.is_due() {
             match batches.next() {
-                Ok(_) if !self.await_quota() => break,
+                Ok(batch) if !self.await_quota() => {
+                    let text = format!(
+                        "{} messages not appended: interrupted during the wait for a quota",
+                        batch.len()
+                    );
+                    return Err(ExitError::Runtime(text));
+                }
                 Ok(batch) => self.send(batch)?,
                 Err(NoLine::Timeout) => {}
                 Err(NoLine::End) => break,

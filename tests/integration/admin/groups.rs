@@ -256,10 +256,7 @@ fn unknown_members_count_as_running() {
     hide_next();
     hide_next();
     kzc.reports("delete a b --execute", 1, running);
-    assert_eq!(
-        columns(&kzc.groups("list"), &[0, 1, 6]),
-        ["a 0 classic", "b 1 classic"]
-    );
+    assert_eq!(columns(&kzc.groups("list"), &[0, 1]), ["a 0", "b 1"]);
     hide_next();
     kzc.groups("delete a --execute");
     assert_eq!(kzc.groups("list --names"), "b\n");

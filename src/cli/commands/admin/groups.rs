@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use kafka_zk_consumer::{
-    GroupAdmin, GroupCoordination, GroupDescription, GroupMember, GroupPartition, TopicPartition,
-    TopicSelection,
+    GroupAdmin, GroupCoordination, GroupDescription, GroupMember, GroupPartition, GroupType,
+    TopicPartition, TopicSelection,
 };
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::status_line::print_status;
 
-const LIST: &str = "group members partitions unowned lag last_commit type";
+const LIST: &str = "group members partitions unowned lag last_commit";
 const DESCRIBE: &str =
     "group topic partition offset=CURRENT-OFFSET log_end_offset lag owner=CONSUMER-ID last_commit";
 
@@ -29,8 +29,24 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             ..
         } => list_names(groups),
         GroupsCommand::List { groups, format, .. } => {
-            let rows = Vec::from_iter(describe(groups, &[])?.iter().map(summary));
-            print_table(LIST, &rows, *format)
+            let groups = describe(groups, &[])?;
+            // Scripts count the columns of consumer groups.
+            let is_usual = |it: &GroupDescription| {
+                matches!(
+                    it.group_type,
+                    GroupType::ZooKeeper | GroupType::Classic | GroupType::Consumer
+                )
+            };
+            let last = if groups.iter().all(is_usual) {
+                ""
+            } else {
+                " type"
+            };
+            print_table(
+                &format!("{LIST}{last}"),
+                &Vec::from_iter(groups.iter().map(summary)),
+                *format,
+            )
         }
         GroupsCommand::Describe {
             groups,
