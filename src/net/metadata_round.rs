@@ -90,21 +90,8 @@ impl MetadataRound<'_> {
                 Ok(response) => {
                     if !quorum.has_begun() {
                         // The directory may have its list from a broker that is cut off.
-                        let has_failed = |it: &&Broker| failures.contains_key(&it.id);
-                        let others = response
-                            .basic
-                            .brokers
-                            .iter()
-                            .filter(|it| !is_same(it, broker));
-                        let known = |it: &Broker| {
-                            registered
-                                .brokers
-                                .iter()
-                                .find(|known| known.id == it.id)
-                                .unwrap_or(it)
-                                .clone()
-                        };
-                        brokers = others.filter(|it| !has_failed(it)).map(known).collect();
+                        brokers = other_brokers(&response, broker, registered);
+                        brokers.retain(|it| !failures.contains_key(&it.id));
                     }
                     if let Some(response) = quorum.add(response) {
                         return Ok(response);
@@ -204,9 +191,25 @@ impl Quorum {
     }
 }
 
-/// Compares addresses too, because a bootstrap server has no real id.
-fn is_same(one: &Broker, other: &Broker) -> bool {
-    one.id == other.id || one.address == other.address
+/// Returns the brokers that `source` lists beside itself, with their registered addresses if they have any.
+fn other_brokers(
+    response: &FullMetadata,
+    source: &Broker,
+    registered: &RegisteredBrokers,
+) -> VecDeque<Broker> {
+    // A bootstrap server has no real id.
+    let is_other = |it: &&Broker| it.id != source.id && it.address != source.address;
+    let known = |listed: &Broker| {
+        let mut all = registered.brokers.iter();
+        all.find(|it| it.id == listed.id).unwrap_or(listed).clone()
+    };
+    response
+        .basic
+        .brokers
+        .iter()
+        .filter(is_other)
+        .map(known)
+        .collect()
 }
 
 /// Whether the whole request failed. One illegal topic name suffices.

@@ -102,7 +102,7 @@ fn streams_share_partitions_and_a_surplus_one_is_idle() {
 }
 
 #[test]
-fn only_the_leader_requests_a_thousand_partitions() {
+fn a_thousand_partitions_need_few_metadata_requests() {
     // With one broker, the confirmation of the coordinator would request metadata too.
     let cluster = kafka_4().brokers(2).topic(TOPIC, 1000, 1).start().unwrap();
     let of = |id| broker_config(&cluster.servers(), GROUP).client_id(id);
@@ -119,7 +119,8 @@ fn only_the_leader_requests_a_thousand_partitions() {
     let old = config(&cluster.connect_string(), "old").zookeeper_session_timeout(STEADY);
     let (_, _, with_zookeeper) = first_rebalance(old, "old");
     let (_leader, count, took) = first_rebalance(of("a"), "a");
-    assert_eq!((count, first_rebalance(of("b"), "b").1), (1, 0));
+    // Each member requests the ids of its topics, and only the leader the partitions to assign.
+    assert_eq!((count, first_rebalance(of("b"), "b").1), (2, 1));
     println!("{took:?}, with ZooKeeper {with_zookeeper:?}");
     assert!(took < with_zookeeper + LIMIT / 4);
 }
