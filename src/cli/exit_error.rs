@@ -30,8 +30,8 @@ impl ExitError {
         match error {
             InvalidArgument { .. } | InvalidConfig { .. } => Self::usage(error),
             UnknownGroup { .. } => Self::Runtime(format!(
-                "{}\nKafkaConsumer groups are not in ZooKeeper: \
-                 `kzc groups list` shows them with --bootstrap-server, and others with --zookeeper",
+                "{}\n`kzc groups list` shows the groups: \
+                 those of KafkaConsumer with --bootstrap-server, and the others with --zookeeper",
                 printable(&error.to_string())
             )),
             _ => Self::Runtime(printable(&error.chain())),

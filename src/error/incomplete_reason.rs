@@ -104,7 +104,10 @@ impl fmt::Display for Shortfall {
             ),
             Self::Paused => write!(f, "{STALLED}: the partition is paused"),
             Self::Unacknowledged => write!(f, "{STALLED}: a message is not acknowledged"),
-            Self::Silent => write!(f, "{STALLED}: no message has arrived; check the leader"),
+            Self::Silent => write!(
+                f,
+                "{STALLED}: no message has arrived; check the leader, or raise the key"
+            ),
             Self::Unassigned => write!(f, "{STALLED}: the rebalance has not ended"),
             Self::NoEnds(cause) => write!(f, "{STALLED}: the end of a log is unknown: {cause}"),
             Self::OtherMember => write!(f, "{OTHER_MEMBER}; check the other members"),

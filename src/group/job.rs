@@ -64,6 +64,8 @@ struct SharedJob {
     owned: Arc<OwnedPartitions>,
     /// Counts assignments and releases. A poll or a commit that spans one is outdated.
     changes: u64,
+    /// Released partitions with messages in flight, which count as read once the application has consumed them.
+    unfinished: Vec<Arc<PartitionTopicInfo>>,
     /// Whether an assignment is being started. Its listener may commit, and must not wait for it.
     is_starting: bool,
 }
@@ -162,6 +164,7 @@ impl Job {
                 state,
                 owned: Arc::default(),
                 changes: 0,
+                unfinished: Vec::new(),
                 is_starting: false,
             }),
             numbers: queues.all().map(address).zip(0..).collect(),
@@ -260,7 +263,9 @@ impl Job {
             if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {
                 let read = info.update(|state| state.ranges_read());
                 let returned = in_flight.get(info.topic_partition()).copied();
+                let is_open = !partition.is_deleted && returned > partition.progress.position;
                 partition.on_release(&read, returned, commits);
+                shared.unfinished.extend(is_open.then(|| Arc::clone(info)));
             }
         }
         self.wake_streams();
@@ -298,7 +303,12 @@ impl Job {
         let mut all = Vec::new();
         for (of, partition) in &shared.state.partitions {
             let mut read = partition.read.clone();
-            if let Some(info) = shared.owned.info(of).filter(|_| !partition.is_deleted) {
+            let owned = shared.owned.info(of).filter(|_| !partition.is_deleted);
+            let earlier = shared
+                .unfinished
+                .iter()
+                .filter(|it| it.topic_partition() == of);
+            for info in earlier.chain(owned) {
                 read.extend(info.update(|state| state.ranges_read()).iter());
             }
             all.extend(read.iter().map(|range| (of.clone(), range)));

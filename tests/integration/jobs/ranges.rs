@@ -115,3 +115,24 @@ fn the_ranges_of_a_run_follow_its_seeks() {
         of_orders(&[(0, 0, 3), (0, 10, 13)])
     );
 }
+
+#[test]
+fn a_message_that_outlasts_a_rebalance_counts_as_read() {
+    let cluster = cluster_with_orders(2, 1);
+    let config = || {
+        steady_config(&cluster, "g")
+            .stop_at_end(true)
+            .drain_timeout(Duration::ZERO)
+    };
+    let (connector, mut stream) = worker(config());
+    let message = next(&mut stream).unwrap();
+    let _other = worker(config());
+    wait_until(LIMIT, "the next assignment", || {
+        connector.owned_partitions().len() == 1
+    });
+    consume(&mut stream);
+    assert_eq!(
+        connector.ranges_read(),
+        of_orders(&[(message.partition(), 0, 1)])
+    );
+}
