@@ -209,8 +209,8 @@ impl FetchRound {
             _ => 1,
         };
         if !self.slots.values().is_sorted_by_key(rank) {
-            self.slots
-                .sort_by(|_, one, _, other| rank(one).cmp(&rank(other)));
+            // Sorts the ranks instead of the slots, which would need a copy of all slots.
+            self.slots.sort_by_cached_key(|_, slot| rank(slot));
         }
         let out_of_range = |slot: &Slot| match slot.result {
             PartitionResult::OutOfRange(it) => {

@@ -13,7 +13,7 @@ pub(super) struct Damage {
     /// An offset at which an entry is known to begin.
     entry_start: Option<i64>,
     /// The last damaged entry that was skipped, while responses may begin with it.
-    skipped: Option<SkippedEntry>,
+    skipped: Option<Box<SkippedEntry>>,
     /// The offset before an entry whose own offset is too small, and the reason to report.
     misplaced: Option<(i64, String)>,
 }
@@ -56,7 +56,7 @@ impl Damage {
 
     /// Whether a fetch at `offset` is a step of the search, so that valid messages may be before it.
     pub(super) fn is_searching_at(&self, offset: i64) -> bool {
-        let search = self.skipped.and_then(|skipped| skipped.search);
+        let search = self.skipped.as_ref().and_then(|skipped| skipped.search);
         search.is_some_and(|search| search.position != offset)
     }
 
@@ -73,7 +73,7 @@ impl Damage {
     }
 
     pub(super) fn set_skipped(&mut self, head: Option<EntryHead>) {
-        self.skipped = head.map(|head| SkippedEntry { head, search: None });
+        self.skipped = head.map(|head| Box::new(SkippedEntry { head, search: None }));
     }
 
     /// Restarts the search after a skipped entry, because the position has moved.

@@ -45,7 +45,7 @@ pub(crate) struct PartitionState {
     is_paused: bool,
     stopped: Option<StopReason>,
     /// The event that reported the stop, and when it was last sent.
-    report: Option<(Event, Instant)>,
+    report: Option<Box<(Event, Instant)>>,
     marker: Option<Marker>,
     /// The epoch that the last seek began.
     seek_epoch: u64,
@@ -443,7 +443,7 @@ impl PartitionState {
     ///
     /// Must be in the same update as the stop. Otherwise a seek could come in between.
     pub(crate) fn on_report(&mut self, event: &Event, on_bad_message: OnBadMessage, now: Instant) {
-        self.report = Some((event.clone(), now));
+        self.report = Some(Box::new((event.clone(), now)));
         if on_bad_message == OnBadMessage::Skip {
             self.skip();
         }
@@ -525,10 +525,14 @@ impl PartitionState {
     pub(crate) fn reminders(&mut self, of: &TopicPartition, now: Instant) -> [Option<Event>; 2] {
         let is_due =
             |(_, sent): &&mut (Event, Instant)| now.duration_since(*sent) >= REPORT_INTERVAL;
-        let stopped = self.report.as_mut().filter(is_due).map(|(event, sent)| {
-            *sent = now;
-            event.clone()
-        });
+        let stopped = self
+            .report
+            .as_deref_mut()
+            .filter(is_due)
+            .map(|(event, sent)| {
+                *sent = now;
+                event.clone()
+            });
         let overdue = self.acks.overdue(now);
         let overdue = overdue.map(|(offset, age)| Event::AckOverdue {
             topic_partition: of.clone(),
