@@ -27,7 +27,7 @@ pub(crate) struct Progress {
 pub(crate) struct OffsetRanges(Vec<Range<i64>>);
 
 impl OffsetRanges {
-    /// Adds `range`, and merges it with those that it touches.
+    /// Adds `range`, and merges it with each range that it touches.
     pub(crate) fn add(&mut self, mut range: Range<i64>) {
         if range.is_empty() {
             return;

@@ -67,7 +67,7 @@ fn unknown_values_are_dashes() {
         kzc.reports(
             "describe raeders",
             1,
-            "did you mean readers?\nKafkaConsumer"
+            "did you mean readers?\n`kzc groups list` shows"
         ),
         ""
     );
