@@ -3,12 +3,13 @@ use std::time::Instant;
 
 use crate::sync;
 use crate::zk::error::ZkError;
-use crate::zk::link::{Link, PendingOutcomes, Pipeline};
+use crate::zk::link::{Link, PendingOutcomes, Pipeline, Window};
 use crate::zk::request::{Outcome, ZkRequest, ZkResponse};
 use crate::zk::session::{AbortReason, Caller, ZkSession};
 
-/// Sends requests, each with its path, in a pipeline. Returns the outcomes in the same order.
+/// Sends requests, each with its path, one [`Window`] at a time. Returns the outcomes in the same order.
 ///
+/// Each window with a final outcome renews the deadline, unless `caller` has a timeout of its own.
 /// When a link breaks, the call continues over the next link, until the deadline or until `caller` stops.
 /// It repeats a write only after a read has shown that the server did not apply it.
 pub(super) fn call_all(
@@ -20,19 +21,20 @@ pub(super) fn call_all(
         return Vec::new();
     }
     let default = || session.timeout().max(session.config.connection_timeout);
-    let deadline = sync::now() + caller.timeout.unwrap_or_else(default);
+    let mut deadline = sync::now() + caller.timeout.unwrap_or_else(default);
     let writes = requests.iter().any(|(_, request)| request.is_write());
     // A write must not move to a later session, where its node may belong to another member.
     let mut fence = writes
         .then(|| caller.session.or_else(|| session.id()))
         .flatten();
     let mut calls: Vec<ZkCall> = requests.into_iter().map(ZkCall::new).collect();
-    let mut failed = None;
+    let (mut failed, mut window) = (None, Window::new());
     let stop = loop {
         // Settle all uncertain writes before others are sent, or the writes would change their order.
         let is_settling = calls.iter().any(ZkCall::is_uncertain);
         let is_due = |call: &&mut ZkCall| call.is_open() && call.is_uncertain() == is_settling;
-        let due: Vec<&mut ZkCall> = calls.iter_mut().filter(is_due).collect();
+        let due = calls.iter_mut().filter(is_due);
+        let due: Vec<&mut ZkCall> = due.take(window.size()).collect();
         if due.is_empty() {
             break AbortReason::Deadline;
         }
@@ -42,6 +44,7 @@ pub(super) fn call_all(
         };
         let (generation, id) = (link.generation(), link.session());
         fence = writes.then_some(id);
+        let sent = sync::now();
         let pending = send(
             session,
             link,
@@ -50,8 +53,14 @@ pub(super) fn call_all(
         let waited = wait(&pending, session, caller, deadline);
         let outcomes = pending.take();
         failed = outcomes.iter().any(Option::is_none).then_some(generation);
+        window.adapt(sync::now() - sent, session.timeout());
+        let mut has_progress = false;
         for (call, outcome) in due.into_iter().zip(outcomes) {
             call.on_outcome(outcome, id);
+            has_progress |= !call.is_open();
+        }
+        if has_progress && caller.timeout.is_none() {
+            deadline = sync::now() + default();
         }
         if let Err(stop) = waited {
             break stop;

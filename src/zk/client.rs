@@ -24,7 +24,7 @@ const PARENT_ATTEMPTS: usize = 8;
 /// A client that replaces its ZooKeeper session when it expires.
 ///
 /// Paths are relative to the chroot. Calls block and may come from any thread. They wait through
-/// short disconnects and end after the session or the connection timeout, the longer of both.
+/// short disconnects and end after the session or the connection timeout without progress, the longer of both.
 /// A write fails with [`ZkError::SessionExpired`] when the session of its call ends.
 pub(crate) struct ZkClient {
     pub(super) session: Arc<ZkSession>,

@@ -1,3 +1,5 @@
+mod window;
+
 use std::mem;
 use std::sync::Arc;
 
@@ -6,6 +8,8 @@ use parking_lot::Mutex;
 
 use crate::thread::Never;
 use crate::zk::request::{Outcome, ZkRequest};
+
+pub(super) use window::Window;
 
 /// One connection to a server, as the calls use it. A new link replaces a broken one.
 pub(super) trait Link: Send + Sync {

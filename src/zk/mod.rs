@@ -15,7 +15,7 @@
 //! - `call`: continues a call over the next link, and reads before it repeats a write
 //! - `request`: requests and responses as plain values, and the outcome of a write without a response
 //! - `session`: what the calls and the supervisor share: the link, the session and its lease
-//! - `link`: the trait of a connection, which tests replace by a server in memory
+//! - `link`: the trait of a connection, which tests replace by a server in memory, and the window of its requests
 //! - `supervisor`, `socket_link`: keeps a session, and sends requests over one socket
 //! - `diagnosis`: why no connection could be opened
 //! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests

@@ -294,6 +294,14 @@ impl Supervisor {
         let restore = Arc::clone(&link).restore_watches();
         self.session.executor.spawn(restore).detach();
         let timeout = link.client.session_timeout();
+        let requested = self.session.config.session_timeout;
+        if timeout < requested && timeout != self.session.timeout() {
+            log::warn!(
+                "ZooKeeper has lowered zookeeper.session.timeout.ms from {} to {}; raise maxSessionTimeout on its servers",
+                requested.as_millis(),
+                timeout.as_millis()
+            );
+        }
         self.session.publish(link, timeout, owned.opened);
     }
 

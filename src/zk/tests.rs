@@ -5,6 +5,8 @@ mod closing;
 pub(crate) mod in_memory;
 pub(crate) mod servers;
 mod sessions;
+#[cfg(feature = "embedded")]
+mod slow_server;
 mod watching;
 
 use std::sync::Arc;

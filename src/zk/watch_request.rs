@@ -1,8 +1,10 @@
 use std::sync::Arc;
+use std::time::Instant;
 
 use zookeeper_client::{Client, Error, OneshotWatcher, Stat};
 
 use crate::zk::error::{AttemptError, optional};
+use crate::zk::link::Window;
 use crate::zk::watches::{Seen, WatchKey, WatchedAspect, Watches};
 
 /// Attempts to watch the children of a node that is created and deleted all the time.
@@ -68,9 +70,19 @@ impl<'a> WatchRequests<'a> {
     ///
     /// Sends one request per path, because a single request would limit the number of watches.
     pub(super) async fn restore(self) {
+        let (mut keys, mut window) = (self.watches.unset(), Window::new());
+        while !keys.is_empty() {
+            let sent = Instant::now();
+            let next = keys.split_off(keys.len().saturating_sub(window.size()));
+            self.restore_together(next).await;
+            window.adapt(sent.elapsed(), self.client.session_timeout());
+        }
+    }
+
+    async fn restore_together(self, mut keys: Vec<WatchKey>) {
+        keys.retain(|key| self.watches.reserve(self.generation, key));
         let mut data = Vec::new();
         let mut children = Vec::new();
-        let keys = self.watches.reserve_unset(self.generation);
         for key in &keys {
             match key.0 {
                 WatchedAspect::Data => data.push((key, self.client.check_and_watch_stat(&key.1))),

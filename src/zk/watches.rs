@@ -189,20 +189,12 @@ impl Watches {
         self.table.lock().watches.clear();
     }
 
-    /// Reserves all watches that are not set. The caller must set them.
-    pub(super) fn reserve_unset(&self, generation: u64) -> Vec<WatchKey> {
-        let mut table = self.table.lock();
-        let mut keys = Vec::new();
-        if table.generation != generation {
-            return keys;
-        }
-        for (key, watch) in &mut table.watches {
-            if matches!(watch.state, WatchState::Unset) {
-                watch.state = WatchState::Setting;
-                keys.push(key.clone());
-            }
-        }
-        keys
+    /// Returns the watches that are neither set nor being set.
+    pub(super) fn unset(&self) -> Vec<WatchKey> {
+        let table = self.table.lock();
+        let watches = table.watches.iter();
+        let unset = watches.filter(|(_, watch)| matches!(watch.state, WatchState::Unset));
+        unset.map(|(key, _)| key.clone()).collect()
     }
 
     fn fired(&self, generation: u64, key: WatchKey, event: EventType) {

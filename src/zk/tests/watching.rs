@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -228,8 +228,14 @@ fn more_than_128_kib_of_watches_survive_a_restart(mut server: Box<dyn TestZooKee
         .map(|path| (path.clone(), Vec::new(), None))
         .collect();
     client.set_all(&changes);
-    for path in &paths {
-        await_event(&events, &changed(path));
+    // Watches that are still being restored report their change later.
+    let mut missing: HashSet<_> = paths.iter().collect();
+    while !missing.is_empty() {
+        let event = events.recv_timeout(LIMIT).unwrap();
+        assert!(
+            matches!(&event, ZkEvent::DataChanged(path) if missing.remove(path)),
+            "{event:?}"
+        );
     }
     client
         .create(&format!("{}/child", paths[0]), b"", Persistent)
