@@ -243,7 +243,7 @@ impl Behaviour {
     fn versions(&self, api: Api) -> Versions {
         use Versions::{AnyAs, Between, None, UpTo};
         let [v0_8_2, v0_9_0, v0_10_2, v2_3, v4_4] = match api {
-            Api::Produce => [AnyAs(0), AnyAs(1), UpTo(2), UpTo(3), Between(3, 3)],
+            Api::Produce => [AnyAs(0), AnyAs(1), UpTo(2), UpTo(7), Between(3, 7)],
             Api::Fetch => [AnyAs(0), AnyAs(1), UpTo(3), UpTo(11), Between(4, 11)],
             Api::ListOffsets => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(2), Between(1, 8)],
             Api::Metadata => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(1), UpTo(10)],

@@ -13,9 +13,13 @@ use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{
-    ConversionError, MessageFormat, ProduceRequest, ProduceResponse, Request, convert,
+    Codec, ConversionError, MessageFormat, ProduceRequest, ProduceResponse, Request, codec_of,
+    convert,
 };
 use crate::security::Security;
+
+/// The first version of Produce that may contain zstd (KIP-110).
+const FIRST_WITH_ZSTD: i16 = 7;
 
 /// The options of a [`SyncProducer`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +52,7 @@ impl Default for SyncProducerOptions {
 
 /// Appends messages to partitions that one broker leads, one request at a time.
 ///
-/// Each request uses the highest version of Produce, up to 3, that the broker supports. The messages are converted to
+/// Each request uses the highest version of Produce, up to 7, that the broker supports. The messages are converted to
 /// the format of that version; brokers before 0.10 do not store timestamps.
 ///
 /// Never repeats a request: after an error, the broker may have appended the messages, and a retry would duplicate
@@ -96,7 +100,8 @@ impl SyncProducer {
     /// # Errors
     ///
     /// [`Error::InvalidArgument`] if the request's timeout is longer than the socket timeout, or if messages have
-    /// headers and the broker is older than 0.11. The response contains the errors of single partitions.
+    /// headers and the broker is older than 0.11, or zstd and it is older than 2.1. The response contains the errors
+    /// of single partitions.
     pub fn send(&self, request: &ProduceRequest) -> Result<Option<ProduceResponse>, Error> {
         let mut channel = self.channel.lock();
         // The broker can close the connection during the wait.
@@ -117,6 +122,17 @@ impl SyncProducer {
         channel.call(&request, version).map(Some)
     }
 
+    /// Returns the newest message format that the broker accepts. Connects if necessary.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Broker`] if the broker cannot be reached.
+    pub fn message_format(&self) -> Result<MessageFormat, Error> {
+        let mut channel = self.channel.lock();
+        let version = channel.common_version::<ProduceRequest>(ProduceRequest::VERSIONS)?;
+        Ok(format_of(version))
+    }
+
     /// Cancels the request in flight and closes the connection. Later calls fail with [`Error::Closed`].
     pub fn close(&self) {
         self.canceller.cancel();
@@ -124,16 +140,26 @@ impl SyncProducer {
     }
 }
 
-/// Converts the messages to the format of `version`.
-fn converted(request: &ProduceRequest, version: i16) -> Result<ProduceRequest, Error> {
-    let format = match version {
+fn format_of(version: i16) -> MessageFormat {
+    match version {
         ..=1 => MessageFormat::V0,
         2 => MessageFormat::V1,
         3.. => MessageFormat::V2,
-    };
+    }
+}
+
+/// Converts the messages to the format of `version`.
+fn converted(request: &ProduceRequest, version: i16) -> Result<ProduceRequest, Error> {
     let mut request = request.clone();
     for partition in &mut request.partitions {
-        let converted = convert(&partition.message_set, format);
+        let set = &partition.message_set;
+        if version < FIRST_WITH_ZSTD && matches!(codec_of(set.as_bytes()), Ok(Some(Codec::Zstd))) {
+            return Err(Error::InvalidArgument {
+                name: "message set",
+                reason: String::from("brokers before Kafka 2.1 do not support zstd"),
+            });
+        }
+        let converted = convert(set, format_of(version));
         partition.message_set = converted.map_err(|error| match error {
             ConversionError::Refused(error) => error,
             error => Error::InvalidArgument {
@@ -284,8 +310,8 @@ mod tests {
             (0, V2, (0, 0, [None; 2])),
             (1, V0, (1, 0, [None; 2])),
             (2, V2, (2, 1, times)),
-            (12, V0, (3, 2, [None; 2])),
-            (12, V2, (3, 2, times)),
+            (3, V0, (3, 2, [None; 2])),
+            (12, V2, (7, 2, times)),
         ];
         for (highest, format, expected) in cases {
             let (version, set) = arrived(highest, format, &[]).unwrap();

@@ -108,5 +108,5 @@ pub use message_set::{
 };
 pub(crate) use message_set::{
     AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead, Hints,
-    OuterEntries, RawMessage, RawWrapper, SetEnd, Visitor, convert,
+    OuterEntries, RawMessage, RawWrapper, SetEnd, Visitor, codec_of, convert,
 };

@@ -74,7 +74,7 @@ pub(crate) use encoding::conversion::down_convert;
 pub(crate) use encoding::conversion::set_log_append_time;
 #[cfg(feature = "embedded")]
 pub(crate) use encoding::rebuild::rebuild;
-pub(crate) use encoding::rebuild::{ConversionError, convert};
+pub(crate) use encoding::rebuild::{ConversionError, codec_of, convert};
 pub(crate) use entry::{Entry, RawWrapper};
 pub(crate) use entry_cursor::EntryCursor;
 pub use format::MessageFormat;

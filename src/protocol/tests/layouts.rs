@@ -75,6 +75,12 @@ fn produce_response_has_a_time_from_version_2_on() {
     assert_eq!(frame[8..], expected);
     let read = ProduceResponse::decode(2, &mut Reader::new(&frame[8..])).unwrap();
     assert_eq!(read, response);
+    // Version 5 adds the start of the log.
+    let frame = response_frame(&response, 5, -5, Vec::new()).unwrap();
+    let expected = [&group[..], &offset, &time, &[0xff; 8], &[0, 0, 0, 7]].concat();
+    assert_eq!(frame[8..], expected);
+    let read = ProduceResponse::decode(5, &mut Reader::new(&expected)).unwrap();
+    assert_eq!(read, response);
 }
 
 #[test]

@@ -102,7 +102,7 @@ pub(crate) fn rebuild(
 }
 
 /// The codec of the first entry of `set`.
-pub(super) fn codec_of(set: &[u8]) -> Result<Option<Codec>, CorruptMessage> {
+pub(crate) fn codec_of(set: &[u8]) -> Result<Option<Codec>, CorruptMessage> {
     match EntryCursor::outer().next(set).transpose()? {
         Some(Entry::Wrapper(wrapper)) => Ok(Some(wrapper.codec)),
         Some(Entry::Message(_)) | None => Ok(None),
