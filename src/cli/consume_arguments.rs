@@ -35,6 +35,7 @@ Examples:
   kzc consume --topic orders --group nightly --exit-at-end --ranges-out run.csv
   kzc consume --ranges run.csv
   kzc consume --topic orders --partition 3 --offset 1200 --max-messages 1
+  kzc consume --topic orders --offset -10 --exit-at-end
   kzc consume --whitelist 'orders-.*' --streams 2 --print topic,value
 
 A run prints new messages until Ctrl-C.
@@ -62,14 +63,15 @@ pub(crate) struct CommonArguments {
 
     /// HOST:PORT,... of brokers, for a group without ZooKeeper
     ///
-    /// Requires Kafka 2.4 or later. This option sets bootstrap.servers and group.coordination=kafka.
+    /// Requires Kafka 2.4 or later, except with --partition or --ranges. This option sets bootstrap.servers and
+    /// group.coordination=kafka.
     #[arg(long, aliases = ["broker", "broker-list"], value_name = "BROKERS", conflicts_with = "zookeeper")]
     pub(crate) bootstrap_server: Option<String>,
 
     /// Group to join; by default a temporary one
     ///
     /// The group continues after the last message of kzc consume; kzc perf commits nothing. Without this option and
-    /// without group.id the run makes up a group, and deletes it from ZooKeeper at the end.
+    /// without group.id the run makes up a group, and deletes it at the end.
     #[arg(long)]
     pub(crate) group: Option<String>,
 
@@ -154,8 +156,11 @@ pub(crate) struct ConsumeArguments {
     #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "topic", conflicts_with = "group", value_parser = within(0..=i32::MAX))]
     pub(crate) partition: Option<i32>,
 
-    /// Begin at this offset of --partition: a number, earliest or latest
-    #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, requires = "partition", conflicts_with_all = ["from_beginning", "from_time"])]
+    /// First offset of --partition, or -N for the last N
+    ///
+    /// A number, earliest or latest. Without --partition, -N begins N messages before the end of each partition. The
+    /// run does not use the group: its offsets are neither read nor changed.
+    #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning", "from_time"])]
     pub(crate) offset: Option<OffsetArgument>,
 
     /// End after N messages, over all streams

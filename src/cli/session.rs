@@ -85,8 +85,11 @@ pub(crate) fn run(
     progress: &MessageProgress,
     read: impl Fn(&ConsumerConnector, usize, &mut MessageStream) -> bool + Sync,
 ) -> Result<(), ExitError> {
-    let connector = ConsumerConnector::connect(settings.config.clone())
-        .map_err(|error| ExitError::library(&error))?;
+    let connector = if settings.joins_group {
+        ConsumerConnector::connect(settings.config.clone())?
+    } else {
+        ConsumerConnector::connect_without_group(settings.config.clone())?
+    };
     ending.defer_signals();
     let session = ConnectorRun {
         connector,
@@ -106,11 +109,9 @@ pub(crate) fn run(
         drop(streams);
         (has_ended, watch.join().unwrap_or_default())
     });
-    let is_in_kafka = settings.config.group_coordination() == GroupCoordination::Kafka;
     match uncommitted {
-        // The brokers delete the group after `offsets.retention.minutes`.
-        _ if settings.is_temporary && is_in_kafka => {}
-        // ZooKeeper is usually down, and deleting the group would wait for the connection timeout.
+        _ if !settings.joins_group => {}
+        // The servers are usually down, and deleting the group would wait for the connection timeout.
         Some(Event::ShutdownIncomplete { .. }) if settings.is_temporary => {
             log::warn!("temporary group {} stays", settings.config.group_id());
         }

@@ -6,6 +6,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use jiff::Timestamp;
 use kafka_zk_consumer::{
     AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder, GroupCoordination,
+    OffsetsStorage,
 };
 
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
@@ -25,15 +26,24 @@ pub(crate) struct Settings {
     pub(crate) config: ConsumerConfig,
     /// The group is temporary, and is deleted after the run.
     pub(crate) is_temporary: bool,
+    /// `false` for a run that reads chosen partitions, and stores nothing.
+    pub(crate) joins_group: bool,
 }
 
 impl Settings {
     pub(crate) fn for_consume(arguments: &ConsumeArguments) -> Result<Self, ExitError> {
+        if arguments.partition.is_none()
+            && !matches!(arguments.offset, None | Some(OffsetArgument::Last(_)))
+        {
+            return Err(ExitError::Usage(String::from(
+                "--offset requires --partition, unless it is -N for the last N messages of each partition",
+            )));
+        }
         let has_ranges = arguments.topics.ranges.is_some();
-        let uses_group =
-            arguments.partition.is_none() && arguments.from_time.is_none() && !has_ranges;
+        let has_start = arguments.from_time.is_some() || arguments.offset.is_some();
+        let uses_group = arguments.partition.is_none() && !has_start && !has_ranges;
         let (mut builder, is_temporary) =
-            common(&arguments.common, "console-consumer", uses_group)?;
+            for_reading(&arguments.common, "console-consumer", uses_group)?;
         let wanted = match arguments.offset {
             Some(OffsetArgument::Earliest) => {
                 Some((AutoOffsetReset::Smallest, "--offset earliest"))
@@ -51,7 +61,9 @@ impl Settings {
             None => AutoOffsetReset::Largest,
         };
         builder = reset(builder, wanted, default)?;
-        if arguments.from_time.is_some() {
+        if arguments.from_time.is_some()
+            || matches!(arguments.offset, Some(OffsetArgument::Last(_)))
+        {
             // Partitions created during the run are read from their first message.
             builder = builder.auto_offset_reset(AutoOffsetReset::Smallest);
         }
@@ -65,7 +77,8 @@ impl Settings {
         if arguments.exit_at_end || arguments.until_time.is_some() || has_ranges {
             builder = builder.stop_at_end(true);
         }
-        let settings = Self::build(builder, is_temporary)?;
+        let mut settings = Self::build(builder, is_temporary)?;
+        settings.joins_group = arguments.partition.is_none() && !has_ranges;
         settings.check_end(arguments)?;
         Ok(settings)
     }
@@ -104,7 +117,7 @@ impl Settings {
     }
 
     pub(crate) fn for_perf(arguments: &PerfArguments) -> Result<Self, ExitError> {
-        let (mut builder, is_temporary) = common(&arguments.common, "perf-consumer", true)?;
+        let (mut builder, is_temporary) = for_reading(&arguments.common, "perf-consumer", true)?;
         let wanted = arguments
             .from_latest
             .then_some((AutoOffsetReset::Largest, "--from-latest"));
@@ -143,8 +156,25 @@ impl Settings {
         Ok(Self {
             config,
             is_temporary,
+            joins_group: true,
         })
     }
+}
+
+/// As [`common`]. A temporary group in ZooKeeper keeps its offsets there, because old brokers cannot delete any.
+fn for_reading(
+    arguments: &CommonArguments,
+    group_prefix: &str,
+    uses_group: bool,
+) -> Result<(ConsumerConfigBuilder, bool), ExitError> {
+    let (mut builder, is_temporary) = common(arguments, group_prefix, uses_group)?;
+    let storage = builder
+        .get("offsets.storage")
+        .map(|it| it.trim().parse().ok());
+    if is_temporary && storage == Some(Some(OffsetsStorage::Kafka)) {
+        builder = builder.offsets_storage(OffsetsStorage::ZooKeeper);
+    }
+    Ok((builder, is_temporary))
 }
 
 /// Applies the file, then properties, then flags. Also returns whether the group is temporary.
@@ -179,7 +209,7 @@ fn common(
     let group = configured_group(&groups)?.filter(|_| uses_group);
     let is_temporary = group.is_none();
     let builder = address(builder, arguments)?;
-    // Brokers keep the offsets of a temporary group for days, so its name must not repeat.
+    // Brokers keep the offsets of a killed run for days, so the name must not repeat.
     let limit = builder.get(BOOTSTRAP).map_or(100_000, |_| u64::MAX);
     let group = group.unwrap_or_else(|| format!("{group_prefix}-{}", random_below(limit)));
     Ok((builder.group_id(group), is_temporary))

@@ -1,6 +1,10 @@
 //! Start positions of `kzc consume` other than the offsets of the group.
 
-use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Error, OffsetTime, TopicPartition};
+use std::collections::HashMap;
+
+use kafka_zk_consumer::{
+    ConnectorState, ConsumerConnector, Error, OffsetTime, Offsets, TopicPartition,
+};
 
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::exit_error::ExitError;
@@ -14,23 +18,51 @@ pub(crate) fn seek(
     arguments: &ConsumeArguments,
     until: Option<i64>,
 ) -> Result<(), ExitError> {
-    if let Some(time) = arguments.from_time {
-        let time = OffsetTime::Timestamp(time);
-        let times = partitions(connector)?.into_iter().map(|it| (it, time));
-        for (partition, offset) in connector.offsets_for_times(times)? {
-            connector.seek(&partition, offset)?;
+    let starts = match (arguments.from_time, arguments.offset) {
+        (Some(time), _) => offsets_at(connector, OffsetTime::Timestamp(time))?,
+        (_, Some(OffsetArgument::Last(count))) => before_the_ends(connector, count, until)?,
+        (_, Some(OffsetArgument::Number(offset))) => {
+            let mut starts = Vec::new();
+            for partition in partitions(connector)? {
+                check_range(connector, &partition, offset, until)?;
+                starts.push((partition, offset));
+            }
+            starts
         }
-        if arguments.partition.is_none() {
-            // After a lost session, the temporary group would start at the oldest message.
-            connector.commit_offsets()?;
-        }
-    } else if let Some(OffsetArgument::Number(offset)) = arguments.offset {
-        for partition in partitions(connector)? {
-            check_range(connector, &partition, offset, until)?;
-            connector.seek(&partition, offset)?;
-        }
+        _ => return Ok(()),
+    };
+    for (partition, offset) in starts {
+        connector.seek(&partition, offset)?;
+    }
+    if arguments.partition.is_none() {
+        // After a lost session, the temporary group would start at the oldest message.
+        connector.commit_offsets()?;
     }
     Ok(())
+}
+
+fn offsets_at(connector: &ConsumerConnector, time: OffsetTime) -> Result<Offsets, ExitError> {
+    let times = partitions(connector)?.into_iter().map(|it| (it, time));
+    Ok(connector.offsets_for_times(times)?)
+}
+
+/// Returns the offsets `count` before the end of the run in each partition, or the start of a shorter log.
+fn before_the_ends(
+    connector: &ConsumerConnector,
+    count: i64,
+    until: Option<i64>,
+) -> Result<Offsets, ExitError> {
+    let end = until.map_or(OffsetTime::Latest, OffsetTime::Timestamp);
+    let mut ends = HashMap::<_, _>::from_iter(offsets_at(connector, end)?);
+    // The logs may have grown since a job has noted its ends.
+    let of_job = connector.stats().partitions.into_iter();
+    ends.extend(of_job.filter_map(|it| Some((it.topic_partition, it.end?))));
+    let mut starts = offsets_at(connector, OffsetTime::Earliest)?;
+    for (partition, start) in &mut starts {
+        let wanted = ends.get(partition).map(|end| end.saturating_sub(count));
+        *start = wanted.unwrap_or(0).max(*start);
+    }
+    Ok(starts)
 }
 
 /// Returns the owned partitions. Makes a job join its group, even if it has nothing to do.

@@ -13,6 +13,8 @@ pub(crate) enum OffsetArgument {
     Earliest,
     Latest,
     Number(i64),
+    /// This many offsets before the end.
+    Last(i64),
 }
 
 impl FromStr for OffsetArgument {
@@ -24,7 +26,8 @@ impl FromStr for OffsetArgument {
             "latest" => Ok(Self::Latest),
             number => match number.parse() {
                 Ok(offset @ 0..) => Ok(Self::Number(offset)),
-                _ => Err(String::from("not earliest, latest or a number from 0")),
+                Ok(negative) => Ok(Self::Last(i64::saturating_neg(negative))),
+                Err(_) => Err(String::from("not earliest, latest or a whole number")),
             },
         }
     }
@@ -95,7 +98,8 @@ mod tests {
         assert_eq!("earliest".parse(), Ok(OffsetArgument::Earliest));
         assert_eq!("latest".parse(), Ok(OffsetArgument::Latest));
         assert_eq!("0".parse(), Ok(OffsetArgument::Number(0)));
-        for text in ["", "-1", "end", "9223372036854775808"] {
+        assert_eq!("-5".parse(), Ok(OffsetArgument::Last(5)));
+        for text in ["", "-", "end", "9223372036854775808"] {
             let error = text.parse::<OffsetArgument>().unwrap_err();
             assert!(error.contains("earliest, latest"), "{text}: {error}");
         }

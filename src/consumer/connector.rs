@@ -68,9 +68,19 @@ impl ConsumerConnector {
     /// server can be reached. [`Error::Bootstrap`] if none of `bootstrap.servers` can be reached,
     /// [`Error::UnsupportedVersion`] if it is older than Kafka 2.4.
     pub fn connect(config: ConsumerConfig) -> Result<Self, Error> {
-        let core = Arc::new(ConnectorCore::connect(config)?);
-        let owner = Some(MemberOwner::of_handles(&core));
-        Ok(Self { core, owner })
+        ConnectorCore::connect(config, true).map(Self::with_owner)
+    }
+
+    /// Connects only to read chosen partitions or ranges, from brokers of any version.
+    ///
+    /// The connector neither reads nor stores the offsets of `group.id`: commits stay in its memory. Only
+    /// [`create_message_streams_for`](Self::create_message_streams_for) and
+    /// [`create_message_streams_for_ranges`](Self::create_message_streams_for_ranges) create streams.
+    ///
+    /// # Errors
+    /// As [`connect`](Self::connect), except that `bootstrap.servers` can be older than Kafka 2.4.
+    pub fn connect_without_group(config: ConsumerConfig) -> Result<Self, Error> {
+        ConnectorCore::connect(config, false).map(Self::with_owner)
     }
 
     /// Sets the listener for rebalances. Replaces an earlier one.
@@ -469,6 +479,12 @@ impl ConsumerConnector {
     /// Returns a handle that does not keep the member in the group.
     pub(super) fn without_owner(core: Arc<ConnectorCore>) -> Self {
         Self { core, owner: None }
+    }
+
+    fn with_owner(core: ConnectorCore) -> Self {
+        let core = Arc::new(core);
+        let owner = Some(MemberOwner::of_handles(&core));
+        Self { core, owner }
     }
 
     /// Joins the group and creates the streams, by topic. Streams of a filter have no topic.

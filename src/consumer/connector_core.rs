@@ -30,6 +30,7 @@ pub(super) struct ConnectorCore {
     pub(super) delivery: Arc<Delivery>,
     pub(super) metadata: Arc<ClusterMetadata>,
     pub(super) events: Events,
+    has_group: bool,
     /// Receives a message when fetchers have found positions that are not stored yet.
     positions_found: Receiver<()>,
     /// Held during a shutdown, so that a second call waits for the first.
@@ -59,14 +60,14 @@ struct FirstRebalance {
 type Reading = (Box<dyn Rebalancer>, Option<(Arc<Job>, JobWatcher)>);
 
 impl ConnectorCore {
-    pub(super) fn connect(config: ConsumerConfig) -> Result<Self, Error> {
+    pub(super) fn connect(config: ConsumerConfig, has_group: bool) -> Result<Self, Error> {
         let (sender, events) = event_channel();
         let context = Context {
             config: Arc::new(config),
             stats: Arc::default(),
             events: sender,
         };
-        let (backend, store, metadata) = GroupBackend::connect(&context)?;
+        let (backend, store, metadata) = GroupBackend::connect(&context, has_group)?;
         let config = &context.config;
         let (found, positions_found) = bounded(1);
         let idle_bytes = usize::try_from(config.queued_max_bytes()).unwrap_or(usize::MAX);
@@ -82,6 +83,7 @@ impl ConnectorCore {
             delivery: Arc::new(Delivery::new(context, backend.session(), store, fetchers)),
             metadata,
             events,
+            has_group,
             positions_found,
             shutting_down: Mutex::default(),
             stage: Mutex::new(Stage::Connected(backend)),
@@ -103,6 +105,12 @@ impl ConnectorCore {
 
     /// Registers the member, runs the first rebalance, and starts the background threads.
     pub(super) fn join(&self, topic_count: TopicCount, queues: &StreamQueues) -> Result<(), Error> {
+        if !self.has_group {
+            return Err(Error::InvalidArgument {
+                name: "topics",
+                reason: String::from("the connector has no group; use create_message_streams_for"),
+            });
+        }
         self.start(queues, |backend| {
             let selection = JobSelection::Topics(topic_count.clone());
             let job = self.job(selection, Proof::GroupCommitted, queues)?;

@@ -13,7 +13,9 @@ use crate::group::{
 };
 use crate::net::{BootstrapDirectory, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions};
 use crate::offsets::offset_store::OffsetStore;
-use crate::offsets::{GroupSession, KafkaOffsets, ZooKeeperDirectory, built_in_store};
+use crate::offsets::{
+    GroupSession, KafkaOffsets, MemoryOffsets, ZooKeeperDirectory, built_in_store,
+};
 use crate::zk::{ZkClient, ZkConfig, ZkEvent};
 
 /// A backend, with the offset store and the metadata that use its connection.
@@ -26,11 +28,15 @@ pub(super) enum GroupBackend {
 }
 
 impl GroupBackend {
-    pub(super) fn connect(context: &Context) -> Result<Connected, Error> {
-        match context.config.group_coordination() {
-            GroupCoordination::ZooKeeper => Self::connect_to_zookeeper(context),
-            GroupCoordination::Kafka => Self::connect_to_brokers(context),
+    pub(super) fn connect(context: &Context, has_group: bool) -> Result<Connected, Error> {
+        let (backend, mut store, metadata) = match context.config.group_coordination() {
+            GroupCoordination::ZooKeeper => Self::connect_to_zookeeper(context)?,
+            GroupCoordination::Kafka => Self::connect_to_brokers(context, has_group)?,
+        };
+        if !has_group {
+            store = Arc::new(MemoryOffsets::default());
         }
+        Ok((backend, store, metadata))
     }
 
     pub(super) fn session(&self) -> Arc<dyn GroupSession> {
@@ -74,8 +80,12 @@ impl GroupBackend {
         Ok((Self::ZooKeeper(zk, events), store, metadata))
     }
 
-    fn connect_to_brokers(context: &Context) -> Result<Connected, Error> {
-        let directory = Arc::new(BootstrapDirectory::connect(&context.config)?);
+    fn connect_to_brokers(context: &Context, has_group: bool) -> Result<Connected, Error> {
+        let directory = Arc::new(if has_group {
+            BootstrapDirectory::connect(&context.config)?
+        } else {
+            BootstrapDirectory::connect_without_group(&context.config)?
+        });
         let metadata = metadata(context, directory.clone());
         let session = BrokerSession::start(context, directory.clone(), Arc::clone(&metadata))
             .map(Arc::new)?;

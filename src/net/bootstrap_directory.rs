@@ -26,11 +26,24 @@ const REGISTRATION: i32 = 5;
 pub(crate) struct BootstrapDirectory {
     servers: Vec<BrokerAddress>,
     listed: Mutex<Vec<Broker>>,
+    /// The first broker is older than 2.4. The others may then have any version.
+    is_old: bool,
 }
 
 impl BootstrapDirectory {
     /// Requests the brokers from the first of `bootstrap.servers` that responds.
+    ///
+    /// Fails for a broker before 2.4, which cannot coordinate the group.
     pub(crate) fn connect(config: &ConsumerConfig) -> Result<Self, Error> {
+        Self::connect_with(config, true)
+    }
+
+    /// As [`connect`](Self::connect), but accepts brokers of every version.
+    pub(crate) fn connect_without_group(config: &ConsumerConfig) -> Result<Self, Error> {
+        Self::connect_with(config, false)
+    }
+
+    fn connect_with(config: &ConsumerConfig, needs_group: bool) -> Result<Self, Error> {
         let servers = config.bootstrap_addresses()?;
         let longest = config.socket_timeout();
         let (mut failures, mut rejections) = (Vec::new(), Vec::new());
@@ -42,12 +55,17 @@ impl BootstrapDirectory {
                 if rejections.iter().any(|(it, _)| *it == server) {
                     continue;
                 }
-                match request_brokers(server, timeout, config) {
+                match request_brokers(server, timeout, config, needs_group) {
                     Err(error) if error.is_rejection() => rejections.push((server, error)),
                     Err(error) if error.is_retriable() => failures.push(error),
-                    listed => {
-                        let listed = Mutex::new(listed?);
-                        return Ok(Self { servers, listed });
+                    found => {
+                        let (listed, is_old) = found?;
+                        let listed = Mutex::new(listed);
+                        return Ok(Self {
+                            servers,
+                            listed,
+                            is_old,
+                        });
                     }
                 }
             }
@@ -66,16 +84,29 @@ impl BrokerDirectory for BootstrapDirectory {
                 brokers.push(Broker { id, address });
             }
         }
-        Ok(RegisteredBrokers::in_version(REGISTRATION, brokers))
+        let mut registered = RegisteredBrokers::in_version(REGISTRATION, brokers);
+        if self.is_old {
+            // Without a version, each broker is probed.
+            registered.versions.clear();
+        }
+        Ok(registered)
     }
 
-    /// Returns all `topics`, because metadata requests to these brokers create none.
+    /// Returns all `topics`, because the metadata requests create none.
     fn existing_topics(&self, topics: &[String], _: &StopSignal) -> Result<Vec<String>, Error> {
         Ok(topics.to_vec())
     }
 
+    fn may_create_topics(&self) -> bool {
+        self.is_old
+    }
+
     fn version_of(&self, _: i32, _: &StopSignal) -> Result<ProtocolVersion, Error> {
-        Ok(ProtocolVersion::V0_10)
+        Ok(if self.is_old {
+            ProtocolVersion::Probe
+        } else {
+            ProtocolVersion::V0_10
+        })
     }
 
     fn update(&self, listed: &[Broker]) {
@@ -85,28 +116,38 @@ impl BrokerDirectory for BootstrapDirectory {
     }
 }
 
-/// Fails for a broker before 2.4. Probes it first, because ApiVersions harms a 0.9.0 broker.
+/// Returns the brokers, and whether `server` is older than 2.4.
+///
+/// Probes it first, because ApiVersions harms a 0.9.0 broker.
 fn request_brokers(
     server: &BrokerAddress,
     socket_timeout: Duration,
     config: &ConsumerConfig,
-) -> Result<Vec<Broker>, Error> {
+    needs_group: bool,
+) -> Result<(Vec<Broker>, bool), Error> {
     let options = SimpleConsumerOptions {
         socket_timeout,
         ..SimpleConsumerOptions::of(config)
     };
     let mut channel = RequestChannel::new(server.clone(), options, Canceller::new());
+    let is_old = match check_group_versions(&mut channel) {
+        Err(Error::UnsupportedVersion { .. }) if !needs_group => true,
+        checked => checked.map(|()| false)?,
+    };
+    let version = channel.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
+    let request = MetadataRequest {
+        // Version 0 cannot request an empty list of topics.
+        topics: (version > 0).then(Vec::new),
+        allow_auto_topic_creation: false,
+    };
+    let response = channel.call(&FullMetadataRequest(request), version)?;
+    Ok((response.basic.brokers, is_old))
+}
+
+fn check_group_versions(channel: &mut RequestChannel) -> Result<(), Error> {
     channel.common_version::<JoinGroupRequest>(JoinGroupRequest::VERSIONS)?;
     channel.common_version::<SyncGroupRequest>(SyncGroupRequest::VERSIONS)?;
     channel.common_version::<HeartbeatRequest>(HeartbeatRequest::VERSIONS)?;
     channel.common_version::<LeaveGroupRequest>(LeaveGroupRequest::VERSIONS)?;
-    let version = channel.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
-    let request = MetadataRequest {
-        topics: Some(Vec::new()),
-        allow_auto_topic_creation: false,
-    };
-    Ok(channel
-        .call(&FullMetadataRequest(request), version)?
-        .basic
-        .brokers)
+    Ok(())
 }

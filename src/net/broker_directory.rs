@@ -35,6 +35,11 @@ pub(crate) trait BrokerDirectory: Send + Sync {
     /// Returns the `topics` that exist. A metadata request for any other topic may create it.
     fn existing_topics(&self, topics: &[String], stop: &StopSignal) -> Result<Vec<String>, Error>;
 
+    /// Whether [`existing_topics`](Self::existing_topics) can return topics that a request by name would create.
+    fn may_create_topics(&self) -> bool {
+        false
+    }
+
     /// Whether one of `topics` is marked for deletion.
     ///
     /// Call it before [`existing_topics`](Self::existing_topics), because the mark is deleted after the topic.

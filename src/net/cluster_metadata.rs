@@ -477,6 +477,7 @@ impl ClusterMetadata {
     ) -> Result<(RegisteredBrokers, FullMetadata), Error> {
         let longest = self.options.socket_timeout;
         let mut timeout = FIRST_TIMEOUT.min(longest);
+        let avoids_names = !finds_all && self.directory.may_create_topics();
         loop {
             let registered = self.directory.brokers(stop)?;
             let mut round = MetadataRound {
@@ -488,14 +489,18 @@ impl ClusterMetadata {
                 correlation_id: self.state.lock().correlation_id,
                 has_timed_out: false,
             };
-            let response = round.run(&registered, topics, finds_all);
+            let response = round.run(&registered, topics, finds_all || avoids_names);
             self.state.lock().correlation_id = round.correlation_id;
             match response {
                 Err(_) if round.has_timed_out && timeout < longest => {
                     timeout = (timeout * 4).min(longest);
                 }
                 Err(error) => return Err(error),
-                Ok(response) => {
+                Ok(mut response) => {
+                    if avoids_names {
+                        let listed = &mut response.basic.topics;
+                        listed.retain(|it| topics.contains(&it.topic));
+                    }
                     self.directory.update(&response.basic.brokers);
                     return Ok((registered, response));
                 }

@@ -15,7 +15,7 @@
 //! - `starting_positions`: where newly assigned partitions start
 //! - `stored_offsets`: what a store knows of them
 //! - `offset_store`: the trait of the stores, and `built_in_store`, which chooses one
-//! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`: the stores
+//! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`, `memory_offsets`: the stores
 //! - `zookeeper_directory`: the brokers that are registered in ZooKeeper
 
 mod auto_commit;
@@ -24,6 +24,7 @@ mod committer;
 mod dual_offsets;
 mod group_session;
 mod kafka_offsets;
+mod memory_offsets;
 pub(crate) mod offset_store;
 pub(crate) mod owned_partitions;
 mod starting_positions;
@@ -39,6 +40,7 @@ pub(crate) use group_session::GroupSession;
 pub(crate) use kafka_offsets::KafkaOffsets;
 #[cfg(test)]
 pub(crate) use kafka_offsets::{ListedTopic, start_offsets};
+pub(crate) use memory_offsets::MemoryOffsets;
 pub(crate) use owned_partitions::OwnedPartitions;
 pub(crate) use starting_positions::{KnownTopics, Share, StartingPositions};
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;

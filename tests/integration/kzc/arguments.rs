@@ -68,6 +68,7 @@ fn names_missing_and_unknown_arguments() {
         ),
         (&CONSUME, &["--property", "=1"], "--property"),
         (&CONSUME, &["--streams", "0"], "--streams"),
+        (&CONSUME, &["--offset", "5"], "requires --partition"),
         (&CONSUME, &["--whitelist", "o.*"], "--whitelist"),
         (&PERF, &["--json", "--hide-header"], "--json"),
         (&["publish"], &[], "publish"),

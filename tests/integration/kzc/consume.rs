@@ -184,6 +184,8 @@ fn reads_a_partition_from_an_offset_without_the_group() {
     for (more, expected) in [
         (&["--offset", "7"][..], &values[7..]),
         (&["--offset", "10"], &[]),
+        (&["--offset", "-3"], &values[7..]),
+        (&["--offset", "-11"], &values),
         (
             &["--offset", "earliest", "--max-messages", "2"],
             &values[..2],
@@ -195,6 +197,8 @@ fn reads_a_partition_from_an_offset_without_the_group() {
         let more = [&["--partition", "1"], &group[..], more].concat();
         assert_eq!(read_to_the_end(&cluster, &more).0, expected, "{more:?}");
     }
+    let last = read_to_the_end(&cluster, &["--offset", "-2", group[0], group[1]]).0;
+    assert_eq!(last, [&values[8], &values[9], "other"]);
     let groups = cluster.shell().children("/consumers");
     assert_eq!(groups.unwrap_or_default(), [""; 0]);
 

@@ -21,6 +21,8 @@ mod running;
 mod security;
 #[cfg(all(feature = "embedded", target_os = "linux"))]
 mod terminal;
+#[cfg(feature = "embedded")]
+mod without_group;
 
 use std::time::Duration;
 

@@ -1,0 +1,59 @@
+//! Runs of `kzc consume` without `--group`, with only the address of a broker.
+
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
+
+use super::kzc;
+use crate::members::quick_cluster;
+
+fn cluster(version: BrokerVersion) -> (EmbeddedCluster, String) {
+    let cluster = quick_cluster().version(version).topic("orders", 1, 1);
+    let cluster = cluster.start().unwrap();
+    cluster.produce("orders", 0, ["a", "b"]).unwrap();
+    let broker = cluster.bootstrap()[0].to_string();
+    (cluster, broker)
+}
+
+fn consume(broker: &str, more: &str) -> (i32, String, String) {
+    let line = format!("consume --bootstrap-server {broker} --exit-at-end {more}");
+    kzc(&Vec::from_iter(line.split(' ')), "")
+}
+
+#[test]
+fn reads_a_partition_from_brokers_of_every_version() {
+    for version in BrokerVersion::ALL {
+        let (_cluster, broker) = cluster(version);
+        let (status, stdout, stderr) = consume(&broker, "--topic orders --partition 0 --offset -1");
+        assert_eq!((status, stdout.as_str()), (0, "b\n"), "{version}: {stderr}");
+        assert_eq!(stderr, "Processed a total of 1 messages\n", "{version}");
+        let (status, _, stderr) = consume(&broker, "--topic order --partition 0");
+        assert_eq!(status, 1, "{version}: {stderr}");
+        assert!(stderr.contains("did you mean"), "{version}: {stderr}");
+    }
+}
+
+#[test]
+fn leaves_no_group_on_the_brokers() {
+    let (_cluster, broker) = cluster(BrokerVersion::V4_4);
+    for start in [
+        "--partition 0 --offset 0",
+        "--offset -2",
+        "--from-beginning",
+    ] {
+        let (status, stdout, stderr) = consume(&broker, &format!("--topic orders {start}"));
+        assert_eq!((status, stdout.as_str()), (0, "a\nb\n"), "{stderr}");
+    }
+    let list = ["groups", "list", "--names", "--bootstrap-server", &broker];
+    let (status, stdout, stderr) = kzc(&list, "");
+    assert_eq!((status, stdout.as_str()), (0, ""), "{stderr}");
+}
+
+#[test]
+fn a_connector_without_a_group_cannot_subscribe() {
+    let (_cluster, broker) = cluster(BrokerVersion::V0_8_2);
+    let config = ConsumerConfig::builder().bootstrap_servers(broker);
+    let config = config.group_id("g").build().unwrap();
+    let connector = ConsumerConnector::connect_without_group(config).unwrap();
+    let error = connector.create_message_stream("orders").unwrap_err();
+    assert!(error.to_string().contains("has no group"), "{error}");
+}
