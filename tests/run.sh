@@ -22,13 +22,11 @@ main() {
 
     [ -n "$quick" ] || step tests/setup.sh $all_brokers
     step cargo fmt --check
-    step cargo clippy --quiet --all-targets --all-features -- -D warnings
-    step cargo clippy --quiet --all-targets --no-default-features -- -D warnings
-    RUSTDOCFLAGS="-D warnings" step cargo doc --quiet --no-deps --all-features --document-private-items
     step without_security
     step examples
-    step cargo test --features real-brokers --test released -- --include-ignored --test-threads=4
     if [ -n "$quick" ]; then
+        lints
+        released
         step cargo test
         return
     fi
@@ -37,8 +35,25 @@ main() {
     step cargo test --features real-brokers --test integration -- --test-threads=4
     step cargo test --features real-brokers --doc
     step tests/readme.sh
+    # The real tests wait most of the time, so the lints run beside them, at the lowest priority.
+    trap wait EXIT
+    lints nice -n 19 &
+    local linting=$!
     real_brokers
+    wait "$linting"
+    released
     [ -z "$all_brokers" ] || later_brokers
+}
+
+# The arguments go before each command.
+lints() {
+    step "$@" cargo clippy --quiet --all-targets --all-features -- -D warnings
+    step "$@" cargo clippy --quiet --all-targets --no-default-features -- -D warnings
+    RUSTDOCFLAGS="-D warnings" step "$@" cargo doc --quiet --no-deps --all-features --document-private-items
+}
+
+released() {
+    step cargo test --features real-brokers --test released -- --include-ignored --test-threads=4
 }
 
 # A build without the feature `security` must contain none of its crates.
