@@ -148,9 +148,17 @@ impl Settings {
     }
 
     fn build(mut builder: ConsumerConfigBuilder, is_temporary: bool) -> Result<Self, ExitError> {
-        if builder.get("consumed.on") == Some("ack") {
+        if builder
+            .get("consumed.on")
+            .and_then(|it| it.trim().parse().ok())
+            == Some(ConsumedOn::Ack)
+        {
             // The file can belong to an application that acknowledges messages. This tool does not.
             builder = builder.consumed_on(ConsumedOn::Next);
+        }
+        if is_temporary && builder.get("enable.auto.commit").is_some() {
+            // The key is for the application's group. Without offsets, a rebalance would repeat or skip messages.
+            builder = builder.set("enable.auto.commit", "true");
         }
         let config = builder.build().map_err(|error| ExitError::usage(&error))?;
         Ok(Self {
@@ -319,7 +327,7 @@ mod tests {
 
     #[test]
     fn ignores_acknowledgements_in_the_file() {
-        let settings = settings("consume", &["--property", "consumed.on=ack"]).unwrap();
+        let settings = settings("consume", &["--property", "consumed.on=Ack "]).unwrap();
         assert_eq!(settings.config.consumed_on(), ConsumedOn::Next);
     }
 
@@ -450,6 +458,17 @@ mod tests {
         let config = settings("perf", &["--fetch-size", "77"]).unwrap().config;
         assert_eq!(config.consumer_timeout(), Some(Duration::from_secs(1)));
         assert_eq!(config.fetch_message_max_bytes(), 77);
+    }
+
+    #[test]
+    fn enable_auto_commit_applies_only_to_a_named_group() {
+        let line =
+            "kzc consume --bootstrap-server h:1 --topic t --property enable.auto.commit=false";
+        for (more, commits) in [("", true), (" --group g", false)] {
+            let line = format!("{line}{more}");
+            let settings = parsed(&Vec::from_iter(line.split(' '))).unwrap();
+            assert_eq!(settings.config.auto_commit_enable(), commits);
+        }
     }
 
     #[test]

@@ -3,17 +3,15 @@
 use crate::config::value::{Value, invalid};
 use crate::error::Error;
 
-/// An enum whose values are written as words.
+/// An enum whose values are written as words, in any case.
 pub(super) trait Choice: Copy + ToString + 'static {
     /// Key of the configuration that has this type.
     const KEY: &'static str;
     /// Each value with its words, of which the first is written and all are read.
     const WORDS: &'static [(Self, &'static [&'static str])];
-    /// Compares words, with or without regard to case.
-    const IS_SAME: fn(&str, &str) -> bool;
 
     fn choose(text: &str) -> Result<Self, Error> {
-        let matches = |words: &[&str]| words.iter().any(|word| Self::IS_SAME(word, text));
+        let matches = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
         let chosen = Self::WORDS.iter().find(|(_, words)| matches(words));
         let unknown = || format!("`{text}` is not supported, only {}", Self::words());
         chosen
@@ -42,7 +40,7 @@ impl<T: Choice> Value for T {
 macro_rules! choices {
     ($(
         $(#[$about:meta])*
-        $type:ident($key:literal, $is_same:expr) {
+        $type:ident($key:literal) {
             $($(#[$meaning:meta])* $value:ident = $word:literal $(or $other:literal)*,)+
         }
     )+) => {$(
@@ -59,7 +57,6 @@ macro_rules! choices {
             const KEY: &'static str = $key;
             const WORDS: &'static [(Self, &'static [&'static str])] =
                 &[$((Self::$value, &[$word $(, $other)*])),+];
-            const IS_SAME: fn(&str, &str) -> bool = $is_same;
         }
 
         impl std::fmt::Display for $type {
@@ -83,7 +80,7 @@ macro_rules! choices {
 choices! {
     /// Start position of a partition without a usable offset.
     #[derive(PartialOrd, Ord)]
-    AutoOffsetReset("auto.offset.reset", str::eq) {
+    AutoOffsetReset("auto.offset.reset") {
         /// The oldest message that the broker still has.
         Smallest = "smallest" or "earliest",
         /// The end of the log.
@@ -95,7 +92,7 @@ choices! {
     }
 
     /// Time from which a message counts as consumed, so that its offset can be committed.
-    ConsumedOn("consumed.on", str::eq) {
+    ConsumedOn("consumed.on") {
         /// When the application requests the next message; a crash repeats the message.
         Next = "next",
         /// When the application receives the message, as in Kafka; a crash loses the message.
@@ -105,7 +102,7 @@ choices! {
     }
 
     /// Service that tracks the members of a group.
-    GroupCoordination("group.coordination", str::eq_ignore_ascii_case) {
+    GroupCoordination("group.coordination") {
         /// The servers of `zookeeper.connect`.
         ZooKeeper = "zookeeper",
         /// A broker of the cluster in `bootstrap.servers`, from Kafka 2.4 on.
@@ -114,7 +111,7 @@ choices! {
 
     /// Messages of transactions that are delivered (KIP-98).
     #[derive(Default)]
-    IsolationLevel("isolation.level", str::eq) {
+    IsolationLevel("isolation.level") {
         /// All messages, including those of aborted transactions.
         #[default]
         ReadUncommitted = "read_uncommitted",
@@ -123,7 +120,7 @@ choices! {
     }
 
     /// Storage of a group's offsets.
-    OffsetsStorage("offsets.storage", str::eq_ignore_ascii_case) {
+    OffsetsStorage("offsets.storage") {
         /// Nodes below `/consumers/<group>/offsets` in ZooKeeper.
         ZooKeeper = "zookeeper",
         /// The topic `__consumer_offsets`, through the group's coordinator.
@@ -133,7 +130,7 @@ choices! {
     }
 
     /// Action after a corrupt or too large message was reported.
-    OnBadMessage("on.bad.message", str::eq) {
+    OnBadMessage("on.bad.message") {
         /// The partition stays before the message until the application skips it or seeks.
         Fail = "fail",
         /// The partition continues after the message.
@@ -143,7 +140,7 @@ choices! {
     /// Rule by which the threads of a group share partitions.
     ///
     /// All members of a group must use the same rule, or they claim the same partitions. Nothing checks this.
-    PartitionAssignmentStrategy("partition.assignment.strategy", str::eq) {
+    PartitionAssignmentStrategy("partition.assignment.strategy") {
         /// Assigns the partitions of each topic separately, in ranges of neighbors.
         Range = "range",
         /// Assigns the partitions of all topics to the threads in turn.
@@ -156,7 +153,7 @@ choices! {
     ///
     /// All members of a group must use the same rule, or they claim the same partitions. The default fits all members
     /// from 0.8.2 to 0.11 if their subscriptions are equal.
-    RoundRobinVersion("roundrobin.version", str::eq) {
+    RoundRobinVersion("roundrobin.version") {
         /// Kafka up to 0.10.1.
         ///
         /// All members must request the same topics, each with the same number of threads. Otherwise every
@@ -170,7 +167,7 @@ choices! {
 
     /// Protocol of the connections to brokers.
     #[derive(Default)]
-    SecurityProtocol("security.protocol", str::eq_ignore_ascii_case) {
+    SecurityProtocol("security.protocol") {
         /// TCP without encryption or authentication.
         #[default]
         Plaintext = "PLAINTEXT",
@@ -216,9 +213,9 @@ mod tests {
     #[test]
     fn each_word_is_parsed_and_the_first_is_written() {
         let read = [
-            read::<AutoOffsetReset>(&["smallest", "earliest", "latest", "largest", "error"]),
+            read::<AutoOffsetReset>(&["smallest", "Earliest", "latest", "largest", "error"]),
             read::<ConsumedOn>(&["next", "return", "ack"]),
-            read::<IsolationLevel>(&["read_uncommitted", "read_committed"]),
+            read::<IsolationLevel>(&["read_uncommitted", "READ_COMMITTED"]),
             read::<OffsetsStorage>(&["ZooKeeper", "kafka", "KAFKA"]),
             read::<OnBadMessage>(&["fail", "skip"]),
             read::<PartitionAssignmentStrategy>(&["range", "roundrobin"]),
@@ -256,10 +253,5 @@ mod tests {
         ] {
             assert_eq!(error, expected);
         }
-        let error = "Range".parse::<PartitionAssignmentStrategy>().unwrap_err();
-        assert!(
-            error.to_string().contains("`Range` is not supported"),
-            "as in Kafka"
-        );
     }
 }

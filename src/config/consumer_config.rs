@@ -7,7 +7,7 @@ use crate::cluster::BrokerAddress;
 use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 use crate::config::keys::Values;
 use crate::config::limits::broker_addresses;
-use crate::config::{GroupCoordination, OffsetsStorage};
+use crate::config::{GroupCoordination, OffsetsStorage, PartitionAssignmentStrategy};
 use crate::error::Error;
 use crate::security::Security;
 
@@ -32,6 +32,7 @@ pub struct ConsumerConfig {
     pub(super) security: Security,
     /// The known keys that are set.
     pub(super) explicit_keys: Vec<&'static str>,
+    pub(super) assignors: Vec<PartitionAssignmentStrategy>,
     pub(super) reset_duration: Option<Duration>,
     pub(super) unrecognised_keys: Vec<String>,
 }
@@ -72,6 +73,11 @@ impl ConsumerConfig {
             || self.offsets_storage() == OffsetsStorage::Kafka
     }
 
+    /// Returns the supported entries of `partition.assignment.strategy`, the preferred one first.
+    pub(crate) fn assignors(&self) -> &[PartitionAssignmentStrategy] {
+        &self.assignors
+    }
+
     /// Returns the duration of `auto.offset.reset=by_duration`.
     pub(crate) fn reset_duration(&self) -> Option<Duration> {
         self.reset_duration
@@ -109,9 +115,9 @@ impl ConsumerConfig {
         self.values.heartbeat_lease()
     }
 
-    /// Returns the unknown keys, sorted, except keys that begin with `external`.
+    /// Returns the keys that are unknown or ignored, sorted, except keys that begin with `external`.
     ///
-    /// [`build`](ConsumerConfigBuilder::build) logs a warning for each.
+    /// [`build`](ConsumerConfigBuilder::build) logs a warning for each, unless it only tunes Java's consumer.
     pub fn unrecognised_keys(&self) -> &[String] {
         &self.unrecognised_keys
     }

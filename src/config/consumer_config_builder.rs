@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
-use crate::config::choices::GroupCoordination;
+use crate::config::choices::{GroupCoordination, PartitionAssignmentStrategy};
 use crate::config::consumer_config::ConsumerConfig;
+use crate::config::java_keys::{JavaKey, PRODUCER_KEYS, RenamedKey};
 use crate::config::key_table::trimmed;
 use crate::config::keys::{KEYS, Values};
-use crate::config::reset_duration;
+use crate::config::providers::ConfigProviders;
 use crate::config::value::invalid;
-use crate::config::{nearest_key, property_file};
+use crate::config::{assignors, java_keys, nearest_key, property_file, reset_duration};
 use crate::error::{Error, did_you_mean};
 use crate::security::keys as security_keys;
+
+const STRATEGY: &str = "partition.assignment.strategy";
 
 /// Builder of a [`ConsumerConfig`], with a setter for each key.
 ///
@@ -58,17 +61,19 @@ impl ConsumerConfigBuilder {
         property_file::read(path.as_ref()).map(|properties| self.properties(properties))
     }
 
-    /// Checks all values, and reads the key stores and JAAS files that they name.
+    /// Checks all values, and reads the variables, key stores and JAAS files that they name.
     ///
     /// # Errors
     ///
     /// [`Error::InvalidConfig`] for the first invalid value.
-    pub fn build(self) -> Result<ConsumerConfig, Error> {
-        let values = Values::check(&self.properties)?;
+    pub fn build(mut self) -> Result<ConsumerConfig, Error> {
+        self.replace_variables()?;
+        let values = self.check()?;
         let unrecognised_keys = self.unrecognised_keys()?;
         // Before the log: the lines of a private key without their backslashes would appear as unknown keys.
         let security = values.security(&self.properties)?;
-        self.log(&unrecognised_keys);
+        self.log();
+        self.log_ignored(&unrecognised_keys);
         let config = ConsumerConfig {
             security,
             values,
@@ -77,18 +82,79 @@ impl ConsumerConfigBuilder {
                 .map(|(key, _)| *key)
                 .filter(|key| self.properties.contains_key(*key))
                 .collect(),
+            assignors: assignors::supported(self.get(STRATEGY).unwrap_or("range")),
             reset_duration: self
                 .get("auto.offset.reset")
                 .and_then(|it| reset_duration::parse(reset_duration::duration_text(it.trim())?)),
             unrecognised_keys,
         };
-        if config.group_coordination() == GroupCoordination::ZooKeeper {
-            self.warn_of_broker_keys();
+        if self.is_in_zookeeper() {
+            self.warn_of_broker_keys(config.partition_assignment_strategy());
         }
         Ok(config)
     }
 
-    fn warn_of_broker_keys(&self) {
+    /// Returns whether ZooKeeper coordinates the group, before the values are checked.
+    fn is_in_zookeeper(&self) -> bool {
+        match self.get("group.coordination") {
+            Some(text) => trimmed(text).parse().ok() == Some(GroupCoordination::ZooKeeper),
+            None => self.get("zookeeper.connect").is_some(),
+        }
+    }
+
+    /// Skips the keys of other programs, whose variables need not exist here.
+    fn replace_variables(&mut self) -> Result<(), Error> {
+        let providers = ConfigProviders::take(&mut self.properties)?;
+        for (key, value) in &mut self.properties {
+            if KEYS.iter().any(|(known, _)| known == key)
+                || security_keys::is_known(key)
+                || JavaKey::named(key).and_then(JavaKey::equivalent).is_some()
+            {
+                *value = providers
+                    .replace(value)
+                    .map_err(|reason| invalid(key, reason))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the keys of `KafkaConsumer` to a group without ZooKeeper, and checks all values.
+    fn check(&mut self) -> Result<Values, Error> {
+        if self.is_in_zookeeper() {
+            return Values::parse(&self.properties)?.consistent();
+        }
+        let renamed = java_keys::rename(&mut self.properties)?;
+        let values = Values::parse(&self.properties).map_err(|mut error| {
+            if let Error::InvalidConfig { key, .. } = &mut error
+                && let Some(RenamedKey { java, .. }) = renamed.iter().find(|it| it.own == key)
+            {
+                *key = (*java).to_owned();
+            }
+            error
+        })?;
+        values.consistent().or_else(|error| {
+            // Java has no limits between its times and sizes. `enable.auto.commit=false` breaks no limit.
+            for RenamedKey { java, own } in renamed {
+                let mut others = self.properties.clone();
+                others.remove(own);
+                if let Ok(values) = Values::parse(&others).and_then(Values::consistent) {
+                    log::warn!("property {java} is ignored, because it causes an {error}");
+                    self.properties = others;
+                    return Ok(values);
+                }
+            }
+            Err(error)
+        })
+    }
+
+    fn warn_of_broker_keys(&self, strategy: PartitionAssignmentStrategy) {
+        if strategy == PartitionAssignmentStrategy::RoundRobin
+            && self.get(STRATEGY).map(trimmed) != Some("roundrobin")
+        {
+            log::warn!(
+                "JVM members in ZooKeeper do not recognize this {STRATEGY}; write `roundrobin`"
+            );
+        }
         for (key, cure) in [
             ("bootstrap.servers", "group.coordination=kafka to use it"),
             ("session.timeout.ms", "zookeeper.session.timeout.ms"),
@@ -139,7 +205,7 @@ impl ConsumerConfigBuilder {
     }
 
     /// Logs which keys are set, with the values that cannot be secrets.
-    fn log(&self, unrecognised_keys: &[String]) {
+    fn log(&self) {
         for (key, is_public) in KEYS {
             match self.get(key) {
                 Some(value) if *is_public => {
@@ -152,12 +218,38 @@ impl ConsumerConfigBuilder {
         for key in security_keys::all().filter(|key| self.get(key).is_some()) {
             log::info!("property {key} is set");
         }
-        for key in unrecognised_keys {
-            let hint = match nearest_key::equivalent(key) {
-                Some(known) => format!("; the key for this consumer is {known}"),
-                None => did_you_mean(nearest_key::find(key, KEYS.iter().map(|(known, _)| *known))),
-            };
-            log::warn!("property {key} is unknown, and ignored{hint}");
+    }
+
+    fn log_ignored(&self, keys: &[String]) {
+        let keys = keys.iter().map(String::as_str);
+        let (producer, others): (Vec<_>, Vec<_>) = keys.partition(|it| PRODUCER_KEYS.contains(it));
+        if !producer.is_empty() {
+            log::warn!(
+                "properties of Java's producer are ignored: {}",
+                producer.join(", ")
+            );
+        }
+        for key in others {
+            match JavaKey::named(key) {
+                Some(java) if self.is_in_zookeeper() => {
+                    let own = java
+                        .equivalent()
+                        .filter(|own| *own != "rebalance.timeout.ms");
+                    let hint = own.map(|own| format!("; the key for this consumer is {own}"));
+                    let hint = hint.unwrap_or_default();
+                    log::warn!("property {key} is ignored in a group in ZooKeeper{hint}");
+                }
+                Some(java) => match java.difference(self.get(key).unwrap_or_default()) {
+                    Some(difference) => log::warn!("property {key} is ignored: {difference}"),
+                    None => log::info!("property {key} has no effect"),
+                },
+                None => {
+                    let java = java_keys::names().filter(|_| !self.is_in_zookeeper());
+                    let known = KEYS.iter().map(|(known, _)| *known).chain(java);
+                    let hint = did_you_mean(nearest_key::find(key, known));
+                    log::warn!("property {key} is unknown, and ignored{hint}");
+                }
+            }
         }
     }
 }

@@ -123,7 +123,11 @@ keys! {
         exclude_internal_topics("exclude.internal.topics"): bool = "true";
 
         /// Rule by which threads share partitions; must be the same in all members.
-        partition_assignment_strategy("partition.assignment.strategy"): PartitionAssignmentStrategy = "range";
+        ///
+        /// Of a list, a group in ZooKeeper uses the first supported entry. Without ZooKeeper, the member offers all
+        /// supported entries, and the coordinator selects one that all members have.
+        partition_assignment_strategy("partition.assignment.strategy"): PartitionAssignmentStrategy
+            = "range", first_assignor;
 
         /// Attempts after which the first rebalance fails; later rebalances retry forever.
         ///
@@ -313,12 +317,16 @@ fn default_stop_wait(commit_interval: Duration, session_timeout: Duration) -> Du
 }
 
 impl Values {
-    /// Checks all keys.
-    pub(super) fn check(properties: &BTreeMap<String, String>) -> Result<Self, Error> {
+    /// Checks each key, but not the limits between keys.
+    pub(super) fn parse(properties: &BTreeMap<String, String>) -> Result<Self, Error> {
         require_address(properties)?;
-        let values = Self::check_each(properties)?;
-        values.check_coordination()?;
-        values.check_pairs().map(|()| values)
+        Self::check_each(properties)
+    }
+
+    /// Checks the limits between keys.
+    pub(super) fn consistent(self) -> Result<Self, Error> {
+        self.check_coordination()?;
+        self.check_pairs().map(|()| self)
     }
 
     /// Returns how long a heartbeat guarantees that no other member owns the partitions.

@@ -2,8 +2,8 @@
 
 use crate::cluster::BrokerAddress;
 use crate::config::connect_string::ConnectString;
-use crate::config::reset_duration;
 use crate::config::value::invalid;
+use crate::config::{assignors, reset_duration};
 use crate::error::Error;
 
 /// Longest string in a request to a broker.
@@ -19,6 +19,9 @@ macro_rules! describe {
     };
     (by_duration) => {
         "or `by_duration:` with a duration of ISO 8601"
+    };
+    (first_assignor) => {
+        "or a list of Java's classes with `RangeAssignor` or `RoundRobinAssignor`"
     };
     (not_empty) => {
         "not empty"
@@ -66,6 +69,16 @@ pub(super) fn by_duration(key: &str, text: String) -> Result<String, Error> {
             format!("`{duration}` is not a duration such as PT6M or P1DT12H"),
         )),
     }
+}
+
+/// Turns a list of assignors into the first supported one.
+pub(super) fn first_assignor(key: &str, text: String) -> Result<String, Error> {
+    let first = assignors::supported(&text).first().map(ToString::to_string);
+    first.ok_or_else(|| {
+        let cure =
+            "add `range` (RangeAssignor) or `roundrobin` (RoundRobinAssignor) in all members";
+        invalid(key, format!("`{text}` is not supported; {cure}"))
+    })
 }
 
 pub(super) fn not_empty(key: &str, text: String) -> Result<String, Error> {

@@ -8,23 +8,28 @@
 //! ```
 //!
 //! - `keys`: the table from which setters, getters, checks and documentation follow
+//! - `java_keys`: the table of the keys of Java's later consumer
 //! - `key_table`, `limits`, `value`, `choices`: what an entry of the table consists of
 //! - `consumer_config`, `consumer_config_builder`: the checked configuration, and the properties before the checks
 //! - `property_file`: the format of Java's `.properties` files
 //! - `text_file`: the encodings and line ends of all text files
-//! - `connect_string`, `broker_address_map`, `reset_duration`: values with a syntax of their own
+//! - `providers`: variables in values
+//! - `assignors`, `connect_string`, `broker_address_map`, `reset_duration`: values with a syntax of their own
 //! - `nearest_key`: suggestions for mistyped keys
 
+mod assignors;
 mod broker_address_map;
 mod choices;
 mod connect_string;
 mod consumer_config;
 mod consumer_config_builder;
+mod java_keys;
 mod key_table;
 mod keys;
 mod limits;
 mod nearest_key;
 mod property_file;
+mod providers;
 mod reset_duration;
 mod text_file;
 mod value;

@@ -5,20 +5,14 @@
 /// A lower value would suggest `socket.timeout.ms` for the later consumer's `session.timeout.ms`.
 const LEAST_SIMILARITY: f64 = 0.75;
 
-/// Keys of other clients with their equivalents here.
-const EQUIVALENTS: [(&str, &str); 9] = [
-    ("enable.auto.commit", "auto.commit.enable"),
-    ("fetch.max.wait.ms", "fetch.wait.max.ms"),
+/// System properties of Java with their equivalents here.
+const EQUIVALENTS: &[(&str, &str)] = &[
     ("javax.net.ssl.keyStore", "ssl.keystore.location"),
     ("javax.net.ssl.trustStore", "ssl.truststore.location"),
-    ("max.partition.fetch.bytes", "fetch.message.max.bytes"),
-    ("receive.buffer.bytes", "socket.receive.buffer.bytes"),
-    ("request.timeout.ms", "socket.timeout.ms"),
-    ("retry.backoff.ms", "refresh.leader.backoff.ms"),
     ("zookeeper.client.secure", "zookeeper.ssl.client.enable"),
 ];
 
-/// Returns the equivalent of a key of another client.
+/// Returns the equivalent of a system property.
 pub(super) fn equivalent(key: &str) -> Option<&'static str> {
     let found = EQUIVALENTS.iter().find(|(later, _)| *later == key);
     found.map(|(_, here)| *here)

@@ -25,9 +25,10 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Error> {
     let bytes = read_bounded(path).map_err(|error| failed(None, error.to_string()))?;
     let properties =
         parse(&decode_text(&bytes)).map_err(|(line, reason)| failed(Some(line), reason))?;
+    // A variable keeps the secret in another place.
     if properties
         .iter()
-        .any(|(key, _)| crate::security::keys::is_secret(key))
+        .any(|(key, value)| crate::security::keys::is_secret(key) && !value.contains("${"))
         && let Some(warning) = mode_warning(path)
     {
         log::warn!("{warning}");

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 /// Returns the text after `by_duration:`, if there is one.
 pub(super) fn duration_text(value: &str) -> Option<&str> {
-    value.strip_prefix("by_duration:")
+    let (word, duration) = value.split_once(':')?;
+    word.eq_ignore_ascii_case("by_duration").then_some(duration)
 }
 
 /// Reads a duration of ISO 8601 in days, hours, minutes and seconds, as `java.time.Duration` does.

@@ -63,7 +63,7 @@ numbers! {
 impl Value for bool {
     fn parse(key: &str, text: &str) -> Result<Self, Error> {
         let malformed = |_| invalid(key, format!("`{text}` is neither `true` nor `false`"));
-        text.parse().map_err(malformed)
+        text.to_ascii_lowercase().parse().map_err(malformed)
     }
 
     fn write(&self) -> String {

@@ -1,7 +1,6 @@
 //! Rules for the pages of the documentation.
 
 use std::fs;
-use std::path::Path;
 
 use crate::source_tree::{assert_none, markdown};
 
@@ -28,28 +27,6 @@ fn markdown_has_one_sentence_per_line() {
             }
         }
     }
-    assert_none(&violations);
-}
-
-#[test]
-fn migration_page_lists_every_key_of_kafka() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
-    let keys = fs::read_to_string(docs.join("configuration.md")).unwrap();
-    let migration = fs::read_to_string(docs.join("migration.md")).unwrap();
-    let (_, keys) = keys.split_once("\n## Kafka's keys\n").unwrap();
-    let (keys, _) = keys.split_once("\n## ").unwrap();
-    let keys = keys.lines().filter_map(|line| line.strip_prefix("| `"));
-    let keys: Vec<&str> = keys.filter_map(|line| line.split('`').next()).collect();
-    assert_eq!(keys.len(), 30);
-    let is_named = |key: &str| {
-        let named = |rest| migration.contains(&format!("`{key}{rest}"));
-        named("`") || named("=")
-    };
-    let violations: Vec<String> = keys
-        .into_iter()
-        .filter(|key| !is_named(key))
-        .map(str::to_owned)
-        .collect();
     assert_none(&violations);
 }
 

@@ -179,7 +179,8 @@ fn a_flag_is_true_or_false() {
         "exclude.internal.topics",
         "dual.commit.enabled",
     ] {
-        for value in ["True", "yes", "1", ""] {
+        built(&[(key, "False")]).unwrap();
+        for value in ["yes", "1", ""] {
             refused(
                 &[(key, value)],
                 key,
@@ -540,12 +541,12 @@ fn debug_output_contains_no_secrets() {
 #[test]
 fn the_reference_page_matches_the_table_of_keys() {
     const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/configuration.md");
-    const START: &str = "<!-- generated from src/config/keys.rs -->\n";
+    const START: &str = "<!-- generated from src/config/keys.rs and java_keys.rs -->\n";
     const END: &str = "\n<!-- end of the generated tables -->";
     let page = fs::read_to_string(PAGE).unwrap();
     let (before, rest) = page.split_once(START).unwrap();
     let (tables, after) = rest.split_once(END).unwrap();
-    let expected = keys::reference();
+    let expected = keys::reference() + &java_keys::reference();
     if env::var_os("KZC_WRITE_REFERENCE").is_some() {
         fs::write(PAGE, [before, START, &expected, END, after].concat()).unwrap();
     } else {

@@ -53,10 +53,7 @@ impl BrokerMember {
         delivery: Arc<Delivery>,
     ) -> Self {
         Self {
-            assignor: match delivery.context.config.partition_assignment_strategy() {
-                PartitionAssignmentStrategy::Range => Box::new(RangeAssignor),
-                PartitionAssignmentStrategy::RoundRobin => Box::new(RoundRobinAssignor::in_order()),
-            },
+            assignor: assignor(delivery.context.config.partition_assignment_strategy()),
             id,
             topic_count,
             session,
@@ -80,6 +77,10 @@ impl BrokerMember {
         if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {
             // The coordinator has removed this member, so others may have had its partitions.
             self.delivery.pauses.clear();
+        }
+        // The coordinator selects one of the assignors that all members offer.
+        if let Ok(strategy) = joined.protocol.parse() {
+            self.assignor = assignor(strategy);
         }
         // Only the leader receives subscriptions, so the others request and assign nothing.
         let subscriptions = Subscriptions::of(&joined.members);
@@ -273,4 +274,11 @@ impl BrokerMember {
 /// Returns whether `topic` was requested and does not exist.
 fn is_missing(partitions: &Partitions, topic: &str) -> bool {
     partitions.get(topic).is_some_and(Vec::is_empty)
+}
+
+fn assignor(strategy: PartitionAssignmentStrategy) -> Box<dyn PartitionAssignor> {
+    match strategy {
+        PartitionAssignmentStrategy::Range => Box::new(RangeAssignor),
+        PartitionAssignmentStrategy::RoundRobin => Box::new(RoundRobinAssignor::in_order()),
+    }
 }

@@ -264,11 +264,14 @@ impl Membership {
 
     fn join_request(&self, topics: &[String]) -> Result<JoinGroupRequest, Error> {
         let config = &self.context.config;
-        let name = config.partition_assignment_strategy().to_string();
         let subscription = encode_subscription(topics).map_err(|source| Error::Request {
             api: JoinGroupRequest::API,
             source: source.into(),
         })?;
+        let protocols = config.assignors().iter().map(|assignor| GroupProtocol {
+            name: assignor.to_string(),
+            subscription: subscription.clone(),
+        });
         Ok(JoinGroupRequest {
             group: config.group_id().to_owned(),
             session_timeout: config.session_timeout(),
@@ -276,7 +279,7 @@ impl Membership {
             member: self.state.lock().id.clone(),
             instance: None,
             protocol_type: PROTOCOL_TYPE.to_owned(),
-            protocols: vec![GroupProtocol { name, subscription }],
+            protocols: protocols.collect(),
         })
     }
 

@@ -210,6 +210,29 @@ fn rebalance_waits_for_a_slow_batch_but_a_shutdown_does_not() {
 }
 
 #[test]
+fn list_of_assignors_uses_the_common_one() {
+    let cluster = kafka_4().topic(TOPIC, 4, 1).start().unwrap();
+    let config = |id| {
+        let config = broker_config(&cluster.servers(), GROUP).client_id(id);
+        config.heartbeat_interval(Duration::from_millis(50))
+    };
+    let list = "StickyAssignor, RoundRobinAssignor, RangeAssignor";
+    let leader = connect(config("a").set("partition.assignment.strategy", list));
+    let _stream = only_stream(&leader, TOPIC);
+    let other = connect(config("b"));
+    let _other_stream = only_stream(&other, TOPIC);
+    let partitions = other
+        .owned_partitions()
+        .into_iter()
+        .map(|it| it.partition());
+    let partitions = Vec::from_iter(partitions);
+    assert!(
+        partitions == [0, 1] || partitions == [2, 3],
+        "{partitions:?}"
+    );
+}
+
+#[test]
 fn rejected_join_names_the_key_to_change() {
     let delay = Duration::from_secs(1);
     let cluster = kafka_4()

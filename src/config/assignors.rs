@@ -1,0 +1,40 @@
+//! Reads `partition.assignment.strategy`, which `KafkaConsumer` has as a list of classes.
+
+use crate::config::choices::PartitionAssignmentStrategy;
+use crate::config::key_table::trimmed;
+
+const PACKAGE: &str = "org.apache.kafka.clients.consumer.";
+
+/// Returns the supported assignors of a list, in its order.
+pub(super) fn supported(list: &str) -> Vec<PartitionAssignmentStrategy> {
+    let mut strategies = Vec::new();
+    for name in list.split(',').map(trimmed) {
+        let name = name.strip_prefix(PACKAGE).unwrap_or(name).to_lowercase();
+        if let Ok(strategy) = name.strip_suffix("assignor").unwrap_or(&name).parse()
+            && !strategies.contains(&strategy)
+        {
+            strategies.push(strategy);
+        }
+    }
+    strategies
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use PartitionAssignmentStrategy::{Range, RoundRobin};
+
+    #[test]
+    fn finds_words_and_classes_of_kafka_in_a_list() {
+        for (list, expected) in [
+            ("Range", &[Range][..]),
+            ("@RoundRobinAssignor", &[RoundRobin]),
+            ("@CooperativeStickyAssignor, @RangeAssignor,", &[Range]),
+            ("RoundRobinAssignor,range,roundrobin", &[RoundRobin, Range]),
+            ("@StickyAssignor,com.example.RangeAssignor", &[]),
+            ("", &[]),
+        ] {
+            assert_eq!(supported(&list.replace('@', PACKAGE)), expected, "{list}");
+        }
+    }
+}

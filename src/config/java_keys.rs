@@ -1,0 +1,203 @@
+//! The table of the keys of Java's `KafkaConsumer` 4.4, except for those of TLS and logins.
+
+use std::collections::BTreeMap;
+
+use crate::config::key_table::trimmed;
+use crate::config::value::invalid;
+use crate::error::Error;
+
+use JavaKey::{Different, Harmless, Refused, Renamed, Same};
+
+/// The effect of a key of `KafkaConsumer` on a group without ZooKeeper.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum JavaKey {
+    /// Works under the same name.
+    Same,
+    /// Sets this key.
+    Renamed(&'static str),
+    /// Is ignored, because it only tunes Java's implementation.
+    Harmless,
+    /// Is ignored with a warning that states this behaviour.
+    Different(&'static str),
+    /// Is an error for this reason, because ignoring it could lose messages.
+    Refused(&'static str),
+}
+
+#[rustfmt::skip]
+const KEYS: &[(&str, JavaKey)] = &[
+    ("allow.auto.create.topics", Harmless),
+    ("auto.commit.interval.ms", Same),
+    ("auto.offset.reset", Same),
+    ("bootstrap.resolve.timeout.ms", Harmless),
+    ("bootstrap.servers", Same),
+    ("check.crcs", Harmless),
+    ("client.dns.lookup", Harmless),
+    ("client.id", Same),
+    ("client.rack", Different("the consumer always fetches from the leader")),
+    ("config.providers", Same),
+    ("connections.max.idle.ms", Harmless),
+    ("default.api.timeout.ms", Harmless),
+    ("enable.auto.commit", Renamed("auto.commit.enable")),
+    ("enable.metrics.push", Harmless),
+    ("exclude.internal.topics", Same),
+    ("fetch.max.bytes", Same),
+    ("fetch.max.wait.ms", Renamed("fetch.wait.max.ms")),
+    ("fetch.min.bytes", Same),
+    ("group.id", Same),
+    ("group.instance.id", Different("the member is not static, so each restart causes a rebalance")),
+    ("group.protocol", Different("the member uses the classic protocol, which brokers accept in all consumer groups by default")),
+    ("group.remote.assignor", Different("the member uses partition.assignment.strategy")),
+    ("heartbeat.interval.ms", Same),
+    ("interceptor.classes", Different("the consumer runs no Java classes")),
+    ("internal.throw.on.fetch.stable.offset.unsupported", Harmless),
+    ("isolation.level", Same),
+    ("key.deserializer", Harmless),
+    ("max.partition.fetch.bytes", Renamed("fetch.message.max.bytes")),
+    ("max.poll.interval.ms", Renamed("rebalance.timeout.ms")),
+    ("max.poll.records", Same),
+    ("metadata.cluster.check.enable", Harmless),
+    ("metadata.max.age.ms", Same),
+    ("metadata.recovery.rebootstrap.trigger.ms", Harmless),
+    ("metadata.recovery.strategy", Harmless),
+    ("metric.reporters", Harmless),
+    ("metrics.num.samples", Harmless),
+    ("metrics.recording.level", Harmless),
+    ("metrics.sample.window.ms", Harmless),
+    ("partition.assignment.strategy", Same),
+    ("receive.buffer.bytes", Renamed("socket.receive.buffer.bytes")),
+    ("reconnect.backoff.max.ms", Harmless),
+    ("reconnect.backoff.ms", Harmless),
+    ("request.timeout.ms", Renamed("socket.timeout.ms")),
+    ("retry.backoff.max.ms", Harmless),
+    ("retry.backoff.ms", Renamed("refresh.leader.backoff.ms")),
+    ("send.buffer.bytes", Harmless),
+    ("session.timeout.ms", Same),
+    ("share.acknowledgement.mode", Refused("share groups are not supported; remove the key, and set consumed.on=ack to acknowledge messages")),
+    ("share.acquire.mode", Harmless),
+    ("socket.connection.setup.timeout.max.ms", Harmless),
+    ("socket.connection.setup.timeout.ms", Harmless),
+    ("value.deserializer", Harmless),
+];
+
+/// Keys that only `KafkaProducer` has. Producers and consumers often share a file.
+pub(super) const PRODUCER_KEYS: &[&str] = &[
+    "acks",
+    "batch.size",
+    "buffer.memory",
+    "buffer.memory.allocation.strategy",
+    "compression.gzip.level",
+    "compression.lz4.level",
+    "compression.type",
+    "compression.zstd.level",
+    "delivery.timeout.ms",
+    "enable.idempotence",
+    "key.serializer",
+    "linger.ms",
+    "max.block.ms",
+    "max.in.flight.requests.per.connection",
+    "max.request.size",
+    "metadata.max.idle.ms",
+    "partitioner.adaptive.partitioning.enable",
+    "partitioner.availability.timeout.ms",
+    "partitioner.class",
+    "partitioner.ignore.keys",
+    "partitioner.rack.aware",
+    "retries",
+    "transaction.timeout.ms",
+    "transaction.two.phase.commit.enable",
+    "transactional.id",
+    "value.serializer",
+];
+
+/// A key of Java, and the key that has received its value.
+pub(super) struct RenamedKey {
+    pub(super) java: &'static str,
+    pub(super) own: &'static str,
+}
+
+impl JavaKey {
+    pub(super) fn named(key: &str) -> Option<Self> {
+        let found = KEYS.iter().find(|(name, _)| *name == key);
+        found.map(|(_, effect)| *effect)
+    }
+
+    /// Returns the key that this one sets.
+    pub(super) fn equivalent(self) -> Option<&'static str> {
+        match self {
+            Renamed(own) => Some(own),
+            _ => None,
+        }
+    }
+
+    /// Returns how this consumer differs from one that applies `value`, if an application can notice that.
+    pub(super) fn difference(self, value: &str) -> Option<&'static str> {
+        let value = trimmed(value);
+        match self {
+            Different(text) if !value.is_empty() && !value.eq_ignore_ascii_case("classic") => {
+                Some(text)
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn names<'a>() -> impl Iterator<Item = &'a str> {
+    KEYS.iter().map(|(key, _)| *key)
+}
+
+/// Moves the values of Java's keys to their equivalents, unless those are set.
+pub(super) fn rename(properties: &mut BTreeMap<String, String>) -> Result<Vec<RenamedKey>, Error> {
+    let mut renamed = Vec::new();
+    for &(java, effect) in KEYS {
+        if let Refused(reason) = effect
+            && properties.contains_key(java)
+        {
+            return Err(invalid(java, reason));
+        }
+        let Renamed(own) = effect else { continue };
+        let Some(value) = properties.remove(java) else {
+            continue;
+        };
+        match properties.get(own) {
+            Some(other) if trimmed(other).eq_ignore_ascii_case(trimmed(&value)) => {}
+            Some(_) => log::warn!("property {java} is ignored, because {own} has another value"),
+            None => {
+                log::info!("property {java} sets {own}");
+                properties.insert(own.to_owned(), value);
+                renamed.push(RenamedKey { java, own });
+            }
+        }
+    }
+    // Java commits in each poll with 0, which would be a busy loop in the commit thread.
+    if let Some(interval) = properties.get_mut("auto.commit.interval.ms")
+        && trimmed(interval) == "0"
+    {
+        "10".clone_into(interval);
+    }
+    Ok(renamed)
+}
+
+/// Returns the section of the reference page.
+#[cfg(test)]
+pub(super) fn reference() -> String {
+    let all = |wanted| {
+        let keys = KEYS.iter().filter(|(_, effect)| *effect == wanted);
+        Vec::from_iter(keys.map(|(key, _)| format!("`{key}`"))).join(", ")
+    };
+    let mut page = String::from("\n## Keys of KafkaConsumer\n\n");
+    page += "| key | effect in a group without ZooKeeper |\n|---|---|\n";
+    page += &format!("| {} | as described on this page |\n", all(Same));
+    let rows = KEYS.iter().filter_map(|(key, effect)| match effect {
+        Renamed(own) => Some((0, format!("| `{key}` | sets `{own}` |\n"))),
+        Refused(reason) => Some((1, format!("| `{key}` | an error: {reason} |\n"))),
+        Different(text) => Some((2, format!("| `{key}` | a warning: {text} |\n"))),
+        Same | Harmless => None,
+    });
+    let mut rows = Vec::from_iter(rows);
+    rows.sort();
+    page.extend(rows.into_iter().map(|(_, row)| row));
+    page + &format!("| {} | none |\n", all(Harmless))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,122 @@
+use std::time::Duration;
+
+use super::*;
+use crate::config::{ConsumerConfig, keys};
+use crate::security::keys as security_keys;
+
+const BROKERS: &str = "bootstrap.servers=b:9092";
+const ZOOKEEPER: &str = "zookeeper.connect=z:2181";
+
+/// Lines of the form `client key default`.
+const JAVA: &str = include_str!("../../../tests/fixtures/java-keys.tsv");
+
+#[test]
+fn every_key_of_java_has_a_recorded_effect() {
+    let consumer = Vec::from_iter(java_keys("consumer").map(|(key, _)| key));
+    let (secure, others): (Vec<&str>, Vec<&str>) = consumer
+        .into_iter()
+        .partition(|key| security_keys::affects_security(key));
+    assert_eq!(others, Vec::from_iter(names()));
+    for key in secure {
+        assert!(security_keys::is_known(key) || is_own(key), "{key}");
+    }
+    for &(key, effect) in KEYS.iter().filter(|(key, _)| *key != "config.providers") {
+        assert_eq!(is_own(key), effect == Same, "{key}");
+        assert!(effect.equivalent().is_none_or(is_own), "{key}");
+    }
+    let producer = Vec::from_iter(java_keys("producer").map(|(key, _)| key));
+    assert_eq!(producer, PRODUCER_KEYS);
+}
+
+#[test]
+fn the_defaults_of_consumer_and_producer_are_accepted() {
+    let defaults = java_keys("consumer").chain(java_keys("producer"));
+    let defaults = defaults.filter(|(key, _)| !security_keys::affects_security(key));
+    let defaults = defaults.filter(|(key, _)| *key != "share.acknowledgement.mode");
+    let builder = ConsumerConfig::builder().properties(defaults).group_id("g");
+    builder.clone().bootstrap_servers("b:1").build().unwrap();
+    let builder = builder.bootstrap_servers("b:1").zookeeper_connect("z:1");
+    builder.build().unwrap();
+}
+
+#[test]
+fn equivalent_keys_apply_only_without_zookeeper() {
+    let java = "enable.auto.commit=False max.partition.fetch.bytes=11 receive.buffer.bytes=12 \
+                fetch.max.wait.ms=13 retry.backoff.ms=14 request.timeout.ms=15 max.poll.interval.ms=16000";
+    let migrating = format!("{BROKERS} {ZOOKEEPER} group.coordination=Kafka");
+    for address in [BROKERS, &migrating] {
+        let config = built(&format!("{address} {java}")).unwrap();
+        assert!(!config.auto_commit_enable());
+        assert!(config.is_fetch_size_explicit());
+        assert_eq!(config.fetch_message_max_bytes(), 11);
+        assert_eq!(config.socket_receive_buffer_bytes(), Some(12));
+        let times = [
+            config.fetch_wait_max(),
+            config.refresh_leader_backoff(),
+            config.socket_timeout(),
+            config.rebalance_timeout(),
+        ];
+        assert_eq!(times, [13, 14, 15, 16_000].map(Duration::from_millis));
+        assert!(config.unrecognised_keys().is_empty());
+    }
+    let config = built(&format!("{BROKERS} {ZOOKEEPER} {java}")).unwrap();
+    assert!(config.auto_commit_enable());
+    assert_eq!(config.unrecognised_keys().len(), 7);
+}
+
+#[test]
+fn the_own_key_overrides_the_key_of_java() {
+    for own in [true, false] {
+        let text = format!(
+            "{BROKERS} auto.commit.enable={own} enable.auto.commit={}",
+            !own
+        );
+        assert_eq!(built(&text).unwrap().auto_commit_enable(), own);
+    }
+}
+
+#[test]
+fn errors_name_the_key_of_java() {
+    for line in [
+        "enable.auto.commit=no",
+        "fetch.max.wait.ms=1s",
+        "share.acknowledgement.mode=explicit",
+    ] {
+        let error = built(&format!("{BROKERS} {line}")).unwrap_err();
+        let is_named = matches!(&error, Error::InvalidConfig { key, .. } if line.starts_with(key));
+        assert!(is_named, "{error}");
+    }
+}
+
+/// Java accepts these values, although they break a limit between two keys here.
+#[test]
+fn a_contradicting_time_of_java_keeps_the_default() {
+    let text = "fetch.max.wait.ms=60000 request.timeout.ms=20000 enable.auto.commit=false";
+    let config = built(&format!("{BROKERS} {text}")).unwrap();
+    assert_eq!(config.fetch_wait_max(), Duration::from_millis(100));
+    assert_eq!(config.socket_timeout(), Duration::from_secs(20));
+    assert!(!config.auto_commit_enable());
+    let text = "max.poll.interval.ms=1000 auto.commit.interval.ms=0";
+    let config = built(&format!("{BROKERS} {text}")).unwrap();
+    assert_eq!(config.rebalance_timeout(), Duration::from_secs(60));
+    assert_eq!(config.auto_commit_interval(), Duration::from_millis(10));
+}
+
+fn java_keys(client: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
+    JAVA.lines().filter_map(move |line| {
+        let rest = line.strip_prefix(client)?.trim_start();
+        Some(rest.split_once('\t').unwrap_or((rest, "")))
+    })
+}
+
+fn is_own(key: &str) -> bool {
+    keys::KEYS.iter().any(|(own, _)| *own == key)
+}
+
+fn built(text: &str) -> Result<ConsumerConfig, Error> {
+    let pairs = text
+        .split_whitespace()
+        .map(|it| it.split_once('=').unwrap());
+    let builder = ConsumerConfig::builder().group_id("g");
+    builder.properties(pairs).build()
+}
