@@ -176,8 +176,10 @@ impl ConsumerConfigBuilder {
             .filter(|key| !is_known(key) && !key.starts_with("external"))
             .cloned()
             .collect();
-        for key in &keys {
+        for key in self.properties.keys() {
             self.check_prefixed_protocol(key)?;
+        }
+        for key in keys.iter().filter(|key| !self.is_harmless_copy(key)) {
             let nearest = nearest_key::equivalent(key).or_else(|| nearest_key::find(key, known()));
             if security_keys::affects_security(key)
                 || nearest.is_some_and(security_keys::affects_security)
@@ -191,14 +193,40 @@ impl ConsumerConfigBuilder {
         Ok(keys)
     }
 
+    /// Returns whether a key such as `consumer.ssl.key.password` can be ignored without a loss of protection.
+    fn is_harmless_copy(&self, key: &str) -> bool {
+        let mut splits = key.match_indices('.').map(|(at, _)| key.split_at(at + 1));
+        let is_security_key = |key| security_keys::is_known(key) || key == "security.protocol";
+        let Some((prefix, copied)) = splits.find(|(_, copied)| is_security_key(copied)) else {
+            return false;
+        };
+        if security_keys::affects_security(key)
+            || nearest_key::find(prefix, ["zookeeper."]).is_some()
+        {
+            return false;
+        }
+        // If only the copy names a trust store, the consumer would trust all public CAs.
+        let stores = [
+            "ssl.truststore.location",
+            "ssl.truststore.certificates",
+            "ssl.ca.location",
+            "ssl.ca.pem",
+        ];
+        let loses_store =
+            stores.contains(&copied) && stores.iter().all(|it| self.get(it).is_none());
+        ["producer.", "admin."].contains(&prefix)
+            || (self.get("security.protocol").is_some() && !loses_store)
+    }
+
     /// Rejects a key such as Kafka Connect's `consumer.security.protocol` unless `security.protocol` is set.
     fn check_prefixed_protocol(&self, key: &str) -> Result<(), Error> {
         let is_secure = |value| !trimmed(value).eq_ignore_ascii_case("PLAINTEXT");
-        if key.ends_with(".security.protocol")
+        if (key.ends_with(".security.protocol") || key == "security.inter.broker.protocol")
+            && !key.starts_with("external")
             && self.get(key).is_some_and(is_secure)
             && self.get("security.protocol").is_none()
         {
-            let reason = "has no effect because of its prefix; set security.protocol";
+            let reason = "has no effect on this consumer; set security.protocol";
             return Err(invalid(key, reason));
         }
         Ok(())

@@ -36,6 +36,8 @@ mod value;
 
 pub(crate) use connect_string::ConnectString;
 pub(crate) use nearest_key::find as nearest;
+#[cfg(test)]
+pub(crate) use property_file::tests::samples as property_samples;
 pub(crate) use value::invalid;
 #[cfg(feature = "security")]
 pub(crate) use {

@@ -164,8 +164,21 @@ fn code_unit(rest: &mut Peekable<Chars<'_>>) -> Result<u16, String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+    use crate::tests::mutated_bytes::Sample;
+
+    pub(crate) fn samples() -> Vec<Sample> {
+        let text = "\u{feff}# a\r\nb\\:c = d,\\\n  \\u00e9\\ud83d\\ude00\re:\u{e9}\\t\n";
+        let utf16 = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        let files = [("UTF-8", text.as_bytes().to_vec()), ("UTF-16", utf16)];
+        Vec::from(files.map(|(name, bytes)| Sample {
+            decoder: "property file",
+            name: name.into(),
+            bytes,
+            decode: Box::new(|bytes| drop(parse(&decode_text(bytes)))),
+        }))
+    }
 
     fn pairs(text: &str) -> Vec<(String, String)> {
         parse(&decode_text(text.as_bytes())).unwrap()

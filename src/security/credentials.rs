@@ -2,9 +2,10 @@
 
 use crate::config::{SecurityProtocol, invalid, mode_warning};
 use crate::error::Error;
+use crate::security::jaas::JaasLogin;
 use crate::security::keys::{JAAS_FILE, is_ignored};
 use crate::security::login::{Login, Mechanism};
-use crate::security::properties::Properties;
+use crate::security::properties::{Properties, ZOOKEEPER};
 use crate::security::tls_settings::TlsSettings;
 use crate::security::zookeeper_credentials::ZooKeeperCredentials;
 
@@ -29,16 +30,26 @@ impl Credentials {
         if protocol.has_tls() {
             loaded.tls = Some(TlsSettings::load(properties, "ssl")?);
         } else {
-            properties.reject("ssl.", "security.protocol to SSL or SASL_SSL")?;
+            properties.reject_for_protocol("ssl.", "SSL or SASL_SSL")?;
         }
         if protocol.has_login() {
             loaded.login = Some(Login::load(properties)?);
-        } else {
-            properties.reject("sasl.", "security.protocol to SASL_SSL or SASL_PLAINTEXT")?;
+        } else if !protocol.has_tls() {
+            properties.reject_for_protocol("sasl.", "SASL_SSL or SASL_PLAINTEXT")?;
         }
-        loaded.zookeeper = ZooKeeperCredentials::load(properties)?;
+        let has_client_section = if properties.get(ZOOKEEPER).is_some() {
+            loaded.zookeeper = ZooKeeperCredentials::load(properties)?;
+            loaded.zookeeper.login.is_some()
+        } else {
+            // A JVM consumer without ZooKeeper ignores its settings too.
+            matches!(
+                JaasLogin::load(properties, "zookeeper.sasl.jaas.config", "Client"),
+                Ok(Some(_))
+            )
+        };
+        let has_warning = protocol.has_tls() && Login::is_in_jaas(properties);
         let is_disabled = properties.flag("zookeeper.sasl.client")? == Some(false);
-        if loaded.login.is_none() && loaded.zookeeper.login.is_none() && !is_disabled {
+        if loaded.login.is_none() && !has_client_section && !is_disabled && !has_warning {
             properties.reject(
                 JAAS_FILE,
                 "security.protocol to SASL_SSL, add a section Client for ZooKeeper",
@@ -66,13 +77,7 @@ impl Credentials {
         if self.zookeeper.digest.is_some() && self.zookeeper.tls.is_none() {
             warnings.push("zookeeper.digest.auth is sent unencrypted; set zookeeper.ssl.client.enable to true".into());
         }
-        let ignored: Vec<&str> = properties.keys().filter(|key| is_ignored(key)).collect();
-        if !ignored.is_empty() {
-            warnings.push(format!(
-                "properties for Java have no effect here: {}",
-                ignored.join(", ")
-            ));
-        }
+        warnings.extend(self.ignored_keys(properties));
         if self
             .login
             .as_ref()
@@ -89,5 +94,27 @@ impl Credentials {
             }
         }
         warnings
+    }
+
+    /// Lists the keys for another protocol, and those for Java or for brokers.
+    fn ignored_keys(&self, properties: &Properties) -> impl Iterator<Item = String> {
+        let (unused, others): (Vec<&str>, Vec<&str>) = properties.keys().partition(|key| {
+            (key.starts_with("ssl.") && self.tls.is_none())
+                || (key.starts_with("sasl.") && self.login.is_none())
+        });
+        let ignored = Vec::from_iter(others.into_iter().filter(|key| is_ignored(key)));
+        [
+            (
+                "properties have no effect with this security.protocol",
+                unused,
+            ),
+            (
+                "properties for Java or for brokers have no effect here",
+                ignored,
+            ),
+        ]
+        .into_iter()
+        .filter(|(_, keys)| !keys.is_empty())
+        .map(|(text, keys)| format!("{text}: {}", keys.join(", ")))
     }
 }

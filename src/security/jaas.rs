@@ -1,6 +1,9 @@
 //! Parses Java's login configuration. Errors never quote it, because any token can be a password.
 
 use std::collections::BTreeMap;
+use std::env;
+use std::iter::Peekable;
+use std::path::MAIN_SEPARATOR_STR;
 
 use crate::config::{decode_text, invalid};
 use crate::error::Error;
@@ -38,18 +41,12 @@ impl JaasLogin {
         let Some(path) = properties.get(JAAS_FILE) else {
             return Ok(None);
         };
-        tokenize(&decode_text(&properties.file(JAAS_FILE)?))
-            .and_then(|tokens| {
-                find_section(&tokens, section)?
-                    .map(|body| Self::parse(JAAS_FILE, body))
-                    .transpose()
-            })
-            .map_err(|reason| {
-                invalid(
-                    JAAS_FILE,
-                    format!("cannot read section {section} of `{path}`: {reason}"),
-                )
-            })
+        Self::from_file(&decode_text(&properties.file(JAAS_FILE)?), section).map_err(|reason| {
+            invalid(
+                JAAS_FILE,
+                format!("cannot read section {section} of `{path}`: {reason}"),
+            )
+        })
     }
 
     /// Converts librdkafka's `sasl.username` and `sasl.password`.
@@ -119,6 +116,13 @@ impl JaasLogin {
         ))
     }
 
+    fn from_file(text: &str, section: &str) -> Result<Option<Self>, &'static str> {
+        let tokens = tokenize(text)?;
+        let body = find_section(&tokens, section)?.filter(|body| !body.is_empty());
+        body.map(|body| Self::parse(JAAS_FILE, body)?.expanded())
+            .transpose()
+    }
+
     fn parse(key: &'static str, tokens: &[JaasToken]) -> Result<Self, &'static str> {
         use JaasToken::{Symbol, Text};
         let is_flag = |text: &Secret| {
@@ -138,15 +142,25 @@ impl JaasLogin {
             rest = after;
         }
         match rest {
-            [Symbol(';')] => Ok(Self {
-                key,
-                module,
-                options,
-            }),
+            [Symbol(';'), more @ ..] if more.iter().all(|it| matches!(it, Symbol(';'))) => {
+                Ok(Self {
+                    key,
+                    module,
+                    options,
+                })
+            }
             [Symbol(';'), ..] => Err("expected exactly one login module"),
             [] => Err("expected `;` after the last option"),
             _ => Err("expected options of the form name=\"value\""),
         }
+    }
+
+    /// Replaces system properties in the options. Java does so in a file, but not in `sasl.jaas.config`.
+    fn expanded(mut self) -> Result<Self, &'static str> {
+        for value in self.options.values_mut() {
+            *value = Secret::new(expand(value.expose())?);
+        }
+        Ok(self)
     }
 }
 
@@ -170,50 +184,155 @@ fn find_section<'a>(
     rest.is_empty().then_some(None).ok_or(MALFORMED)
 }
 
+/// Replaces `${user.home}` and the other system properties that exist without a JVM.
+fn expand(value: &str) -> Result<String, &'static str> {
+    let mut expanded = String::new();
+    let mut rest = value;
+    while let Some((before, after)) = rest.split_once("${")
+        && !after.starts_with('{')
+        && let Some((name, after)) = after.split_once('}')
+    {
+        let value = match name {
+            "/" | "file.separator" => Some(MAIN_SEPARATOR_STR.into()),
+            "user.home" => env::home_dir(),
+            "user.dir" => env::current_dir().ok(),
+            "user.name" => ["USER", "LOGNAME", "USERNAME"]
+                .into_iter()
+                .find_map(env::var_os)
+                .map(Into::into),
+            _ => None,
+        };
+        let value = value.ok_or(
+            "an option contains `${...}` with an unknown system property; \
+             write its value, or use sasl.jaas.config with config.providers",
+        )?;
+        expanded.extend([before, &value.to_string_lossy()]);
+        rest = after;
+    }
+    Ok(expanded + rest)
+}
+
+/// Splits a text like Java's `StreamTokenizer`, except that a number is a word.
 fn tokenize(text: &str) -> Result<Vec<JaasToken>, &'static str> {
-    let is_word = |c: char| c.is_alphanumeric() || matches!(c, '.' | '_' | '-' | '$');
+    let is_blank = |c: char| c <= ' ' || c.is_whitespace();
+    let is_word =
+        |c: char| !is_blank(c) && (!c.is_ascii() || c.is_alphanumeric() || "._-$*".contains(c));
     let mut tokens = Vec::new();
-    let mut rest = text.chars();
+    let mut rest = text;
     loop {
-        let text = rest.as_str();
-        match rest.next() {
-            None => return Ok(tokens),
-            Some(c) if c.is_whitespace() => {}
-            Some('/') if text.starts_with("//") => {
-                rest = text.split_once('\n').unwrap_or_default().1.chars()
+        let token = rest.trim_start_matches(is_blank);
+        let follows_blank = token.len() < rest.len() || tokens.is_empty();
+        let mut characters = token.chars();
+        let Some(first) = characters.next() else {
+            return Ok(tokens);
+        };
+        let after = characters.as_str();
+        rest = match (first, after.strip_prefix('*')) {
+            ('/', Some(comment)) => comment.split_once("*/").unwrap_or_default().1,
+            // One slash starts a comment, too. Unlike in Java, it does not cut an unquoted path or password.
+            ('/', None) if follows_blank || after.starts_with('/') => {
+                after.split_once(['\n', '\r']).unwrap_or_default().1
             }
-            Some('/') if text.starts_with("/*") => {
-                rest = text
-                    .split_once("*/")
-                    .ok_or("a comment is not closed")?
-                    .1
-                    .chars()
+            ('"' | '\'', _) => {
+                let value = quoted(&mut characters.by_ref().peekable(), first);
+                tokens.push(JaasToken::Text(value.ok_or("a quote is not closed")?));
+                characters.as_str()
             }
-            Some(quote @ ('"' | '\'')) => tokens.push(JaasToken::Text(
-                quoted(&mut rest, quote).ok_or("a quote is not closed")?,
-            )),
-            Some(c) if is_word(c) => {
-                let (word, after) = text.split_at(text.find(|c| !is_word(c)).unwrap_or(text.len()));
+            _ if is_word(first) => {
+                let (word, after) =
+                    token.split_at(token.find(|c| !is_word(c)).unwrap_or(token.len()));
                 tokens.push(JaasToken::Text(Secret::new(word)));
-                rest = after.chars();
+                after
             }
-            Some(symbol) => tokens.push(JaasToken::Symbol(symbol)),
-        }
+            _ => {
+                tokens.push(JaasToken::Symbol(first));
+                after
+            }
+        };
     }
 }
 
-fn quoted(rest: &mut impl Iterator<Item = char>, quote: char) -> Option<Secret> {
+/// Reads up to the closing quote or, as in Java, the end of the line.
+fn quoted(rest: &mut Peekable<impl Iterator<Item = char>>, quote: char) -> Option<Secret> {
     let mut value = String::new();
     loop {
         value.push(match rest.next()? {
-            '\\' => match rest.next()? {
-                'n' => '\n',
-                'r' => '\r',
-                't' => '\t',
-                c => c,
-            },
-            c if c == quote => return Some(Secret::new(value)),
+            '\\' => escaped(rest)?,
+            c if c == quote || matches!(c, '\n' | '\r') => return Some(Secret::new(value)),
             c => c,
         });
+    }
+}
+
+/// Reads the character after a backslash. Octal numbers end at `\377`.
+fn escaped(rest: &mut Peekable<impl Iterator<Item = char>>) -> Option<char> {
+    Some(match rest.next()? {
+        'a' => '\x07',
+        'b' => '\x08',
+        'f' => '\x0c',
+        'n' => '\n',
+        'r' => '\r',
+        't' => '\t',
+        'v' => '\x0b',
+        first @ '0'..='7' => {
+            let mut code = first.to_digit(8)?;
+            for _ in 0..if first <= '3' { 2 } else { 1 } {
+                if let Some(digit) = rest.next_if(|c| c.is_digit(8)) {
+                    code = code * 8 + digit.to_digit(8)?;
+                }
+            }
+            char::from_u32(code)?
+        }
+        other => other,
+    })
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::tests::mutated_bytes::Sample;
+
+    const FILE: &str = "/* a */ Other { K required keyTab=/a; };\r\n// b\n / c\nClient { };\n\
+        KafkaClient { M required a=b*c d='\\141\\b' e=\"${/}x${{y}}\"\n f=\"open\n; }; /*/ g";
+
+    pub(crate) fn samples() -> Vec<Sample> {
+        let decode = |bytes: &[u8]| drop(JaasLogin::from_file(&decode_text(bytes), "KafkaClient"));
+        let utf16 = FILE.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let files = [("UTF-8", FILE.as_bytes().to_vec()), ("UTF-16", utf16)];
+        Vec::from(files.map(|(name, bytes)| Sample {
+            decoder: "JAAS",
+            name: name.into(),
+            bytes,
+            decode: Box::new(decode),
+        }))
+    }
+
+    #[test]
+    fn reads_a_file_with_the_oddities_of_java() {
+        let login = JaasLogin::from_file(FILE, "KafkaClient").unwrap().unwrap();
+        let expanded = format!("{MAIN_SEPARATOR_STR}x${{{{y}}}}");
+        assert_eq!(
+            ["a", "d", "e", "f"].map(|name| login.option(name).unwrap()),
+            ["b*c", "a\x08", &expanded, "open"]
+        );
+        assert!(JaasLogin::from_file(FILE, "Client").unwrap().is_none());
+    }
+
+    #[test]
+    fn escapes_are_those_of_java() {
+        let tokens = tokenize(r#""\a\b\f\v\q\u0041\1411\477\18\0""#).unwrap();
+        let [JaasToken::Text(text)] = &tokens[..] else {
+            panic!("expected one text");
+        };
+        assert_eq!(text.expose(), "\x07\x08\x0c\x0bqu0041a1'7\x018\0");
+    }
+
+    #[test]
+    fn a_value_that_would_be_misread_is_an_error() {
+        for (value, expected) in [("a/b", "name=\"value\""), ("\"${a}\"", "system property")] {
+            let file = format!("A {{ M required password={value}\n; }};");
+            let error = JaasLogin::from_file(&file, "A").err().unwrap();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 }

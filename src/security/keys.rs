@@ -55,15 +55,23 @@ pub(super) const ALIASES: &[(&str, &str)] = &[
     ("ssl.key.pem", "ssl.keystore.key"),
 ];
 
-/// Prefixes of keys that only have an effect in Java.
+/// Prefixes of keys that only have an effect in Java, or on a broker.
 const IGNORED: &[&str] = &[
     "sasl.client.callback.handler.class",
     "sasl.kerberos.",
     "sasl.login.",
     "sasl.oauthbearer.",
+    "sasl.enabled.mechanisms",
+    "sasl.mechanism.controller.protocol",
+    "sasl.mechanism.inter.broker.protocol",
+    "sasl.server.",
+    "security.inter.broker.protocol",
     "security.providers",
+    "ssl.allow.",
+    "ssl.client.auth",
     "ssl.engine.factory.class",
     "ssl.keymanager.algorithm",
+    "ssl.principal.mapping.rules",
     "ssl.provider",
     "ssl.secure.random.implementation",
     "ssl.trustmanager.algorithm",
@@ -98,6 +106,23 @@ pub(super) fn is_ignored(key: &str) -> bool {
 /// Returns whether ignoring the key could make a connection less secure than intended.
 pub(crate) fn affects_security(key: &str) -> bool {
     is_known(key) || PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// Returns whether the key names a store, an account or a token, instead of an option for them.
+#[cfg(feature = "security")]
+pub(super) fn is_credential(key: &str) -> bool {
+    let suffixes = [
+        ".certificates",
+        ".chain",
+        ".client.id",
+        ".file",
+        ".keytab",
+        ".location",
+        ".principal",
+        ".url",
+        ".username",
+    ];
+    is_secret(key) || suffixes.iter().any(|suffix| key.ends_with(suffix))
 }
 
 pub(crate) fn is_secret(key: &str) -> bool {

@@ -28,7 +28,7 @@ mod disabled;
 #[cfg(feature = "security")]
 mod handle;
 #[cfg(feature = "security")]
-mod jaas;
+pub(crate) mod jaas;
 #[cfg(feature = "security")]
 mod key_store;
 pub(crate) mod keys;

@@ -10,6 +10,9 @@ use crate::error::Error;
 use crate::security::keys;
 use crate::security::secret::Secret;
 
+pub(super) const PROTOCOL: &str = "security.protocol";
+pub(super) const ZOOKEEPER: &str = "zookeeper.connect";
+
 /// Values by Kafka's name of the key.
 #[derive(Default)]
 pub(super) struct Properties(BTreeMap<String, Secret>);
@@ -17,13 +20,18 @@ pub(super) struct Properties(BTreeMap<String, Secret>);
 impl Properties {
     pub(super) fn select(all: &BTreeMap<String, String>) -> Result<Self, Error> {
         let mut selected = BTreeMap::new();
-        for (key, value) in all.iter().filter(|(key, _)| keys::is_known(key)) {
+        let is_selected = |key: &str| keys::is_known(key) || [PROTOCOL, ZOOKEEPER].contains(&key);
+        for (key, value) in all.iter().filter(|(key, _)| is_selected(key)) {
             let name = match keys::ALIASES.iter().find(|(alias, _)| alias == key) {
                 Some((_, name)) if all.contains_key(*name) => return Err(conflict(key, name)),
                 Some((_, name)) => name,
                 None => key.as_str(),
             };
-            selected.insert(name.to_owned(), Secret::new(trimmed(value)));
+            let value = match name {
+                keys::JAAS_FILE => Secret::new(jaas_path(trimmed(value))),
+                _ => Secret::new(trimmed(value)),
+            };
+            selected.insert(name.to_owned(), value);
         }
         Ok(Self(selected))
     }
@@ -63,11 +71,27 @@ impl Properties {
         }
     }
 
-    /// Fails if a key with this prefix is set, because it needs the `missing` setting.
+    /// Fails if a key with this prefix has a value, because it needs the `missing` setting.
     pub(super) fn reject(&self, prefix: &str, missing: &str) -> Result<(), Error> {
+        self.reject_if(missing, |key| {
+            key.starts_with(prefix) && !missing.starts_with(key)
+        })
+    }
+
+    /// Fails if a key with this prefix suggests that the user expects one of the `protocols`.
+    ///
+    /// Templates list options such as `ssl.protocol` for all protocols. Beside an explicit one they suggest nothing.
+    pub(super) fn reject_for_protocol(&self, prefix: &str, protocols: &str) -> Result<(), Error> {
+        let is_explicit = self.get(PROTOCOL).is_some();
+        self.reject_if(&format!("{PROTOCOL} to {protocols}"), |key| {
+            key.starts_with(prefix) && (!is_explicit || keys::is_credential(key))
+        })
+    }
+
+    fn reject_if(&self, missing: &str, is_rejected: impl Fn(&str) -> bool) -> Result<(), Error> {
         match self
             .keys()
-            .find(|key| key.starts_with(prefix) && !missing.starts_with(key))
+            .find(|key| is_rejected(key) && self.get(key) != Some(""))
         {
             Some(key) => Err(invalid(
                 key,
@@ -76,6 +100,29 @@ impl Properties {
             None => Ok(()),
         }
     }
+}
+
+/// Returns the path in a value of Java's system property, which can be a `file:` URL and can start with `=`.
+fn jaas_path(value: &str) -> String {
+    let value = value.strip_prefix('=').unwrap_or(value);
+    let url = value.split_once(':');
+    let Some((_, path)) = url.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file")) else {
+        return value.to_owned();
+    };
+    let path = path
+        .strip_prefix("//localhost")
+        .or(path.strip_prefix("//"))
+        .unwrap_or(path);
+    let mut parts = path.split('%');
+    let mut bytes = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        let escape = part.split_at_checked(2);
+        match escape.and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest))) {
+            Some((byte, rest)) => bytes.extend([byte].into_iter().chain(rest.bytes())),
+            None => bytes.extend("%".bytes().chain(part.bytes())),
+        }
+    }
+    String::from_utf8(bytes).unwrap_or_else(|_| path.to_owned())
 }
 
 fn conflict(key: &str, other: &str) -> Error {

@@ -32,6 +32,10 @@ fn incomplete_settings_are_errors_with_a_cure() {
             "security.protocol=PLAINTEXT|ssl.ca.location=x => set security.protocol to SSL",
             "sasl.jaas.config=hunter2 => set security.protocol to SASL_SSL",
             "security.protocol=SASL_PLAINTEXT => set sasl.mechanism to PLAIN",
+            "sasl.mechanism=PLAIN => set security.protocol to SASL_SSL",
+            "security.protocol=PLAINTEXT|sasl.username=a => set security.protocol to SASL_SSL",
+            "ssl.client.auth=required => set security.protocol to SSL",
+            "security.inter.broker.protocol=SSL => set security.protocol",
             "bootstrap.servers=SSL://h:1 => does not match security.protocol",
             "java.security.auth.login.config=@broker.jaas => add a section Client",
             "zookeeper.ssl.truststore.location=x => zookeeper.ssl.client.enable to true",
@@ -91,6 +95,22 @@ fn risky_and_ignored_settings_cause_one_warning() {
             "ssl.provider=x|security.providers=y",
             "security.providers, ssl.provider",
         ),
+        (TLS, "ssl.client.auth=required", "brokers have no effect"),
+        (
+            TLS,
+            "sasl.mechanism=GSSAPI|sasl.jaas.config=",
+            "protocol: sasl.jaas.config, sasl.mechanism",
+        ),
+        (
+            "security.protocol=PLAINTEXT",
+            "ssl.protocol=TLS",
+            "protocol: ssl.protocol",
+        ),
+        (
+            "",
+            "ssl.truststore.location=",
+            "protocol: ssl.truststore.location",
+        ),
         (TLS, "ssl.truststore.type=JKS", "has the format PEM"),
         (TLS, "ssl.enabled.protocols=TLSv1.2,TLSv1", "TLSv1 in"),
         (
@@ -101,7 +121,7 @@ fn risky_and_ignored_settings_cause_one_warning() {
         (SASL, "sasl.username=a|sasl.password=b", "unencrypted"),
         ("", "zookeeper.digest.auth=a:b", "unencrypted"),
     ] {
-        let text = format!("{base}|{more}");
+        let text = format!("zookeeper.connect=h|{base}|{more}");
         let properties = Properties::select(&pairs(&text).collect()).unwrap();
         let warnings = load(&text).unwrap().warnings(&properties, true);
         assert!(
@@ -121,7 +141,9 @@ fn secrets_in_a_file_that_others_can_read_cause_a_warning() {
     ] {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::copy(security_fixture(fixture), &file).unwrap();
-        let all = pairs(TLS).chain([(key.into(), file.path().display().to_string())]);
+        let all = pairs(TLS)
+            .chain(pairs("zookeeper.connect=h"))
+            .chain([(key.into(), file.path().display().to_string())]);
         let properties = Properties::select(&all.collect()).unwrap();
         for (mode, expected) in [(0o600, 0), (0o644, 1)] {
             fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
@@ -137,6 +159,49 @@ fn a_prefixed_protocol_does_not_lead_to_clear_text() {
     assert_errors("", &[&format!("{prefixed}=SSL => set security.protocol")]);
     load(&format!("{prefixed}=PLAINTEXT")).unwrap();
     load(&format!("{TLS}|{prefixed}=SSL")).unwrap();
+}
+
+#[test]
+fn a_prefixed_copy_is_an_error_if_protection_is_missing() {
+    let store = "ssl.truststore.location";
+    load(&format!(
+        "{TLS}|consumer.{store}=x|consumer.ssl.keystore.password=x"
+    ))
+    .unwrap();
+    load(&format!("producer.{store}=x")).unwrap();
+    for base in ["", "security.protocol=SSL"] {
+        assert_errors(base, &[&format!("consumer.{store}=x => mean ")]);
+    }
+    assert_errors(TLS, &[&format!("zookeper.{store}=x => mean zookeeper.")]);
+}
+
+#[test]
+fn the_defaults_of_java_are_accepted() {
+    let lines = include_str!("../../tests/fixtures/java-keys.tsv").lines();
+    let defaults = lines.filter_map(|line| line.strip_prefix("consumer\t")?.split_once('\t'));
+    let defaults = defaults.filter(|(key, _)| keys::affects_security(key));
+    let defaults = String::from_iter(defaults.map(|(key, value)| format!("{key}={value}|")));
+    assert!(load(&defaults).unwrap().tls.is_none());
+    assert!(load(&format!("{defaults}{TLS}")).unwrap().tls.is_some());
+}
+
+#[test]
+fn a_jaas_url_needs_no_usable_section_for_zookeeper() {
+    let folder = tempfile::tempdir().unwrap();
+    let text = "KafkaClient { PlainLoginModule required username=a password=b; }; Client { Unknown required; };";
+    fs::write(folder.path().join("a b%"), text).unwrap();
+    for start in ["=", "file:", "FILE://", "file://localhost"] {
+        let name = if start == "=" { "a b%" } else { "a%20b%" };
+        let url = format!("{start}{}/{name}", folder.path().display());
+        let builder = ConsumerConfig::builder()
+            .bootstrap_servers("b:1")
+            .group_id("g");
+        let builder = builder.properties(pairs(SASL)).set(keys::JAAS_FILE, url);
+        let config = builder.clone().build().unwrap();
+        assert_eq!(config.security().user().unwrap(), "a");
+        let error = builder.zookeeper_connect("h").build().unwrap_err();
+        assert!(error.to_string().contains("wrong module"), "{error}");
+    }
 }
 
 #[test]
@@ -278,7 +343,7 @@ fn valid_jaas_lines_yield_their_account() {
         ),
         (
             "PLAIN",
-            "/* ; */ PlainLoginModule OPTIONAL // ;\n username = alice password=12;".into(),
+            "/* ; */ ScramLoginModule OPTIONAL // ;\n username = alice password=12;;".into(),
             "12",
         ),
         (
@@ -317,9 +382,8 @@ fn invalid_jaas_lines_name_the_cause() {
         "PlainLoginModule required password=\"hunter2; => quote is not closed",
         "PlainLoginModule required password hunter2; => name=\"value\"",
         "PlainLoginModule required password=hunter2; => username is missing",
-        "PlainLoginModule required; /* => comment is not closed",
         "PlainLoginModule required; ScramLoginModule required; => exactly one",
-        "ScramLoginModule required; => ScramLoginModule is the wrong module; sasl.mechanism PLAIN",
+        "LdapLoginModule required; => LdapLoginModule is the wrong module; sasl.mechanism PLAIN",
         "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true; => Kerberos",
         "OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"alice\"; => wrong module",
     ] {
@@ -335,8 +399,9 @@ fn reloading_an_empty_jaas_file_keeps_the_zookeeper_login() {
         "Client { DigestLoginModule required username=a password=b; };",
     )
     .unwrap();
-    let properties = pairs("sasl.mechanism=PLAIN|sasl.username=a|sasl.password=b")
-        .chain([(keys::JAAS_FILE.into(), file.path().display().to_string())]);
+    let properties =
+        pairs("zookeeper.connect=h|sasl.mechanism=PLAIN|sasl.username=a|sasl.password=b")
+            .chain([(keys::JAAS_FILE.into(), file.path().display().to_string())]);
     let security = Security::new(SecurityProtocol::SaslPlaintext, &properties.collect()).unwrap();
     fs::write(&file, "").unwrap();
     security.reload();

@@ -45,6 +45,9 @@ fn decode_mutations() {
         crate::protocol::tests::hostile::samples(),
         crate::protocol::tests::written_samples::samples(),
         crate::coordination::tests::znode_samples::samples(),
+        crate::config::property_samples(),
+        #[cfg(feature = "security")]
+        crate::security::jaas::tests::samples(),
     ];
     let samples: Vec<Sample> = samples.into_iter().flatten().collect();
     watch(first);

@@ -31,13 +31,10 @@ enum PasswordExchange<'a> {
 impl PasswordLogin {
     pub(super) fn new(mechanism: Mechanism, jaas: &JaasLogin) -> Result<Self, Error> {
         let is_plain = mechanism == Mechanism::Plain;
-        let module = if is_plain {
-            "PlainLoginModule"
-        } else {
-            "ScramLoginModule"
-        };
+        // As in Java, either module can hold the account for either mechanism.
+        let modules = ["PlainLoginModule", "ScramLoginModule"];
         let (user, password) =
-            jaas.account(&[module], &format!("{MECHANISM} {}", mechanism.name()))?;
+            jaas.account(&modules, &format!("{MECHANISM} {}", mechanism.name()))?;
         if !is_plain && !user.is_ascii() {
             return Err(invalid(
                 jaas.key,
