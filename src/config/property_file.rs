@@ -22,7 +22,9 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Error> {
         line,
         reason,
     };
-    let bytes = read_bounded(path).map_err(|error| failed(None, error.to_string()))?;
+    let bytes = read_start(path).map_err(|error| failed(None, error.to_string()))?;
+    let last_line = || Some(decode_text(&bytes).lines().count());
+    check_size(&bytes).map_err(|reason| failed(last_line(), reason))?;
     let properties =
         parse(&decode_text(&bytes)).map_err(|(line, reason)| failed(Some(line), reason))?;
     // A variable keeps the secret in another place.
@@ -48,15 +50,25 @@ pub(crate) fn mode_warning(path: &Path) -> Option<String> {
 
 /// Reads a file up to the limit, because devices can be endless.
 pub(crate) fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
+    let bytes = read_start(path)?;
+    check_size(&bytes).map_err(io::Error::other)?;
+    Ok(bytes)
+}
+
+/// Reads one byte more than the limit, if there is one.
+fn read_start(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(LARGEST_FILE + 1)
         .read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn check_size(bytes: &[u8]) -> Result<(), String> {
     if u64::try_from(bytes.len()).is_ok_and(|length| length <= LARGEST_FILE) {
-        return Ok(bytes);
+        return Ok(());
     }
-    let reason = format!("more than {LARGEST_FILE} bytes");
-    Err(io::Error::other(reason))
+    Err(format!("the file has more than {LARGEST_FILE} bytes"))
 }
 
 /// Fails with the line number, from 1, where the malformed property begins.
@@ -250,6 +262,7 @@ pub(super) mod tests {
     fn an_endless_file_is_an_error() {
         let error = read(Path::new("/dev/zero")).unwrap_err();
         assert!(error.to_string().contains("more than 1048576"), "{error}");
+        assert!(matches!(error, Error::PropertyFile { line: Some(1), .. }));
     }
 
     #[test]
