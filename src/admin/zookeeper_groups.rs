@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::admin::brokers::Brokers;
 use crate::admin::group_description::{GroupDescription, GroupMember};
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
-use crate::coordination::{GroupRegistry, TopicCount, TopicRegistry, parse_offset};
+use crate::coordination::{GroupRegistry, TopicCount, TopicRegistry, check_topic, parse_offset};
 use crate::error::{Error, ErrorCode};
 use crate::zk::{ZkClient, Znode};
 
@@ -102,6 +102,11 @@ impl ZooKeeperGroups {
             let topics = self
                 .subscription(&node)?
                 .map_err(|reason| group.problems.push(format!("ids/{id}: {reason}")));
+            let mut names = topics.iter().flatten();
+            let invalid = names.find_map(|it| check_topic(it).err());
+            group
+                .problems
+                .extend(invalid.map(|it| format!("ids/{id}: {it}")));
             let short = id.strip_prefix(&format!("{name}_")).unwrap_or(&id);
             let host = host_of(short);
             group.members.push(GroupMember {
@@ -140,16 +145,20 @@ impl ZooKeeperGroups {
             Ok(count) if count.regex().is_some() => {
                 let topics = TopicRegistry::new(Arc::clone(&self.zk)).topics()?;
                 let start = Instant::now();
-                count.resolve_filter(&topics, self.exclude_internal, &|| {
-                    start.elapsed() > FILTER_LIMIT
-                })
+                let is_over = || start.elapsed() > FILTER_LIMIT;
+                match count.resolve_filter(&topics, self.exclude_internal, &is_over) {
+                    Ok(_) if is_over() => Err(format!("its filter takes over {FILTER_LIMIT:?}")),
+                    count => count,
+                }
             }
             count => count,
         };
         Ok(count.map(|it| it.topics().map(str::to_owned).collect()))
     }
 
-    fn partitions(&self, topics: BTreeSet<String>) -> Result<Vec<TopicPartition>, Error> {
+    fn partitions(&self, mut topics: BTreeSet<String>) -> Result<Vec<TopicPartition>, Error> {
+        // A member can register any name, and ZooKeeper rejects some in a path.
+        topics.retain(|it| check_topic(it).is_ok());
         let found = TopicRegistry::new(Arc::clone(&self.zk)).partitions(&Vec::from_iter(topics))?;
         let partitions = found.partitions.iter().flat_map(|(topic, numbers)| {
             numbers
