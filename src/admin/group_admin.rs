@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::admin::broker_groups::BrokerGroups;
 use crate::admin::brokers::{Brokers, PartitionLog, Topology};
 use crate::admin::group_description::GroupDescription;
-use crate::admin::reset_plan::{ResetPlan, ResetTarget, invalid, select, topics_of};
+use crate::admin::reset_plan::{ResetPlan, ResetTarget, invalid, select, select_all, topics_of};
 use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
 use crate::cluster::partition_counts;
@@ -211,12 +211,8 @@ impl GroupAdmin {
         let mut selected =
             select(topics, target, &topology).map_err(|it| self.brokers.or_denied(it))?;
         let group = self.read_for_reset(group, &selected, target, &topology)?;
-        if topics.is_empty() && !matches!(target, ResetTarget::Offsets(_)) {
-            selected.extend(
-                topics_of(group.partitions.keys())
-                    .iter()
-                    .flat_map(|it| topology.partitions(it)),
-            );
+        if topics.is_empty() {
+            selected.extend(select_all(&group, target, &topology));
         }
         // Members with dual commit would ignore a rewind in only one storage.
         let writes_to_kafka = is_copy

@@ -30,6 +30,8 @@ pub enum ResetTarget {
     Stored(OffsetsStorage),
     /// An offset for each partition. Only this target can create a group.
     Offsets(BTreeMap<TopicPartition, i64>),
+    /// The current offset, even outside the log. A selected partition without one gets the end of its log.
+    Current,
 }
 
 /// Checked offsets that [`GroupAdmin::reset`](crate::GroupAdmin::reset) can write.
@@ -151,6 +153,7 @@ impl ResetPlan {
             let wanted = match target {
                 ResetTarget::Earliest => Some(start),
                 ResetTarget::Latest => Some(end),
+                ResetTarget::Current => current.or(Some(end)),
                 ResetTarget::Time(_) => at_time.get(name).copied(),
                 ResetTarget::Offset(offset) => Some(*offset),
                 ResetTarget::Shift(by) => current.map(|it| it.saturating_add(*by)),
@@ -165,7 +168,10 @@ impl ResetPlan {
                     .push(format!("{name}: skipped, because no offset is stored"));
                 continue;
             };
-            let new = wanted.max(start).min(end);
+            let new = match target {
+                ResetTarget::Current => wanted,
+                _ => wanted.max(start).min(end),
+            };
             if new != wanted {
                 self.notes.push(format!(
                     "{name}: offset {wanted} is outside the log; using {new}"
@@ -215,6 +221,26 @@ pub(super) fn select(
         }
         Some(it) => Err(invalid(&format!("partition {it} does not exist"))),
         None => Ok(selected),
+    }
+}
+
+/// Returns the partitions of a group that a reset without topics changes.
+pub(super) fn select_all(
+    group: &GroupDescription,
+    target: &ResetTarget,
+    topology: &Topology,
+) -> Vec<TopicPartition> {
+    let topics = topics_of(group.partitions.keys());
+    let all = topics.iter().flat_map(|it| topology.partitions(it));
+    let has_offset = |name: &TopicPartition| {
+        let partition = group.partitions.get(name);
+        partition.and_then(GroupPartition::offset).is_some()
+    };
+    match target {
+        ResetTarget::Offsets(_) => Vec::new(),
+        // The end of the log would skip the messages of a partition that the group has never read.
+        ResetTarget::Current => all.filter(has_offset).collect(),
+        _ => all.collect(),
     }
 }
 
