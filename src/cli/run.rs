@@ -10,7 +10,7 @@ use clap_complete::Shell;
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
 use crate::cli::arguments::{Arguments, Command};
-use crate::cli::commands::admin::{groups, top, topics};
+use crate::cli::commands::admin::{groups, top, topics, with_subcommand};
 use crate::cli::commands::consume::consume;
 #[cfg(feature = "embedded")]
 use crate::cli::commands::demo::demo;
@@ -26,7 +26,7 @@ use crate::cli::status_line::print_status;
 
 /// Runs the tool with these arguments. The first one is the name of the program.
 pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
-    let arguments = match Arguments::try_parse_from(words) {
+    let arguments = match with_subcommand(words.collect()).and_then(Arguments::try_parse_from) {
         Ok(arguments) => arguments,
         Err(error) => {
             // The output can be closed.

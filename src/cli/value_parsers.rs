@@ -5,7 +5,12 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::civil::{Date, DateTime};
+use jiff::tz::TimeZone;
+use jiff::{Span, Timestamp};
+
+const TIME_FORMS: &str =
+    "a time such as 2026-12-17, 2026-12-17T08:30:00Z or 6h, or milliseconds since 1970";
 
 /// The value of `--offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,26 +38,83 @@ impl FromStr for OffsetArgument {
     }
 }
 
-/// Parses a time or a date, by default in UTC, into milliseconds since 1970.
+/// Parses a time, a date, a duration ago or a number into milliseconds since 1970.
 ///
-/// Rejects numbers: as milliseconds, `20150301` would rewind a group to 1970.
-pub(crate) fn datetime(text: &str) -> Result<i64, String> {
-    let endings = ["", "Z", "T00:00Z"].into_iter();
-    endings
-        .filter(|_| text.parse::<i64>().is_err())
-        .find_map(|ending| format!("{text}{ending}").parse().ok())
-        .map(Timestamp::as_millisecond)
-        .ok_or_else(|| "not a time such as 2026-12-17 or 2026-12-17T08:30:00Z".into())
+/// The default zone is UTC. Times before 1970 become 0, because brokers give negative ones other meanings.
+pub(crate) fn time(text: &str) -> Result<i64, String> {
+    let text = text.trim();
+    if let Ok(millis @ 0..) = text.parse() {
+        return other_meaning(millis).map_or(Ok(millis), Err);
+    }
+    let time = calendar_time(text).or_else(|| time_ago(text, Timestamp::now()));
+    time.map(|it| it.as_millisecond().max(0))
+        .ok_or_else(|| format!("not {TIME_FORMS}"))
 }
 
-/// Parses `--from-time` and `--until-time`: a [`datetime`], or milliseconds since 1970.
-pub(crate) fn time(text: &str) -> Result<i64, String> {
-    let millis = text.parse().ok().or_else(|| datetime(text).ok());
-    millis.filter(|millis| *millis >= 0).ok_or_else(|| {
-        String::from(
-            "not a time such as 2026-12-17 or 2026-12-17T08:30:00Z, nor milliseconds since 1970",
-        )
-    })
+/// Returns the error for a number that is unlikely to be milliseconds. As such, most would mean 1970.
+fn other_meaning(number: i64) -> Option<String> {
+    let digits = number.to_string();
+    let date = |ending: &str| {
+        let date = DateTime::strptime("%Y%m%d%H%M%S", format!("{digits}{ending}"));
+        date.ok().filter(|it| (1900..2200).contains(&it.year()))
+    };
+    let as_date = |kind, date: DateTime| format!("looks like a {kind}; write {}", date.date());
+    let in_unit = |unit, millis: i64| {
+        let time = Timestamp::from_millisecond(millis).ok()?;
+        Some(format!(
+            "looks like {unit} since 1970; write {time}, or {millis} for milliseconds"
+        ))
+    };
+    let with_format = |format| {
+        let date = Date::strptime(format, &digits).ok()?;
+        let is_likely = (1970..2200).contains(&date.year());
+        is_likely.then(|| String::from("looks like a date; write it as 2026-12-17"))
+    };
+    match digits.len() {
+        4 => date("0101000000").map(|it| as_date("year", it)),
+        6 => (date("01000000").map(|it| as_date("month", it))).or_else(|| with_format("%y%m%d")),
+        8 => (date("000000").map(|it| as_date("date", it)))
+            .or_else(|| with_format("%d%m%Y"))
+            .or_else(|| with_format("%m%d%Y")),
+        9 | 10 => in_unit("seconds", number * 1000),
+        12 => date("00").map(|it| format!("looks like a time; write {it}")),
+        14 => date("").map(|it| format!("looks like a time; write {it}")),
+        16 if digits.starts_with(['1', '2']) => in_unit("microseconds", number / 1000),
+        19 if digits.starts_with(['1', '2']) => in_unit("nanoseconds", number / 1_000_000),
+        _ => None,
+    }
+}
+
+/// Parses a date with an optional time and zone, which blanks can separate.
+fn calendar_time(text: &str) -> Option<Timestamp> {
+    if let Ok(time) = text.parse() {
+        return Some(time);
+    }
+    let text = text.to_ascii_uppercase();
+    let text = text.replace("UTC", " ").replace("GMT", " ");
+    let text = text.replace('+', " +").replace('Z', " Z");
+    let mut words = Vec::from_iter(text.split_whitespace());
+    let zone = words.pop_if(|it| it.starts_with(['+', '-', 'Z']));
+    let (time, zone) = (words.join("T"), zone.unwrap_or("Z"));
+    [
+        time.clone(),
+        format!("{time}{zone}"),
+        format!("{time}T00:00{zone}"),
+    ]
+    .iter()
+    .find_map(|it| it.parse().ok())
+}
+
+/// Parses `PT6H`, `6h`, `2 days ago` or `now`.
+fn time_ago(text: &str, now: Timestamp) -> Option<Timestamp> {
+    let span: Span = match text {
+        "now" => Span::new(),
+        // `08:30:00` would be a valid duration, and `+6h` means the future.
+        _ if text.contains([':', '+']) => return None,
+        _ => text.parse().ok()?,
+    };
+    let time = now.to_zoned_datetime(TimeZone::UTC).checked_sub(span.abs());
+    time.ok().map(|it| it.timestamp())
 }
 
 /// Returns a parser for whole numbers in `range`. Unlike clap's parser, it names the range in every error.
@@ -107,26 +169,79 @@ mod tests {
 
     #[test]
     fn parses_times_dates_and_milliseconds() {
+        const EVENING: i64 = 1_766_000_000_000;
+        const MIDNIGHT: i64 = 1_765_929_600_000;
         for (text, millis) in [
-            ("1766000000123", 1_766_000_000_123),
-            ("2025-12-17T19:33:20.123Z", 1_766_000_000_123),
-            ("2025-12-17T20:33:20+01:00", 1_766_000_000_000),
-            ("2025-12-17T19:33:20", 1_766_000_000_000),
-            ("2025-12-17 19:33:20", 1_766_000_000_000),
-            ("2025-12-17", 1_765_929_600_000),
+            ("1766000000123", EVENING + 123),
+            ("2025-12-17T19:33:20.123Z", EVENING + 123),
+            ("2025-12-17T19:33:20.123", EVENING + 123),
+            ("2025-12-17 19:33:20,123", EVENING + 123),
+            ("2025-12-17T20:33:20+01:00", EVENING),
+            ("2025-12-17T20:33:20.000+0100", EVENING),
+            ("2025-12-17 20:33:20 +0100", EVENING),
+            ("2025-12-17 14:33:20 -05:00", EVENING),
+            ("2025-12-17 20:33:20 UTC+01:00", EVENING),
+            ("2025-12-17 19:33:20 +0000 UTC", EVENING),
+            ("2025-12-17T19:33:20Z[UTC]", EVENING),
+            (" 2025-12-17  19:33:20 utc\r", EVENING),
+            ("2025-12-17T19:33:20UTC", EVENING),
+            ("2025-12-17 19:33", EVENING - 20_000),
+            ("20251217T193320", EVENING),
+            ("2025-12-17", MIDNIGHT),
+            ("2025-12-17 UTC", MIDNIGHT),
+            ("2025-12-17+0100", MIDNIGHT - 3_600_000),
+            ("1970-01-01T00:00:00+01:00", 0),
             ("0", 0),
+            ("1000", 1000),
+            ("86400000", 86_400_000),
+            ("946684800000", 946_684_800_000),
+            ("9223372036854775807", i64::MAX),
         ] {
             assert_eq!(time(text), Ok(millis), "{text}");
+        }
+    }
+
+    #[test]
+    fn parses_durations_as_times_ago() {
+        let now = Timestamp::from_second(1_766_000_000).unwrap();
+        for text in ["PT48H", "P2D", "48h", "-48h", "2 days", "2 days ago"] {
+            let time = time_ago(text, now).expect(text);
+            assert_eq!(now.duration_since(time).as_hours(), 48, "{text}");
+        }
+        assert_eq!(time_ago("now", now), Some(now));
+    }
+
+    #[test]
+    fn rejects_ambiguous_times_with_the_right_form() {
+        for (text, form) in [
+            ("1766000000", "2025-12-17T19:33:20Z, or 1766000000000"),
+            ("1766000000000000", "1766000000000 for"),
+            ("1766000000000000000", "1766000000000 for"),
+            ("2028", "write 2028-01-01"),
+            ("202802", "write 2028-02-01"),
+            ("20280130", "write 2028-01-30"),
+            ("202801300830", "write 2028-01-30T08:30:00"),
+            ("20280130083015", "write 2028-01-30T08:30:15"),
+            ("280130", "as 2026-12-17"),
+            ("30012028", "as 2026-12-17"),
+        ] {
+            let error = time(text).unwrap_err();
+            assert!(error.contains(form), "{text}: {error}");
         }
         for text in [
             "",
             "-1",
             "yesterday",
+            "08:30:00",
+            "+6h",
+            "1766000000.5",
             "2025-12",
             "2025-02-30",
-            "1969-12-31T23:59:59Z",
+            "2025-12-17-08",
+            "2025-12-17 19:33:20 CET",
+            "01/02/2025",
         ] {
-            assert!(time(text).unwrap_err().contains("T08:30:00Z"), "{text}");
+            assert_eq!(time(text), Err(format!("not {TIME_FORMS}")), "{text}");
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Groups that real brokers coordinate, also with Java's `KafkaConsumer`. Scenarios share a broker to save time.
 
+use std::collections::BTreeSet;
 use std::thread;
 
 use kafka_zk_consumer::Event;
@@ -21,6 +22,11 @@ mod on_4_4_0 {
         let node = KRaftNode::start("4.4.0");
         mix_with_classic_protocol(&node);
         mix_with_consumer_protocol(&node);
+    }
+
+    #[test]
+    fn shares_groups_with_java_through_offset_files() {
+        exchange_offset_files(&KRaftNode::start("4.4.0"));
     }
 
     #[test]
@@ -124,6 +130,37 @@ fn run_scenarios(cluster: &mut impl Coordinators) {
     }
     operations::manages_a_group_without_zookeeper(cluster);
     for_broker_groups!(run);
+}
+
+/// Restores our export with `kafka-consumer-groups`, and its export with `kzc`.
+fn exchange_offset_files(node: &KRaftNode) {
+    node.create(TOPIC, 2);
+    for partition in 0..2 {
+        produce_batches(node.servers(), TOPIC, partition, 0..9);
+    }
+    let kzc = Operator::of_brokers(&node.servers());
+    let java = |words: &str, csv: &str| ConsumerGroupCommand::run(&node.address(), words, csv);
+    // Both tools put the second name in quotes.
+    let (groups, options) = ("a b,\"c", "--group a --group b,\"c");
+    kzc.import("a", "orders,0,1\norders,1,2");
+    kzc.import("b,\"c", "orders,0,3\norders,1,4");
+    let rewind = || kzc.import(groups, "orders,0,0\norders,1,0");
+    let export = format!("--reset-offsets {options} --all-topics --to-current --export --dry-run");
+    let theirs = java(&export, "");
+    let sorted = |text: &str| BTreeSet::from_iter(text.split_whitespace().map(str::to_owned));
+    assert_eq!(sorted(&kzc.groups(&export)), sorted(&theirs));
+
+    let ours = ["a", groups].map(|it| kzc.groups(&format!("export-offsets {it} --csv")));
+    let import = "--reset-offsets --from-file offsets.csv --execute";
+    rewind();
+    java(&format!("{import} --group a"), &ours[0]);
+    assert_eq!(kzc.offsets(groups), ["1", "2", "0", "0"]);
+    rewind();
+    java(&format!("{import} {options}"), &ours[1]);
+    assert_eq!(kzc.offsets(groups), ["1", "2", "3", "4"]);
+    rewind();
+    kzc.import("", &theirs);
+    assert_eq!(kzc.offsets(groups), ["1", "2", "3", "4"]);
 }
 
 /// Two groups commit offset 40, the log is cut at 10 and grows to 70, and the other client takes each group over.

@@ -1,5 +1,6 @@
 //! Reads a table as editors and spreadsheets save it.
 
+use std::cmp::Reverse;
 use std::fmt::Display;
 use std::fs::File;
 use std::io;
@@ -18,7 +19,19 @@ const LARGEST: usize = 16;
 /// Maximum number of characters that an error quotes from a file.
 const QUOTED: usize = 100;
 
-const SEPARATORS: [char; 3] = [',', ';', '\t'];
+pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
+
+/// Words that a header can have before and after the name of a column.
+const PREFIXES: [&str; 7] = [
+    "",
+    "committed",
+    "consumer",
+    "current",
+    "kafka",
+    "new",
+    "target",
+];
+const SUFFIXES: [&str; 6] = ["", "id", "name", "no", "number", "offset"];
 
 /// The text of a table with at least one column of numbers, which distinguishes its rows from a header.
 #[derive(Debug)]
@@ -62,6 +75,23 @@ impl TextTable {
         }
     }
 
+    /// Returns whether the table has the first of `columns`, which is optional.
+    ///
+    /// The header decides, or else the number of cells in the first row.
+    pub(crate) fn has_first_column(&self, columns: &[&str]) -> Result<bool, ExitError> {
+        let mut has_all = None;
+        self.visit(|_, cells| {
+            let names = |column: &&str| position_of(column, cells).is_some();
+            if has_all.is_none() && columns.iter().skip(1).all(names) {
+                has_all = Some(columns.iter().all(names));
+            } else if has_all.is_none() && !is_title(cells) {
+                has_all = Some(cells.len() >= columns.len());
+            }
+            Ok(())
+        })?;
+        Ok(has_all == Some(true))
+    }
+
     /// Converts each row with `parse`, which receives the line number and the cells of `columns`.
     ///
     /// A header can reorder the columns and add others. Skips comments, empty rows, and titles above the table.
@@ -101,6 +131,11 @@ impl TextTable {
         }
     }
 
+    /// Returns the name of the file in errors.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Returns an error that names the file and quotes a line. Lines count from 1.
     pub(crate) fn error(&self, line: usize, reason: impl Display) -> ExitError {
         ExitError::Usage(self.locate(line, reason))
@@ -114,7 +149,12 @@ impl TextTable {
     }
 
     /// Handles text directly above the first row. Unknown column names could mean another order or a count.
-    fn check_title(&self, line: usize, is_header: bool, format: &str) -> Result<(), ExitError> {
+    pub(super) fn check_title(
+        &self,
+        line: usize,
+        is_header: bool,
+        format: &str,
+    ) -> Result<(), ExitError> {
         if is_header {
             return Err(self.error(line, format!("unknown header; name the columns {format}")));
         }
@@ -127,7 +167,8 @@ impl TextTable {
         &self,
         mut on_line: impl FnMut(usize, &[&str]) -> Result<(), ExitError>,
     ) -> Result<(), ExitError> {
-        let text: String = self.lines().flat_map(|(_, line)| [line, "\n"]).collect();
+        let lines = self.lines().map(|(_, line)| without_comment(line));
+        let text: String = lines.flat_map(|line| [line, "\n"]).collect();
         let mut reader = ReaderBuilder::new()
             .delimiter(u8::try_from(self.separator()).unwrap_or(b','))
             .has_headers(false)
@@ -143,16 +184,20 @@ impl TextTable {
             }
             let mut cells: Vec<&str> = record.iter().map(unquote).collect();
             while cells.pop_if(|cell| cell.is_empty()).is_some() {}
-            // A spreadsheet puts some comments in quotes.
-            if cells.first().is_some_and(|cell| !cell.starts_with('#')) {
-                on_line(line, &cells)?;
+            match cells.first() {
+                Some(cell) if !cell.starts_with('#') => on_line(line, &cells)?,
+                // Kafka puts a name such as `#1` in quotes, and a spreadsheet does so with some comments.
+                Some(_) if cells.iter().any(|cell| is_number(cell)) => {
+                    log::warn!("{}, line {line}: skipped as a comment", self.name);
+                }
+                _ => {}
             }
         }
         Ok(())
     }
 
     /// Returns the lines with their numbers, except for blank ones, comments, and Excel's `sep=;`.
-    fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
+    pub(super) fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         (1..).zip(self.text.lines()).filter(|(_, line)| {
             let line = line.trim();
             let is_hint = line.starts_with("sep=") && line.len() <= "sep=;".len();
@@ -160,17 +205,15 @@ impl TextTable {
         })
     }
 
-    /// Returns the separator that comes first in most lines.
+    /// Returns the separator that prevails in most lines.
     fn separator(&self) -> char {
-        let count = |separator: &char| {
-            let firsts = self.lines().filter_map(|(_, line)| {
-                let mut characters = line.trim().chars();
-                characters.find(|it| SEPARATORS.contains(it))
-            });
-            firsts.filter(|first| first == separator).count()
-        };
-        let most = SEPARATORS.into_iter().rev().max_by_key(count);
-        most.unwrap_or(',')
+        let mut counts = SEPARATORS.map(|separator| (separator, 0_usize));
+        for found in self.lines().filter_map(|(_, line)| separator_of(line)) {
+            let counts = counts.iter_mut().filter(|(it, _)| *it == found);
+            counts.for_each(|(_, count)| *count += 1);
+        }
+        let most = counts.into_iter().rev().max_by_key(|(_, count)| *count);
+        most.map_or(',', |(separator, _)| separator)
     }
 }
 
@@ -186,8 +229,7 @@ impl<const N: usize> ColumnLayout<N> {
     fn of_header(columns: [&str; N], cells: &[&str]) -> Option<Self> {
         let mut positions = [0; N];
         for (position, column) in positions.iter_mut().zip(columns) {
-            let mut cells = cells.iter();
-            *position = cells.position(|cell| cell.eq_ignore_ascii_case(column))?;
+            *position = position_of(column, cells)?;
         }
         let width = cells.len();
         Some(Self { positions, width })
@@ -216,6 +258,7 @@ impl<const N: usize> ColumnLayout<N> {
 pub(crate) fn whole_number<T: TryFrom<u64>>(column: &str, cell: &str) -> Result<T, String> {
     let digits = cell.strip_suffix(".0").or(cell.strip_suffix(".00"));
     let digits = digits.unwrap_or(cell);
+    let digits = digits.strip_prefix('+').unwrap_or(digits);
     let cell = || excerpt(cell);
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(format!(
@@ -243,15 +286,64 @@ fn unquote(cell: &str) -> &str {
     inner.map_or(cell, str::trim)
 }
 
-/// Returns whether the cells are text, and not a row with a missing cell or a wrong separator.
-fn is_title(cells: &[&str]) -> bool {
-    let is_number = |word: &str| word.parse().is_ok_and(f64::is_finite);
-    let is_break = |it: char| it.is_whitespace() || SEPARATORS.contains(&it) || it == '"';
-    let words = cells.iter().flat_map(|cell| cell.split(is_break));
-    !cells.iter().any(|cell| is_number(cell)) && words.filter(|word| is_number(word)).count() < 2
+/// Returns the most frequent separator outside quotes, or the first of equally frequent ones.
+fn separator_of(line: &str) -> Option<char> {
+    let parts = without_comment(line).trim().split('"').step_by(2);
+    let characters = || parts.clone().flat_map(str::chars);
+    let ranks = SEPARATORS.into_iter().filter_map(|separator| {
+        let first = characters().position(|it| it == separator)?;
+        let count = characters().filter(|it| *it == separator).count();
+        Some((count, Reverse(first), separator))
+    });
+    ranks.max().map(|(.., separator)| separator)
 }
 
-fn excerpt(text: &str) -> String {
+/// Removes a comment after a cell with a number. Elsewhere, `#` can be part of a name.
+fn without_comment(line: &str) -> &str {
+    let Some((row, _)) = line.split_once('#') else {
+        return line;
+    };
+    let last = row.trim_end().rsplit_once(SEPARATORS);
+    let follows_number = last.is_some_and(|(_, cell)| is_number(unquote(cell)));
+    if follows_number && row.matches('"').count() % 2 == 0 {
+        row
+    } else {
+        line
+    }
+}
+
+/// Returns the cell of a header with the name of `column`, or else the only one with a name like `NEW-OFFSET`.
+fn position_of(column: &str, cells: &[&str]) -> Option<usize> {
+    let is_similar = |cell: &str| {
+        let letters = cell.to_ascii_lowercase().replace([' ', '-', '.', '_'], "");
+        let rest = letters.split_once(column);
+        rest.is_some_and(|(before, after)| PREFIXES.contains(&before) && SUFFIXES.contains(&after))
+    };
+    let exact = cells.iter().position(|it| it.eq_ignore_ascii_case(column));
+    exact.or_else(|| {
+        let mut similar = (0..).zip(cells).filter(|(_, cell)| is_similar(cell));
+        let (position, _) = similar.next()?;
+        similar.next().is_none().then_some(position)
+    })
+}
+
+/// Returns whether the cells are text, and not a row with a missing cell or a wrong separator.
+pub(super) fn is_title(cells: &[&str]) -> bool {
+    let is_break = |it: char| it.is_whitespace() || SEPARATORS.contains(&it) || "\"|".contains(it);
+    let words = cells.iter().flat_map(|cell| cell.split(is_break));
+    let numbers = words.filter(|word| !word.is_empty()).map(is_number);
+    let has_pair = numbers
+        .clone()
+        .zip(numbers.skip(1))
+        .any(|(one, next)| one && next);
+    !has_pair && !cells.iter().any(|cell| is_number(cell))
+}
+
+fn is_number(word: &str) -> bool {
+    word.parse().is_ok_and(f64::is_finite)
+}
+
+pub(super) fn excerpt(text: &str) -> String {
     match text.char_indices().nth(QUOTED) {
         Some((end, _)) => format!("{}...", printable(text.get(..end).unwrap_or_default())),
         None => printable(text),
@@ -289,6 +381,9 @@ mod tests {
             "# a \"note; 1; 2\na,0,10\n  # b,9,9\n\"# one, two\",,\nb,1,20\n",
             "a,0.0,10.0\nb,1.0,20.0\n",
             "Offsets of 2026-12-24\na,0,10\nb,1,20\n",
+            "Offsets of 24 Dec 2026\na,0,10 # was 5, or 6\nb,1,+20\t#\n",
+            "Topic name,partition_id,NEW-OFFSET\na,0,10\nb,1,20\n",
+            "topic,partition,current offset,offset\na,0,5,10\nb,1,5,20\n",
             "Report, final;;\n;;\nTopic ;PARTITION;offset\na;0;10\nb;1;20\n",
             "offset,note,topic,partition\n10,\"x, y\",a,0\n20,,b,1\n",
             "topic,partition,offset\na,0,10\ntopic,partition,offset\nb,1,20\n",
@@ -335,6 +430,10 @@ mod tests {
             ("a,0,10\nthe end", "line 2: only 1 of 3 cells"),
             ("a,0,10 b,1,20", "line 1: 5 cells"),
             ("topic,partition,lag\na,0,10", "line 1: unknown header"),
+            (
+                "topic,partition,new-offset,current-offset\na,0,1,2",
+                "line 1: unknown header",
+            ),
             ("access denied", "line 1: expected topic,partition,offset"),
             (
                 "topic,partition,offset,note\na,0,10,\"x\nb,1,20,y\"",

@@ -124,7 +124,9 @@ fn invalid_arguments_and_files_write_nothing() {
         ("g --from-file -", "\n", "no offsets"),
         ("g --from-file -", "orders,0,1\norders 0", "line 2"),
         ("g --from-file -", "orders,0,1\n\norders,0,2", "line 3"),
-        ("g --from-file -", two_groups, "line 2"),
+        ("g --from-file -", two_groups, "`a`, but not `g`"),
+        ("g --from-file -", "orders,0,1\norders,7,1", "line 2"),
+        ("g --from-file /dev/zero", "", "line 1: the file is larger"),
         ("--from-file -", "orders,0,1", "line 1"),
     ] {
         let (stdout, stderr) = kzc.run(&format!("groups reset-offsets {words} --execute"), file, 2);
@@ -137,6 +139,80 @@ fn invalid_arguments_and_files_write_nothing() {
     kzc.reports("delete --execute", 2, "GROUP");
     kzc.reports("delete g/offsets --execute", 2, "g/offsets");
     assert_eq!(znodes(&shell, "/consumers"), before);
+}
+
+#[test]
+fn export_of_another_group_does_not_move_the_configured_one() {
+    let cluster = cluster_with_orders(1, 9);
+    let kzc = Operator::of(&cluster);
+    kzc.import("", "audit,orders,0,8\nbilling,orders,0,1");
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("billing.properties");
+    std::fs::write(&file, "group.id=billing").unwrap();
+    let config = file.display();
+    let reset = format!("groups reset-offsets --config {config} --from-file - --execute");
+    for format in ["", "--csv"] {
+        let export = kzc.groups(&format!("export-offsets audit {format}"));
+        let (_, stderr) = kzc.run(&reset, &export, 2);
+        assert!(
+            stderr.contains("`audit`, but group.id is `billing`"),
+            "{stderr}"
+        );
+    }
+    assert_eq!(kzc.offsets("billing"), ["1"]);
+    kzc.run(&format!("{reset} billing"), "audit,orders,0,8", 0);
+    assert_eq!(kzc.offsets("billing"), ["8"]);
+}
+
+#[test]
+fn accepts_the_command_lines_of_kafkas_tool() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster.topic(TOPIC, 2, 1).start().unwrap();
+    for partition in 0..2 {
+        cluster.produce(TOPIC, partition, ["a"; 9]).unwrap();
+    }
+    let kzc = Operator::of_brokers(&cluster.servers());
+    kzc.import("a b", "orders,0,4");
+    assert_eq!(kzc.groups("--list --command-config /dev/null"), "a\nb\n");
+    let table = kzc.groups("--describe --all-groups --offsets --timeout 9000");
+    assert_eq!(columns(&table, &[0, 3]), ["a 4", "b 4"]);
+    let reset = "--reset-offsets --to-current --export";
+    assert_eq!(
+        kzc.groups(&format!("{reset} --all-groups --all-topics --dry-run")),
+        "a,orders,0,4\nb,orders,0,4\n"
+    );
+    assert_eq!(
+        kzc.groups(&format!("{reset} --group a --topic orders --execute")),
+        "orders,0,4\norders,1,9\n"
+    );
+    assert_eq!(kzc.offsets("a"), ["4", "9"]);
+    kzc.groups("--delete --group a");
+    kzc.groups("--delete-offsets --group b --topic orders");
+    assert_eq!(kzc.groups("export-offsets"), "");
+}
+
+#[test]
+fn unusable_subscription_is_only_a_note() {
+    let cluster = cluster_with_orders(1, 9);
+    let (kzc, shell) = (Operator::of(&cluster), cluster.shell());
+    kzc.import("good", "orders,0,4");
+    shell.put("/consumers/typo/ids", "").unwrap();
+    for (id, topic) in ["orders\r", "", "..", "a//b", "\0"].into_iter().enumerate() {
+        let member = serde_json::json!({"pattern": "static", "subscription": {topic: 1}});
+        let path = format!("/consumers/typo/ids/typo_{id}");
+        shell.create_ephemeral(&path, &member.to_string()).unwrap();
+    }
+    for (command, status) in [
+        ("list", 0),
+        ("describe", 0),
+        ("export-offsets", 0),
+        ("check", 3),
+    ] {
+        let stdout = kzc.reports(command, status, "invalid topic name `orders%0D`");
+        assert!(stdout.contains("good"), "{command}: {stdout}");
+    }
+    let members = kzc.groups("describe typo --members");
+    assert_eq!(columns(&members, &[1, 4])[0], "typo_0 0");
 }
 
 #[test]

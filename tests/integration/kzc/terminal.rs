@@ -1,13 +1,13 @@
 //! Text that is only shown on a terminal.
 
-use std::io::BufRead;
+use std::io::{BufRead, Write};
 use std::process::{Command, Stdio};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
 use super::connecting::member;
 use super::running::{Pipe, Running, cluster};
-use crate::members::KilledOnDrop;
+use crate::members::{KilledOnDrop, Operator};
 use crate::support::{LIMIT, wait_until};
 
 /// Returns the output of a shell command on a terminal of this type.
@@ -32,6 +32,31 @@ fn watch_terminal(kind: &str, command: &str, on_line: impl Fn(&str)) -> String {
     while let length @ 1.. = output.read_line(&mut shown).expect(&shown) {
         on_line(&shown[shown.len() - length..]);
     }
+    assert_eq!(script.end(), 0, "{shown}");
+    shown
+}
+
+/// Runs `kzc top` between two calls of `stty -g`, and types `keys` after its first table.
+fn type_into_top(cluster: &EmbeddedCluster, redirection: &str, keys: &str) -> String {
+    let (kzc, zookeeper) = (env!("CARGO_BIN_EXE_kzc"), cluster.connect_string());
+    let command = format!(
+        "trap : INT QUIT; ulimit -c 0; stty -g; \
+         '{kzc}' top g --zookeeper {zookeeper} {redirection}; echo status $?; stty -g"
+    );
+    let script = Command::new("script")
+        .envs([("TERM", "xterm"), ("SHELL", "/bin/sh")])
+        .args(["--quiet", "--return", "--command", &command, "/dev/null"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut script = Running(KilledOnDrop(script));
+    let mut input = script.child().stdin.take().unwrap();
+    let mut output = Pipe::buffered(script.child().stdout.take().unwrap());
+    let mut shown = String::new();
+    while !shown.contains("TOPIC") && output.read_line(&mut shown).expect(&shown) > 0 {}
+    input.write_all(keys.as_bytes()).unwrap();
+    while output.read_line(&mut shown).expect(&shown) > 0 {}
     assert_eq!(script.end(), 0, "{shown}");
     shown
 }
@@ -66,6 +91,23 @@ fn produce_explains_that_it_reads_the_terminal() {
     for (input, has_hint) in [("", true), ("< /dev/null", false)] {
         let shown = on_terminal("xterm", &format!("kzc produce {of} {input}"));
         assert_eq!(shown.contains("Ctrl-D"), has_hint, "{shown}");
+    }
+}
+
+#[test]
+fn top_hides_typed_keys_and_restores_the_terminal() {
+    let cluster = cluster(1);
+    Operator::of(&cluster).import("g", "orders,0,0");
+    for (redirection, keys, status) in [
+        ("", "typed\nq", 0),
+        ("< /dev/null", "typed\nq", 0),
+        ("", "typed\x03", 0),
+        ("", "typed\x1c", 131),
+    ] {
+        let shown = type_into_top(&cluster, redirection, keys);
+        let modes = shown.lines().next().unwrap();
+        let end = format!("status {status}\r\n{modes}\r\n");
+        assert!(shown.ends_with(&end) && !shown.contains("typed"), "{shown}");
     }
 }
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
 use jiff::{Span, SpanRelativeTo};
-use kafka_zk_consumer::{ConsumerConfig, OffsetsStorage, TopicSelection};
+use kafka_zk_consumer::{ConsumerConfig, GroupAdmin, OffsetsStorage, TopicSelection};
 
 use crate::cli::consume_arguments::CommonArguments;
 use crate::cli::exit_error::ExitError;
 use crate::cli::settings::Settings;
-use crate::cli::value_parsers::{datetime, property, within};
+use crate::cli::value_parsers::{property, time, within};
 
 pub(crate) const GROUPS_EXAMPLE: &str = "\
 Examples:
@@ -55,11 +55,20 @@ pub(crate) enum GroupsCommand {
         /// Use the format of Kafka's ConsumerOffsetChecker
         #[arg(long, conflicts_with = "json")]
         offset_checker: bool,
+        /// Print one row for each member
+        #[arg(long, conflicts_with = "offset_checker")]
+        members: bool,
         #[command(flatten)]
         format: Format,
     },
     /// Print offsets in the format of Kafka's ExportZkOffsets
-    ExportOffsets(GroupArguments),
+    ExportOffsets {
+        #[command(flatten)]
+        groups: GroupArguments,
+        /// Print group,topic,partition,offset for kafka-consumer-groups
+        #[arg(long)]
+        csv: bool,
+    },
     /// Set the offsets of stopped groups
     ResetOffsets(ResetArguments),
     /// Exit with status 3 unless each partition has a leader and an owner
@@ -88,7 +97,7 @@ pub(crate) struct ClusterOptions {
     #[arg(long, value_name = "BROKERS", conflicts_with = "zookeeper")]
     bootstrap_server: Option<String>,
     /// Java properties file of a consumer
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, alias = "command-config", value_name = "FILE")]
     config: Option<PathBuf>,
     /// Consumer property; overrides the file, and may be repeated
     #[arg(long = "property", value_name = "KEY=VALUE", value_parser = property)]
@@ -103,6 +112,9 @@ pub(crate) struct GroupArguments {
     /// The same as GROUP
     #[arg(long)]
     group: Vec<String>,
+    /// Use all groups instead of group.id
+    #[arg(long, hide = true, conflicts_with_all = ["positional", "group"])]
+    all_groups: bool,
     #[command(flatten)]
     cluster: ClusterOptions,
 }
@@ -132,6 +144,9 @@ pub(crate) struct ResetArguments {
     /// Move to the end of the log
     #[arg(long, group = "target")]
     pub(super) to_latest: bool,
+    /// Keep each offset; without one, move to the end of the log
+    #[arg(long, group = "target")]
+    pub(super) to_current: bool,
     /// Move to this offset
     #[arg(long, group = "target", value_name = "N", allow_negative_numbers = true, value_parser = within(0..=i64::MAX))]
     pub(super) to_offset: Option<i64>,
@@ -145,12 +160,12 @@ pub(crate) struct ResetArguments {
     )]
     pub(super) shift_by: Option<i64>,
     /// Move to the first message of this time; UTC by default
-    #[arg(long, group = "target", value_name = "TIME", value_parser = datetime)]
+    #[arg(long, group = "target", value_name = "TIME", allow_hyphen_values = true, value_parser = time)]
     pub(super) to_datetime: Option<i64>,
     /// Move to this long before now: PT6H, 6h, "2 days"
     #[arg(long, group = "target", value_name = "TIME", value_parser = duration_millis)]
     pub(super) by_duration: Option<i64>,
-    /// Read lines of export-offsets or topic,partition,offset; - is standard input
+    /// Read export-offsets or [group,]topic,partition,offset; - is standard input
     #[arg(long, groups = ["target", "scope"], value_name = "FILE")]
     pub(super) from_file: Option<PathBuf>,
     /// Copy the offsets in zookeeper or kafka to the other storage
@@ -167,6 +182,12 @@ pub(crate) struct ResetArguments {
     /// Apply the changes
     #[arg(long)]
     pub(super) execute: bool,
+    /// Change nothing, which is the default
+    #[arg(long, hide = true, conflicts_with = "execute")]
+    dry_run: bool,
+    /// Print the new offsets as CSV, like kafka-consumer-groups
+    #[arg(long, hide = true, conflicts_with = "json")]
+    pub(super) export: bool,
     #[command(flatten)]
     pub(super) format: Format,
 }
@@ -228,7 +249,7 @@ impl GroupArguments {
     pub(super) fn resolve(&self) -> Result<(ConsumerConfig, Vec<String>), ExitError> {
         let settings = self.cluster.settings()?;
         let mut names = [&self.positional[..], &self.group].concat();
-        if names.is_empty() && !settings.is_temporary {
+        if names.is_empty() && !settings.is_temporary && !self.all_groups {
             names.push(settings.config.group_id().to_owned());
         }
         names.sort();
@@ -238,9 +259,26 @@ impl GroupArguments {
 
     /// Like [`resolve`](Self::resolve), but fails without a group.
     pub(super) fn require(&self) -> Result<(ConsumerConfig, Vec<String>), ExitError> {
-        Some(self.resolve()?)
+        let (config, mut names) = self.resolve()?;
+        if self.all_groups {
+            names = GroupAdmin::connect(&config)?.groups()?;
+        }
+        Some((config, names))
             .filter(|(_, names)| !names.is_empty())
             .ok_or_else(|| ExitError::Usage("no group: pass GROUP or set group.id".into()))
+    }
+
+    /// Returns whether the command line names a group, and not only the file of `--config`.
+    pub(super) fn is_explicit(&self) -> bool {
+        let mut properties = self.cluster.properties.iter();
+        !self.positional.is_empty()
+            || !self.group.is_empty()
+            || properties.any(|(key, _)| key == "group.id")
+    }
+
+    /// Returns whether the command line names exactly one group.
+    pub(super) fn is_single(&self) -> bool {
+        self.positional.len() + self.group.len() == 1
     }
 }
 
@@ -268,10 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_times_and_durations() {
-        for text in ["1970-01-01T01:00:00.000", "1970-01-01T02:00:00+01:00"] {
-            assert_eq!(datetime(text), Ok(3_600_000));
-        }
+    fn parses_durations() {
         for text in ["PT48H", "48h", "2 days"] {
             assert_eq!(duration_millis(text), Ok(172_800_000));
         }

@@ -1,6 +1,6 @@
 //! `kzc groups`: lists, describes, exports and deletes groups.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_zk_consumer::{
     GroupAdmin, GroupCoordination, GroupDescription, GroupMember, GroupPartition, GroupType,
@@ -12,14 +12,16 @@ use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsComma
 use crate::cli::commands::admin::changes::{print_changes, print_notes, result};
 use crate::cli::commands::admin::check::check;
 use crate::cli::commands::admin::reset_offsets::reset_offsets;
-use crate::cli::commands::admin::table::{print_lines, print_table, word};
+use crate::cli::commands::admin::table::{print_lines, print_table, word, write};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::files::offsets_file::{format_csv, format_znodes};
 use crate::cli::status_line::print_status;
 
 const LIST: &str = "group members partitions unowned lag last_commit";
 const DESCRIBE: &str =
     "group topic partition offset=CURRENT-OFFSET log_end_offset lag owner=CONSUMER-ID last_commit";
+const MEMBERS: &str = "group member=CONSUMER-ID host name partitions assignment";
 
 pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), ExitError> {
     match command {
@@ -52,16 +54,21 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             groups,
             topic,
             offset_checker,
+            members,
             format,
         } => {
             let groups = describe(groups, topic)?;
             if *offset_checker {
                 return print_lines(as_offset_checker(&groups));
             }
+            if *members {
+                let rows = Vec::from_iter(groups.iter().flat_map(member_rows));
+                return print_table(MEMBERS, &rows, *format);
+            }
             let rows = groups.iter().flat_map(|it| rows(it, topic.is_empty()));
             print_table(DESCRIBE, &Vec::from_iter(rows), *format)
         }
-        GroupsCommand::ExportOffsets(groups) => export(&describe(groups, &[])?),
+        GroupsCommand::ExportOffsets { groups, csv } => export(&describe(groups, &[])?, *csv),
         GroupsCommand::ResetOffsets(arguments) => reset_offsets(arguments),
         GroupsCommand::Check(arguments) => check(arguments, ending),
         GroupsCommand::Delete {
@@ -149,6 +156,27 @@ fn rows(group: &GroupDescription, with_idle_members: bool) -> Vec<Value> {
     rows
 }
 
+fn member_rows(group: &GroupDescription) -> Vec<Value> {
+    let mut owned: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (name, partition) in &group.partitions {
+        if let Some(member) = group.owner_of(partition) {
+            owned.entry(&member.id).or_default().push(name.to_string());
+        }
+    }
+    let rows = group.members.iter().map(|member| {
+        let owned = owned.remove(member.id.as_str()).unwrap_or_default();
+        json!({
+            "group": group.name,
+            "member": member.id,
+            "host": member.host,
+            "name": member.name,
+            "partitions": owned.len(),
+            "assignment": owned.join(","),
+        })
+    });
+    rows.collect()
+}
+
 fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
     let line = |[group, topic, partition, offset, end, lag, owner]: [&str; 7]| {
         format!("{group:15} {topic:30} {partition:3} {offset:15} {end:15} {lag:15} {owner}")
@@ -178,34 +206,23 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
     lines
 }
 
-fn export(groups: &[GroupDescription]) -> Result<(), ExitError> {
-    let mut lines = Vec::new();
-    for GroupDescription {
-        name,
-        partitions,
-        kafka_failure,
-        ..
-    } in groups
-    {
-        // After a line break, the rest of the name could address another group.
-        if name.contains(char::is_control) {
-            return Err(ExitError::Runtime(format!(
-                "cannot export {name:?}: its name has control characters; pass the other groups as GROUP"
-            )));
-        }
-        if kafka_failure.is_some() {
-            return Err(ExitError::Runtime(format!(
-                "cannot export {name} without a response from its coordinator"
-            )));
-        }
-        for (partition, it) in partitions {
-            lines.extend(
-                it.offset()
-                    .map(|offset| format!("/consumers/{name}/offsets/{partition}:{offset}")),
-            );
-        }
+fn export(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError> {
+    if let Some(group) = groups.iter().find(|it| it.kafka_failure.is_some()) {
+        return Err(ExitError::Runtime(format!(
+            "cannot export {} without a response from its coordinator",
+            word(&group.name)
+        )));
     }
-    print_lines(lines)
+    let offsets = groups.iter().flat_map(|group| {
+        let partitions = group.partitions.iter();
+        partitions.filter_map(|(name, it)| Some((group.name.as_str(), name, it.offset()?)))
+    });
+    let text = if csv {
+        format_csv(offsets, true)?
+    } else {
+        format_znodes(offsets)?
+    };
+    write(&text).map(drop)
 }
 
 fn delete(

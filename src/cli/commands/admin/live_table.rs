@@ -10,7 +10,7 @@ use crate::cli::exit_error::ExitError;
 
 /// Prints events, and on a terminal redraws a table below them.
 ///
-/// It changes no mode of the terminal, so no exit can leave the cursor hidden.
+/// It keeps the cursor visible and uses no alternate screen, so the last table remains after any exit.
 #[derive(Default)]
 pub(super) struct LiveTable {
     /// The number of lines of the last table.

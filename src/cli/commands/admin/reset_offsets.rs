@@ -2,35 +2,22 @@
 
 use jiff::Timestamp;
 use kafka_zk_consumer::{Error, ErrorCode, GroupAdmin, ResetPlan, ResetTarget, TopicPartition};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cli::commands::admin::arguments::ResetArguments;
 use crate::cli::commands::admin::changes::{print_changes, print_notes, result};
-use crate::cli::commands::admin::offsets_file::read_offsets;
-use crate::cli::commands::admin::table::word;
+use crate::cli::commands::admin::table::{word, write};
 use crate::cli::exit_error::ExitError;
+use crate::cli::files::offsets_file::{OffsetsFile, format_csv};
 
 pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError> {
-    let (config, targets) = match &arguments.from_file {
-        Some(path) => {
-            let (config, names) = arguments.groups.resolve()?;
-            (config, read_offsets(path, &names)?)
-        }
-        None => {
-            let (config, names) = arguments.groups.require()?;
-            let targets = names
-                .into_iter()
-                .filter_map(|it| Some((it, target(arguments)?)));
-            (config, targets.collect())
-        }
-    };
-    let admin = GroupAdmin::connect(&config)?;
-    let plans = targets
-        .iter()
-        .map(|(group, target)| admin.plan_reset(group, &arguments.topic, target, arguments.force));
+    let (admin, plans) = plan(arguments)?;
+    // Before the first write, because a name can be unfit for the format.
+    let export = arguments.export.then(|| export(&plans, arguments));
+    let export = export.transpose()?;
     let is_shift = arguments.execute && arguments.shift_by.is_some();
     let (mut rows, mut cure) = (Vec::new(), String::new());
-    for plan in plans.collect::<Result<Vec<ResetPlan>, Error>>()? {
+    for plan in plans {
         print_notes(&plan.group, &plan.notes);
         let error = arguments
             .execute
@@ -52,6 +39,11 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
             }));
         }
     }
+    if let Some(text) =
+        export.filter(|_| rows.iter().all(|it| it.get("error") == Some(&Value::Null)))
+    {
+        return write(&text).map(drop);
+    }
     let columns = "group topic partition new_offset current_offset";
     match print_changes(columns, &rows, arguments.execute, arguments.format) {
         Err(error) if is_shift => Err(ExitError::Runtime(format!(
@@ -60,6 +52,43 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
         ))),
         result => result,
     }
+}
+
+/// Connects, and returns the plan of each group.
+fn plan(arguments: &ResetArguments) -> Result<(GroupAdmin, Vec<ResetPlan>), ExitError> {
+    let (config, names) = match arguments.from_file {
+        Some(_) => arguments.groups.resolve()?,
+        None => arguments.groups.require()?,
+    };
+    let file = arguments.from_file.as_deref().map(OffsetsFile::read);
+    let file = file.transpose()?;
+    let targets = match &file {
+        Some(file) => file.targets(&names, arguments.groups.is_explicit())?,
+        None => Vec::from_iter(
+            names
+                .into_iter()
+                .filter_map(|it| Some((it, target(arguments)?))),
+        ),
+    };
+    let admin = GroupAdmin::connect(&config)?;
+    let plans = targets.iter().map(|(group, target)| {
+        let plan = admin.plan_reset(group, &arguments.topic, target, arguments.force);
+        plan.map_err(|error| match &file {
+            Some(file) => file.locate(group, &error),
+            None => error.into(),
+        })
+    });
+    let plans = plans.collect::<Result<_, _>>()?;
+    Ok((admin, plans))
+}
+
+/// Returns the output of `--export`. As in Kafka, it omits the name of a single group.
+fn export(plans: &[ResetPlan], arguments: &ResetArguments) -> Result<String, ExitError> {
+    let offsets = plans.iter().flat_map(|plan| {
+        let changes = plan.changes.iter();
+        changes.map(|(partition, change)| (plan.group.as_str(), partition, change.new))
+    });
+    format_csv(offsets, !arguments.groups.is_single())
 }
 
 /// Lists the written partitions, and the others with absolute offsets, which are safe to repeat.
@@ -94,6 +123,7 @@ fn target(arguments: &ResetArguments) -> Option<ResetTarget> {
         .map(ResetTarget::Time)
         .or(arguments.to_earliest.then_some(ResetTarget::Earliest))
         .or(arguments.to_latest.then_some(ResetTarget::Latest))
+        .or(arguments.to_current.then_some(ResetTarget::Current))
         .or(arguments.to_offset.map(ResetTarget::Offset))
         .or(arguments.shift_by.map(ResetTarget::Shift))
         .or(arguments.from_storage.map(ResetTarget::Stored))

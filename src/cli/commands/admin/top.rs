@@ -1,4 +1,4 @@
-//! `kzc top`: shows the owners, lag, rates and rebalances of a group until a signal.
+//! `kzc top`: shows the owners, lag, rates and rebalances of a group until `q` or a signal.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,6 +12,7 @@ use kafka_zk_consumer::{
 use serde_json::json;
 
 use crate::cli::commands::admin::arguments::TopArguments;
+use crate::cli::commands::admin::keyboard::Keyboard;
 use crate::cli::commands::admin::live_table::LiveTable;
 use crate::cli::commands::admin::table::table;
 use crate::cli::ending::Ending;
@@ -35,38 +36,39 @@ pub(crate) fn top(arguments: &TopArguments, ending: &Ending) -> Result<(), ExitE
     let mut monitor = GroupMonitor::new(config.auto_commit_interval(), OWNER_GRACE);
     let mut screen = LiveTable::default();
     let mut last: Option<GroupDescription> = None;
-    loop {
-        let is_open = match admin.describe(name) {
-            Ok(mut group) => {
-                if last.is_none() {
-                    ending.defer_signals();
+    let mut first = Some(admin.describe(name)?);
+    // A signal that ends the process at once would not restore the terminal.
+    ending.defer_signals();
+    Keyboard::watch(ending, || {
+        loop {
+            let is_open = match first.take().map_or_else(|| admin.describe(name), Ok) {
+                Ok(mut group) => {
+                    group.select(&arguments.topic);
+                    let mut rows = monitor.sample(&group, Instant::now());
+                    rows.sort_by_key(|it| {
+                        (
+                            it.status.min(PartitionStatus::Unknown),
+                            Reverse(it.partition.lag()),
+                        )
+                    });
+                    let events = last
+                        .as_ref()
+                        .map_or_else(|| group.notes(), |last| changes(last, &group));
+                    let group = last.insert(group);
+                    screen.draw(&events, |width, height| view(group, &rows, width, height))?
                 }
-                group.select(&arguments.topic);
-                let mut rows = monitor.sample(&group, Instant::now());
-                rows.sort_by_key(|it| {
-                    (
-                        it.status.min(PartitionStatus::Unknown),
-                        Reverse(it.partition.lag()),
-                    )
-                });
-                let events = last
-                    .as_ref()
-                    .map_or_else(|| group.notes(), |last| changes(last, &group));
-                let group = last.insert(group);
-                screen.draw(&events, |width, height| view(group, &rows, width, height))?
+                Err(error)
+                    if error.is_retriable() || matches!(error, Error::UnknownGroup { .. }) =>
+                {
+                    screen.draw(&[], |_, _| vec![format!("retrying: {}", error.chain())])?
+                }
+                Err(error) => return Err(error.into()),
+            };
+            if !is_open || !ending.pause(arguments.interval) {
+                return Ok(());
             }
-            Err(error)
-                if last.is_some()
-                    && (error.is_retriable() || matches!(error, Error::UnknownGroup { .. })) =>
-            {
-                screen.draw(&[], |_, _| vec![format!("retrying: {}", error.chain())])?
-            }
-            Err(error) => return Err(error.into()),
-        };
-        if !is_open || !ending.pause(arguments.interval) {
-            return Ok(());
         }
-    }
+    })
 }
 
 fn changes(before: &GroupDescription, after: &GroupDescription) -> Vec<String> {

@@ -1,0 +1,149 @@
+//! Reads the keys of `kzc top` without echo, and restores the terminal.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::os::fd::AsFd;
+use std::time::Duration;
+use std::{process, thread};
+
+use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::getpgrp;
+use rustix::termios::{
+    LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr,
+};
+use signal_hook::consts::{SIGALRM, SIGCONT, SIGQUIT, SIGTSTP, SIGUSR1, SIGUSR2};
+use signal_hook::iterator::Signals;
+use signal_hook::low_level::emulate_default_handler;
+
+use crate::cli::ending::Ending;
+use crate::cli::exit_error::ExitError;
+
+/// The signals that end, suspend or resume the process, and that [`Ending`] does not handle.
+const SIGNALS: [i32; 6] = [SIGALRM, SIGCONT, SIGQUIT, SIGTSTP, SIGUSR1, SIGUSR2];
+
+/// Time between two checks for keys and signals.
+const SLICE: Duration = Duration::from_millis(20);
+
+/// Longest wait for a running request after `q`.
+const EXIT_LIMIT: Duration = Duration::from_secs(1);
+
+/// The input of the terminal. It has no echo while the process runs in the foreground.
+pub(super) struct Keyboard {
+    terminal: File,
+    /// The modes to restore. `None` while they are unchanged.
+    saved: Option<Termios>,
+}
+
+impl Keyboard {
+    /// Calls `run`, and ends it through `ending` at `q`. Reads no keys unless standard output is a terminal.
+    pub(super) fn watch(
+        ending: &Ending,
+        run: impl FnOnce() -> Result<(), ExitError>,
+    ) -> Result<(), ExitError> {
+        let Some(mut keyboard) = Self::open() else {
+            return run();
+        };
+        let failed = |error| ExitError::runtime("reading the keyboard", &error);
+        let signals = Signals::new(SIGNALS).map_err(failed)?;
+        keyboard.disable_echo();
+        thread::scope(|scope| {
+            // Dropping the sender ends the thread, also after a panic.
+            let (_running, finished) = bounded(0);
+            thread::Builder::new()
+                .name(String::from("keyboard"))
+                .spawn_scoped(scope, move || keyboard.read(ending, signals, &finished))
+                .map_err(failed)?;
+            run()
+        })
+    }
+
+    fn open() -> Option<Self> {
+        // In a pipe, the keys may belong to a pager.
+        if !io::stdout().is_terminal() {
+            return None;
+        }
+        let terminal = match io::stdin() {
+            input if input.is_terminal() => input.as_fd().try_clone_to_owned().map(File::from),
+            _ => File::open("/dev/tty"),
+        };
+        let terminal = terminal.ok()?;
+        Some(Self {
+            terminal,
+            saved: None,
+        })
+    }
+
+    /// Handles keys and signals until the run has finished.
+    fn read(mut self, ending: &Ending, mut signals: Signals, finished: &Receiver<()>) {
+        let is_running = |time| finished.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
+        while is_running(SLICE) {
+            for signal in signals.pending() {
+                self.restore();
+                // Fails only for an unknown signal.
+                let _ = emulate_default_handler(signal);
+            }
+            if ending.is_due() {
+                // The run can hang in a request, and a second signal ends the process at once.
+                self.restore();
+                continue;
+            }
+            self.disable_echo();
+            if self.has_quit() {
+                self.restore();
+                ending.end();
+                if is_running(EXIT_LIMIT) {
+                    process::exit(0);
+                }
+            }
+        }
+    }
+
+    /// Consumes the typed keys, and returns whether one is `q`.
+    fn has_quit(&mut self) -> bool {
+        let mut input = [PollFd::new(&self.terminal, PollFlags::IN)];
+        if !self.is_in_foreground() || poll(&mut input, Some(&Timespec::default())) != Ok(1) {
+            return false;
+        }
+        let mut keys = [0; 4096];
+        let count = self.terminal.read(&mut keys).unwrap_or(0);
+        // The sequence of F2 ends with `Q`.
+        keys.get(..count)
+            .is_some_and(|keys| keys.contains(&b'q') || keys == b"Q")
+    }
+
+    fn disable_echo(&mut self) {
+        if self.saved.is_some() || !self.is_in_foreground() {
+            return;
+        }
+        let Ok(saved) = tcgetattr(&self.terminal) else {
+            return;
+        };
+        let mut modes = saved.clone();
+        modes.local_modes -= LocalModes::ECHO | LocalModes::ICANON;
+        // A read must not block if another process has taken the key.
+        for code in [SpecialCodeIndex::VMIN, SpecialCodeIndex::VTIME] {
+            modes.special_codes[code] = 0;
+        }
+        let result = tcsetattr(&self.terminal, OptionalActions::Now, &modes);
+        self.saved = result.ok().map(|()| saved);
+    }
+
+    fn restore(&mut self) {
+        if let Some(saved) = self.saved.take().filter(|_| self.is_in_foreground()) {
+            // Fails if the terminal is closed.
+            let _ = tcsetattr(&self.terminal, OptionalActions::Now, &saved);
+        }
+    }
+
+    /// A process in the background is suspended if it reads the terminal or changes its modes.
+    fn is_in_foreground(&self) -> bool {
+        tcgetpgrp(&self.terminal).map_or(true, |group| group == getpgrp())
+    }
+}
+
+impl Drop for Keyboard {
+    fn drop(&mut self) {
+        self.restore();
+    }
+}

@@ -1,0 +1,383 @@
+//! The formats of `reset-offsets --from-file` and `export-offsets`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use kafka_zk_consumer::{Error, ResetTarget, TopicPartition};
+
+use crate::cli::exit_error::ExitError;
+use crate::cli::files::text_table::{SEPARATORS, TextTable, excerpt, is_title, whole_number};
+
+const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
+
+const ZNODE: &str = "/consumers/GROUP/offsets/TOPIC/PARTITION:OFFSET";
+
+/// The offsets of `--from-file`.
+#[derive(Debug)]
+pub(crate) struct OffsetsFile {
+    table: TextTable,
+    groups: GroupOffsets,
+}
+
+/// The offsets of each group. A file without groups has one with an empty name.
+#[derive(Debug, Default)]
+struct GroupOffsets(BTreeMap<String, OffsetRows>);
+
+type OffsetRows = BTreeMap<TopicPartition, OffsetRow>;
+
+#[derive(Debug)]
+struct OffsetRow {
+    line: usize,
+    offset: i64,
+}
+
+impl OffsetsFile {
+    /// Reads a file, or standard input for `-`.
+    pub(crate) fn read(path: &Path) -> Result<Self, ExitError> {
+        Self::parse(TextTable::read(path)?)
+    }
+
+    /// Returns the new offsets of each of `groups`, or without any those of the groups in the file.
+    ///
+    /// Only groups from the command line, which `is_explicit` marks, can receive the offsets of another group.
+    pub(crate) fn targets(
+        &self,
+        groups: &[String],
+        is_explicit: bool,
+    ) -> Result<Vec<(String, ResetTarget)>, ExitError> {
+        let found = &self.groups.0;
+        let fail = |rows: &OffsetRows, reason: String| {
+            let line = rows.values().map(|it| it.line).min();
+            Err(self.table.error(line.unwrap_or(1), reason))
+        };
+        if let (Some(rows), []) = (found.get(""), groups) {
+            return fail(rows, "the line has no group; pass GROUP".into());
+        }
+        let mut others = found
+            .iter()
+            .filter(|(it, _)| !it.is_empty() && !groups.contains(it));
+        let missing = groups.iter().find(|it| !found.contains_key(*it));
+        match (others.next(), groups.first(), missing) {
+            (Some((other, rows)), Some(own), _) if !is_explicit => {
+                let [other, own] = [other, own].map(|it| excerpt(it));
+                return fail(
+                    rows,
+                    format!(
+                        "the offset is of group `{other}`, but group.id is `{own}`; pass the group to reset as GROUP"
+                    ),
+                );
+            }
+            (Some((other, rows)), _, Some(missing)) if found.len() > 1 => {
+                let [other, missing] = [other, missing].map(|it| excerpt(it));
+                return fail(
+                    rows,
+                    format!(
+                        "the file has several groups, such as `{other}`, but not `{missing}`; \
+                     to copy offsets, keep the lines of one group"
+                    ),
+                );
+            }
+            (None, _, Some(missing)) if found.len() > 1 => {
+                let (name, missing) = (self.table.name(), excerpt(missing));
+                return Err(ExitError::Usage(format!(
+                    "{name}: the file has no offsets of `{missing}`"
+                )));
+            }
+            (Some((other, _)), Some(_), None) => log::warn!(
+                "skipping the groups in {} that the command line does not name, such as {other}",
+                self.table.name()
+            ),
+            _ => {}
+        }
+        let names = match groups {
+            [] => Vec::from_iter(found.keys()),
+            groups => Vec::from_iter(groups),
+        };
+        let targets = names.into_iter().map(|name| {
+            let offsets = self.rows_of(name).map(|(of, row)| (of.clone(), row.offset));
+            (name.clone(), ResetTarget::Offsets(offsets.collect()))
+        });
+        Ok(targets.collect())
+    }
+
+    /// Adds the file and the line to an error of the library that rejects a topic or a partition of `group`.
+    pub(crate) fn locate(&self, group: &str, error: &Error) -> ExitError {
+        let rows = self.rows_of(group).filter(|(of, _)| match error {
+            Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. } => {
+                of.topic() == topic
+            }
+            Error::InvalidArgument { name: "group", .. } => self.groups.0.contains_key(group),
+            Error::InvalidArgument { reason, .. } => reason.contains(&format!(" {of} ")),
+            _ => false,
+        });
+        match (
+            ExitError::library(error),
+            rows.map(|(_, row)| row.line).min(),
+        ) {
+            (ExitError::Usage(text), Some(line)) => self.table.error(line, text),
+            (ExitError::Runtime(text), Some(line)) => {
+                ExitError::Runtime(self.table.locate(line, text))
+            }
+            (failure, _) => failure,
+        }
+    }
+
+    fn parse(table: TextTable) -> Result<Self, ExitError> {
+        let mut groups = GroupOffsets::default();
+        let [_, without_group @ ..] = COLUMNS;
+        if table.lines().any(|(_, line)| is_znode(line)) {
+            groups.add_znodes(&table)?;
+        } else if table.has_first_column(&COLUMNS)? {
+            table.rows(COLUMNS, |line, cells| match cells {
+                ["", ..] => Err("the group is empty".into()),
+                cells => groups.add(line, cells),
+            })?;
+        } else if table.lines().next().is_some() {
+            table.rows(without_group, |line, [topic, partition, offset]| {
+                groups.add(line, ["", topic, partition, offset])
+            })?;
+        }
+        if groups.0.is_empty() {
+            return Err(ExitError::Usage(format!(
+                "{}: the file has no offsets",
+                table.name()
+            )));
+        }
+        Ok(Self { table, groups })
+    }
+
+    /// Returns the rows of a group, or for a copy the rows of the only group.
+    fn rows_of(&self, group: &str) -> impl Iterator<Item = (&TopicPartition, &OffsetRow)> {
+        let found = &self.groups.0;
+        let rows = found.get(group).or_else(|| found.values().next());
+        rows.into_iter().flatten()
+    }
+}
+
+impl GroupOffsets {
+    fn add(
+        &mut self,
+        line: usize,
+        [group, topic, partition, offset]: [&str; 4],
+    ) -> Result<(), String> {
+        let partition = TopicPartition::new(topic, whole_number("partition", partition)?);
+        let offset = whole_number("offset", offset)?;
+        let rows = self.0.entry(group.to_owned()).or_default();
+        match rows.insert(partition, OffsetRow { line, offset }) {
+            Some(first) => Err(format!(
+                "line {} has an offset of the same partition",
+                first.line
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Adds lines in the format of `ExportZkOffsets`. They are no CSV, because a group can contain any separator.
+    fn add_znodes(&mut self, table: &TextTable) -> Result<(), ExitError> {
+        for (line, text) in table.lines() {
+            let text = only_cell(text);
+            if text.is_empty() || text.starts_with('#') {
+                continue;
+            }
+            if self.0.is_empty() && !text.contains("/offsets/") && is_title(&[&text]) {
+                table.check_title(line, false, ZNODE)?;
+                continue;
+            }
+            let result = split_znode(&text).and_then(|cells| self.add(line, cells));
+            result.map_err(|reason| table.error(line, reason))?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns lines for `ImportZkOffsets`.
+pub(crate) fn format_znodes<'a>(
+    offsets: impl Iterator<Item = (&'a str, &'a TopicPartition, i64)>,
+) -> Result<String, ExitError> {
+    let lines = offsets.map(|(group, partition, offset)| {
+        check_printable(group)?;
+        Ok(format!("/consumers/{group}/offsets/{partition}:{offset}\n"))
+    });
+    lines.collect()
+}
+
+/// Returns lines for `kafka-consumer-groups --from-file`, which accepts no header.
+pub(crate) fn format_csv<'a>(
+    offsets: impl Iterator<Item = (&'a str, &'a TopicPartition, i64)>,
+    with_groups: bool,
+) -> Result<String, ExitError> {
+    let failed = |error: &dyn std::error::Error| ExitError::runtime("writing CSV", error);
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    for (group, of, offset) in offsets {
+        let cells = [
+            group,
+            of.topic(),
+            &of.partition().to_string(),
+            &offset.to_string(),
+        ];
+        let cells = cells.into_iter().skip(usize::from(!with_groups));
+        cells.clone().try_for_each(check_cell)?;
+        writer.write_record(cells).map_err(|error| failed(&error))?;
+    }
+    let bytes = writer.into_inner().map_err(|error| failed(&error))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Rejects a line break, after which the rest of the name could address another group.
+fn check_printable(name: &str) -> Result<(), ExitError> {
+    if name.contains(char::is_control) {
+        return Err(ExitError::Runtime(format!(
+            "cannot export {name:?}: its name has control characters; pass the other groups as GROUP"
+        )));
+    }
+    Ok(())
+}
+
+/// Rejects a name that a spreadsheet would evaluate, or that `--from-file` would read as another one.
+fn check_cell(name: &str) -> Result<(), ExitError> {
+    check_printable(name)?;
+    let reason = if name.trim_start().starts_with(['=', '+', '-', '@']) {
+        "a spreadsheet would take it for a formula"
+    } else if name.starts_with(['#', '"']) || name.trim() != name || is_znode(name) {
+        "--from-file would not read the same name"
+    } else {
+        return Ok(());
+    };
+    Err(ExitError::Runtime(format!(
+        "cannot export {name:?} as CSV: {reason}; use `export-offsets` without --csv, or `describe --json`"
+    )))
+}
+
+fn is_znode(line: &str) -> bool {
+    let line = line.trim_start().trim_start_matches('"');
+    line.starts_with("/consumers/") && line.contains("/offsets/")
+}
+
+/// Removes the blanks, quotes and empty cells that a spreadsheet adds to a line.
+fn only_cell(line: &str) -> String {
+    let cell =
+        line.trim_matches(|it: char| it.is_whitespace() || SEPARATORS.contains(&it) || it == '"');
+    if line.trim_start().starts_with('"') {
+        cell.replace("\"\"", "\"")
+    } else {
+        cell.to_owned()
+    }
+}
+
+/// Returns the group, topic, partition and offset of a line, which can end with a comment.
+fn split_znode(line: &str) -> Result<[&str; 4], String> {
+    let rows = line
+        .split_once('#')
+        .map(|(row, _)| row)
+        .into_iter()
+        .chain([line]);
+    let mut rows = rows.filter_map(|row| {
+        let (parent, node) = row.strip_prefix("/consumers/")?.rsplit_once('/')?;
+        let (group, topic) = parent.rsplit_once("/offsets/")?;
+        let (partition, offset) = node.split_once(':')?;
+        Some([group, topic, partition.trim(), offset.trim()])
+    });
+    match rows.find(|[group, ..]| !group.is_empty()) {
+        // Otherwise all entries before the last one would be the name of its group.
+        Some([group, ..]) if group.contains("/offsets/") && group.contains("consumers/") => {
+            Err("several offsets in one line; write one per line".into())
+        }
+        Some(cells) => Ok(cells),
+        None => Err(format!("expected {ZNODE}, or # before a comment")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TWO_GROUPS: &str = "a,t,0,5\nb,t,1,7\n";
+
+    /// Returns the offsets of each target, as in `a t/0:5`.
+    fn read(text: &str, groups: &str, is_explicit: bool) -> Result<String, String> {
+        let groups = Vec::from_iter(groups.split_whitespace().map(str::to_owned));
+        let file = OffsetsFile::parse(TextTable::decode("f", text.as_bytes()));
+        let targets = file.and_then(|it| it.targets(&groups, is_explicit));
+        let mut words = Vec::new();
+        for (group, target) in targets.map_err(|it| it.text().to_owned())? {
+            let ResetTarget::Offsets(offsets) = target else {
+                panic!("{target:?}");
+            };
+            words.push(group);
+            words.extend(offsets.iter().map(|(of, offset)| format!("{of}:{offset}")));
+        }
+        Ok(words.join(" "))
+    }
+
+    #[test]
+    fn reads_each_format_like_the_clean_file() {
+        for text in [
+            "t,0,5\nt,1,7",
+            "g,t,0,5\ng,t,1,7\n\n",
+            "Backup\ntopic;partition;offset;lag\nt;0;5;1\nt;1;7;1",
+            "Backup\nTOPIC,PARTITION,NEW-OFFSET,Consumer group\nt,0,5,g\nt,1,7,g",
+            "/consumers/g/offsets/t/0:5\r/consumers/g/offsets/t/1:7\r",
+            "Backup;\n;\n\"/consumers/g/offsets/t/0:5\";\n\"# 1, 2\"\n /consumers/g/offsets/t/1 : 7 # a/b:1",
+        ] {
+            assert_eq!(read(text, "g", false).unwrap(), "g t/0:5 t/1:7", "{text:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_command_line_selects_another_group() {
+        assert_eq!(read(TWO_GROUPS, "", false).unwrap(), "a t/0:5 b t/1:7");
+        assert_eq!(read(TWO_GROUPS, "b", true).unwrap(), "b t/1:7");
+        assert_eq!(read("a,t,0,5", "b c", true).unwrap(), "b t/0:5 c t/0:5");
+        for (text, groups, is_explicit, part) in [
+            ("a,t,0,5", "b", false, "of group `a`, but group.id is `b`"),
+            (TWO_GROUPS, "a", false, "line 2: the offset is of group `b`"),
+            (TWO_GROUPS, "c", true, "such as `a`, but not `c`"),
+            (TWO_GROUPS, "a b c", true, "no offsets of `c`"),
+            ("t,0,5", "", false, "line 1: the line has no group"),
+        ] {
+            let error = read(text, groups, is_explicit).unwrap_err();
+            assert!(error.contains(part), "{error}");
+        }
+    }
+
+    #[test]
+    fn rejects_lines_instead_of_dropping_them() {
+        let entry = "/consumers/g/offsets/t/0:5";
+        for (text, part) in [
+            (&*format!("{entry} {entry}"), "line 1: several offsets"),
+            (&format!("{entry},{entry}"), "line 1: several offsets"),
+            (
+                &format!("{entry}\n\n{entry}"),
+                "line 3: line 1 has an offset",
+            ),
+            (&format!("t,1,7\n{entry}"), "line 1: expected /consumers/"),
+            (&format!("{}\n{entry}", &entry[1..]), "line 1: expected"),
+            ("t,0,5 t,1,7", "line 1: 5 cells"),
+            ("t,0,5\ng,t,1,7", "line 2: 4 cells"),
+            ("g,t,0,5\n,t,1,7", "line 2: the group is empty"),
+            ("topic,partition,offset", "no offsets"),
+            ("# nothing", "no offsets"),
+        ] {
+            let error = read(text, "g", true).unwrap_err();
+            assert!(error.contains(part), "{text:?}: {error}");
+        }
+    }
+
+    #[test]
+    fn exported_names_are_read_back_or_refused() {
+        let partition = TopicPartition::new("t", 0);
+        let offsets = |group| [(group, &partition, 5)].into_iter();
+        let read_back = |text: String, group| {
+            assert_eq!(read(&text, "", false), Ok(format!("{group} t/0:5")));
+        };
+        for group in ["a;b", "a,1 #2", "a \"b\"", "/x/offsets/y:1", "7", "group"] {
+            read_back(format_znodes(offsets(group)).unwrap(), group);
+            read_back(format_csv(offsets(group), true).unwrap(), group);
+        }
+        for group in ["=1+1", "+a", "-a", "@a", " =a", "#a", "a "] {
+            read_back(format_znodes(offsets(group)).unwrap(), group);
+            let error = format_csv(offsets(group), true).unwrap_err();
+            assert!(error.text().contains("without --csv"), "{group}");
+        }
+    }
+}
