@@ -39,6 +39,8 @@ pub struct GroupAdmin {
     brokers: Brokers,
     /// `None` if brokers coordinate the groups.
     zookeeper: Option<ZooKeeperGroups>,
+    /// The brokers were too old to coordinate groups when the connection was made.
+    has_old_brokers: bool,
 }
 
 impl GroupAdmin {
@@ -46,12 +48,15 @@ impl GroupAdmin {
     ///
     /// # Errors
     ///
-    /// As [`ConsumerConnector::connect`](crate::ConsumerConnector::connect).
+    /// As [`ConsumerConnector::connect`](crate::ConsumerConnector::connect), but accepts brokers of every version.
+    /// Without ZooKeeper and before Kafka 2.4, only [`topics`](Self::topics) works, and the methods for groups return
+    /// [`Error::UnsupportedVersion`].
     pub fn connect(config: &ConsumerConfig) -> Result<Self, Error> {
         let shared = Arc::new(config.clone());
         if config.group_coordination() == GroupCoordination::Kafka {
-            let directory = Arc::new(BootstrapDirectory::connect(config)?);
+            let directory = Arc::new(BootstrapDirectory::connect_without_group(config)?);
             return Ok(Self {
+                has_old_brokers: directory.is_old(),
                 brokers: Brokers::new(shared, directory),
                 zookeeper: None,
             });
@@ -67,6 +72,7 @@ impl GroupAdmin {
         brokers.check_security()?;
         Ok(Self {
             brokers,
+            has_old_brokers: false,
             zookeeper: Some(ZooKeeperGroups {
                 zk,
                 exclude_internal: config.exclude_internal_topics(),
@@ -76,6 +82,7 @@ impl GroupAdmin {
 
     /// Returns the sorted names of the groups of all types.
     pub fn groups(&self) -> Result<Vec<String>, Error> {
+        self.check_version()?;
         match &self.zookeeper {
             Some(zookeeper) => zookeeper.names(),
             None => BrokerGroups(&self.brokers).names(),
@@ -99,6 +106,7 @@ impl GroupAdmin {
     ///
     /// As [`describe`](Self::describe).
     pub fn describe_all(&self, names: &[String]) -> Result<Vec<GroupDescription>, Error> {
+        self.check_version()?;
         let (mut topology, mut failures) = match self.brokers.topology() {
             Err(error) if self.zookeeper.is_some() && error.is_retriable() => {
                 (Topology::default(), vec![error])
@@ -158,6 +166,7 @@ impl GroupAdmin {
         match &self.zookeeper {
             Some(zookeeper) => zookeeper.delete(group, topic),
             None => {
+                self.check_version()?;
                 self.check_migration(group)?;
                 BrokerGroups(&self.brokers).delete(group, topic)
             }
@@ -203,6 +212,7 @@ impl GroupAdmin {
         target: &ResetTarget,
         force: bool,
     ) -> Result<ResetPlan, Error> {
+        self.check_version()?;
         let is_copy = matches!(target, ResetTarget::Stored(_));
         if is_copy && self.zookeeper.is_none() {
             return Err(invalid("a group without ZooKeeper has only one storage"));
@@ -258,6 +268,14 @@ impl GroupAdmin {
         self.check_members(plan)?;
         plan.write(&self.brokers, self.zookeeper.as_ref())?;
         self.check_members(plan)
+    }
+
+    /// Returns the error that a member would get from old brokers, unless they have been upgraded since.
+    fn check_version(&self) -> Result<(), Error> {
+        if self.has_old_brokers {
+            BootstrapDirectory::connect(&self.brokers.config)?;
+        }
+        Ok(())
     }
 
     /// Checks the members in ZooKeeper. A coordinator checks its own members with each commit.

@@ -43,6 +43,11 @@ impl BootstrapDirectory {
         Self::connect_with(config, false)
     }
 
+    /// Returns whether the first broker is older than 2.4.
+    pub(crate) fn is_old(&self) -> bool {
+        self.is_old
+    }
+
     fn connect_with(config: &ConsumerConfig, needs_group: bool) -> Result<Self, Error> {
         let servers = config.bootstrap_addresses()?;
         let longest = config.socket_timeout();

@@ -21,6 +21,26 @@ fn manages_a_group_without_zookeeper() {
 }
 
 #[test]
+fn topics_needs_only_a_broker_of_any_version() {
+    for version in BrokerVersion::ALL {
+        let cluster = quick_cluster().version(version).brokers(2);
+        let cluster = cluster.topic(TOPIC, 2, 1).start().unwrap();
+        cluster.produce(TOPIC, 1, ["a"; 3]).unwrap();
+        let kzc = Operator::of_brokers(&cluster.servers()[..1]);
+        let (table, _) = kzc.run("topics", "", 0);
+        assert_eq!(
+            columns(&table, &[0, 6]),
+            ["orders 0", "orders 3"],
+            "{version}"
+        );
+        kzc.run("topics order", "", 1);
+        if version != BrokerVersion::V4_4 {
+            kzc.reports("list", 1, "before Kafka 2.4");
+        }
+    }
+}
+
+#[test]
 fn unknown_values_are_dashes() {
     let cluster = quick_cluster().brokers(2).start().unwrap();
     cluster
