@@ -60,7 +60,7 @@ released() {
 without_security() {
     local crates
     crates=$(cargo tree --no-default-features --edges normal --prefix none)
-    ! grep -E '^(aws-lc|rcgen|rsasl|rustls|zeroize)' <<<"$crates"
+    ! grep -E '^(aws-lc|rcgen|rsasl|rustls|x509-cert|zeroize)' <<<"$crates"
 }
 
 # Each example must print the values "order 1" to "order 20" once. The features of the tests save a build.

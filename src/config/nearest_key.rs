@@ -9,7 +9,6 @@ const LEAST_SIMILARITY: f64 = 0.75;
 const EQUIVALENTS: &[(&str, &str)] = &[
     ("javax.net.ssl.keyStore", "ssl.keystore.location"),
     ("javax.net.ssl.trustStore", "ssl.truststore.location"),
-    ("zookeeper.client.secure", "zookeeper.ssl.client.enable"),
 ];
 
 /// Returns the equivalent of a system property.

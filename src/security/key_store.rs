@@ -1,9 +1,13 @@
 //! Reads certificates and private keys from PEM, JKS and PKCS12.
 
+mod certificate;
+mod cipher;
+mod client_keys;
 mod der;
+mod derivation;
+mod encryption;
 mod identity;
 mod jks;
-mod pbes2;
 mod pem;
 mod pkcs12;
 mod store_format;
@@ -11,7 +15,8 @@ mod store_format;
 use rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
 
-pub(crate) use identity::Identity;
+pub(super) use certificate::Certificate;
+pub(super) use client_keys::ClientKeys;
 pub(crate) use pem::to_pem;
 pub(super) use store_format::StoreFormat;
 
@@ -20,24 +25,73 @@ type SecretBytes = Zeroizing<Vec<u8>>;
 /// The contents of a key store or trust store.
 #[derive(Default)]
 pub(super) struct KeyStore {
-    pub(super) certificates: Vec<CertificateDer<'static>>,
+    /// The certificates that are separate entries.
+    pub(super) trusted: Vec<CertificateDer<'static>>,
+    /// The certificates that are only there to complete the chains of keys.
+    issuers: Vec<CertificateDer<'static>>,
+    keys: Vec<KeyEntry>,
+    /// Whether the algorithm of the MAC is unknown.
+    pub(super) is_unverified: bool,
+}
+
+struct KeyEntry {
     /// Still encrypted, because a trust store is read without the password of its keys.
-    keys: Vec<StoredKey>,
+    key: StoredKey,
+    /// The certificates that the store assigns to the key, its own first. Empty in PEM.
+    chain: Vec<CertificateDer<'static>>,
 }
 
 /// A private key in DER, by its encryption.
 enum StoredKey {
     Plain(SecretBytes),
-    Pbes2(Vec<u8>),
+    Pkcs8(Vec<u8>),
     Jks(Vec<u8>),
+    /// The text after the header `DEK-Info` of PEM.
+    OpenSsl(String),
+}
+
+impl KeyStore {
+    /// Returns the certificate of each key. Java trusts these, but not their issuers.
+    pub(super) fn key_certificates(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+        self.keys.iter().filter_map(|entry| entry.chain.first())
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
+    /// Combines the keys of this store with the certificates of another.
+    pub(super) fn with_certificates_of(self, other: &Self) -> Self {
+        Self {
+            issuers: other.certificates().cloned().collect(),
+            keys: self.keys.into_iter().map(|it| it.key.into()).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns all certificates, the parts of chains first.
+    fn certificates(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+        let chains = self.keys.iter().flat_map(|entry| &entry.chain);
+        chains.chain(&self.issuers).chain(&self.trusted)
+    }
+}
+
+impl From<StoredKey> for KeyEntry {
+    fn from(key: StoredKey) -> Self {
+        let chain = Vec::new();
+        Self { key, chain }
+    }
 }
 
 #[derive(Debug)]
 pub(super) enum StoreError {
     Malformed,
     Password,
-    LegacyStore,
-    LegacyKey,
+    Jceks,
+    /// With the name of the encryption.
+    StoreCipher(&'static str),
+    /// With the name of the encryption.
+    KeyCipher(&'static str),
     NoKey,
     UnsupportedKey,
     NoCertificate,
@@ -55,18 +109,29 @@ impl StoreError {
             Self::Malformed => {
                 format!("{store} is not valid PEM, JKS or PKCS12; if it is intact, {convert}")
             }
-            Self::Password => {
-                format!("the password of {store} is wrong or missing; set {password_key}")
+            Self::Password => format!(
+                "the password of {store} is wrong or missing, or its content was modified; set {password_key}"
+            ),
+            Self::Jceks => format!(
+                "{store} has the format JCEKS, which is not supported; convert it with `keytool -importkeystore \
+                 -srckeystore {file} -srcstoretype JCEKS -destkeystore new.p12 -deststoretype PKCS12`"
+            ),
+            Self::StoreCipher(name) => {
+                format!("{store} is encrypted with {name}, which is not supported; {convert}")
             }
-            Self::LegacyStore => format!("{store} is not encrypted with AES; {convert}"),
-            Self::LegacyKey => format!(
-                "the key in {store} is not PKCS8 with AES; convert it with `openssl pkcs8 -topk8 -v2 aes256 -in {file}`"
+            Self::KeyCipher(name) => format!(
+                "the key in {store} is encrypted with {name}, which is not supported; convert it with \
+                 `openssl pkcs8 -topk8 -v2 aes256 -provider legacy -provider default -in {file}`"
             ),
             Self::NoKey => format!("{store} contains no private key"),
             Self::UnsupportedKey => format!(
-                "the key in {store} is not supported; use RSA with 2048 bits or more, ECDSA or Ed25519"
+                "the key in {store} is too short or of an unsupported type, such as DSA; use RSA with 2048 bits or \
+                 more, ECDSA or Ed25519"
             ),
             Self::NoCertificate => format!("no certificate belongs to the key in {store}"),
         }
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -36,23 +36,63 @@ const KEYS: &[&str] = &[
     "zookeeper.ssl.crl.enable",
     "zookeeper.ssl.enabled.protocols",
     "zookeeper.ssl.endpoint.identification.algorithm",
+    "zookeeper.ssl.hostnameVerification",
     "zookeeper.ssl.keystore.location",
     "zookeeper.ssl.keystore.password",
+    "zookeeper.ssl.keystore.passwordPath",
     "zookeeper.ssl.keystore.type",
     "zookeeper.ssl.ocsp.enable",
     "zookeeper.ssl.protocol",
     "zookeeper.ssl.truststore.location",
     "zookeeper.ssl.truststore.password",
+    "zookeeper.ssl.truststore.passwordPath",
     "zookeeper.ssl.truststore.type",
 ];
 
-/// Keys of librdkafka, each with Kafka's key of the same meaning.
+/// Keys of librdkafka and of ZooKeeper's client, each with Kafka's key of the same meaning.
 pub(super) const ALIASES: &[(&str, &str)] = &[
     ("sasl.mechanisms", "sasl.mechanism"),
     ("ssl.ca.location", "ssl.truststore.location"),
     ("ssl.ca.pem", "ssl.truststore.certificates"),
     ("ssl.certificate.pem", "ssl.keystore.certificate.chain"),
     ("ssl.key.pem", "ssl.keystore.key"),
+    ("zookeeper.client.secure", "zookeeper.ssl.client.enable"),
+    ("zookeeper.ssl.ciphersuites", "zookeeper.ssl.cipher.suites"),
+    ("zookeeper.ssl.crl", "zookeeper.ssl.crl.enable"),
+    (
+        "zookeeper.ssl.enabledProtocols",
+        "zookeeper.ssl.enabled.protocols",
+    ),
+    (
+        "zookeeper.ssl.keyStore.location",
+        "zookeeper.ssl.keystore.location",
+    ),
+    (
+        "zookeeper.ssl.keyStore.password",
+        "zookeeper.ssl.keystore.password",
+    ),
+    (
+        "zookeeper.ssl.keyStore.passwordPath",
+        "zookeeper.ssl.keystore.passwordPath",
+    ),
+    ("zookeeper.ssl.keyStore.type", "zookeeper.ssl.keystore.type"),
+    ("zookeeper.ssl.ocsp", "zookeeper.ssl.ocsp.enable"),
+    (
+        "zookeeper.ssl.trustStore.location",
+        "zookeeper.ssl.truststore.location",
+    ),
+    (
+        "zookeeper.ssl.trustStore.password",
+        "zookeeper.ssl.truststore.password",
+    ),
+    (
+        "zookeeper.ssl.trustStore.passwordPath",
+        "zookeeper.ssl.truststore.passwordPath",
+    ),
+    (
+        "zookeeper.ssl.trustStore.type",
+        "zookeeper.ssl.truststore.type",
+    ),
 ];
 
 /// Prefixes of keys that only have an effect in Java, or on a broker.

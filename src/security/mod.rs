@@ -11,14 +11,14 @@
 //! - `handle`, `login_pauses`: the state that all connections of a client share
 //! - `disabled`: the replacement for `handle` without the feature `security`
 //! - `credentials`, `zookeeper_credentials`: the checked settings, with the contents of their files
-//! - `tls_settings`, `crypto_provider`, `any_name_verifier`: the configuration of rustls
+//! - `tls_settings`, `crypto_provider`, `certificate_verifier`: the configuration of rustls
 //! - `tls_failure`: the causes of its errors
 //! - `key_store`: the formats of certificates and keys
 //! - `login`, `jaas`, `scram`: user names and passwords, Java's syntax for them, and their proof
 //! - `secret`: a text that is never printed
 
 #[cfg(feature = "security")]
-mod any_name_verifier;
+mod certificate_verifier;
 #[cfg(feature = "security")]
 mod credentials;
 #[cfg(feature = "security")]
@@ -61,9 +61,13 @@ pub(crate) use {
     login_pauses::Rejection,
     secret::Secret,
     tls_failure::printable,
-    tls_settings::TlsSettings,
+    tls_settings::{TlsSettings, server_name},
     zookeeper_credentials::ZooKeeperCredentials,
 };
+
+#[cfg(test)]
+#[cfg(feature = "security")]
+pub(crate) use key_store::tests::samples;
 
 #[cfg(test)]
 #[cfg(feature = "security")]

@@ -23,7 +23,9 @@ impl Properties {
         let is_selected = |key: &str| keys::is_known(key) || [PROTOCOL, ZOOKEEPER].contains(&key);
         for (key, value) in all.iter().filter(|(key, _)| is_selected(key)) {
             let name = match keys::ALIASES.iter().find(|(alias, _)| alias == key) {
-                Some((_, name)) if all.contains_key(*name) => return Err(conflict(key, name)),
+                Some((_, name)) if all.get(*name).is_some_and(|other| other != value) => {
+                    return Err(conflict(key, name));
+                }
                 Some((_, name)) => name,
                 None => key.as_str(),
             };

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
 use super::credentials::Credentials;
-use super::key_store::{Identity, StoreFormat};
+use super::key_store::{ClientKeys, StoreFormat};
 use super::login::PasswordLogin;
 use super::properties::Properties;
 use super::scram::{ScramClient, ScramHash};
@@ -75,9 +75,11 @@ fn incomplete_settings_are_errors_with_a_cure() {
     assert_errors(
         ZOOKEEPER_TLS,
         &[
-            "zookeeper.connect=zk_1 => without underscores",
             "zookeeper.connect=a..b => invalid with TLS",
-            "zookeeper.ssl.endpoint.identification.algorithm= => only the default",
+            "zookeeper.ssl.crl=true => revocation is not checked",
+            "zookeeper.client.secure=false => cannot be combined",
+            "zookeeper.ssl.keyStore.location=@test-client.p12|zookeeper.ssl.keyStore.password=hunter2 => is wrong",
+            "zookeeper.ssl.keyStore.location=@test-client.p12|zookeeper.ssl.keyStore.passwordPath=@alice.json => is wrong",
         ],
     );
 }
@@ -119,6 +121,21 @@ fn risky_and_ignored_settings_cause_one_warning() {
             "not verified",
         ),
         (SASL, "sasl.username=a|sasl.password=b", "unencrypted"),
+        (
+            ZOOKEEPER_TLS,
+            "zookeeper.ssl.hostnameVerification=false",
+            "not verified",
+        ),
+        (
+            TLS,
+            "ssl.keystore.location=@stores/test-md5-mac.p12|ssl.keystore.password=changeit",
+            "the MAC of",
+        ),
+        (
+            TLS,
+            "ssl.keystore.location=@stores/test-three-keys.pem|ssl.key.password=x",
+            "skipping one of the keys",
+        ),
         ("", "zookeeper.digest.auth=a:b", "unencrypted"),
     ] {
         let text = format!("zookeeper.connect=h|{base}|{more}");
@@ -208,6 +225,8 @@ fn a_jaas_url_needs_no_usable_section_for_zookeeper() {
 fn the_page_describes_every_key() {
     let page = include_str!("../../docs/security.md");
     for key in keys::all() {
+        // One note covers ZooKeeper's spelling of the stores.
+        let key = key.replace("Store.", "store.");
         assert!(page.contains(&format!("`{key}`")), "{key}");
     }
 }
@@ -217,38 +236,51 @@ fn all_store_formats_hold_the_same_certificates() {
     let read = |text: &str| {
         let credentials = load(&format!("{TLS}|{text}")).unwrap();
         let tls = credentials.tls.as_ref().unwrap();
-        (
-            tls.authorities.clone(),
-            tls.identity.as_ref().map(|it| it.certified.cert.clone()),
-        )
+        let keys = &tls.config("h").client_auth_cert_resolver;
+        keys.resolve(&[], &[]).map(|it| it.cert.clone())
     };
-    let (authorities, chain) =
-        read("ssl.key.location=@test-client.pem|ssl.certificate.location=@test-client.pem");
+    let trusted = |name: &str| {
+        let bytes = fs::read(security_fixture(name)).unwrap();
+        StoreFormat::read(&bytes, Some("changeit")).unwrap().trusted
+    };
+    let authorities = trusted("test-ca.pem");
+    let chain = read("ssl.key.location=@test-client.pem|ssl.certificate.location=@test-client.pem");
     assert_eq!(chain.as_ref().unwrap()[1..], authorities);
     for store in [
         ".pem",
         ".p12",
         "-openssl.p12",
+        "-legacy.p12",
         ".jks|ssl.key.password=key-secret",
         "-encrypted.pem|ssl.key.password=key-secret",
     ] {
         let keys =
             format!("ssl.keystore.password=changeit|ssl.keystore.location=@test-client{store}");
-        assert_eq!(read(&keys).1, chain, "{store}");
+        assert_eq!(read(&keys), chain, "{store}");
     }
-    for store in ["jks", "p12|ssl.truststore.password=changeit"] {
-        assert_eq!(
-            read(&format!("ssl.truststore.location=@test-trust.{store}")).0,
-            authorities
-        );
+    for store in ["test-trust.jks", "test-trust.p12"] {
+        assert_eq!(trusted(store), authorities);
     }
     let mixed = ["test-other-ca.pem", "test-ca.pem", "test-client.pem"]
         .map(|name| fs::read_to_string(security_fixture(name)).unwrap())
         .concat();
     assert_eq!(
-        read(&format!("ssl.key.pem={mixed}|ssl.certificate.pem={mixed}")).1,
+        read(&format!("ssl.key.pem={mixed}|ssl.certificate.pem={mixed}")),
         chain
     );
+}
+
+#[test]
+fn zookeeper_reads_a_password_from_a_file() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "changeit\n").unwrap();
+    let (store, path) = ("zookeeper.ssl.keyStore", file.path().display());
+    let keys = format!("{store}.location=@test-client.p12|{store}.passwordPath={path}");
+    let credentials = load(&format!(
+        "{ZOOKEEPER_TLS}|zookeeper.client.secure=true|{keys}"
+    ))
+    .unwrap();
+    assert!(credentials.zookeeper.has_certificate());
 }
 
 #[test]
@@ -260,8 +292,11 @@ fn unreadable_stores_name_the_key_or_a_command() {
             "ssl.keystore.location=@test-client.jks => set ssl.keystore.password",
             "ssl.keystore.location=@test-client.jks|ssl.keystore.password=changeit => ssl.key.password",
             "ssl.keystore.location=@test-client-encrypted.pem => set ssl.key.password",
-            "ssl.keystore.location=@test-client-legacy.p12 => `openssl pkcs12 -legacy -in ",
-            "ssl.truststore.location=@test-client-legacy.p12 => `keytool -list -rfc -keystore ",
+            "ssl.keystore.location=@test-client-legacy.p12 => set ssl.keystore.password",
+            "ssl.keystore.location=@stores/test-rc4.p12|ssl.keystore.password=changeit => RC4, which is not supported; convert it with `openssl pkcs12 -legacy -in ",
+            "ssl.keystore.location=@stores/test-md5-des.pem => MD5 and DES, which is not supported; convert it with `openssl pkcs8",
+            "ssl.keystore.location=@stores/test-short.pem => use RSA with 2048 bits",
+            "ssl.truststore.location=@stores/test-trust.jceks => JCEKS, which is not supported; convert it with `keytool",
             "ssl.keystore.location=@test-ca.pem => no private key",
             "ssl.keystore.location=@alice.json => not valid PEM",
             "ssl.keystore.location=@missing => cannot read",
@@ -300,7 +335,7 @@ proptest! {
         damage(&mut bytes, changes, end);
         let password = suffix.ends_with("p12").then_some("changeit");
         if let Ok(store) = StoreFormat::read(&bytes, password) {
-            let _ = Identity::new(&store, password.unwrap_or("key-secret"));
+            let _ = ClientKeys::new(&store, password.unwrap_or("key-secret"));
         }
     }
 

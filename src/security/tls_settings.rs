@@ -2,19 +2,18 @@
 
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::sign::SingleCertAndKey;
+use rustls::pki_types::ServerName;
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, SupportedProtocolVersion};
+use rustls::{ClientConfig, ClientConnection, SupportedProtocolVersion};
 
 use crate::config::{invalid, mode_warning};
 use crate::error::Error;
-use crate::security::any_name_verifier::AnyNameVerifier;
+use crate::security::certificate_verifier::CertificateVerifier;
 use crate::security::crypto_provider::provider;
-use crate::security::key_store::{Identity, KeyStore, StoreFormat};
+use crate::security::key_store::{ClientKeys, KeyStore, StoreFormat};
 use crate::security::properties::Properties;
+use crate::security::secret::Secret;
 use crate::security::tls_failure;
 
 /// The trusted CAs, the client's certificate and the protocol options.
@@ -23,9 +22,9 @@ pub(crate) struct TlsSettings {
     pub(super) prefix: &'static str,
     /// The file or key with the trusted CAs. `None` for the system's.
     pub(super) trust_store: Option<String>,
+    /// Whether the trust store also holds keys, whose issuers are not trusted.
+    pub(super) trust_store_has_keys: bool,
     pub(super) warnings: Vec<String>,
-    pub(crate) authorities: Vec<CertificateDer<'static>>,
-    pub(crate) identity: Option<Identity>,
     with_sni: Arc<ClientConfig>,
     without_sni: Arc<ClientConfig>,
 }
@@ -37,21 +36,19 @@ impl TlsSettings {
             prefix,
             warnings: Vec::new(),
         };
-        let (trust_store, authorities) = keys.authorities()?;
-        let identity = keys.identity()?;
-        let mut config = keys.client_config(&authorities)?;
-        if let Some(identity) = &identity {
-            config.client_auth_cert_resolver =
-                Arc::new(SingleCertAndKey::from(identity.certified.clone()));
+        let (trust_store, trusted) = keys.trust_store()?.unzip();
+        let client_keys = keys.client_keys()?;
+        let mut config = keys.client_config(trusted.as_ref())?;
+        if let Some(client_keys) = client_keys {
+            config.client_auth_cert_resolver = Arc::new(client_keys);
         }
         let with_sni = Arc::new(config.clone());
         config.enable_sni = false;
         Ok(Self {
             prefix,
             trust_store,
+            trust_store_has_keys: trusted.is_some_and(|store| store.has_keys()),
             warnings: keys.warnings,
-            authorities,
-            identity,
             with_sni,
             without_sni: Arc::new(config),
         })
@@ -59,14 +56,21 @@ impl TlsSettings {
 
     /// Creates the state of a connection whose peer must have a certificate for `host`.
     pub(crate) fn connection(&self, host: &str) -> Result<ClientConnection, String> {
+        ClientConnection::new(Arc::clone(self.config(host)), server_name(host)?)
+            .map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn config(&self, host: &str) -> &Arc<ClientConfig> {
         // Java's servers reject an underscore in SNI.
-        let config = if host.contains('_') {
+        if host.contains('_') {
             &self.without_sni
         } else {
             &self.with_sni
-        };
-        ClientConnection::new(Arc::clone(config), server_name(host)?)
-            .map_err(|error| error.to_string())
+        }
+    }
+
+    pub(super) fn has_certificate(&self) -> bool {
+        self.with_sni.client_auth_cert_resolver.has_certs()
     }
 
     /// Returns cause and cure of an error before the first response.
@@ -77,7 +81,7 @@ impl TlsSettings {
     }
 }
 
-pub(super) fn server_name(host: &str) -> Result<ServerName<'static>, String> {
+pub(crate) fn server_name(host: &str) -> Result<ServerName<'static>, String> {
     ServerName::try_from(host.to_owned()).map_err(|_| {
         format!("no certificate can be valid for {host:?}; use a DNS name or an IP address")
     })
@@ -101,19 +105,31 @@ impl<'a> TlsKeys<'a> {
             .filter(|value| !value.is_empty())
     }
 
-    fn authorities(&mut self) -> Result<(Option<String>, Vec<CertificateDer<'static>>), Error> {
+    /// Returns the password of the `keystore` or `truststore`. ZooKeeper can also read it from a file.
+    fn password(&self, kind: &str) -> Result<Option<Secret>, Error> {
+        let file = format!("{kind}.passwordPath");
+        if self.get(&file).is_none() {
+            return Ok(self.get(&format!("{kind}.password")).map(Secret::new));
+        }
+        let bytes = self.properties.file(&self.key(&file))?;
+        let text = str::from_utf8(&bytes).map_err(|_| invalid(&self.key(&file), "is not UTF-8"))?;
+        Ok(text.lines().next().map(Secret::new))
+    }
+
+    /// Returns the name and the contents of the trust store. `None` for the system's.
+    fn trust_store(&mut self) -> Result<Option<(String, KeyStore)>, Error> {
         let [file, inline] =
             ["truststore.location", "truststore.certificates"].map(|name| self.key(name));
         let Some(key) = self.properties.one_of(&[&file, &inline])? else {
             self.properties
                 .reject(&self.key("truststore.password"), &file)?;
-            return Ok((None, rustls_native_certs::load_native_certs().certs));
+            return Ok(None);
         };
         let name = self.properties.get(&file).unwrap_or(key).to_owned();
-        Ok((Some(name), self.store(key, "truststore")?.certificates))
+        Ok(Some((name, self.store(key, "truststore")?)))
     }
 
-    fn identity(&mut self) -> Result<Option<Identity>, Error> {
+    fn client_keys(&mut self) -> Result<Option<ClientKeys>, Error> {
         let [both, chain, chain_file, key, key_file] = [
             "keystore.location",
             "keystore.certificate.chain",
@@ -141,9 +157,17 @@ impl<'a> TlsKeys<'a> {
         };
         let mut store = self.store(key, "keystore")?;
         if chain != key {
-            store.certificates = self.store(chain, "keystore")?.certificates;
+            store = store.with_certificates_of(&self.store(chain, "keystore")?);
         }
-        let password = self.get("key.password").or(self.get("keystore.password"));
+        self.decrypt(key, &store).map(Some)
+    }
+
+    /// Decrypts the keys of the store that `key` names.
+    fn decrypt(&mut self, key: &str, store: &KeyStore) -> Result<ClientKeys, Error> {
+        let of_store = self.password("keystore")?;
+        let password = self
+            .get("key.password")
+            .or(of_store.as_ref().map(Secret::expose));
         if password.is_none() && key.ends_with(".location") {
             self.warnings
                 .extend(mode_warning(self.name_of(key).as_ref()));
@@ -153,14 +177,16 @@ impl<'a> TlsKeys<'a> {
         } else {
             "keystore.password"
         };
-        Identity::new(&store, password.unwrap_or_default())
-            .map(Some)
-            .map_err(|error| {
-                invalid(
-                    key,
-                    error.describe(self.name_of(key), &self.key(password_key)),
-                )
-            })
+        let (name, password_key) = (self.name_of(key), self.key(password_key));
+        let (keys, skipped) = ClientKeys::new(store, password.unwrap_or_default())
+            .map_err(|error| invalid(key, error.describe(name, &password_key)))?;
+        self.warnings.extend(skipped.iter().map(|error| {
+            format!(
+                "skipping one of the keys: {}",
+                error.describe(name, &password_key)
+            )
+        }));
+        Ok(keys)
     }
 
     /// Reads the file or PEM text of `key`. `kind` is `keystore` or `truststore`.
@@ -184,9 +210,15 @@ impl<'a> TlsKeys<'a> {
                 self.prefix
             ));
         }
-        let password = format!("{kind}.password");
-        StoreFormat::read(&bytes, self.get(&password))
-            .map_err(|error| invalid(key, error.describe(self.name_of(key), &self.key(&password))))
+        let (name, password_key) = (self.name_of(key), self.key(&format!("{kind}.password")));
+        let store = StoreFormat::read(&bytes, self.password(kind)?.as_ref().map(Secret::expose))
+            .map_err(|error| invalid(key, error.describe(name, &password_key)))?;
+        if store.is_unverified {
+            self.warnings.push(format!(
+                "the MAC of {name} is not verified; export the store with `openssl pkcs12 -macalg sha256`"
+            ));
+        }
+        Ok(store)
     }
 
     /// Returns the name of a store for errors, which must not contain inline keys.
@@ -197,23 +229,22 @@ impl<'a> TlsKeys<'a> {
             .unwrap_or("the PEM text")
     }
 
-    fn client_config(
-        &mut self,
-        authorities: &[CertificateDer<'static>],
-    ) -> Result<ClientConfig, Error> {
+    fn client_config(&mut self, trusted: Option<&KeyStore>) -> Result<ClientConfig, Error> {
         let provider = Arc::new(self.provider());
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(authorities.iter().cloned());
-        let no_roots = |_| {
-            invalid(
+        let checks_name = self.checks_name()?;
+        let verifier = match trusted {
+            Some(store) => CertificateVerifier::of_store(store, checks_name),
+            None => CertificateVerifier::of_system(
+                rustls_native_certs::load_native_certs().certs,
+                checks_name,
+            ),
+        };
+        if verifier.is_empty() {
+            return Err(invalid(
                 &self.key("truststore.location"),
                 "no trusted certificate found; name a file with the cluster's CA",
-            )
-        };
-        let verifier =
-            WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider))
-                .build()
-                .map_err(no_roots)?;
+            ));
+        }
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&self.versions()?)
             .map_err(|_| {
@@ -222,20 +253,35 @@ impl<'a> TlsKeys<'a> {
                     "no suite is supported; add one with ECDHE and GCM",
                 )
             })?;
-        let key = self.key("endpoint.identification.algorithm");
-        let builder = match self.properties.get(&key).map(str::to_lowercase).as_deref() {
-            None | Some("https") => builder.with_webpki_verifier(verifier),
-            Some("" | "none") => {
-                self.warnings.push(format!(
-                    "host names in certificates are not verified; set {key} to https"
-                ));
-                builder
-                    .dangerous()
-                    .with_custom_certificate_verifier(Arc::new(AnyNameVerifier(verifier)))
-            }
-            Some(_) => return Err(invalid(&key, "must be `https`, `none` or empty")),
+        Ok(builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_no_client_auth())
+    }
+
+    fn checks_name(&mut self) -> Result<bool, Error> {
+        let [algorithm, flag] = ["endpoint.identification.algorithm", "hostnameVerification"]
+            .map(|name| self.key(name));
+        let by_algorithm = match self
+            .properties
+            .get(&algorithm)
+            .map(str::to_lowercase)
+            .as_deref()
+        {
+            None => None,
+            Some("https") => Some(true),
+            Some("" | "none") => Some(false),
+            Some(_) => return Err(invalid(&algorithm, "must be `https`, `none` or empty")),
         };
-        Ok(builder.with_no_client_auth())
+        let cure = match (by_algorithm, self.properties.flag(&flag)?) {
+            (Some(false), None | Some(false)) => format!("set {algorithm} to https"),
+            (None, Some(false)) => format!("set {flag} to true"),
+            _ => return Ok(true),
+        };
+        self.warnings.push(format!(
+            "host names in certificates are not verified; {cure}"
+        ));
+        Ok(false)
     }
 
     fn provider(&self) -> CryptoProvider {
@@ -255,9 +301,10 @@ impl<'a> TlsKeys<'a> {
 
     fn versions(&mut self) -> Result<Vec<&'static SupportedProtocolVersion>, Error> {
         // As in Java, `ssl.protocol` is the highest version.
-        let allows_1_3 = match self.get("protocol") {
-            None | Some("TLS" | "SSL" | "TLSv1.3") => true,
-            Some("TLSv1.2") => false,
+        let allows_1_3 = match self.get("protocol").map(str::to_uppercase).as_deref() {
+            None | Some("TLS" | "SSL" | "TLSV1.3") => true,
+            // For ZooKeeper this is Kafka's default, which must not exclude servers that only have TLS 1.3.
+            Some("TLSV1.2") => self.prefix != "ssl",
             Some(_) => return Err(invalid(&self.key("protocol"), "must be TLSv1.2 or TLSv1.3")),
         };
         let key = self.key("enabled.protocols");

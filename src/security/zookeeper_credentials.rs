@@ -7,15 +7,8 @@ use crate::security::properties::Properties;
 use crate::security::secret::Secret;
 use crate::security::tls_settings::{TlsSettings, server_name};
 
-/// Keys for which zookeeper-client has no option, with their defaults in Kafka.
-const FIXED: [(&str, &str); 6] = [
-    ("zookeeper.ssl.cipher.suites", ""),
-    ("zookeeper.ssl.crl.enable", "false"),
-    ("zookeeper.ssl.enabled.protocols", ""),
-    ("zookeeper.ssl.endpoint.identification.algorithm", "https"),
-    ("zookeeper.ssl.ocsp.enable", "false"),
-    ("zookeeper.ssl.protocol", "TLSv1.2"),
-];
+/// Keys that enable checks of revocation.
+const REVOCATION: [&str; 2] = ["zookeeper.ssl.crl.enable", "zookeeper.ssl.ocsp.enable"];
 
 /// The certificates and logins for ZooKeeper.
 #[derive(Default)]
@@ -25,21 +18,20 @@ pub(crate) struct ZooKeeperCredentials {
     pub(crate) login: Option<(String, Secret)>,
     /// User and password for `addauth digest`.
     pub(crate) digest: Option<(String, Secret)>,
-    /// `zookeeper.set.acl`.
-    pub(crate) sets_acl: bool,
+    /// `zookeeper.set.acl`. `None` protects nodes if the client has an identity.
+    pub(crate) sets_acl: Option<bool>,
 }
 
 impl ZooKeeperCredentials {
     pub(super) fn load(properties: &Properties) -> Result<Self, Error> {
-        let mut loaded = Self {
+        let key = "zookeeper.set.acl";
+        let loaded = Self {
             tls: tls(properties)?,
             login: login(properties)?,
             digest: digest(properties)?,
-            sets_acl: false,
+            sets_acl: properties.flag(key)?,
         };
-        let (key, has_identity) = ("zookeeper.set.acl", loaded.identity().is_some());
-        loaded.sets_acl = properties.flag(key)?.unwrap_or(has_identity);
-        if loaded.sets_acl && !has_identity {
+        if loaded.sets_acl == Some(true) && loaded.identity().is_none() {
             return Err(invalid(
                 key,
                 "needs a login; set zookeeper.sasl.jaas.config",
@@ -60,22 +52,20 @@ impl ZooKeeperCredentials {
     }
 
     pub(crate) fn has_certificate(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| tls.identity.is_some())
+        self.tls.as_ref().is_some_and(TlsSettings::has_certificate)
     }
 
-    /// Rejects names for which zookeeper-client panics, or whose SNI the servers reject.
+    /// Rejects names for which no certificate can be valid.
     pub(super) fn check_hosts(&self, connect: &str) -> Result<(), Error> {
         let connect = ConnectString::parse(connect)?;
         let mut hosts = connect
             .cycle()
             .take(connect.len())
             .map(|server| server.host);
-        match hosts.find(|host| host.contains('_') || server_name(host).is_err()) {
+        match hosts.find(|host| server_name(host).is_err()) {
             Some(host) if self.tls.is_some() => Err(invalid(
                 "zookeeper.connect",
-                format!(
-                    "`{host}` is invalid with TLS; use an IP address, or a DNS name without underscores"
-                ),
+                format!("`{host}` is invalid with TLS; use an IP address or a DNS name"),
             )),
             _ => Ok(()),
         }
@@ -87,15 +77,9 @@ fn tls(properties: &Properties) -> Result<Option<TlsSettings>, Error> {
         properties.reject("zookeeper.ssl.", "zookeeper.ssl.client.enable to true")?;
         return Ok(None);
     }
-    for (key, default) in FIXED {
-        if properties
-            .get(key)
-            .is_some_and(|value| !value.eq_ignore_ascii_case(default))
-        {
-            return Err(invalid(
-                key,
-                "only the default is supported; remove the key",
-            ));
+    for key in REVOCATION {
+        if properties.flag(key)? == Some(true) {
+            return Err(invalid(key, "revocation is not checked; remove the key"));
         }
     }
     TlsSettings::load(properties, "zookeeper.ssl").map(Some)

@@ -48,6 +48,8 @@ fn decode_mutations() {
         crate::config::property_samples(),
         #[cfg(feature = "security")]
         crate::security::jaas::tests::samples(),
+        #[cfg(feature = "security")]
+        crate::security::samples(),
     ];
     let samples: Vec<Sample> = samples.into_iter().flatten().collect();
     watch(first);

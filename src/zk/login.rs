@@ -1,21 +1,22 @@
 //! Opens a connection with TLS and a login, and finds the failures that zookeeper-client hides.
 
+mod tls_tunnel;
+
 use std::io;
-use std::io::Write;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use async_net::TcpStream;
 use futures_lite::{AsyncReadExt, AsyncWriteExt};
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::CertificateDer;
-use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions, TlsOptions};
+use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions};
 
 use crate::cluster::BrokerAddress;
-use crate::security::{Secret, TlsSettings, ZooKeeperCredentials, provider, to_pem};
+use crate::security::{Secret, ZooKeeperCredentials};
 use crate::zk::access::Access;
 use crate::zk::error::OpenError;
 use crate::zk::session::ZkSession;
+use crate::zk::socket_link::Connected;
+use tls_tunnel::TlsTunnel;
 
 /// A version that no ACL has, so that a request with it changes nothing.
 const UNUSED_VERSION: i32 = i32::MAX - 1;
@@ -30,23 +31,17 @@ pub(super) async fn connect(
     connector: Connector,
     server: &BrokerAddress,
     session: &ZkSession,
-) -> Result<(Client, Access), OpenError> {
+) -> Result<Connected, OpenError> {
     let security = &session.config.security;
     let credentials = &security.credentials().zookeeper;
-    let client = log_in(connector, server, session, credentials).await;
+    let connected = log_in(connector, server, session, credentials).await;
     if matches!(
-        client,
+        connected,
         Err(OpenError::Rejected(_) | OpenError::Diagnosed(_))
     ) {
         security.reload();
     }
-    Ok((
-        client?,
-        Access {
-            identity: credentials.identity(),
-            sets_acl: credentials.sets_acl,
-        },
-    ))
+    connected
 }
 
 pub(super) fn uses_tls(session: &ZkSession) -> bool {
@@ -64,13 +59,55 @@ async fn log_in(
     server: &BrokerAddress,
     session: &ZkSession,
     credentials: &ZooKeeperCredentials,
-) -> Result<Client, OpenError> {
-    let client = connect_once(connector, server, session, credentials).await?;
-    let Some((user, _)) = &credentials.login else {
-        return Ok(client);
-    };
-    let is_logged_in = if !credentials.has_certificate() && credentials.digest.is_none() {
-        has_identity(&client).await?
+) -> Result<Connected, OpenError> {
+    let (client, tunnel) = connect_once(connector, server, session, credentials).await?;
+    let has_certificate = tunnel.as_ref().is_some_and(TlsTunnel::has_sent_certificate);
+    if let Some((user, _)) = &credentials.login {
+        let has_other_identity = has_certificate || credentials.digest.is_some();
+        verify_login(&client, session, user, has_other_identity).await?;
+    }
+    Ok(Connected {
+        access: access(server, credentials, has_certificate)?,
+        tunnel: tunnel.map(|tunnel| tunnel.task),
+        client,
+    })
+}
+
+/// A certificate is only an identity if the server has requested it.
+fn access(
+    server: &BrokerAddress,
+    credentials: &ZooKeeperCredentials,
+    has_certificate: bool,
+) -> Result<Access, OpenError> {
+    let is_known = has_certificate || credentials.login.is_some() || credentials.digest.is_some();
+    if !is_known && credentials.has_certificate() {
+        let cure = "set ssl.clientAuth on the server, or zookeeper.set.acl to false";
+        match credentials.sets_acl {
+            Some(true) => {
+                return Err(OpenError::Rejected(format!(
+                    "cannot protect nodes: the server requests no client certificate; {cure}"
+                )));
+            }
+            None => log::warn!(
+                "new nodes are not protected: {server} requests no client certificate; {cure}"
+            ),
+            Some(false) => {}
+        }
+    }
+    Ok(Access {
+        identity: credentials.identity().filter(|_| is_known),
+        sets_acl: credentials.sets_acl.unwrap_or(is_known),
+    })
+}
+
+async fn verify_login(
+    client: &Client,
+    session: &ZkSession,
+    user: &str,
+    has_other_identity: bool,
+) -> Result<(), OpenError> {
+    let is_logged_in = if !has_other_identity {
+        has_identity(client).await?
     } else if session.lacks_who_am_i.load(Ordering::Relaxed) {
         true
     } else if let Ok(users) = client.list_auth_users().await {
@@ -80,7 +117,7 @@ async fn log_in(
         session.lacks_who_am_i.store(true, Ordering::Relaxed);
         return Err(OpenError::Interrupted);
     };
-    is_logged_in.then_some(client).ok_or_else(|| {
+    is_logged_in.then_some(()).ok_or_else(|| {
         OpenError::Rejected(format!(
             "the server accepted the connection but not the login of {user}; {CHECK_LOGIN}, \
              and the section Server of the server's JAAS file"
@@ -93,29 +130,29 @@ async fn connect_once(
     server: &BrokerAddress,
     session: &ZkSession,
     credentials: &ZooKeeperCredentials,
-) -> Result<Client, OpenError> {
-    let connector = configure(connector, credentials)
-        .map_err(|error| OpenError::Rejected(format!("{error}; check the zookeeper.ssl.* keys")))?;
-    let scheme = if credentials.tls.is_some() {
-        "tcp+tls://"
-    } else {
-        ""
-    };
+) -> Result<(Client, Option<TlsTunnel>), OpenError> {
+    let mut connector = configure(connector, credentials);
+    let (mut address, mut tunnel) = (server.to_string(), None);
+    if let Some(tls) = &credentials.tls {
+        let opened = tunnel.insert(TlsTunnel::open(server, tls, &session.executor).await?);
+        connector = connector.with_tls(opened.options.clone());
+        address = format!("tcp+tls://{}", opened.address);
+    }
     // Checked first, because a server that is still starting closes connections too.
     let rejects_silently = credentials.login.is_some()
         && credentials.tls.is_none()
         && is_serving_3_4(server).await.unwrap_or(false);
     let start = Instant::now();
     let error = match connector
-        .connect(&format!("{scheme}{server}{}", session.connect.chroot()))
+        .connect(&format!("{address}{}", session.connect.chroot()))
         .await
     {
-        Ok(client) => return Ok(client),
+        Ok(client) => return Ok((client, tunnel)),
         Err(error) => error,
     };
     // The crate reports its own timeout as `NoHosts` too.
     let is_timeout = start.elapsed() >= session.timeout() / 3;
-    Err(match (error, &credentials.tls) {
+    Err(match (error, tunnel.zip(credentials.tls.as_ref())) {
         (Error::AuthFailed, _) => OpenError::Rejected(match credentials.identity() {
             Some(identity) => format!("the server rejected the login of {identity}; {CHECK_LOGIN}"),
             None => "the server requires a login; set zookeeper.sasl.jaas.config".into(),
@@ -124,32 +161,12 @@ async fn connect_once(
             "connection closed during the login; on ZooKeeper 3.4 this usually means a wrong user name or \
              password; {CHECK_LOGIN}"
         )),
-        (Error::NoHosts, Some(tls)) => diagnose_tls(server, tls)
-            .await
-            .unwrap_or_else(|error| OpenError::Diagnosed(error.to_string())),
+        (Error::NoHosts, Some((tunnel, tls))) => tunnel.failure(tls).await,
         (error, _) => error.into(),
     })
 }
 
-fn configure(
-    mut connector: Connector,
-    credentials: &ZooKeeperCredentials,
-) -> Result<Connector, Error> {
-    if let Some(tls) = &credentials.tls {
-        // Without a default, the crate panics if rustls has two providers. Fails if there is a default.
-        let _ = CryptoProvider::clone(&provider()).install_default();
-        let pem = |all: &[CertificateDer<'_>]| {
-            all.iter()
-                .map(|der| to_pem("CERTIFICATE", der))
-                .collect::<String>()
-        };
-        let mut options = TlsOptions::new().with_pem_ca(&pem(&tls.authorities))?;
-        if let Some(identity) = &tls.identity {
-            options = options
-                .with_pem_identity(&pem(&identity.certified.cert), identity.key_pem.expose())?;
-        }
-        connector = connector.with_tls(options);
-    }
+fn configure(mut connector: Connector, credentials: &ZooKeeperCredentials) -> Connector {
     if let Some((user, password)) = &credentials.login {
         connector = connector.with_sasl(SaslOptions::digest_md5(
             user.clone(),
@@ -160,7 +177,7 @@ fn configure(
         let auth = Secret::new([user, password.expose()].join(":"));
         connector = connector.with_auth("digest", auth.expose().as_bytes());
     }
-    Ok(connector)
+    connector
 }
 
 /// Servers can continue with an anonymous client after a failed login. They reject the creator's ACL then.
@@ -181,44 +198,4 @@ async fn is_serving_3_4(server: &BrokerAddress) -> io::Result<bool> {
     let mut status = Vec::new();
     stream.take(1024).read_to_end(&mut status).await?;
     Ok(status.starts_with(b"Zookeeper version: 3.4."))
-}
-
-/// Repeats the handshake to get its error.
-async fn diagnose_tls(server: &BrokerAddress, tls: &TlsSettings) -> io::Result<OpenError> {
-    let mut connection = tls.connection(&server.host).map_err(io::Error::other)?;
-    let mut stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
-    // The server closes the connection after its response, which ends the loop.
-    connection.writer().write_all(STATUS_COMMAND)?;
-    // Endless data would keep this task from yielding to its timeout.
-    let mut input = stream.clone().take(1 << 20);
-    let mut buffer = [0; 1024];
-    loop {
-        let mut records = Vec::new();
-        connection.write_tls(&mut records)?;
-        // An alert can be readable after a failed write.
-        let _ = stream.write_all(&records).await;
-        let length = input.read(&mut buffer).await.unwrap_or(0);
-        let mut received = buffer.get(..length).unwrap_or_default();
-        while !received.is_empty() && connection.read_tls(&mut received)? > 0 {
-            if let Err(error) = connection.process_new_packets() {
-                let is_negotiated = connection.negotiated_cipher_suite().is_some();
-                return Ok(OpenError::Rejected(tls.explain(&error, is_negotiated)));
-            }
-        }
-        if length == 0 {
-            break;
-        }
-    }
-    Ok(OpenError::Diagnosed(String::from(
-        match connection.negotiated_cipher_suite() {
-            None => {
-                "connection closed during the TLS handshake; if this port does not use TLS, connect to the \
-                 secureClientPort, or remove zookeeper.ssl.client.enable"
-            }
-            Some(_) => {
-                "the server closed the connection: it has no quorum, or requires a certificate in \
-                    zookeeper.ssl.keystore.location"
-            }
-        },
-    )))
 }

@@ -1,4 +1,5 @@
 use std::future::poll_fn;
+use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -41,6 +42,15 @@ pub(super) struct OwnedLink {
     pub(super) service: Task<()>,
     /// A time at which the session was alive.
     pub(super) opened: Instant,
+    _tunnel: Option<Task<io::Result<()>>>,
+}
+
+/// A client that has opened or resumed a session.
+pub(super) struct Connected {
+    pub(super) client: Client,
+    pub(super) access: Access,
+    /// The task that carries the connection over TLS.
+    pub(super) tunnel: Option<Task<io::Result<()>>>,
 }
 
 /// Connects to one server, to resume the session `info` or to open a new one.
@@ -75,7 +85,11 @@ pub(super) async fn open(
     {
         return Err(OpenError::Diagnosed(reason.clone()));
     }
-    let (client, access) = connected?;
+    let Connected {
+        client,
+        access,
+        tunnel,
+    } = connected?;
     let Some(service) = spawner.into_spawned() else {
         return Err(OpenError::Failed("no service task".into()));
     };
@@ -91,6 +105,7 @@ pub(super) async fn open(
         link: Arc::new(link),
         service,
         opened,
+        _tunnel: tunnel,
     })
 }
 
@@ -99,9 +114,13 @@ async fn connect(
     connector: zookeeper_client::Connector,
     server: &BrokerAddress,
     session: &ZkSession,
-) -> Result<(Client, Access), OpenError> {
+) -> Result<Connected, OpenError> {
     let cluster = format!("{server}{}", session.connect.chroot());
-    Ok((connector.connect(&cluster).await?, Access::default()))
+    Ok(Connected {
+        client: connector.connect(&cluster).await?,
+        access: Access::default(),
+        tunnel: None,
+    })
 }
 
 impl Link for SocketLink {

@@ -390,7 +390,7 @@ fn misspelled_security_keys_are_errors() {
         ("security.protocl", "mean security.protocol?"),
         ("securty.protocol", "mean security.protocol?"),
         ("ssl.truststore.locaton", "mean ssl.truststore.location?"),
-        ("zookeeper.client.secure", "zookeeper.ssl.client.enable?"),
+        ("zookeeper.client.secur", "zookeeper.client.secure?"),
         ("javax.net.ssl.trustStore", "mean ssl.truststore.location?"),
         ("zookeeper.sasl.x", "security key"),
     ] {

@@ -11,7 +11,7 @@ use crate::error::ErrorCode::{IllegalSaslState, UnsupportedSaslMechanism};
 use crate::net::canceller::Canceller;
 use crate::protocol::{ApiVersionsRequest, MetadataRequest};
 use crate::support::{LIMIT, wait_until};
-use script::Certificate::{Authority, CommonNameOnly, Expired, OfStranger, Valid, WrongName};
+use script::Certificate::{Expired, OfStranger, Valid, WrongName};
 use script::Step::*;
 use script::{Step, channel};
 
@@ -50,10 +50,7 @@ fn each_failure_names_its_cause_and_cure() {
         ("SSL", vec![Tls(OfStranger)],
             "certificate is not signed by a CA in ssl.truststore.certificates; set ssl.truststore.location"),
         ("SSL", vec![Tls(WrongName)], "certificate is valid for elsewhere, not for kafka"),
-        ("SSL", vec![Tls(CommonNameOnly)],
-            "its common name is ignored; renew it, or set ssl.endpoint.identification.algorithm"),
         ("SSL", vec![Tls(Expired)], "certificate has expired"),
-        ("SSL", vec![Tls(Authority)], "broker uses a CA certificate; sign a separate certificate"),
         ("SSL", vec![MutualTls], &requires),
         ("SASL_SSL", vec![MutualTls], &requires),
         ("SSL", vec![Tls(Valid), Receive, Send(CORRUPTED_RECORD)], &probably),
@@ -69,12 +66,10 @@ fn each_failure_names_its_cause_and_cure() {
 /// The rejected certificates have a wrong name too, which must not hide their other fault.
 #[test]
 fn without_name_verification_the_chain_is_still_verified() {
-    for certificate in [WrongName, CommonNameOnly] {
-        let steps = vec![Tls(certificate), Versions(1)];
-        channel("kafka", "SSL", &[NO_NAME], steps, Canceller::new())
-            .call(&ApiVersionsRequest, 0)
-            .unwrap();
-    }
+    let steps = vec![Tls(WrongName), Versions(1)];
+    channel("kafka", "SSL", &[NO_NAME], steps, Canceller::new())
+        .call(&ApiVersionsRequest, 0)
+        .unwrap();
     for (certificate, expected) in [(OfStranger, "not signed"), (Expired, "expired")] {
         assert!(failure("SSL", &[NO_NAME], vec![Tls(certificate)]).contains(expected));
     }

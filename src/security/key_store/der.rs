@@ -6,6 +6,7 @@ pub(super) const INTEGER: u8 = 0x02;
 pub(super) const OCTETS: u8 = 0x04;
 pub(super) const OID: u8 = 0x06;
 pub(super) const SEQUENCE: u8 = 0x30;
+pub(super) const SET: u8 = 0x31;
 pub(super) const IMPLICIT: u8 = 0x80;
 pub(super) const EXPLICIT: u8 = 0xa0;
 

@@ -1,91 +1,100 @@
-//! The client's private key with its certificate chain.
+//! One private key of the client with its certificate chain.
 
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::CertifiedKey;
+use x509_cert::der::Encode;
+use x509_cert::der::oid::db::rfc5280::ID_KP_CLIENT_AUTH;
 
 use crate::security::crypto_provider::provider;
-use crate::security::key_store::der::{Der, EXPLICIT, INTEGER, SEQUENCE};
-use crate::security::key_store::{KeyStore, StoreError, StoredKey, jks, pbes2, to_pem};
-use crate::security::secret::Secret;
+use crate::security::key_store::{
+    Certificate, KeyEntry, KeyStore, StoreError, StoredKey, encryption, jks, pem,
+};
 
-/// The first key of a store, with its certificate and the issuers of that.
-pub(crate) struct Identity {
-    pub(crate) certified: CertifiedKey,
-    /// The key for zookeeper-client, which only reads PEM.
-    pub(crate) key_pem: Secret,
-}
+/// A key, its certificate and the issuers of that.
+pub(super) struct Identity(pub(super) Arc<CertifiedKey>);
 
 impl Identity {
-    pub(in crate::security) fn new(store: &KeyStore, password: &str) -> Result<Self, StoreError> {
-        let der = match store.keys.first().ok_or(StoreError::NoKey)? {
-            StoredKey::Plain(key) => key.clone(),
-            StoredKey::Pbes2(key) => pbes2::decrypt_key(key, password)?,
-            StoredKey::Jks(key) => jks::decrypt_key(key, password)?,
+    pub(super) fn new(
+        store: &KeyStore,
+        entry: &KeyEntry,
+        password: &str,
+    ) -> Result<Self, StoreError> {
+        let der = match &entry.key {
+            StoredKey::Plain(key) => Ok(key.clone()),
+            StoredKey::Pkcs8(key) => encryption::decrypt_key(key, password),
+            StoredKey::Jks(key) => jks::decrypt_key(key, password),
+            StoredKey::OpenSsl(key) => pem::decrypt_key(key, password),
         };
+        let der = der.map_err(|error| match error {
+            // `openssl pkcs8` only converts PEM, which assigns no chains.
+            StoreError::StoreCipher(name) if entry.chain.is_empty() => StoreError::KeyCipher(name),
+            error => error,
+        })?;
         let key =
             PrivateKeyDer::try_from(der.as_slice()).map_err(|_| StoreError::UnsupportedKey)?;
-        let label = match key {
-            PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
-            PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
-            _ => "PRIVATE KEY",
-        };
         let key = provider()
             .key_provider
             .load_private_key(key.clone_key())
             .map_err(|_| StoreError::UnsupportedKey)?;
-        let chain = chain(
-            &store.certificates,
-            &key.public_key().ok_or(StoreError::UnsupportedKey)?,
-        )?;
-        Ok(Self {
-            certified: CertifiedKey::new(chain, key),
-            key_pem: Secret::new(to_pem(label, &der)),
-        })
+        let public_key = key.public_key().ok_or(StoreError::UnsupportedKey)?;
+        let chain = chain(store, entry, &public_key).ok_or(StoreError::NoCertificate)?;
+        Ok(Self(Arc::new(CertifiedKey::new(chain, key))))
+    }
+
+    /// Returns whether the chain contains one of these names, which are in DER.
+    pub(super) fn mentions(&self, names: &[&[u8]]) -> bool {
+        self.certificates()
+            .flat_map(|it| [it.issuer.to_der(), it.subject.to_der()])
+            .any(|name| name.is_ok_and(|name| names.contains(&name.as_slice())))
+    }
+
+    /// Returns whether the dates and the purpose of the certificate allow a login now.
+    pub(super) fn is_usable(&self) -> bool {
+        let own = self.certificates().next();
+        own.is_some_and(|it| is_current(&it) && it.allows(ID_KP_CLIENT_AUTH))
+    }
+
+    fn certificates(&self) -> impl Iterator<Item = Certificate<'_>> {
+        self.0.cert.iter().flat_map(|der| Certificate::read(der))
     }
 }
 
 /// Selects and orders the certificates of a key. Stores often contain others, which Java rejects in a chain.
 fn chain(
-    certificates: &[CertificateDer<'static>],
+    store: &KeyStore,
+    entry: &KeyEntry,
     public_key: &[u8],
-) -> Result<Vec<CertificateDer<'static>>, StoreError> {
-    let mut rest = certificates
+) -> Option<Vec<CertificateDer<'static>>> {
+    let algorithms = provider().signature_verification_algorithms.all;
+    // Of equal candidates the first one wins, so the order prefers the key's own chain.
+    let candidates: Vec<_> = (entry.chain.iter().chain(store.certificates()))
+        .filter_map(|der| Some((der, Certificate::read(der).ok()?)))
+        .collect();
+    let (der, leaf) = candidates
         .iter()
-        .map(CertificateFields::read)
-        .collect::<Result<Vec<_>, _>>()?;
-    let public_key = Der(public_key).value(SEQUENCE)?.0;
-    let leaf = rest.iter().position(|it| it.public_key == public_key);
-    let mut last = rest.remove(leaf.ok_or(StoreError::NoCertificate)?);
-    let mut chain = vec![last.whole.clone()];
-    while last.issuer != last.subject
-        && let Some(issuer) = rest.iter().position(|it| it.subject == last.issuer)
-    {
-        last = rest.remove(issuer);
-        chain.push(last.whole.clone());
+        .filter(|(_, it)| it.public_key.to_der().is_ok_and(|key| key == public_key))
+        .min_by_key(|(der, it)| Reverse((entry.chain.first() == Some(der), is_current(it))))?;
+    let (mut chain, mut last) = (vec![(*der).clone()], leaf);
+    while last.issuer != last.subject {
+        // A former issuer can have the same name, with another key or an earlier date.
+        let issuer = candidates
+            .iter()
+            .filter(|(der, it)| it.subject == last.issuer && !chain.contains(der))
+            .map(|(der, it)| (last.is_signed_by(it, algorithms), der, it))
+            .filter(|(has_signed, ..)| *has_signed != Some(false))
+            .min_by_key(|(has_signed, _, it)| Reverse((*has_signed, is_current(it))));
+        let Some((_, der, issuer)) = issuer else {
+            break;
+        };
+        chain.push((*der).clone());
+        last = issuer;
     }
-    Ok(chain)
+    Some(chain)
 }
 
-struct CertificateFields<'a> {
-    whole: &'a CertificateDer<'static>,
-    issuer: &'a [u8],
-    subject: &'a [u8],
-    public_key: &'a [u8],
-}
-
-impl<'a> CertificateFields<'a> {
-    fn read(whole: &'a CertificateDer<'static>) -> Result<Self, StoreError> {
-        let mut fields = Der(whole).value(SEQUENCE)?.value(SEQUENCE)?;
-        let _version = fields.optional(EXPLICIT)?;
-        let _serial = fields.value(INTEGER)?;
-        let _algorithm = fields.value(SEQUENCE)?;
-        let issuer = fields.value(SEQUENCE)?.0;
-        let _validity = fields.value(SEQUENCE)?;
-        Ok(Self {
-            whole,
-            issuer,
-            subject: fields.value(SEQUENCE)?.0,
-            public_key: fields.value(SEQUENCE)?.0,
-        })
-    }
+fn is_current(certificate: &Certificate<'_>) -> bool {
+    certificate.check_dates(UnixTime::now()).is_ok()
 }

@@ -1,9 +1,10 @@
 //! Java's own format of key stores.
 
 use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
+use rustls::pki_types::CertificateDer;
 
 use crate::security::key_store::der::{Der, OCTETS, SEQUENCE};
-use crate::security::key_store::{KeyStore, SecretBytes, StoreError, StoredKey};
+use crate::security::key_store::{KeyEntry, KeyStore, SecretBytes, StoreError, StoredKey};
 
 const KEY: usize = 1;
 const CERTIFICATE: usize = 2;
@@ -18,19 +19,16 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Sto
         let tag = body.number(4)?;
         let _alias = body.prefixed(2)?;
         let _time = body.take(8)?;
-        let certificates = match tag {
+        match tag {
             KEY => {
-                store.keys.push(StoredKey::Jks(body.prefixed(4)?.to_vec()));
-                body.number(4)?
+                let key = StoredKey::Jks(body.prefixed(4)?.to_vec());
+                let chain = (0..body.number(4)?)
+                    .map(|_| certificate(&mut body, version))
+                    .collect::<Result<_, _>>()?;
+                store.keys.push(KeyEntry { key, chain });
             }
-            CERTIFICATE => 1,
+            CERTIFICATE => store.trusted.push(certificate(&mut body, version)?),
             _ => return Err(StoreError::Malformed),
-        };
-        for _ in 0..certificates {
-            if version == 2 {
-                let _type = body.prefixed(2)?;
-            }
-            store.certificates.push(body.prefixed(4)?.to_vec().into());
         }
     }
     let entries = Der(bytes).take(bytes.len() - body.0.len())?;
@@ -59,6 +57,13 @@ pub(super) fn decrypt_key(der: &[u8], password: &str) -> Result<SecretBytes, Sto
     (*hash(password, &[&key]) == checksum)
         .then_some(key)
         .ok_or(StoreError::Password)
+}
+
+fn certificate(body: &mut Der<'_>, version: usize) -> Result<CertificateDer<'static>, StoreError> {
+    if version == 2 {
+        let _type = body.prefixed(2)?;
+    }
+    Ok(body.prefixed(4)?.to_vec().into())
 }
 
 fn hash(password: &str, parts: &[&[u8]]) -> SecretBytes {

@@ -5,6 +5,7 @@ use crate::security::key_store::{KeyStore, StoreError, der, jks, pem, pkcs12};
 #[derive(Clone, Copy)]
 pub(crate) enum StoreFormat {
     Jks,
+    Jceks,
     Pkcs12,
     Pem,
 }
@@ -13,7 +14,11 @@ impl StoreFormat {
     pub(crate) fn of(bytes: &[u8]) -> Self {
         match bytes {
             [0xfe, 0xed, 0xfe, 0xed, ..] => Self::Jks,
-            [der::SEQUENCE, ..] => Self::Pkcs12,
+            [0xce, 0xce, 0xce, 0xce, ..] => Self::Jceks,
+            // The tag is also the digit 0, with which the text before a PEM block can start.
+            [der::SEQUENCE, ..] if !bytes.windows(11).any(|it| it == b"-----BEGIN ") => {
+                Self::Pkcs12
+            }
             _ => Self::Pem,
         }
     }
@@ -24,7 +29,8 @@ impl StoreFormat {
     ) -> Result<KeyStore, StoreError> {
         match Self::of(bytes) {
             Self::Jks => jks::read(bytes, password),
-            Self::Pkcs12 => pkcs12::read(bytes, password.unwrap_or_default()),
+            Self::Pkcs12 => pkcs12::read(bytes, password),
+            Self::Jceks => Err(StoreError::Jceks),
             Self::Pem => pem::read(&String::from_utf8_lossy(bytes)),
         }
     }
@@ -32,6 +38,7 @@ impl StoreFormat {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Jks => "JKS",
+            Self::Jceks => "JCEKS",
             Self::Pkcs12 => "PKCS12",
             Self::Pem => "PEM",
         }

@@ -68,6 +68,50 @@ fn a_changed_password_is_reported_and_read_again() {
     });
 }
 
+#[test]
+#[ignore = "for tests/run.sh --all-brokers"]
+fn old_certificates_work_with_and_without_client_auth() {
+    let store = |name: &str| security_fixture(&format!("stores/test-{name}"));
+    for (client_auth, owner) in [("need", "x509:CN=client:31"), ("none", "world:anyone:31")] {
+        let (port, keys, trusted) = (free_port(), store("server.pem"), store("ca.pem"));
+        let lines = format!(
+            "secureClientPortAddress=127.0.0.1\nsecureClientPort={port}\nssl.clientAuth={client_auth}\n\
+             serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n\
+             ssl.keyStore.location={keys}\nssl.trustStore.location={trusted}\nssl.hostnameVerification=false\n"
+        );
+        let server = start(ZooKeeperVersion::Debian, &lines);
+        let shell = ZooKeeperShell::connect(&server.connect_string());
+        let _broker = register_broker(&shell);
+        let config = member(&format!("localhost:{port}"))
+            .set("zookeeper.client.secure", "true")
+            .set("zookeeper.ssl.trustStore.location", trusted)
+            .set("zookeeper.ssl.keyStore.location", store("two-keys.jks"))
+            .set("zookeeper.ssl.keyStore.password", "changeit");
+        try_join(config.clone()).unwrap();
+        assert_eq!(shell.acl("/consumers/g/owners").unwrap()[0], owner);
+        let by_address = config
+            .clone()
+            .zookeeper_connect(format!("127.0.0.1:{port}"));
+        assert_fails(by_address, "valid for localhost, not for 127.0.0.1");
+        if client_auth == "none" {
+            assert_fails(
+                config.set("zookeeper.set.acl", "true"),
+                "requests no client certificate",
+            );
+        } else {
+            let stranger = security_fixture("test-client.p12");
+            let config = config.set("zookeeper.ssl.keyStore.location", stranger);
+            let error = try_join(config.zookeeper_connection_timeout(Duration::from_secs(5)));
+            assert!(
+                error
+                    .unwrap_err()
+                    .chain()
+                    .contains("zookeeper.ssl.keystore.location")
+            );
+        }
+    }
+}
+
 mod on_2_8_2 {
     use super::*;
 
@@ -150,13 +194,8 @@ fn check_tls(version: ZooKeeperVersion) {
 }
 
 fn check_logins(server: &mut ZooKeeper, base: &ConsumerConfigBuilder, rejection: &str) {
-    let (shell, broker) = (
-        ZooKeeperShell::connect(&server.connect_string()),
-        cluster_with_orders(1, 3),
-    );
-    for path in ["/brokers/ids/0", "/brokers/topics/orders"] {
-        shell.put(path, &broker.shell().get(path).unwrap()).unwrap();
-    }
+    let shell = ZooKeeperShell::connect(&server.connect_string());
+    let _broker = register_broker(&shell);
     let connector = connect(
         base.clone()
             .set(JAAS_FILE, security_fixture("consumer.jaas"))
@@ -200,6 +239,15 @@ fn check_logins(server: &mut ZooKeeper, base: &ConsumerConfigBuilder, rejection:
     assert_fails(with("group.id", "closed"), "it belongs to digest:bob, but");
     try_join(bob.group_id("open").set("zookeeper.set.acl", "false")).unwrap();
     try_join(with("group.id", "open")).unwrap();
+}
+
+/// Starts an embedded broker, and copies its nodes to the real server.
+fn register_broker(shell: &ZooKeeperShell) -> impl Sized + use<> {
+    let broker = cluster_with_orders(1, 3);
+    for path in ["/brokers/ids/0", "/brokers/topics/orders"] {
+        shell.put(path, &broker.shell().get(path).unwrap()).unwrap();
+    }
+    broker
 }
 
 /// One server has no section `Server`, and the other allows failed clients.

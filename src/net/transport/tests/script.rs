@@ -54,10 +54,8 @@ pub(super) enum Step {
 pub(super) enum Certificate {
     Valid,
     WrongName,
-    CommonNameOnly,
     OfStranger,
     Expired,
-    Authority,
 }
 
 /// Starts a broker that advertises `host`, and returns a channel to it.
@@ -185,7 +183,6 @@ fn server(
 ) -> ServerConnection {
     let names = match kind {
         Certificate::Valid => vec!["kafka".into(), "kafka_1".into()],
-        Certificate::CommonNameOnly => vec![],
         _ => vec!["elsewhere".into()],
     };
     let (mut parameters, key) = (
@@ -195,10 +192,8 @@ fn server(
     parameters
         .distinguished_name
         .push(DnType::CommonName, "kafka");
-    match kind {
-        Certificate::Expired => parameters.not_after = date_time_ymd(2001, 1, 1),
-        Certificate::Authority => parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained),
-        _ => {}
+    if kind == Certificate::Expired {
+        parameters.not_after = date_time_ymd(2001, 1, 1);
     }
     let issuer = if kind == Certificate::OfStranger {
         &authority("stranger")

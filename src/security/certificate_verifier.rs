@@ -1,0 +1,204 @@
+//! Verifies the certificate of a broker or ZooKeeper server.
+
+mod upgraded;
+
+use std::iter;
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{
+    CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
+};
+use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
+
+use crate::security::crypto_provider::provider;
+use crate::security::key_store::{Certificate, KeyStore};
+use upgraded::Upgraded;
+
+/// Applies the rules of the web, and with a configured trust store also accepts these forms, as Java does:
+///
+/// - X.509 version 1
+/// - a host name that is only in the common name
+/// - a server certificate with `CA:TRUE`
+/// - a server certificate that is itself in the trust store
+#[derive(Debug)]
+pub(super) struct CertificateVerifier {
+    roots: RootCertStore,
+    /// The trusted certificates of the configured store. `None` with the system's CAs.
+    configured: Option<Vec<CertificateDer<'static>>>,
+    checks_name: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// The cause of a signature that rustls only reports as wrong.
+#[derive(Debug, thiserror::Error)]
+#[error("RSA key with fewer than 2048 bits")]
+pub(super) struct ShortKey;
+
+impl CertificateVerifier {
+    pub(super) fn of_system(authorities: Vec<CertificateDer<'static>>, checks_name: bool) -> Self {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(authorities);
+        Self {
+            roots,
+            configured: None,
+            checks_name,
+            algorithms: provider().signature_verification_algorithms,
+        }
+    }
+
+    pub(super) fn of_store(store: &KeyStore, checks_name: bool) -> Self {
+        let own_authorities = store
+            .key_certificates()
+            .filter(|der| Certificate::read(der).is_ok_and(|it| it.is_authority()));
+        let authorities = store.trusted.iter().chain(own_authorities);
+        let trusted = store.trusted.iter().chain(store.key_certificates());
+        Self {
+            configured: Some(trusted.cloned().collect()),
+            ..Self::of_system(authorities.cloned().collect(), checks_name)
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.roots.is_empty() && self.trusted().is_empty()
+    }
+
+    fn trusted(&self) -> &[CertificateDer<'static>] {
+        self.configured.as_deref().unwrap_or_default()
+    }
+
+    fn verify(
+        &self,
+        certificate: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        now: UnixTime,
+        algorithms: &[&dyn SignatureVerificationAlgorithm],
+    ) -> Result<(), Error> {
+        let parsed = ParsedCertificate::try_from(certificate)?;
+        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, issuers, now, algorithms)?;
+        self.verify_name(&parsed, name)
+    }
+
+    fn verify_as_java(
+        &self,
+        der: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let certificate = Certificate::read(der).map_err(|_| CertificateError::BadEncoding)?;
+        let upgraded = Upgraded::new(&certificate, self.checks_name)?;
+        if self.trusted().contains(der) {
+            certificate.check_dates(now)?;
+            if !certificate.allows(ID_KP_SERVER_AUTH) {
+                return Err(CertificateError::InvalidPurpose.into());
+            }
+            return self.verify_name(&ParsedCertificate::try_from(&upgraded.der)?, name);
+        }
+        // The error for a root of version 1 in the chain would hide that it is not trusted.
+        let is_supported = |der: &&CertificateDer<'_>| ParsedCertificate::try_from(*der).is_ok();
+        let issuers: Vec<_> = issuers.iter().filter(is_supported).cloned().collect();
+        upgraded.with_algorithms(self.algorithms.all, |algorithms| {
+            self.verify(&upgraded.der, &issuers, name, now, algorithms)
+        })
+    }
+
+    fn verify_name(
+        &self,
+        parsed: &ParsedCertificate<'_>,
+        name: &ServerName<'_>,
+    ) -> Result<(), Error> {
+        if self.checks_name {
+            verify_server_name(parsed, name)?;
+        }
+        Ok(())
+    }
+
+    /// Runs a check of the handshake's signature, which only uses the key of the certificate.
+    fn verify_handshake(
+        &self,
+        der: &CertificateDer<'_>,
+        check: impl Fn(&CertificateDer<'_>) -> Result<HandshakeSignatureValid, Error>,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let result = match Certificate::read(der) {
+            Ok(it) if self.configured.is_some() && ParsedCertificate::try_from(der).is_err() => {
+                check(&Upgraded::new(&it, false)?.der)
+            }
+            _ => check(der),
+        };
+        result.map_err(|error| with_cause(error, Certificate::read(der).into_iter()))
+    }
+}
+
+impl ServerCertVerifier for CertificateVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let mut result = self.verify(certificate, issuers, name, now, self.algorithms.all);
+        if result.is_err() && self.configured.is_some() {
+            result = self.verify_as_java(certificate, issuers, name, now);
+        }
+        result
+            .map(|()| ServerCertVerified::assertion())
+            .map_err(|error| {
+                let chain = iter::once(certificate).chain(issuers);
+                let names: Vec<_> = chain
+                    .flat_map(|der| Certificate::read(der))
+                    .map(|it| it.issuer)
+                    .collect();
+                let known = issuers
+                    .iter()
+                    .chain(self.trusted())
+                    .flat_map(|der| Certificate::read(der));
+                with_cause(error, known.filter(|it| names.contains(&it.subject)))
+            })
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.verify_handshake(certificate, |certificate| {
+            verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        })
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.verify_handshake(certificate, |certificate| {
+            verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        })
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+/// Replaces the error for a wrong signature if the key of one of the `signers` is too short.
+fn with_cause<'a>(error: Error, mut signers: impl Iterator<Item = Certificate<'a>>) -> Error {
+    if error == CertificateError::BadSignature.into() && signers.any(|it| it.has_short_key()) {
+        CertificateError::Other(OtherError(Arc::new(ShortKey))).into()
+    } else {
+        error
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,270 @@
+//! Carries the connection of zookeeper-client over this crate's TLS.
+//!
+//! ```text
+//!  zookeeper-client --- TLS on loopback, one-time key ---> TlsTunnel --- TLS of TlsSettings ---> server
+//! ```
+//!
+//! zookeeper-client accepts neither a socket nor a configuration of rustls. Its own TLS rejects old certificates,
+//! cannot select among keys, and hides the cause of a failure.
+
+use std::error::Error;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use async_executor::{Executor, Task};
+use async_net::{TcpListener, TcpStream};
+use futures_lite::io::split;
+use futures_lite::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, future};
+use futures_rustls::client::TlsStream;
+use futures_rustls::{TlsAcceptor, TlsConnector};
+use rustls::client::{ResolvesClientCert, Resumption};
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::server::WebPkiClientVerifier;
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, RootCertStore, ServerConfig, SignatureScheme};
+use zookeeper_client::TlsOptions;
+
+use crate::cluster::BrokerAddress;
+use crate::security::{Secret, TlsSettings, provider, server_name, to_pem};
+use crate::zk::error::OpenError;
+
+/// The most data in one TLS record.
+const BUFFER_SIZE: usize = 16 << 10;
+
+/// A TLS connection to a server, and a local port that accepts one connection for it.
+pub(super) struct TlsTunnel {
+    pub(super) address: SocketAddr,
+    /// The only key that the port accepts, so that other processes cannot use the client's identity.
+    pub(super) options: TlsOptions,
+    /// Ends when either side closes its connection. Dropping it closes both.
+    pub(super) task: Task<io::Result<()>>,
+    keys: Arc<WatchedKeys>,
+}
+
+impl TlsTunnel {
+    pub(super) async fn open(
+        server: &BrokerAddress,
+        tls: &TlsSettings,
+        executor: &Executor<'static>,
+    ) -> Result<Self, OpenError> {
+        let name = server_name(&server.host).map_err(OpenError::Rejected)?;
+        let mut config = ClientConfig::clone(tls.config(&server.host));
+        let keys = Arc::new(WatchedKeys {
+            inner: config.client_auth_cert_resolver,
+            was_requested: AtomicBool::new(false),
+        });
+        config.client_auth_cert_resolver = keys.clone();
+        // A resumed session would not show whether the server knows the certificate.
+        config.resumption = Resumption::disabled();
+        let socket = TcpStream::connect((server.host.as_str(), server.port))
+            .await
+            .and_then(|socket| socket.set_nodelay(true).map(|()| socket))
+            .map_err(|error| OpenError::Diagnosed(error.to_string()))?;
+        let remote = TlsConnector::from(Arc::new(config))
+            .connect(name, socket)
+            .await
+            .map_err(|error| keys.explain(tls, &error, keys.was_requested()))?;
+        let (listener, address, acceptor, options) = listen().await.map_err(|error| {
+            OpenError::Diagnosed(format!("cannot open a loopback port for TLS: {error}"))
+        })?;
+        Ok(Self {
+            address,
+            options,
+            task: executor.spawn(forward(listener, acceptor, remote)),
+            keys,
+        })
+    }
+
+    /// Returns whether the server has requested and received a client certificate.
+    pub(super) fn has_sent_certificate(&self) -> bool {
+        self.keys.was_requested() && self.keys.has_certs()
+    }
+
+    /// Returns why no session was opened. With TLS 1.3, an alert can replace the first response.
+    pub(super) async fn failure(self, tls: &TlsSettings) -> OpenError {
+        match self.task.cancel().await {
+            Some(Err(error)) => self.keys.explain(tls, &error, true),
+            Some(Ok(())) => self
+                .keys
+                .explain(tls, &io::ErrorKind::UnexpectedEof.into(), true),
+            None => OpenError::Diagnosed("no response".into()),
+        }
+    }
+}
+
+/// Records whether the server has requested a certificate.
+#[derive(Debug)]
+struct WatchedKeys {
+    inner: Arc<dyn ResolvesClientCert>,
+    was_requested: AtomicBool,
+}
+
+impl WatchedKeys {
+    fn was_requested(&self) -> bool {
+        self.was_requested.load(Ordering::Relaxed)
+    }
+
+    fn explain(&self, tls: &TlsSettings, error: &io::Error, is_negotiated: bool) -> OpenError {
+        if let Some(error) = error.get_ref().and_then(|it| it.downcast_ref()) {
+            return OpenError::Rejected(tls.explain(error, is_negotiated));
+        }
+        OpenError::Diagnosed(String::from(if self.was_requested() {
+            "the server closed the connection: it has no quorum, or requires a certificate in \
+             zookeeper.ssl.keystore.location"
+        } else if is_negotiated {
+            "the server closed the connection: it has no quorum, or is not ZooKeeper"
+        } else {
+            "connection closed during the TLS handshake; if this port does not use TLS, connect to the \
+             secureClientPort, or remove zookeeper.ssl.client.enable"
+        }))
+    }
+}
+
+impl ResolvesClientCert for WatchedKeys {
+    fn resolve(&self, names: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.was_requested.store(true, Ordering::Relaxed);
+        self.inner.resolve(names, schemes)
+    }
+
+    fn has_certs(&self) -> bool {
+        self.inner.has_certs()
+    }
+}
+
+/// Opens the local port. Both of its ends use and trust only one new certificate.
+async fn listen()
+-> Result<(TcpListener, SocketAddr, TlsAcceptor, TlsOptions), Box<dyn Error + Send + Sync>> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    let address = listener.local_addr()?;
+    // Without a default, zookeeper-client panics if rustls has two providers. Fails if there is a default.
+    let _ = CryptoProvider::clone(&provider()).install_default();
+    let own = rcgen::generate_simple_self_signed([address.ip().to_string()])?;
+    let (certificate, key) = (own.cert.der(), own.signing_key.serialize_der());
+    let pem = to_pem("CERTIFICATE", certificate);
+    let options = TlsOptions::new()
+        .with_pem_ca(&pem)?
+        .with_pem_identity(&pem, Secret::new(to_pem("PRIVATE KEY", &key)).expose())?;
+    let mut roots = RootCertStore::empty();
+    roots.add(certificate.clone())?;
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider()).build()?;
+    let config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(verifier)
+        .with_single_cert(vec![certificate.clone()], PrivateKeyDer::Pkcs8(key.into()))?;
+    Ok((listener, address, Arc::new(config).into(), options))
+}
+
+async fn forward(
+    listener: TcpListener,
+    acceptor: TlsAcceptor,
+    remote: TlsStream<TcpStream>,
+) -> io::Result<()> {
+    let local = loop {
+        let (socket, _) = listener.accept().await?;
+        socket.set_nodelay(true)?;
+        // A connection of another process fails here.
+        if let Ok(local) = acceptor.accept(socket).await {
+            break local;
+        }
+    };
+    drop(listener);
+    let ((requests, to_client), (responses, to_server)) = (split(local), split(remote));
+    // Responses come first, because an alert explains more than the failed write after it.
+    future::or(copy(responses, to_client), copy(requests, to_server)).await
+}
+
+async fn copy(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
+    let mut buffer = vec![0; BUFFER_SIZE];
+    loop {
+        let length = from.read(&mut buffer).await?;
+        if length == 0 {
+            return Ok(());
+        }
+        to.write_all(buffer.get(..length).unwrap_or_default())
+            .await?;
+        to.flush().await?;
+        // Endless data must not keep the timers of this thread from running.
+        future::yield_now().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::ConsumerConfig;
+    use crate::support::security_fixture;
+    use rustls::pki_types::CertificateDer;
+    use rustls::pki_types::pem::PemObject;
+    use rustls::sign::SingleCertAndKey;
+
+    /// The server has a certificate of version 1, and requests none.
+    #[test]
+    fn the_port_only_forwards_for_the_holder_of_its_key() {
+        let config = ConsumerConfig::builder()
+            .zookeeper_connect("unused")
+            .group_id("g")
+            .set("zookeeper.client.secure", "true")
+            .set(
+                "zookeeper.ssl.trustStore.location",
+                security_fixture("stores/test-ca.pem"),
+            )
+            .set(
+                "zookeeper.ssl.keyStore.location",
+                security_fixture("test-client.pem"),
+            );
+        let credentials = config.build().unwrap().security().credentials();
+        let (tls, executor) = (credentials.zookeeper.tls.as_ref().unwrap(), Executor::new());
+        future::block_on(executor.run(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let server = BrokerAddress::new("localhost", listener.local_addr().unwrap().port());
+            let accept = async { acceptor().accept(listener.accept().await.unwrap().0).await };
+            let (tunnel, server) =
+                future::zip(TlsTunnel::open(&server, tls, &executor), accept).await;
+            let (tunnel, mut server) = (tunnel.ok().unwrap(), server.unwrap());
+            assert!(!tunnel.has_sent_certificate());
+
+            let address = format!("tcp+tls://{}", tunnel.address);
+            let connect = |options, millis| {
+                zookeeper_client::Client::connector()
+                    .with_tls(options)
+                    .with_session_timeout(std::time::Duration::from_millis(millis))
+                    .with_fail_eagerly()
+                    .connect(&address)
+            };
+            // This client trusts the port, but has another key.
+            let pem = std::fs::read_to_string(security_fixture("test-client.pem")).unwrap();
+            let stranger = tunnel
+                .options
+                .clone()
+                .with_pem_identity(&pem, &pem)
+                .unwrap();
+            assert!(connect(stranger, 111_000).await.is_err());
+
+            let receive = async move {
+                let mut request = [0; 20];
+                server.read_exact(&mut request).await.unwrap();
+                request
+            };
+            let (_, request) = future::zip(connect(tunnel.options.clone(), 222_000), receive).await;
+            assert_eq!(request[16..], 222_000_i32.to_be_bytes());
+        }));
+    }
+
+    fn acceptor() -> TlsAcceptor {
+        let file = security_fixture("stores/test-server.pem");
+        let key = PrivateKeyDer::from_pem_file(&file).unwrap();
+        let certified = CertifiedKey::new(
+            vec![CertificateDer::from_pem_file(&file).unwrap()],
+            provider().key_provider.load_private_key(key).unwrap(),
+        );
+        let config = ServerConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+        Arc::new(config).into()
+    }
+}
