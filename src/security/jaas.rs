@@ -119,7 +119,7 @@ impl JaasLogin {
     fn from_file(text: &str, section: &str) -> Result<Option<Self>, &'static str> {
         let tokens = tokenize(text)?;
         let body = find_section(&tokens, section)?.filter(|body| !body.is_empty());
-        body.map(|body| Self::parse(JAAS_FILE, body)?.expanded())
+        body.map(|body| Self::parse(JAAS_FILE, body).map(Self::expanded))
             .transpose()
     }
 
@@ -156,11 +156,11 @@ impl JaasLogin {
     }
 
     /// Replaces system properties in the options. Java does so in a file, but not in `sasl.jaas.config`.
-    fn expanded(mut self) -> Result<Self, &'static str> {
+    fn expanded(mut self) -> Self {
         for value in self.options.values_mut() {
-            *value = Secret::new(expand(value.expose())?);
+            *value = Secret::new(expand(value.expose()));
         }
-        Ok(self)
+        self
     }
 }
 
@@ -185,7 +185,9 @@ fn find_section<'a>(
 }
 
 /// Replaces `${user.home}` and the other system properties that exist without a JVM.
-fn expand(value: &str) -> Result<String, &'static str> {
+///
+/// Another name stays as it is, because it can be a part of a password.
+fn expand(value: &str) -> String {
     let mut expanded = String::new();
     let mut rest = value;
     while let Some((before, after)) = rest.split_once("${")
@@ -202,14 +204,17 @@ fn expand(value: &str) -> Result<String, &'static str> {
                 .map(Into::into),
             _ => None,
         };
-        let value = value.ok_or(
-            "an option contains `${...}` with an unknown system property; \
-             write its value, or use sasl.jaas.config with config.providers",
-        )?;
-        expanded.extend([before, &value.to_string_lossy()]);
+        if let Some(value) = value {
+            expanded.extend([before, &value.to_string_lossy()]);
+        } else {
+            log::warn!(
+                "an option in the JAAS file contains `${{...}}` with an unknown system property, which stays as text"
+            );
+            expanded.extend([before, "${", name, "}"]);
+        }
         rest = after;
     }
-    Ok(expanded + rest)
+    expanded + rest
 }
 
 /// Splits a text like Java's `StreamTokenizer`, except that a number is a word.
@@ -329,10 +334,15 @@ pub(crate) mod tests {
 
     #[test]
     fn a_value_that_would_be_misread_is_an_error() {
-        for (value, expected) in [("a/b", "name=\"value\""), ("\"${a}\"", "system property")] {
-            let file = format!("A {{ M required password={value}\n; }};");
-            let error = JaasLogin::from_file(&file, "A").err().unwrap();
-            assert!(error.contains(expected), "{error}");
-        }
+        let error = JaasLogin::from_file("A { M required password=a/b\n; };", "A")
+            .err()
+            .unwrap();
+        assert!(error.contains("name=\"value\""), "{error}");
+    }
+
+    #[test]
+    fn an_unknown_system_property_stays_in_a_password() {
+        let login = JaasLogin::from_file("A { M required password=\"x${a}y\"; };", "A");
+        assert_eq!(login.unwrap().unwrap().option("password"), Some("x${a}y"));
     }
 }
