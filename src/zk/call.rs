@@ -9,7 +9,7 @@ use crate::zk::session::{AbortReason, Caller, ZkSession};
 
 /// Sends requests, each with its path, one [`Window`] at a time. Returns the outcomes in the same order.
 ///
-/// Each window with a final outcome renews the deadline, unless `caller` has a timeout of its own.
+/// Each window with a final outcome renews the deadline, unless `caller` sets a timeout.
 /// When a link breaks, the call continues over the next link, until the deadline or until `caller` stops.
 /// It repeats a write only after a read has shown that the server did not apply it.
 pub(super) fn call_all(
