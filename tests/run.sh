@@ -75,7 +75,7 @@ examples() {
 }
 
 later_brokers() {
-    real_brokers --ignored broker_groups:: every_broker:: mixed_filters:: mixed_groups:: mixed_round_robin:: \
+    real_brokers --ignored broker_groups:: console_tools:: every_broker:: mixed_filters:: mixed_groups:: mixed_round_robin:: \
         operations:: producing:: security:: upgrades::
 }
 
@@ -86,7 +86,7 @@ real_brokers() {
         name=${version//./_}
         skipped+=(--skip "::on_${name}::" --skip "ours_on_$name" --skip "::members_of_${name}_")
         skipped+=(--skip "::filters_of_${name}_" --skip brokers_upgraded)
-        [[ $version != tools-* ]] || skipped+=(--skip shares_groups_with_java)
+        [[ $version != tools-* ]] || skipped+=(--skip shares_groups_with_java --skip console_tools::on_4_4_0)
     done <"$not_there"
     step cargo test --features real-brokers --test real -- --test-threads=2 "${skipped[@]}" "$@"
     while read -r version; do

@@ -62,14 +62,14 @@ Examples:
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Print the messages of topics, one per line
-    #[command(after_long_help = CONSUME_EXAMPLE, override_usage = CONSUME_USAGE)]
-    Consume(ConsumeArguments),
+    #[command(version, disable_version_flag = true, after_long_help = CONSUME_EXAMPLE, override_usage = CONSUME_USAGE)]
+    Consume(Box<ConsumeArguments>),
     /// Measure how fast a topic can be read
     #[command(after_long_help = PERF_EXAMPLE, override_usage = PERF_USAGE)]
     Perf(PerfArguments),
     /// Write lines from standard input to a topic
-    #[command(after_long_help = crate::cli::produce_arguments::EXAMPLE)]
-    Produce(ProduceArguments),
+    #[command(version, disable_version_flag = true, after_long_help = crate::cli::produce_arguments::EXAMPLE)]
+    Produce(Box<ProduceArguments>),
     /// List, describe, check, reset or delete groups
     #[command(subcommand, after_long_help = admin::GROUPS_EXAMPLE)]
     Groups(admin::GroupsCommand),
@@ -108,7 +108,7 @@ mod tests {
             Ok(Arguments {
                 command: Command::Consume(arguments),
                 ..
-            }) => Ok(arguments),
+            }) => Ok(*arguments),
             Ok(other) => panic!("{other:?}"),
             Err(error) => Err(error.to_string()),
         }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::cli::commands::output_format::OutputField;
+use crate::cli::commands::consume::console_options::ConsoleConsumerOptions;
+use crate::cli::commands::consume::output_format::OutputField;
 use crate::cli::value_parsers::{OffsetArgument, millis_from, property, time, within};
 
 // The generated usage would omit ZooKeeper, because --config can replace --zookeeper.
@@ -40,6 +41,8 @@ Examples:
 
 A run prints new messages until Ctrl-C.
 With --from-beginning it prints the old ones first.
+The options of kafka-console-consumer work too, such as
+--property print.key=true.
 
 `kzc --help` lists the exit statuses.";
 
@@ -52,7 +55,7 @@ Examples:
 `kzc --help` lists the exit statuses.";
 
 /// Options of the commands that read.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub(crate) struct CommonArguments {
     /// ZooKeeper servers [env: ZOOKEEPER]
     ///
@@ -82,7 +85,7 @@ pub(crate) struct CommonArguments {
     pub(crate) streams: usize,
 
     /// Java properties file of Kafka's 0.8-style consumer
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, aliases = ["command-config", "consumer.config"], value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 
     /// Consumer property, such as auto.commit.interval.ms=1000
@@ -104,7 +107,7 @@ pub(crate) struct TopicArguments {
     ///
     /// A Java regular expression for the whole name; a comma separates alternatives. Topics that are created later are
     /// read as well.
-    #[arg(long, value_name = "REGEX")]
+    #[arg(long, alias = "include", value_name = "REGEX")]
     pub(crate) whitelist: Option<String>,
 
     /// Read all topics whose name does not match
@@ -201,6 +204,9 @@ pub(crate) struct ConsumeArguments {
     /// The next run of the group reads the same messages again. Has no effect on a temporary group.
     #[arg(long)]
     pub(crate) no_commit: bool,
+
+    #[command(flatten)]
+    pub(crate) console: ConsoleConsumerOptions,
 }
 
 #[derive(Args, Debug)]

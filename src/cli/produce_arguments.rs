@@ -8,11 +8,19 @@ use kafka_zk_consumer::BrokerAddressMap;
 use kafka_zk_consumer::net::BrokerAddress;
 use kafka_zk_consumer::protocol::Codec;
 
+use crate::cli::commands::produce::console_options::ConsoleProducerOptions;
+use crate::cli::commands::produce::partitioner::Partitioner;
+use crate::cli::value_parsers::within;
+
 pub(crate) const EXAMPLE: &str = "\
 Examples:
   echo 'hello' | kzc produce --broker localhost:9092 --topic orders
   kzc produce --broker localhost:9092 --topic orders --key-separator : < lines
   kzc produce --zookeeper localhost:2181 --topic orders    (type, then Ctrl-D)
+  kzc produce --broker localhost:9092 --topic copy --json < orders.json
+
+The options of kafka-console-producer work too, such as
+--property parse.key=true.
 
 `kzc --help` lists the exit statuses.";
 
@@ -33,6 +41,20 @@ pub(crate) struct ProduceArguments {
     #[arg(long, value_name = "SEPARATOR", value_parser = separator)]
     pub(crate) key_separator: Option<String>,
 
+    /// Read objects as `kzc consume --json` prints them
+    ///
+    /// Copies keys, values, headers and timestamps. The topic, partition and offset of an object are ignored.
+    #[arg(long, conflicts_with = "key_separator")]
+    pub(crate) json: bool,
+
+    /// Hash that selects the partition of a key; by default hash-code
+    #[arg(long, value_name = "HASH", value_enum)]
+    pub(crate) partitioner: Option<Partitioner>,
+
+    /// Write all messages to this partition
+    #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "partitioner", value_parser = within(0..=i32::MAX))]
+    pub(crate) partition: Option<i32>,
+
     /// Header of every message; can be repeated
     ///
     /// Requires brokers of Kafka 0.11 or later.
@@ -40,8 +62,14 @@ pub(crate) struct ProduceArguments {
     pub(crate) headers: Vec<(String, String)>,
 
     /// Compression of each batch
+    ///
+    /// zstd requires brokers of Kafka 2.1 or later.
     #[arg(long, value_name = "CODEC", value_enum, default_value = "none")]
     pub(crate) compression: Compression,
+
+    /// Kafka's form of --compression, whose value is optional
+    #[arg(long, hide = true, value_name = "CODEC", value_enum, num_args = 0..=1, default_missing_value = "gzip", conflicts_with = "compression")]
+    pub(crate) compression_codec: Option<Compression>,
 
     /// Replace addresses that the brokers registered
     ///
@@ -50,11 +78,14 @@ pub(crate) struct ProduceArguments {
     #[arg(long, value_name = "MAP", value_parser = address_map)]
     pub(crate) broker_address_map: Option<BrokerAddressMap>,
 
-    /// Java properties file of a consumer
+    /// Java properties file of a consumer or producer
     ///
-    /// Its addresses and its keys for TLS and logins apply. Other options override the file.
-    #[arg(long, value_name = "FILE")]
+    /// Its addresses, its compression and its keys for TLS and logins apply. Other options override the file.
+    #[arg(long, aliases = ["command-config", "producer.config"], value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub(crate) console: ConsoleProducerOptions,
 }
 
 /// Addresses of the cluster. Without an option, the file or `$ZOOKEEPER` applies.
@@ -63,15 +94,15 @@ pub(crate) struct ProduceArguments {
 pub(crate) struct ClusterArguments {
     /// Brokers of the cluster
     ///
-    /// The first one that responds names the leaders of the partitions.
+    /// The first one that responds names the leaders of the partitions. Also --bootstrap-server or --broker-list.
     #[arg(
         long,
-        visible_aliases = ["bootstrap-server", "broker-list"],
+        aliases = ["bootstrap-server", "broker-list"],
         value_name = "HOST:PORT,...",
         value_delimiter = ',',
         value_parser = broker
     )]
-    pub(crate) broker: Vec<BrokerAddress>,
+    pub(crate) broker: Vec<String>,
 
     /// ZooKeeper servers [env: ZOOKEEPER]
     ///
@@ -86,6 +117,7 @@ pub(crate) enum Compression {
     Gzip,
     Snappy,
     Lz4,
+    Zstd,
 }
 
 impl Compression {
@@ -95,14 +127,19 @@ impl Compression {
             Self::Gzip => Some(Codec::Gzip),
             Self::Snappy => Some(Codec::Snappy),
             Self::Lz4 => Some(Codec::Lz4),
+            Self::Zstd => Some(Codec::Zstd),
         }
     }
 }
 
-fn broker(text: &str) -> Result<BrokerAddress, String> {
-    text.trim()
-        .parse()
-        .map_err(|error: kafka_zk_consumer::Error| error.to_string())
+/// Checks an address. The configuration checks a protocol before it, as in `SSL://host:9093`.
+fn broker(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let address = text.split_once("://").map_or(text, |(_, address)| address);
+    match address.parse::<BrokerAddress>() {
+        Ok(_) => Ok(text.to_owned()),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 fn address_map(text: &str) -> Result<BrokerAddressMap, String> {
@@ -136,7 +173,7 @@ mod tests {
             Ok(Arguments {
                 command: Command::Produce(arguments),
                 ..
-            }) => Ok(arguments),
+            }) => Ok(*arguments),
             Ok(other) => panic!("{other:?}"),
             Err(error) => Err(error.to_string()),
         }
@@ -145,7 +182,7 @@ mod tests {
     #[test]
     fn parses_brokers_or_zookeeper() {
         let arguments = produce(&["--broker", "a:1,[::1]:2"]).unwrap();
-        let brokers = [BrokerAddress::new("a", 1), BrokerAddress::new("::1", 2)];
+        let brokers = ["a:1", "[::1]:2"];
         assert_eq!(arguments.cluster.broker, brokers);
         assert_eq!(arguments.compression.codec(), None);
         // Names of the option in Kafka's tools.

@@ -32,18 +32,17 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(crate) fn for_consume(arguments: &ConsumeArguments) -> Result<Self, ExitError> {
-        if arguments.partition.is_none()
-            && !matches!(arguments.offset, None | Some(OffsetArgument::Last(_)))
-        {
-            return Err(ExitError::Usage(String::from(
-                "--offset requires --partition, unless it is -N for the last N messages of each partition",
-            )));
-        }
+        check_offset(arguments)?;
         let has_ranges = arguments.topics.ranges.is_some();
         let has_start = arguments.from_time.is_some() || arguments.offset.is_some();
         let uses_group = arguments.partition.is_none() && !has_start && !has_ranges;
-        let (mut builder, is_temporary) =
-            for_reading(&arguments.common, "console-consumer", uses_group)?;
+        let common = CommonArguments {
+            properties: arguments
+                .console
+                .consumer_properties(&arguments.common.properties),
+            ..arguments.common.clone()
+        };
+        let (mut builder, is_temporary) = for_reading(&common, "console-consumer", uses_group)?;
         let wanted = match arguments.offset {
             Some(OffsetArgument::Earliest) => {
                 Some((AutoOffsetReset::Smallest, "--offset earliest"))
@@ -166,6 +165,16 @@ impl Settings {
             is_temporary,
             joins_group: true,
         })
+    }
+}
+
+/// Fails for an `--offset` that only makes sense in one partition, without `--partition`.
+fn check_offset(arguments: &ConsumeArguments) -> Result<(), ExitError> {
+    match (arguments.offset, arguments.partition) {
+        (None | Some(OffsetArgument::Last(_)), _) | (_, Some(_)) => Ok(()),
+        (Some(_), None) => Err(ExitError::Usage(String::from(
+            "--offset requires --partition, unless it is -N for the last N messages of each partition",
+        ))),
     }
 }
 

@@ -30,7 +30,8 @@ impl FromStr for OffsetArgument {
             "earliest" => Ok(Self::Earliest),
             "latest" => Ok(Self::Latest),
             number => match number.parse() {
-                Ok(offset @ 0..) => Ok(Self::Number(offset)),
+                // `-0` selects no message, not the whole log.
+                Ok(offset) if !number.starts_with('-') => Ok(Self::Number(offset)),
                 Ok(negative) => Ok(Self::Last(i64::saturating_neg(negative))),
                 Err(_) => Err(String::from("not earliest, latest or a whole number")),
             },
@@ -160,6 +161,7 @@ mod tests {
         assert_eq!("earliest".parse(), Ok(OffsetArgument::Earliest));
         assert_eq!("latest".parse(), Ok(OffsetArgument::Latest));
         assert_eq!("0".parse(), Ok(OffsetArgument::Number(0)));
+        assert_eq!("-0".parse(), Ok(OffsetArgument::Last(0)));
         assert_eq!("-5".parse(), Ok(OffsetArgument::Last(5)));
         for text in ["", "-", "end", "9223372036854775808"] {
             let error = text.parse::<OffsetArgument>().unwrap_err();

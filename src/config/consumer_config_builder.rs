@@ -47,6 +47,11 @@ impl ConsumerConfigBuilder {
         self.properties.get(key).map(String::as_str)
     }
 
+    /// Removes a property, and returns its text. `None` if it was not set.
+    pub fn remove(&mut self, key: &str) -> Option<String> {
+        self.properties.remove(key)
+    }
+
     /// Returns whether the value of a key contains a password or a private key.
     pub fn is_secret(key: &str) -> bool {
         security_keys::is_secret(key)

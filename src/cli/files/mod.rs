@@ -1,10 +1,12 @@
 //! The files that options of `kzc` name.
 //!
 //! - `offsets_file`: the formats of `--from-file` and `export-offsets`
+//! - `class_properties`: the properties of Kafka's formatter and line reader
 //! - `ranges_file`: the format of `--ranges` and `--ranges-out`
 //! - `text_table`: reads a table as editors and spreadsheets save it
 //! - `result_file`: replaces a file at the end of a run, in one step
 
+pub(crate) mod class_properties;
 pub(crate) mod offsets_file;
 pub(crate) mod ranges_file;
 pub(crate) mod result_file;

@@ -4,6 +4,8 @@ mod arguments;
 #[cfg(feature = "embedded")]
 mod connecting;
 #[cfg(feature = "embedded")]
+mod console_tools;
+#[cfg(feature = "embedded")]
 mod consume;
 #[cfg(feature = "embedded")]
 mod dev_cluster;

@@ -24,6 +24,92 @@ fn distributes_lines_without_keys_over_partitions() {
     assert_eq!(consume(&cluster, &all).0, expected);
 }
 
+fn cluster_of(version: BrokerVersion, partitions: i32) -> EmbeddedCluster {
+    let cluster = EmbeddedCluster::builder().version(version);
+    cluster.topic("orders", partitions, 1).start().unwrap()
+}
+
+#[test]
+fn options_select_the_partition_of_a_key() {
+    let cluster = cluster_of(BrokerVersion::V0_10_2, 7);
+    let to = ["--broker", &broker(&cluster)];
+    for (more, value) in [
+        (&[][..], "default"),
+        (&["--partitioner", "hash-code"], "hash-code"),
+        (&["--partitioner", "murmur2"], "murmur2"),
+        (&["--partitioner", "crc32"], "crc32"),
+        (&["--partition", "6"], "fixed"),
+    ] {
+        let more = [more, &["--key-separator", ":"]].concat();
+        let (status, stderr) = produce(to, "orders", &more, &format!("foobar:{value}"));
+        let warnings = stderr.matches("--partitioner murmur2").count();
+        assert_eq!(
+            (status, warnings),
+            (0, usize::from(value == "default")),
+            "{stderr}"
+        );
+    }
+    let all = [
+        "--from-beginning",
+        "--exit-at-end",
+        "--print",
+        "value,partition",
+    ];
+    let expected = [
+        "crc32\t6",
+        "default\t2",
+        "fixed\t6",
+        "hash-code\t2",
+        "murmur2\t0",
+    ];
+    assert_eq!(consume(&cluster, &all).0, expected);
+    let (status, stderr) = produce(to, "orders", &["--partition", "7"], "x");
+    assert!(
+        status == 2 && stderr.contains("orders/7 does not exist"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn json_copies_all_parts_of_a_message() {
+    let cluster = cluster_of(BrokerVersion::V2_3, 1);
+    let lines = [
+        r#"{"topic":"orders","partition":0,"offset":0,"timestamp":9,"timestamp_type":"CreateTime","headers":[{"name":"a","value":null},{"name":"a","value_base64":"/w=="}],"key_base64":"/gA=","value":"1\n\"2\""}"#,
+        r#"{"topic":"orders","partition":0,"offset":1,"timestamp":7,"timestamp_type":"CreateTime","key":"","value":null}"#,
+    ];
+    let to = ["--broker", &broker(&cluster)];
+    let (status, stderr) = produce(to, "orders", &["--json"], &lines.join("\r\n\n"));
+    assert_eq!(status, 0, "{stderr}");
+    let all = ["--from-beginning", "--exit-at-end", "--json"];
+    assert_eq!(consume(&cluster, &all).0, lines);
+}
+
+#[test]
+fn reports_what_an_old_broker_cannot_store() {
+    let cluster = cluster_of(BrokerVersion::V0_9_0, 1);
+    let to = ["--broker", &broker(&cluster)];
+    for (codec, line, expected, part) in [
+        (
+            "none",
+            r#"{"timestamp":7,"key":"k","value":""}"#,
+            0,
+            "cannot store timestamps",
+        ),
+        (
+            "none",
+            r#"{"headers":[{"name":"a"}],"value":""}"#,
+            1,
+            "cannot store its headers",
+        ),
+        #[cfg(feature = "zstd")]
+        ("zstd", r#"{"value":""}"#, 1, "do not support zstd"),
+    ] {
+        let (status, stderr) = produce(to, "orders", &["--json", "--compression", codec], line);
+        assert!(status == expected && stderr.contains(part), "{stderr}");
+        assert!(!stderr.contains("--partitioner"), "{stderr}");
+    }
+}
+
 #[test]
 fn produce_finds_the_new_leader() {
     let cluster = EmbeddedCluster::builder()

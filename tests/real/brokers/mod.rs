@@ -1,5 +1,6 @@
 //! Do we read and write what real brokers store?
 
+mod console_tools;
 pub(crate) mod damaged_logs;
 pub(crate) mod gaps;
 pub(crate) mod kafkas_tools;

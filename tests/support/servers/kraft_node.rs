@@ -43,6 +43,12 @@ impl KRaftNode {
         Self::start_with(version, None)
     }
 
+    /// Starts a node that creates topics with this number of partitions.
+    pub fn start_with_partitions(version: &'static str, partitions: i32) -> Self {
+        let settings = format!("num.partitions={partitions}\n");
+        Self::start_in(temporary_folder(), version, None, &settings)
+    }
+
     /// Like [`start`](Self::start), with more listeners and the user `alice`.
     pub fn start_with(version: &'static str, secure: Option<&SecureListeners>) -> Self {
         Self::start_in(temporary_folder(), version, secure, "")

@@ -12,7 +12,7 @@ use kafka_zk_consumer::net::BrokerAddress;
 use kafka_zk_consumer::protocol::{MessageSet, MessageSetBuilder};
 
 use crate::cli::commands::demo::ledger::Ledger;
-use crate::cli::commands::producer::Producer;
+use crate::cli::commands::produce::producer::Producer;
 use crate::cli::exit_error::ExitError;
 
 const PAUSE: Duration = Duration::from_millis(20);

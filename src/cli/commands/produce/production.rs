@@ -1,18 +1,18 @@
-//! `kzc produce`.
+//! Sends batches of lines until the input or the run ends.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use std::{env, io, iter};
+use std::{io, iter};
 
 use kafka_zk_consumer::net::{BrokerAddress, registered_brokers};
-use kafka_zk_consumer::protocol::{
-    Codec, MessageFormat, MessageSet, MessageSetBuilder, NewMessage,
-};
+use kafka_zk_consumer::protocol::{MessageFormat, MessageSet, MessageSetBuilder, NewMessage};
 use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode, GroupCoordination};
 
-use crate::cli::commands::lines::{Line, LineBatches, NoLine};
-use crate::cli::commands::producer::{Producer, SendFailure, chain, partition_for};
+use crate::cli::commands::produce::input_message::InputMessage;
+use crate::cli::commands::produce::lines::{LineBatches, NoLine};
+use crate::cli::commands::produce::produce_settings::ProduceSettings;
+use crate::cli::commands::produce::producer::{Producer, SendFailure, chain};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
@@ -33,10 +33,16 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(6);
 /// Sends lines to the brokers.
 struct Production<'a> {
     producer: Producer,
-    codec: Option<Codec>,
-    headers: &'a [(String, String)],
+    arguments: &'a ProduceArguments,
+    settings: &'a ProduceSettings,
     /// Number of messages without a key so far. It selects the partition of the next one.
     keyless: usize,
+    /// The default partitioner has selected a partition.
+    has_hashed: bool,
+    /// A line has contained a timestamp.
+    has_timestamps: bool,
+    /// The warning about the version of the brokers was logged.
+    has_warned: bool,
     produced: u64,
     progress: MessageProgress,
     ending: &'a Ending,
@@ -44,25 +50,32 @@ struct Production<'a> {
 
 /// Writes the lines of standard input until it or the run ends.
 pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(), ExitError> {
-    let config = config(arguments)?;
-    let mut producer = Producer::new(&arguments.topic, brokers(&config)?);
+    let settings = ProduceSettings::new(arguments)?;
+    let key_separator = arguments.key_separator.as_deref();
+    let format = arguments.console.format(key_separator, arguments.json)?;
+    let config = &settings.config;
+    let mut producer = Producer::new(&arguments.topic, brokers(config)?);
     producer.address_map = config.broker_address_map().clone();
     producer.security = config.security().clone();
     let mut production = Production {
         producer,
-        codec: arguments.compression.codec(),
-        headers: &arguments.headers,
+        arguments,
+        settings: &settings,
         keyless: 0,
+        has_hashed: false,
+        has_timestamps: false,
+        has_warned: false,
         produced: 0,
         // A bar would disturb the typing of lines.
         progress: MessageProgress::new(!io::stdin().is_terminal(), None),
         ending,
     };
     production.await_partitions(&arguments.topic)?;
+    production.check_partition()?;
     if io::stdin().is_terminal() {
         print_status("kzc: type one message per line; Ctrl-D ends the input");
     }
-    let mut batches = LineBatches::of_standard_input(arguments.key_separator.clone())?;
+    let mut batches = LineBatches::of_standard_input(format)?;
     ending.defer_signals();
     let result = production.run(&mut batches);
     print_status(&format!(
@@ -70,44 +83,6 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
         production.produced
     ));
     result
-}
-
-/// Applies the file, then the flags.
-fn config(arguments: &ProduceArguments) -> Result<ConsumerConfig, ExitError> {
-    let mut builder = ConsumerConfig::builder().group_id("unused");
-    if let Some(path) = &arguments.config {
-        builder = builder
-            .load(path)
-            .map_err(|error| ExitError::usage(&error))?;
-    }
-    if let Some(map) = &arguments.broker_address_map {
-        builder = builder.broker_address_map(map);
-    }
-    let brokers: Vec<String> = arguments
-        .cluster
-        .broker
-        .iter()
-        .map(ToString::to_string)
-        .collect();
-    if let Some(servers) = &arguments.cluster.zookeeper {
-        builder = builder
-            .zookeeper_connect(servers)
-            .group_coordination(GroupCoordination::ZooKeeper);
-    } else if !brokers.is_empty() {
-        builder = builder
-            .bootstrap_servers(brokers.join(","))
-            .group_coordination(GroupCoordination::Kafka);
-    } else if builder
-        .get("zookeeper.connect")
-        .or(builder.get("bootstrap.servers"))
-        .is_none()
-    {
-        let missing = "no cluster address: pass --broker or --zookeeper, or set $ZOOKEEPER";
-        builder = builder.zookeeper_connect(
-            env::var("ZOOKEEPER").map_err(|_| ExitError::Usage(missing.into()))?,
-        );
-    }
-    builder.build().map_err(|error| ExitError::usage(&error))
 }
 
 fn brokers(config: &ConsumerConfig) -> Result<Vec<BrokerAddress>, ExitError> {
@@ -170,6 +145,17 @@ impl Production<'_> {
         )))
     }
 
+    /// Fails if the partition of `--partition` does not exist.
+    fn check_partition(&self) -> Result<(), ExitError> {
+        let (topic, partitions) = (&self.arguments.topic, self.producer.partitions());
+        match (self.arguments.partition, partitions.last()) {
+            (Some(number), Some(last)) if !partitions.contains(&number) => Err(ExitError::Usage(
+                format!("{topic}/{number} does not exist; the last --partition is {last}"),
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Requests the leaders. Retries a refused connection, because the broker can be about to start.
     fn request_leaders(&mut self) -> Result<Option<ErrorCode>, ExitError> {
         let deadline = Instant::now() + CONNECTION_TIMEOUT;
@@ -216,7 +202,7 @@ impl Production<'_> {
     }
 
     /// Sends a batch until all messages are acknowledged. Fails after a permanent error or too many attempts.
-    fn send(&mut self, batch: Vec<Line>) -> Result<(), ExitError> {
+    fn send(&mut self, batch: Vec<InputMessage>) -> Result<(), ExitError> {
         let mut left = self.distribute(batch);
         // Maximum number of messages for each partition in one request.
         let mut most = usize::MAX;
@@ -233,7 +219,8 @@ impl Production<'_> {
                 most = sent / 2;
                 continue;
             }
-            let is_hopeless = !failure.is_retriable || attempt == ATTEMPTS;
+            let is_last = attempt == ATTEMPTS || self.settings.retries == Some(attempt - 1);
+            let is_hopeless = !failure.is_retriable || is_last;
             if is_hopeless || !self.ending.pause(BACKOFF) {
                 let lost: usize = left.values().map(Vec::len).sum();
                 let text = format!("{lost} messages not appended: {}", failure.reason);
@@ -256,7 +243,7 @@ impl Production<'_> {
     /// Sends up to `most` messages of each partition, and removes acknowledged ones.
     fn send_once(
         &mut self,
-        left: &mut BTreeMap<i32, Vec<Line>>,
+        left: &mut BTreeMap<i32, Vec<InputMessage>>,
         most: usize,
     ) -> Result<Vec<SendFailure>, ExitError> {
         let sets = left
@@ -268,6 +255,7 @@ impl Production<'_> {
             .collect::<Result<_, Error>>()
             .map_err(|error| ExitError::runtime("making messages", &error))?;
         let failures = self.producer.send(sets);
+        self.warn_of_version();
         for (partition, lines) in left.iter_mut() {
             if failures.iter().all(|it| it.partition != *partition) {
                 let appended = lines.drain(..most.min(lines.len())).len();
@@ -280,42 +268,66 @@ impl Production<'_> {
         Ok(failures)
     }
 
-    fn distribute(&mut self, batch: Vec<Line>) -> BTreeMap<i32, Vec<Line>> {
+    fn distribute(&mut self, batch: Vec<InputMessage>) -> BTreeMap<i32, Vec<InputMessage>> {
         let partitions = self.producer.partitions();
-        let mut distributed: BTreeMap<i32, Vec<Line>> = BTreeMap::new();
-        for line in batch {
-            let partition = match &line.key {
-                Some(key) => partition_for(key, &partitions),
-                None => {
+        let partitioner = self.settings.partitioner;
+        let mut distributed: BTreeMap<i32, Vec<InputMessage>> = BTreeMap::new();
+        for message in batch {
+            self.has_timestamps |= message.timestamp.is_some();
+            let partition = match (self.arguments.partition, &message.key) {
+                (Some(partition), _) => Some(partition),
+                (None, Some(key)) => {
+                    self.has_hashed |= partitioner.is_none();
+                    partitioner.unwrap_or_default().select(key, &partitions)
+                }
+                (None, None) => {
                     let turn = self.keyless.checked_rem(partitions.len()).unwrap_or(0);
                     self.keyless = self.keyless.wrapping_add(1);
                     partitions.get(turn).copied()
                 }
             };
             let partition = partition.unwrap_or(0);
-            distributed.entry(partition).or_default().push(line);
+            distributed.entry(partition).or_default().push(message);
         }
         distributed
     }
 
+    /// Warns once if the version of the brokers does not suit the messages so far.
+    fn warn_of_version(&mut self) {
+        let warning = match self.producer.message_format() {
+            Some(MessageFormat::V0) if self.has_timestamps => {
+                "brokers before Kafka 0.10 cannot store timestamps; the messages are written without them"
+            }
+            Some(format) if format > MessageFormat::V0 && self.has_hashed => {
+                "keys select their partitions as in Kafka 0.8; pass --partitioner murmur2 to match \
+                 Java's producer, crc32 to match librdkafka, or hash-code to keep this"
+            }
+            _ => return,
+        };
+        if !std::mem::replace(&mut self.has_warned, true) {
+            log::warn!("{warning}");
+        }
+    }
+
     /// Builds a message set in the latest format, which [`Producer`] converts for older brokers.
-    fn message_set(&self, lines: &[Line]) -> Result<MessageSet, Error> {
-        let builder = match self.codec {
+    fn message_set(&self, messages: &[InputMessage]) -> Result<MessageSet, Error> {
+        let builder = match self.settings.codec {
             None => MessageSetBuilder::new(),
             Some(codec) => MessageSetBuilder::compressed(codec),
         };
         let mut builder = builder.in_format(MessageFormat::V2);
-        let headers = self.headers.iter();
-        let headers: Vec<(&str, Option<&[u8]>)> = headers
-            .map(|(name, value)| (name.as_str(), Some(value.as_bytes())))
-            .collect();
-        let timestamp = SystemTime::now().duration_since(UNIX_EPOCH).ok();
-        let timestamp = timestamp.and_then(|time| i64::try_from(time.as_millis()).ok());
-        for (offset, line) in (0..).zip(lines) {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).ok();
+        let now = now.and_then(|time| i64::try_from(time.as_millis()).ok());
+        let mut headers = Vec::new();
+        for (offset, message) in (0..).zip(messages) {
+            let (own, common) = (message.headers.iter(), self.arguments.headers.iter());
+            headers.clear();
+            headers.extend(own.map(|(name, value)| (name.as_str(), value.as_deref())));
+            headers.extend(common.map(|(name, value)| (name.as_str(), Some(value.as_bytes()))));
             let message = NewMessage {
-                key: line.key.as_deref(),
-                value: Some(&line.value),
-                timestamp,
+                key: message.key.as_deref(),
+                value: message.value.as_deref(),
+                timestamp: message.timestamp.or(now),
                 headers: &headers,
             };
             builder.add(offset, &message)?;

@@ -4,10 +4,11 @@ use std::io;
 use std::io::{Stdout, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kafka_zk_consumer::OnBadMessage;
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::cli::commands::output_format::{OutputFormat, Record};
+use crate::cli::commands::consume::output_format::{OutputFormat, Record};
 
 /// Approximate size of a write.
 const PIECE: usize = 64 * 1024;
@@ -17,6 +18,8 @@ const PIECE: usize = 64 * 1024;
 pub(crate) struct Output<W> {
     sink: Mutex<W>,
     format: OutputFormat,
+    /// Applies to messages that the format cannot print.
+    on_bad_message: OnBadMessage,
     written: AtomicU64,
 }
 
@@ -34,10 +37,11 @@ impl Output<Stdout> {
 }
 
 impl<W: Write> Output<W> {
-    pub(crate) fn new(sink: W, format: OutputFormat) -> Self {
+    pub(crate) fn new(sink: W, format: OutputFormat, on_bad_message: OnBadMessage) -> Self {
         Self {
             sink: Mutex::new(sink),
             format,
+            on_bad_message,
             written: AtomicU64::new(0),
         }
     }
@@ -48,7 +52,7 @@ impl<W: Write> Output<W> {
 
     /// Writes and flushes the messages. Returns the number of written ones, and the error that stopped the rest.
     ///
-    /// `piece` is a buffer that the thread reuses.
+    /// `piece` is a buffer that the thread reuses. A message that cannot be printed is `InvalidData`.
     pub(crate) fn write<'a>(
         &self,
         messages: impl IntoIterator<Item = Record<'a>>,
@@ -59,7 +63,23 @@ impl<W: Write> Output<W> {
         piece.clear();
         let write_all = || {
             for message in messages {
-                self.format.append(message, piece)?;
+                let start = piece.len();
+                if let Err(reason) = self.format.append(&message, piece) {
+                    piece.truncate(start);
+                    let Record {
+                        topic,
+                        partition,
+                        offset,
+                        ..
+                    } = message;
+                    let text =
+                        format!("cannot print offset {offset} of {topic}/{partition}: {reason}");
+                    if self.on_bad_message == OnBadMessage::Fail {
+                        written += self.flush(piece, pending)?;
+                        return Err(io::Error::new(io::ErrorKind::InvalidData, text));
+                    }
+                    log::warn!("{text}; skipped");
+                }
                 pending += 1;
                 if piece.len() >= PIECE {
                     written += self.flush(piece, std::mem::take(&mut pending))?;
@@ -90,7 +110,7 @@ mod tests {
     use kafka_zk_consumer::Headers;
 
     use super::*;
-    use crate::cli::commands::output_format::OutputField;
+    use crate::cli::commands::consume::output_format::{FieldFormat, OutputField};
 
     /// Accepts `room` bytes, then fails like a closed pipe.
     struct Pipe {
@@ -122,7 +142,8 @@ mod tests {
             flushed: 0,
             bytes: Vec::new(),
         };
-        Output::new(pipe, OutputFormat::Fields(vec![OutputField::Value]))
+        let format = OutputFormat::Fields(FieldFormat::of(&[OutputField::Value]));
+        Output::new(pipe, format, OnBadMessage::Fail)
     }
 
     fn records(count: usize, value: &[u8]) -> impl Iterator<Item = Record<'_>> {

@@ -7,6 +7,8 @@ use base64::prelude::BASE64_STANDARD;
 use clap::ValueEnum;
 use kafka_zk_consumer::{Headers, Message, Timestamp, TimestampType};
 
+use crate::cli::commands::consume::deserializer::Deserializer;
+
 /// A part of a message that can be printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OutputField {
@@ -17,14 +19,33 @@ pub(crate) enum OutputField {
     Headers,
     Key,
     Value,
+    // The forms of Kafka's formatter.
+    #[value(skip)]
+    NamedPartition,
+    #[value(skip)]
+    NamedOffset,
+    #[value(skip)]
+    Delivery,
 }
 
 /// Format of a printed message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OutputFormat {
-    /// Unchanged fields, separated by tabs.
-    Fields(Vec<OutputField>),
+    Fields(FieldFormat),
     Json,
+}
+
+/// The format of Kafka's `DefaultMessageFormatter`, with fields in any order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FieldFormat {
+    pub(super) fields: Vec<OutputField>,
+    pub(super) field_separator: Vec<u8>,
+    pub(super) line_separator: Vec<u8>,
+    pub(super) headers_separator: Vec<u8>,
+    pub(super) null_literal: Vec<u8>,
+    pub(super) of_key: Deserializer,
+    pub(super) of_value: Deserializer,
+    pub(super) of_headers: Deserializer,
 }
 
 /// The printable parts of a message.
@@ -54,32 +75,76 @@ impl<'a> From<&'a Message> for Record<'a> {
 }
 
 impl OutputFormat {
-    pub(crate) fn append(&self, record: Record<'_>, line: &mut Vec<u8>) -> io::Result<()> {
+    /// Appends a message with its line end. Fails if a deserializer rejects it.
+    pub(crate) fn append(&self, record: &Record<'_>, line: &mut Vec<u8>) -> Result<(), String> {
         match self {
-            Self::Fields(fields) => append_fields(fields, &record, line),
-            Self::Json => append_json(&record, line)?,
+            Self::Fields(format) => format.append(record, line),
+            Self::Json => append_json(record, line).map_err(|error| error.to_string()),
         }
-        line.push(b'\n');
-        Ok(())
     }
 }
 
-fn append_fields(fields: &[OutputField], record: &Record<'_>, line: &mut Vec<u8>) {
-    for (index, field) in fields.iter().enumerate() {
-        if index > 0 {
-            line.push(b'\t');
+impl FieldFormat {
+    /// As in Kafka: without any field, there is no line end either.
+    fn append(&self, record: &Record<'_>, line: &mut Vec<u8>) -> Result<(), String> {
+        for (count, field) in (1..).zip(&self.fields) {
+            self.append_field(*field, record, line)?;
+            line.extend_from_slice(if count == self.fields.len() {
+                &self.line_separator
+            } else {
+                &self.field_separator
+            });
         }
+        Ok(())
+    }
+
+    fn append_field(
+        &self,
+        field: OutputField,
+        record: &Record<'_>,
+        line: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let mut text = |text: &str| line.extend_from_slice(text.as_bytes());
         match field {
-            OutputField::Topic => line.extend_from_slice(record.topic.as_bytes()),
-            OutputField::Partition => {
-                line.extend_from_slice(record.partition.to_string().as_bytes())
-            }
-            OutputField::Offset => line.extend_from_slice(record.offset.to_string().as_bytes()),
+            OutputField::Topic => text(record.topic),
+            OutputField::Partition => text(&record.partition.to_string()),
+            OutputField::NamedPartition => text(&format!("Partition:{}", record.partition)),
+            OutputField::Offset => text(&record.offset.to_string()),
+            OutputField::NamedOffset => text(&format!("Offset:{}", record.offset)),
+            OutputField::Delivery => text("Delivery:NOT_PRESENT"),
             OutputField::Timestamp => append_timestamp(record.timestamp, line),
-            OutputField::Headers => append_headers(record.headers.clone(), line),
-            // As in Kafka: a missing key or value is printed as `null`.
-            OutputField::Key => line.extend_from_slice(record.key.unwrap_or(b"null")),
-            OutputField::Value => line.extend_from_slice(record.value.unwrap_or(b"null")),
+            OutputField::Headers => self.append_headers(record.headers.clone(), line)?,
+            OutputField::Key => self.append_data(self.of_key, record.key, line)?,
+            OutputField::Value => self.append_data(self.of_value, record.value, line)?,
+        }
+        Ok(())
+    }
+
+    fn append_headers(&self, headers: Headers<'_>, line: &mut Vec<u8>) -> Result<(), String> {
+        if headers.len() == 0 {
+            line.extend_from_slice(b"NO_HEADERS");
+        }
+        for (index, header) in headers.enumerate() {
+            if index > 0 {
+                line.extend_from_slice(&self.headers_separator);
+            }
+            line.extend_from_slice(header.name.as_bytes());
+            line.push(b':');
+            self.append_data(self.of_headers, header.value, line)?;
+        }
+        Ok(())
+    }
+
+    fn append_data(
+        &self,
+        deserializer: Deserializer,
+        data: Option<&[u8]>,
+        line: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        match data {
+            Some(bytes) => deserializer.append(bytes, line),
+            // Unlike Kafka 4.4, which passes the literal to the deserializer and so fails for a number.
+            None => Deserializer::ByteArray.append(&self.null_literal, line),
         }
     }
 }
@@ -91,21 +156,6 @@ fn append_timestamp(timestamp: Option<Timestamp>, line: &mut Vec<u8>) {
         Some(timestamp) => format!("{}:{}", type_name(timestamp), timestamp.millis),
     };
     line.extend_from_slice(text.as_bytes());
-}
-
-/// Appends the headers like Kafka's tool with `print.headers=true`.
-fn append_headers(headers: Headers<'_>, line: &mut Vec<u8>) {
-    if headers.len() == 0 {
-        line.extend_from_slice(b"NO_HEADERS");
-    }
-    for (index, header) in headers.enumerate() {
-        if index > 0 {
-            line.push(b',');
-        }
-        line.extend_from_slice(header.name.as_bytes());
-        line.push(b':');
-        line.extend_from_slice(header.value.unwrap_or(b"null"));
-    }
 }
 
 fn type_name(timestamp: Timestamp) -> &'static str {
@@ -134,7 +184,7 @@ fn append_json(record: &Record<'_>, line: &mut Vec<u8>) -> io::Result<()> {
     append_json_headers(record.headers.clone(), line)?;
     append_bytes("key", record.key, line)?;
     append_bytes("value", record.value, line)?;
-    line.push(b'}');
+    line.extend_from_slice(b"}\n");
     Ok(())
 }
 
@@ -185,6 +235,21 @@ mod tests {
 
     use super::*;
 
+    impl FieldFormat {
+        pub(crate) fn of(fields: &[OutputField]) -> Self {
+            Self {
+                fields: fields.to_vec(),
+                field_separator: b"\t".to_vec(),
+                line_separator: b"\n".to_vec(),
+                headers_separator: b",".to_vec(),
+                null_literal: b"null".to_vec(),
+                of_key: Deserializer::ByteArray,
+                of_value: Deserializer::ByteArray,
+                of_headers: Deserializer::ByteArray,
+            }
+        }
+    }
+
     fn line(format: &OutputFormat, key: Option<&[u8]>, value: Option<&[u8]>) -> Vec<u8> {
         let record = Record {
             topic: "orders",
@@ -196,13 +261,13 @@ mod tests {
             value,
         };
         let mut line = Vec::new();
-        format.append(record, &mut line).unwrap();
+        format.append(&record, &mut line).unwrap();
         line
     }
 
     #[test]
     fn prints_bytes_unchanged_and_null_by_name() {
-        let value = OutputFormat::Fields(vec![OutputField::Value]);
+        let value = OutputFormat::Fields(FieldFormat::of(&[OutputField::Value]));
         assert_eq!(line(&value, None, Some(b"a\xff\0b")), b"a\xff\0b\n");
         assert_eq!(line(&value, None, Some(b"")), b"\n");
         assert_eq!(line(&value, None, None), b"null\n");
@@ -216,7 +281,7 @@ mod tests {
             OutputField::Topic,
             OutputField::Partition,
         ];
-        let format = OutputFormat::Fields(fields.to_vec());
+        let format = OutputFormat::Fields(FieldFormat::of(&fields));
         assert_eq!(line(&format, None, Some(b"v")), b"42\tnull\torders\t3\n");
         assert_eq!(line(&format, Some(b"k"), None), b"42\tk\torders\t3\n");
     }
@@ -259,13 +324,16 @@ mod tests {
             value: None,
         };
         let mut line = Vec::new();
-        format.append(record, &mut line).unwrap();
+        format.append(&record, &mut line).unwrap();
         String::from_utf8_lossy(&line).into_owned()
     }
 
     #[test]
     fn prints_timestamp_and_headers_like_kafka() {
-        let format = OutputFormat::Fields(vec![OutputField::Timestamp, OutputField::Headers]);
+        let format = OutputFormat::Fields(FieldFormat::of(&[
+            OutputField::Timestamp,
+            OutputField::Headers,
+        ]));
         assert_eq!(line(&format, None, None), b"NO_TIMESTAMP\tNO_HEADERS\n");
         assert_eq!(
             with_headers(&format, TimestampType::CreateTime),

@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::net::{
     BrokerAddress, SimpleConsumer, SimpleConsumerOptions, SyncProducer, SyncProducerOptions,
-    java_hash,
 };
 use kafka_zk_consumer::protocol::{
-    MessageSet, MetadataResponse, ProducePartition, ProduceRequest, RequiredAcks,
+    MessageFormat, MessageSet, MetadataResponse, ProducePartition, ProduceRequest, RequiredAcks,
 };
 use kafka_zk_consumer::{BrokerAddressMap, Error, ErrorCode, Security, TopicPartition};
 
@@ -32,6 +31,8 @@ pub(crate) struct Producer {
     connections: HashMap<BrokerAddress, SyncProducer>,
     /// When the throttle times of all leaders end. `None` before the first.
     throttled_until: Option<Instant>,
+    /// The oldest message format of the leaders that have responded.
+    format: Option<MessageFormat>,
     /// Replaces addresses that the brokers registered.
     pub(crate) address_map: BrokerAddressMap,
     /// TLS and login.
@@ -58,6 +59,7 @@ impl Producer {
             leaders: BTreeMap::new(),
             connections: HashMap::new(),
             throttled_until: None,
+            format: None,
             address_map: BrokerAddressMap::default(),
             security: Security::default(),
         }
@@ -66,6 +68,11 @@ impl Producer {
     /// Returns all partitions in order. Empty before the first [`refresh`](Self::refresh).
     pub(crate) fn partitions(&self) -> Vec<i32> {
         self.leaders.keys().copied().collect()
+    }
+
+    /// Returns the message format of the oldest leader. `None` before the first response to [`send`](Self::send).
+    pub(crate) fn message_format(&self) -> Option<MessageFormat> {
+        self.format
     }
 
     /// Returns how long a quota would delay [`send`](Self::send). `None` if it would not.
@@ -157,8 +164,10 @@ impl Producer {
             partitions: sent,
             ..ProduceRequest::default()
         };
-        match self.connection(leader).and_then(|to| to.send(&request)) {
-            Ok(response) => {
+        let send = |to: &SyncProducer| Ok((to.message_format()?, to.send(&request)?));
+        match self.connection(leader).and_then(send) {
+            Ok((format, response)) => {
+                self.format = Some(self.format.map_or(format, |oldest| oldest.min(format)));
                 if let Some(time) = response.as_ref().and_then(|it| it.throttle_time) {
                     self.record_throttle(leader, time);
                 }
@@ -254,22 +263,6 @@ pub(crate) fn chain(error: &Error) -> String {
     text.replace("broker.address.map", "--broker-address-map")
 }
 
-/// Selects a partition as the default partitioner of Kafka 0.8.2.2 does for text.
-///
-/// It is the absolute value of Java's `String.hashCode`, modulo the number of partitions. Invalid UTF-8 counts as
-/// U+FFFD, as in Java.
-///
-/// `partitions` contains all partitions in order. Returns `None` if it is empty.
-pub(crate) fn partition_for(key: &[u8], partitions: &[i32]) -> Option<i32> {
-    // `i32::MIN` has no absolute value, and counts as 0.
-    let hash = java_hash(&String::from_utf8_lossy(key))
-        .checked_abs()
-        .unwrap_or(0);
-    let count = i32::try_from(partitions.len()).ok()?;
-    let index = usize::try_from(hash.checked_rem(count)?).ok()?;
-    partitions.get(index).copied()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -284,16 +277,5 @@ mod tests {
             assert!(!failure.is_retriable);
             assert!(failure.reason.contains("--key-separator"), "{failure:?}");
         }
-    }
-
-    #[test]
-    fn selects_partitions_like_kafka_0_8_2_2() {
-        let partitions = [0, 1, 2, 5];
-        assert_eq!(partition_for(b"a", &partitions), Some(1));
-        assert_eq!(partition_for(b"hello", &partitions), Some(2));
-        assert_eq!(partition_for(b"polygenelubricants", &partitions), Some(0));
-        assert_eq!(partition_for(b"c", &partitions), Some(5));
-        assert!(partition_for(&[0xff, 0xfe], &partitions).is_some());
-        assert_eq!(partition_for(b"a", &[]), None);
     }
 }

@@ -1,4 +1,4 @@
-//! `kzc consume`.
+//! Prints the messages of all streams until the run ends.
 
 use std::collections::HashSet;
 use std::io;
@@ -12,9 +12,9 @@ use kafka_zk_consumer::{
 };
 use parking_lot::Mutex;
 
-use crate::cli::commands::incomplete_report::incomplete_lines;
-use crate::cli::commands::output::Output;
-use crate::cli::commands::output_format::{OutputField, OutputFormat, Record};
+use crate::cli::commands::consume::incomplete_report::incomplete_lines;
+use crate::cli::commands::consume::output::Output;
+use crate::cli::commands::consume::output_format::Record;
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -55,11 +55,18 @@ struct RangesOut<'a> {
 /// Prints messages until the run ends.
 pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(), ExitError> {
     let settings = Settings::for_consume(arguments)?;
+    let (console, config) = (&arguments.console, &settings.config);
+    console.check((!settings.is_temporary).then(|| config.group_id()))?;
+    let format = console.format(
+        &arguments.common.properties,
+        &arguments.print,
+        arguments.json,
+    )?;
     let subscription = subscription(arguments)?;
     let ranges_out = arguments.ranges_out.as_deref();
     let ranges_out = ranges_out.map(RangesOut::check).transpose()?;
     let consumption = Consumption {
-        output: Output::new(io::stdout(), format(arguments)),
+        output: Output::new(io::stdout(), format, config.on_bad_message()),
         message_limit: MessageLimit::new(arguments.max_messages),
         idle: IdleTimeout::new(settings.config.consumer_timeout()),
         on_bad_message: settings.config.on_bad_message(),
@@ -125,16 +132,6 @@ fn subscription(arguments: &ConsumeArguments) -> Result<Subscription, ExitError>
     filter
         .map(|filter| Subscription::Filter(filter, streams))
         .map_err(|error| ExitError::usage(&error))
-}
-
-fn format(arguments: &ConsumeArguments) -> OutputFormat {
-    if arguments.json {
-        OutputFormat::Json
-    } else if arguments.print.is_empty() {
-        OutputFormat::Fields(vec![OutputField::Value])
-    } else {
-        OutputFormat::Fields(arguments.print.clone())
-    }
 }
 
 impl<'a> RangesOut<'a> {
@@ -241,7 +238,7 @@ impl Consumption<'_> {
         }
     }
 
-    /// Writes as much of the batch as the message_limit and the output allow, and returns the rest to its partitions.
+    /// Writes as much of the batch as the limit and the output allow, and returns the rest to its partitions.
     fn deliver(&self, connector: &ConsumerConnector, batch: &[Message], piece: &mut Vec<u8>) {
         let granted = self.message_limit.claim(batch.len());
         let records = batch.iter().take(granted).map(Record::from);
@@ -264,6 +261,10 @@ impl Consumption<'_> {
         match result {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.end_output(),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                let text = format!("{error}; to skip bad messages, pass --skip-message-on-error");
+                self.ending.fail(ExitError::Runtime(text));
+            }
             Err(error) => self
                 .ending
                 .fail(ExitError::runtime("writing to standard output", &error)),

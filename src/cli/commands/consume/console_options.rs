@@ -1,0 +1,194 @@
+//! The options of `kafka-console-consumer`, from 0.8.2 to 4.4, that are not just aliases.
+
+use std::path::PathBuf;
+
+use clap::{ArgAction, Args};
+
+use crate::cli::commands::consume::deserializer::Deserializer;
+use crate::cli::commands::consume::output_format::{FieldFormat, OutputField, OutputFormat};
+use crate::cli::exit_error::ExitError;
+use crate::cli::files::class_properties::{ClassProperties, class_name};
+use crate::cli::value_parsers::property;
+
+/// The keys that select fields, in the order of Kafka's output.
+const PRINTED: [(&str, OutputField); 7] = [
+    ("print.timestamp", OutputField::Timestamp),
+    ("print.partition", OutputField::NamedPartition),
+    ("print.offset", OutputField::NamedOffset),
+    ("print.delivery", OutputField::Delivery),
+    ("print.headers", OutputField::Headers),
+    ("print.key", OutputField::Key),
+    ("print.value", OutputField::Value),
+];
+
+/// The keys of `DefaultMessageFormatter`.
+const KEYS: &[&str] = &[
+    "header.deserializer",
+    "headers.deserializer",
+    "headers.separator",
+    "key.deserializer",
+    "key.separator",
+    "line.separator",
+    "null.literal",
+    "print.delivery",
+    "print.epoch",
+    "print.headers",
+    "print.key",
+    "print.offset",
+    "print.partition",
+    "print.timestamp",
+    "print.value",
+    "value.deserializer",
+];
+
+// No doc comment, because clap would show it as the description of the command.
+#[derive(Args, Debug)]
+pub(crate) struct ConsoleConsumerOptions {
+    #[arg(long, hide = true, alias = "command-property", value_name = "KEY=VALUE", value_parser = property)]
+    consumer_property: Vec<(String, String)>,
+
+    #[arg(long, hide = true, value_name = "LEVEL")]
+    isolation_level: Option<String>,
+
+    #[arg(long, hide = true)]
+    skip_message_on_error: bool,
+
+    #[arg(long, hide = true, value_name = "CLASS", value_parser = formatter)]
+    formatter: Option<FormatterClass>,
+
+    #[arg(long, hide = true, value_name = "KEY=VALUE", value_parser = property)]
+    formatter_property: Vec<(String, String)>,
+
+    #[arg(long, hide = true, value_name = "FILE")]
+    formatter_config: Option<PathBuf>,
+
+    #[arg(long, hide = true, value_name = "CLASS", value_parser = Deserializer::of_class)]
+    key_deserializer: Option<Deserializer>,
+
+    #[arg(long, hide = true, value_name = "CLASS", value_parser = Deserializer::of_class)]
+    value_deserializer: Option<Deserializer>,
+
+    #[arg(long, hide = true)]
+    delete_consumer_offsets: bool,
+
+    #[arg(long, hide = true)]
+    csv_reporter_enabled: bool,
+
+    // Has no effect without --csv-reporter-enabled.
+    #[arg(long = "metrics-dir", hide = true, value_name = "DIR")]
+    _metrics_dir: Option<PathBuf>,
+
+    #[arg(long = "new-consumer", hide = true)]
+    _new_consumer: bool,
+
+    #[arg(long, hide = true)]
+    enable_systest_events: bool,
+
+    #[arg(long = "version", hide = true, action = ArgAction::Version)]
+    _version: Option<bool>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FormatterClass {
+    Default,
+    NoOp,
+}
+
+impl ConsoleConsumerOptions {
+    /// Returns the consumer's part of `--property`, followed by the properties that these options set.
+    pub(crate) fn consumer_properties(&self, mixed: &[(String, String)]) -> Vec<(String, String)> {
+        let own = mixed
+            .iter()
+            .filter(|(key, _)| !KEYS.contains(&key.as_str()));
+        let isolation = self.isolation_level.as_ref();
+        let isolation = isolation.map(|level| ("isolation.level".into(), level.to_lowercase()));
+        let skip = self.skip_message_on_error;
+        let skip = skip.then(|| ("on.bad.message".into(), "skip".into()));
+        let given = own.chain(&self.consumer_property).cloned();
+        given.chain(isolation).chain(skip).collect()
+    }
+
+    /// Reports options that cannot work. `group` is `None` if it is temporary.
+    pub(super) fn check(&self, group: Option<&str>) -> Result<(), ExitError> {
+        if let Some(group) = group.filter(|_| self.delete_consumer_offsets) {
+            return Err(ExitError::Usage(format!(
+                "--delete-consumer-offsets is not supported; run `kzc groups delete {group} --execute` first"
+            )));
+        }
+        if self.csv_reporter_enabled {
+            log::warn!("--csv-reporter-enabled has no effect; `kzc perf` and `kzc top` show rates");
+        }
+        if self.enable_systest_events {
+            log::warn!("--enable-systest-events has no effect; -v logs the events of the consumer");
+        }
+        Ok(())
+    }
+
+    /// Returns the format that `--property`, `--print`, `--json` and these options select.
+    pub(super) fn format(
+        &self,
+        mixed: &[(String, String)],
+        print: &[OutputField],
+        is_json: bool,
+    ) -> Result<OutputFormat, ExitError> {
+        let file = self.formatter_config.as_deref();
+        let properties = ClassProperties::read(KEYS, file, mixed, &self.formatter_property)?;
+        let overridden = |key: &&str| is_json || (!print.is_empty() && key.starts_with("print."));
+        for key in properties.keys().filter(overridden) {
+            log::warn!("property {key} has no effect with --print or --json");
+        }
+        if is_json {
+            return Ok(OutputFormat::Json);
+        }
+        let fields = match (print, self.formatter) {
+            ([_, ..], _) => print.to_vec(),
+            ([], Some(FormatterClass::NoOp)) => Vec::new(),
+            ([], _) => printed(&properties)?,
+        };
+        let text = |key, default: &str| properties.get(key).unwrap_or(default).as_bytes().to_vec();
+        // As in Kafka: the option overrides the property.
+        let deserializer = |option: Option<Deserializer>, key| {
+            let of_property = || properties.get(key).map(Deserializer::of_class);
+            let found = option.map(Ok).or_else(of_property).transpose();
+            found.map_err(|reason| ExitError::Usage(format!("property {key}: {reason}")))
+        };
+        // Kafka's help names the second key, but its formatter reads only the first.
+        let of_headers = deserializer(None, "headers.deserializer")?;
+        let of_headers = deserializer(of_headers, "header.deserializer")?;
+        Ok(OutputFormat::Fields(FieldFormat {
+            fields,
+            field_separator: text("key.separator", "\t"),
+            line_separator: text("line.separator", "\n"),
+            headers_separator: text("headers.separator", ","),
+            null_literal: text("null.literal", "null"),
+            of_key: deserializer(self.key_deserializer, "key.deserializer")?.unwrap_or_default(),
+            of_value: deserializer(self.value_deserializer, "value.deserializer")?
+                .unwrap_or_default(),
+            of_headers: of_headers.unwrap_or_default(),
+        }))
+    }
+}
+
+fn printed(properties: &ClassProperties) -> Result<Vec<OutputField>, ExitError> {
+    if properties.flag("print.epoch") == Some(true) {
+        return Err(ExitError::Usage(String::from(
+            "print.epoch is not supported; print.partition and print.offset identify a message",
+        )));
+    }
+    let selected = PRINTED.into_iter().filter(|(key, field)| {
+        let by_default = *field == OutputField::Value;
+        properties.flag(key).unwrap_or(by_default)
+    });
+    Ok(selected.map(|(_, field)| field).collect())
+}
+
+fn formatter(class: &str) -> Result<FormatterClass, &'static str> {
+    match class_name(class) {
+        Some("DefaultMessageFormatter") => Ok(FormatterClass::Default),
+        Some("NoOpMessageFormatter") => Ok(FormatterClass::NoOp),
+        Some(name) if name.contains("Offsets") || name.contains("Group") => {
+            Err("kzc cannot load Java classes; `kzc groups describe` shows offsets and members")
+        }
+        _ => Err("kzc cannot load Java classes; pass --print or --json"),
+    }
+}

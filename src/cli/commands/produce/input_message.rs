@@ -1,0 +1,21 @@
+//! A message that was read from a line.
+
+/// Maximum number of headers in a line. Each needs much more memory than its text.
+pub(super) const MOST_HEADERS: usize = 10_000;
+
+/// The name and the value of a header.
+pub(super) type InputHeader = (String, Option<Vec<u8>>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct InputMessage {
+    pub(super) key: Option<Vec<u8>>,
+    /// `None` for a tombstone.
+    pub(super) value: Option<Vec<u8>>,
+    pub(super) headers: Vec<InputHeader>,
+    /// Milliseconds since 1970. `None` uses the time of sending.
+    pub(super) timestamp: Option<i64>,
+}
+
+pub(super) fn too_many_headers() -> String {
+    format!("the line exceeds the limit of {MOST_HEADERS} headers")
+}

@@ -1,0 +1,167 @@
+//! Turns a line into a message.
+
+use regex::bytes::Regex;
+
+use crate::cli::commands::produce::input_message::{
+    InputHeader, InputMessage, MOST_HEADERS, too_many_headers,
+};
+use crate::cli::commands::produce::json_line::parse_json;
+use crate::cli::printable::printable;
+
+#[derive(Debug)]
+pub(super) enum LineFormat {
+    Text(TextFormat),
+    Json,
+}
+
+/// The format of Kafka's `LineMessageReader`: headers, key and value. By default a line is only a value.
+#[derive(Debug, Default)]
+pub(super) struct TextFormat {
+    /// `None` if lines have no headers.
+    pub(super) headers: Option<HeaderFormat>,
+    /// Text between key and value. `None` if lines have no keys.
+    pub(super) key_separator: Option<String>,
+    /// Text of a field that is null.
+    pub(super) null_marker: Option<String>,
+    /// A field without its separator counts as missing.
+    pub(super) ignores_errors: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct HeaderFormat {
+    /// Text after the last header.
+    pub(super) delimiter: String,
+    /// Text between two headers.
+    pub(super) separator: Regex,
+    /// Text between a name and its value.
+    pub(super) key_separator: String,
+}
+
+impl LineFormat {
+    /// Parses a line without its line end. Returns `None` for a blank line that cannot be a message.
+    pub(super) fn parse(&self, line: &[u8]) -> Result<Option<InputMessage>, String> {
+        let parsed = match self {
+            Self::Text(format) => format.parse(line),
+            Self::Json => parse_json(line),
+        };
+        match parsed {
+            Err(_) if line.trim_ascii().is_empty() => Ok(None),
+            parsed => parsed.map(Some),
+        }
+    }
+}
+
+impl TextFormat {
+    fn parse(&self, mut line: &[u8]) -> Result<InputMessage, String> {
+        let mut message = InputMessage::default();
+        if let Some(format) = &self.headers
+            && let Some(headers) = self.take(&mut line, &format.delimiter, "headers delimiter")?
+            && !self.is_null(headers)
+        {
+            message.headers = self.parse_headers(format, headers)?;
+        }
+        if let Some(separator) = &self.key_separator {
+            let key = self.take(&mut line, separator, "key separator")?;
+            message.key = key.and_then(|key| self.field(key));
+        }
+        message.value = self.field(line);
+        Ok(message)
+    }
+
+    fn parse_headers(
+        &self,
+        format: &HeaderFormat,
+        text: &[u8],
+    ) -> Result<Vec<InputHeader>, String> {
+        let mut pairs: Vec<&[u8]> = format
+            .separator
+            .split(text)
+            .take(MOST_HEADERS + 1)
+            .collect();
+        if pairs.len() > MOST_HEADERS {
+            return Err(too_many_headers());
+        }
+        // As Java's `split`, which omits empty parts at the end.
+        while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
+        let header = |mut pair: &[u8]| {
+            let name = self.take(&mut pair, &format.key_separator, "header key separator")?;
+            if name.is_some_and(|name| self.is_null(name)) {
+                return Err(String::from("the name of a header is the null marker"));
+            }
+            let text = str::from_utf8(name.unwrap_or(pair));
+            let text = text.map_err(|_| "the name of a header is not UTF-8")?;
+            Ok((text.to_owned(), name.and_then(|_| self.field(pair))))
+        };
+        pairs.into_iter().map(header).collect()
+    }
+
+    /// Removes the text up to the first `separator` from `rest`, and returns it.
+    fn take<'a>(
+        &self,
+        rest: &mut &'a [u8],
+        separator: &str,
+        name: &str,
+    ) -> Result<Option<&'a [u8]>, String> {
+        let bytes = separator.as_bytes();
+        let position = rest
+            .windows(bytes.len().max(1))
+            .position(|part| part == bytes);
+        match position.and_then(|position| rest.split_at_checked(position)) {
+            Some((field, after)) => {
+                *rest = after.strip_prefix(bytes).unwrap_or(after);
+                Ok(Some(field))
+            }
+            None if self.ignores_errors => Ok(None),
+            None if separator == "\t" => Err(format!("there is no {name}, which is a tab")),
+            None => Err(format!("there is no {name} `{}`", printable(separator))),
+        }
+    }
+
+    fn is_null(&self, field: &[u8]) -> bool {
+        self.null_marker
+            .as_ref()
+            .is_some_and(|it| it.as_bytes() == field)
+    }
+
+    fn field(&self, field: &[u8]) -> Option<Vec<u8>> {
+        (!self.is_null(field)).then(|| field.to_vec())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keyed(ignores_errors: bool) -> LineFormat {
+        LineFormat::Text(TextFormat {
+            key_separator: Some("::".into()),
+            null_marker: Some("-".into()),
+            ignores_errors,
+            headers: None,
+        })
+    }
+
+    #[test]
+    fn the_first_separator_ends_the_key() {
+        for (text, key, value) in [
+            ("a::b::c", Some("a"), Some("b::c")),
+            ("::b", Some(""), Some("b")),
+            ("a::", Some("a"), Some("")),
+            ("-::-", None, None),
+            ("a:b", None, Some("a:b")),
+        ] {
+            let message = keyed(true).parse(text.as_bytes()).unwrap().unwrap();
+            assert_eq!(message.key.as_deref(), key.map(str::as_bytes), "{text}");
+            assert_eq!(message.value.as_deref(), value.map(str::as_bytes), "{text}");
+        }
+        assert!(keyed(false).parse(b"a:b").unwrap_err().contains("`::`"));
+    }
+
+    #[test]
+    fn skips_a_blank_line_only_if_it_is_no_message() {
+        assert_eq!(keyed(false).parse(b" "), Ok(None));
+        assert_eq!(LineFormat::Json.parse(b""), Ok(None));
+        let plain = LineFormat::Text(TextFormat::default());
+        assert_eq!(plain.parse(b"").unwrap().unwrap().value, Some(Vec::new()));
+    }
+}

@@ -1,0 +1,128 @@
+//! Pasted command lines of `kafka-console-consumer` and `kafka-console-producer`.
+
+use std::fs;
+
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+
+use super::kzc;
+
+const CLASSES: &str = "org.apache.kafka.common.serialization";
+
+fn run(line: &str, input: &str) -> (i32, String, String) {
+    kzc(&Vec::from_iter(line.split_whitespace()), input)
+}
+
+/// Returns a cluster, and the start of a command for each direction.
+fn cluster() -> (EmbeddedCluster, String, String) {
+    let cluster = EmbeddedCluster::builder().version(BrokerVersion::V2_3);
+    let cluster = cluster.topic("t", 1, 1).start().unwrap();
+    let broker = &cluster.bootstrap()[0];
+    let produce = format!("produce --broker-list PLAINTEXT://{broker} --topic t --partition 0");
+    let zookeeper = cluster.connect_string();
+    let consume =
+        format!("consume --zookeeper {zookeeper} --include t.* --from-beginning --exit-at-end");
+    (cluster, produce, consume)
+}
+
+#[test]
+fn kafkas_options_work_without_warnings() {
+    let (_cluster, produce, consume) = cluster();
+    let folder = tempfile::tempdir().unwrap();
+    let file = |name: &str, text: &str| {
+        let path = folder.path().join(name);
+        fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    let line = format!(
+        "{produce} --producer.config {} --reader-config {} --property parse.key=true \
+         --reader-property key.separator== --property null.marker=- --producer-property acks=1 \
+         --compression-codec --sync --new-producer --request-required-acks -1 --timeout 5 \
+         --message-send-max-retries 3 --value-serializer kafka.serializer.StringEncoder \
+         --line-reader kafka.tools.ConsoleProducer$LineMessageReader",
+        file("producer", "linger.ms=5\ncompression.type=lz4\n"),
+        file("reader", "parse.headers=true\nheaders.separator=;\n"),
+    );
+    let (_, _, stderr) = run(&line, "\u{feff}a:1;b:-\tk=v\r\n-\t-=-\r\n");
+    assert_eq!(stderr, "Produced a total of 2 messages\n");
+    let line = format!(
+        "{consume} --consumer.config {} --formatter-config {} --property print.key=TRUE \
+         --formatter kafka.tools.DefaultMessageFormatter --property fetch.min.bytes=1 \
+         --formatter-property key.separator=, --property print.headers=true --property null.literal=~ \
+         --consumer-property client.id=c --isolation-level read_committed --skip-message-on-error \
+         --delete-consumer-offsets --new-consumer --key-deserializer {CLASSES}.StringDeserializer",
+        file("consumer", "fetch.wait.max.ms=50\n"),
+        file(
+            "formatter",
+            "print.offset=true\nline.separator=|\nheaders.separator=+\n"
+        ),
+    );
+    let (_, stdout, stderr) = run(&line, "");
+    assert_eq!(stdout, "Offset:0,a:1+b:~,k,v|Offset:1,NO_HEADERS,~,~|");
+    assert_eq!(stderr, "Processed a total of 2 messages\n");
+}
+
+#[test]
+fn a_number_of_the_wrong_size_stops_or_is_skipped() {
+    let (_cluster, produce, consume) = cluster();
+    assert_eq!(run(&produce, "\0\x01\nabc\n\0\x02\n").0, 0);
+    let line = format!("{consume} --value-deserializer {CLASSES}.ShortDeserializer");
+    for (more, status, printed) in [("", 1, "1\n"), ("--skip-message-on-error", 0, "1\n2\n")] {
+        let result = run(&format!("{line} {more}"), "");
+        assert_eq!((result.0, result.1.as_str()), (status, printed));
+        assert!(result.2.contains("offset 1 of t/0"), "{}", result.2);
+    }
+}
+
+#[test]
+fn an_unusable_option_names_its_replacement() {
+    for (line, replacement) in [
+        (
+            "consume --formatter com.example.DefaultMessageFormatter",
+            "--print or --json",
+        ),
+        (
+            "consume --formatter kafka.coordinator.GroupMetadataManager$OffsetsMessageFormatter",
+            "kzc groups describe",
+        ),
+        (
+            "consume --property value.deserializer=com.example.Avro",
+            "--json",
+        ),
+        ("consume --property print.epoch=true", "print.offset"),
+        (
+            "consume --group g --delete-consumer-offsets",
+            "kzc groups delete g",
+        ),
+        ("produce --line-reader com.example.Reader", "--json"),
+        ("produce --key-serializer com.example.Avro", "--json"),
+        (
+            "produce --producer-property partitioner.class=com.example.P",
+            "--partitioner",
+        ),
+    ] {
+        let (status, _, stderr) = run(&format!("{line} --topic t --zookeeper localhost:1"), "");
+        assert!(
+            status == 2 && stderr.contains(replacement),
+            "{line}: {stderr}"
+        );
+    }
+}
+
+#[test]
+fn short_help_omits_kafkas_options() {
+    for command in ["consume", "produce"] {
+        let (_, help, _) = kzc(&[command, "-h"], "");
+        for option in [
+            ".config",
+            "--formatter",
+            "--include",
+            "--broker-list",
+            "--sync",
+            "-codec",
+        ] {
+            assert!(!help.contains(option), "{option} in {help}");
+        }
+        let (status, version, _) = kzc(&[command, "--version"], "");
+        assert!(status == 0 && version.contains(env!("CARGO_PKG_VERSION")));
+    }
+}

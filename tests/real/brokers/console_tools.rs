@@ -1,0 +1,147 @@
+//! The same command lines for Kafka's console tools and for `kzc`.
+
+use std::fs;
+
+use crate::support::*;
+
+/// A line for each form of a message in Kafka 0.8.
+const KEYED: &str = "k=v\n=\n\u{e9}=a=b\tc\r\nwithout a key\n";
+
+/// Runs one of Kafka's tools, and returns its standard output.
+fn java(class_path: &str, class: &str, line: &str, input: &str) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("input");
+    fs::write(&file, input).unwrap();
+    let command = JavaCommand::new("console-tool", class_path, class);
+    let command = command.arguments(line.split_whitespace()).input(&file);
+    command.run(folder.path(), 3 * LIMIT)
+}
+
+fn kzc(command: &str, line: &str, input: &str) -> String {
+    let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let kzc = kzc.arg(command).args(line.split_whitespace());
+    let output = kzc.write_stdin(input).timeout(LIMIT).assert().success();
+    String::from_utf8(output.get_output().stdout.clone()).unwrap()
+}
+
+fn properties(pairs: &str) -> String {
+    let options = pairs
+        .split_whitespace()
+        .map(|it| format!(" --property {it}"));
+    options.collect()
+}
+
+mod on_0_8_2_2 {
+    use super::*;
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn kzc_prints_the_same_bytes() {
+        let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
+        cluster.create_topic("t", 1, 1);
+        let reader = properties("parse.key=true key.separator== ignore.error=true");
+        kzc(
+            "produce",
+            &format!("--broker-list {} --topic t {reader}", cluster.broker_list()),
+            KEYED,
+        );
+        let tools = KafkaVersion::V0_8_2_2.class_path();
+        let zookeeper = cluster.connect_string();
+        for pairs in [
+            "",
+            "print.key=true",
+            "print.key=True key.separator=\\t line.separator=;",
+        ] {
+            let line = format!(
+                "--zookeeper {zookeeper} --topic t --from-beginning --max-messages 4 \
+                 --formatter kafka.tools.DefaultMessageFormatter {}",
+                properties(pairs)
+            );
+            let expected = java(&tools, "kafka.tools.ConsoleConsumer", &line, "");
+            assert!(expected.contains("without a key"), "{expected}");
+            assert_eq!(kzc("consume", &line, ""), expected, "{line}");
+        }
+    }
+}
+
+mod on_4_4_0 {
+    use super::*;
+
+    const PRODUCER: &str = "org.apache.kafka.tools.ConsoleProducer";
+    const CONSUMER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
+
+    fn tool(class: &str, line: &str, input: &str) -> String {
+        let tools = Components::kafka("tools-4.4.0", "kafka-tools-4.4.0.jar");
+        java(
+            &format!("{tools}:{}", Components::logger()),
+            class,
+            line,
+            input,
+        )
+    }
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn kzc_writes_and_prints_the_same_bytes() {
+        let node = KRaftNode::start_with_partitions("4.4.0", 7);
+        let server = format!("--bootstrap-server {}", node.address());
+        let keys = (0..40).map(|n| format!("-\t{}=12345678\n", "k".repeat(n)));
+        let input = format!("a:1,b:-,a:,c,\t-=-\n{KEYED}{}", String::from_iter(keys));
+        let reader =
+            "parse.key=true parse.headers=true key.separator== null.marker=- ignore.error=true";
+        let reader = format!("{server} --compression-codec zstd {}", properties(reader));
+        tool(PRODUCER, &format!("{reader} --topic java"), &input);
+        kzc(
+            "produce",
+            &format!("{reader} --topic kzc --partitioner murmur2"),
+            &input,
+        );
+        // Timestamps differ, and messages without a key can be in any partition.
+        let stored = |topic: &str| {
+            let read = format!("{server} --topic {topic} --offset -99 --exit-at-end --print");
+            let text = kzc(
+                "consume",
+                &format!("{read} key,partition,headers,value"),
+                "",
+            );
+            let lines = text.lines().map(|line| match line.strip_prefix("null\t") {
+                Some(rest) => rest[1..].to_owned(),
+                None => line.to_owned(),
+            });
+            let mut lines = Vec::from_iter(lines);
+            lines.sort();
+            lines
+        };
+        assert_eq!(stored("kzc").len(), 45);
+        assert_eq!(stored("kzc"), stored("java"));
+
+        kzc(
+            "produce",
+            &format!("{reader} --topic one --partition 0"),
+            &input,
+        );
+        let number = "value.deserializer=org.apache.kafka.common.serialization.DoubleDeserializer";
+        for (offset, pairs) in [
+            (0, ""),
+            (
+                0,
+                "print.timestamp=true print.partition=true print.offset=true print.delivery=true print.headers=true print.key=true",
+            ),
+            (
+                0,
+                "print.headers=true print.key=true print.value=false key.separator=; line.separator=| headers.separator=+ null.literal=",
+            ),
+            (5, number),
+        ] {
+            let line = format!(
+                "{server} --topic one --partition 0 --offset {offset} --max-messages 6 {}",
+                properties(pairs)
+            );
+            // With its old name, the option makes Kafka print a warning on standard output.
+            let line = line.replace("--property", "--formatter-property");
+            let expected = tool(CONSUMER, &line, "");
+            assert!(expected.len() > 6, "{expected}");
+            assert_eq!(kzc("consume", &line, ""), expected, "{line}");
+        }
+    }
+}
