@@ -67,6 +67,32 @@ fn check(brokers: &str, fallback: Option<&str>, has_time: bool, has_headers: boo
     let arguments = [&arguments[..], &["-f", "%k %s %h\n"]].concat();
     let read = run_kcat(brokers, fallback, &arguments, "");
     assert_eq!(read, expected.concat());
+
+    // A broker's address is enough for one partition, in every version.
+    let line = format!(
+        "consume --broker {brokers} --topic {TOPIC} --partition 0 --offset -2 --exit-at-end"
+    );
+    let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let last = kzc.args(line.split(' ')).timeout(LIMIT).assert();
+    last.success().stdout("snappy\nlz4\n");
+}
+
+#[test]
+#[ignore = "for tests/run.sh --all-brokers"]
+fn reading_a_missing_partition_creates_no_topic() {
+    let settings = [("auto.create.topics.enable", "true")];
+    let cluster = RealCluster::start_with(KafkaVersion::V0_8_2_2, 1, &settings);
+    cluster.create_topic(TOPIC, 1, 1);
+    let line = format!(
+        "consume --broker {} --topic typo --partition 0",
+        cluster.broker_list()
+    );
+    let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+    kzc.args(line.split(' ')).timeout(LIMIT).assert().code(1);
+    assert_eq!(
+        cluster.shell().children("/brokers/topics").unwrap(),
+        [TOPIC]
+    );
 }
 
 /// Returns whether `kzc produce` succeeded, and standard error.
