@@ -48,9 +48,9 @@
 //!
 //! The folder `docs/examples` has programs for thread pools, tokio, databases and batch jobs.
 //!
-//! Five features are on by default, and the library works without them: `cli` builds the tool `kzc`, `embedded` adds a
-//! cluster inside the process, `libdeflate` decompresses gzip faster, `security` adds TLS and logins, and `zstd` reads
-//! messages in that compression.
+//! Six features are on by default, and the library works without them: `cli` builds the tool `kzc`, `embedded` adds a
+//! cluster inside the process, `libdeflate` decompresses gzip faster, `security` adds TLS and logins, `oauth` requests
+//! tokens from an HTTPS endpoint, and `zstd` reads messages in that compression.
 
 // Marks the items that need a feature; docs.rs sets the condition.
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -115,6 +115,8 @@ pub use events::{Event, Events};
 pub use group::{ConnectorState, ListenerResult};
 pub use offsets::Offsets;
 pub use protocol::{Header, Headers, OffsetTime, Timestamp, TimestampType};
+#[cfg(feature = "security")]
+pub use security::OauthToken;
 pub use security::Security;
 pub use stats::{PartitionStats, StatsSnapshot, prometheus_text};
 pub use stream::{Acker, BatchLimits, Message, MessageStream};

@@ -56,11 +56,11 @@ released() {
     step cargo test --features real-brokers --test released -- --include-ignored --test-threads=4
 }
 
-# A build without the feature `security` must contain none of its crates.
+# A build without the features `security` and `oauth` must contain none of their crates.
 without_security() {
     local crates
     crates=$(cargo tree --no-default-features --edges normal --prefix none)
-    ! grep -E '^(aws-lc|rcgen|rsasl|rustls|x509-cert|zeroize)' <<<"$crates"
+    ! grep -E '^(aws-lc|http|percent-encoding|rcgen|rsasl|rustls|x509-cert|zeroize)' <<<"$crates"
 }
 
 # Each example must print the values "order 1" to "order 20" once. The features of the tests save a build.

@@ -13,7 +13,9 @@ use crate::config::providers::ConfigProviders;
 use crate::config::value::invalid;
 use crate::config::{assignors, java_keys, nearest_key, property_file, reset_duration};
 use crate::error::{Error, did_you_mean};
-use crate::security::keys as security_keys;
+#[cfg(feature = "security")]
+use crate::security::OauthToken;
+use crate::security::{TokenCallback, keys as security_keys};
 
 const STRATEGY: &str = "partition.assignment.strategy";
 
@@ -24,6 +26,7 @@ const STRATEGY: &str = "partition.assignment.strategy";
 #[derive(Clone, Default)]
 pub struct ConsumerConfigBuilder {
     properties: BTreeMap<String, String>,
+    token_callback: Option<TokenCallback>,
 }
 
 impl ConsumerConfigBuilder {
@@ -40,6 +43,40 @@ impl ConsumerConfigBuilder {
     ) -> Self {
         let set = |builder: Self, (key, value)| builder.set(key, value);
         pairs.into_iter().fold(self, set)
+    }
+
+    /// Logs in with the tokens of `callback`, and sets `sasl.mechanism` to `OAUTHBEARER`.
+    ///
+    /// It overrides the keys for a token file, an endpoint or a Java handler. All connections share its token, and call
+    /// it again after 80 % of the token's life or after a refusal.
+    ///
+    /// One call runs at a time, in its own thread, so it must limit its own waits. Its errors are logged and retried.
+    ///
+    /// ```
+    /// use std::time::{Duration, SystemTime};
+    ///
+    /// use kafka_zk_consumer::{ConsumerConfig, OauthToken, SecurityProtocol};
+    ///
+    /// # fn sign() -> std::io::Result<String> { Ok("token".into()) }
+    /// let builder = ConsumerConfig::builder()
+    ///     .security_protocol(SecurityProtocol::SaslSsl)
+    ///     .oauth_token(|| {
+    ///         let expiry = SystemTime::now() + Duration::from_secs(900);
+    ///         Ok(OauthToken::new(sign()?).expires_at(expiry))
+    ///     });
+    /// ```
+    #[cfg(feature = "security")]
+    pub fn oauth_token<F>(mut self, callback: F) -> Self
+    where
+        F: Fn() -> Result<OauthToken, Box<dyn std::error::Error + Send + Sync>>
+            + Send
+            + Sync
+            + 'static,
+    {
+        self.token_callback = Some(TokenCallback::new(callback));
+        // librdkafka's name of the key would conflict with Kafka's.
+        self.properties.remove("sasl.mechanisms");
+        self.set("sasl.mechanism", "OAUTHBEARER")
     }
 
     /// Returns the text of a property, or `None` if it is not set.
@@ -76,7 +113,7 @@ impl ConsumerConfigBuilder {
         let values = self.check()?;
         let unrecognised_keys = self.unrecognised_keys()?;
         // Before the log: the lines of a private key without their backslashes would appear as unknown keys.
-        let security = values.security(&self.properties)?;
+        let security = values.security(&self.properties, self.token_callback.clone())?;
         self.log();
         self.log_ignored(&unrecognised_keys);
         let config = ConsumerConfig {

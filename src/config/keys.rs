@@ -32,7 +32,7 @@ use crate::config::limits::describe;
 use crate::config::value::{Value, invalid};
 use crate::config::{limits, nearest_key};
 use crate::error::Error;
-use crate::security::Security;
+use crate::security::{Security, TokenCallback};
 
 keys! {
     "Kafka's keys" {
@@ -340,6 +340,7 @@ impl Values {
     pub(super) fn security(
         &self,
         properties: &BTreeMap<String, String>,
+        token_callback: Option<TokenCallback>,
     ) -> Result<Security, Error> {
         let protocol = self.security_protocol;
         for server in self
@@ -355,7 +356,7 @@ impl Values {
                 return Err(invalid("bootstrap.servers", reason));
             }
         }
-        Security::new(protocol, properties)
+        Security::new(protocol, properties, token_callback)
     }
 
     /// Checks the keys that `group.coordination` requires.

@@ -34,6 +34,14 @@ impl Transport {
         }
     }
 
+    #[cfg(feature = "security")]
+    fn socket(&self) -> &DeadlineSocket {
+        match self {
+            Self::Plain(socket) => socket,
+            Self::Tls(tls) => &tls.socket,
+        }
+    }
+
     /// Whether the peer has closed the connection or sent unexpected bytes. Does not block.
     pub(super) fn is_stale(&mut self) -> bool {
         match self {

@@ -37,6 +37,12 @@ impl Credentials {
         } else if !protocol.has_tls() {
             properties.reject_for_protocol("sasl.", "SASL_SSL or SASL_PLAINTEXT")?;
         }
+        if properties.token_callback.is_some() && !matches!(loaded.login, Some(Login::Oauth(_))) {
+            return Err(invalid(
+                "sasl.mechanism",
+                "must be OAUTHBEARER for the token callback, and security.protocol SASL_SSL or SASL_PLAINTEXT",
+            ));
+        }
         let has_client_section = if properties.get(ZOOKEEPER).is_some() {
             loaded.zookeeper = ZooKeeperCredentials::load(properties)?;
             loaded.zookeeper.login.is_some()
@@ -78,21 +84,10 @@ impl Credentials {
             warnings.push("zookeeper.digest.auth is sent unencrypted; set zookeeper.ssl.client.enable to true".into());
         }
         warnings.extend(self.ignored_keys(properties));
-        if self
-            .login
-            .as_ref()
-            .is_some_and(|login| login.mechanism() == Mechanism::Plain)
-        {
-            let can_be_redirected = has_zookeeper && self.zookeeper.tls.is_none();
-            match &self.tls {
-                None => warnings.push("PLAIN sends the password unencrypted; set security.protocol to SASL_SSL".into()),
-                Some(tls) if tls.trust_store.is_none() && can_be_redirected => warnings.push(
-                    "a forged broker address from ZooKeeper can send the password to any host with a public \
-                     certificate; set ssl.truststore.location to the cluster's CA".into(),
-                ),
-                Some(_) => {}
-            }
+        if let Some(Login::Oauth(login)) = &self.login {
+            warnings.extend(login.warnings());
         }
+        warnings.extend(self.exposure(has_zookeeper));
         warnings
     }
 
@@ -116,5 +111,27 @@ impl Credentials {
         .into_iter()
         .filter(|(_, keys)| !keys.is_empty())
         .map(|(text, keys)| format!("{text}: {}", keys.join(", ")))
+    }
+
+    /// Describes how a third party can get a secret that the mechanism sends unchanged.
+    fn exposure(&self, has_zookeeper: bool) -> Option<String> {
+        let mechanism = self.login.as_ref()?.mechanism();
+        let secret = match mechanism {
+            Mechanism::Plain => "password",
+            Mechanism::OauthBearer => "token",
+            _ => return None,
+        };
+        let can_be_redirected = has_zookeeper && self.zookeeper.tls.is_none();
+        match &self.tls {
+            None => Some(format!(
+                "{} sends the {secret} unencrypted; set security.protocol to SASL_SSL",
+                mechanism.name()
+            )),
+            Some(tls) if tls.trust_store.is_none() && can_be_redirected => Some(format!(
+                "a forged broker address from ZooKeeper can send the {secret} to any host with a public \
+                 certificate; set ssl.truststore.location to the cluster's CA"
+            )),
+            Some(_) => None,
+        }
     }
 }

@@ -11,10 +11,15 @@ use crate::security::keys;
 #[non_exhaustive]
 pub struct Security {}
 
+/// Has no values, because only the feature `security` can set a callback.
+#[derive(Clone)]
+pub(crate) enum TokenCallback {}
+
 impl Security {
     pub(crate) fn new(
         protocol: SecurityProtocol,
         properties: &BTreeMap<String, String>,
+        _: Option<TokenCallback>,
     ) -> Result<Self, Error> {
         let key = match properties.keys().find(|key| keys::is_known(key)) {
             Some(key) => key,

@@ -12,13 +12,14 @@ use crate::config::SecurityProtocol;
 use crate::error::Error;
 use crate::security::credentials::Credentials;
 use crate::security::login_pauses::{LoginPauses, Rejection};
+use crate::security::oauth::{SharedToken, TokenCallback};
 use crate::security::properties::Properties;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Settings for TLS and logins, from [`ConsumerConfig::security`](crate::ConsumerConfig::security).
 ///
-/// The default is clear text. Clones share TLS sessions and the pauses after failed logins, and are equal.
+/// The default is clear text. Clones share TLS sessions, the OAuth token and the pauses after failed logins, and are equal.
 #[derive(Clone)]
 pub struct Security(Arc<SharedSecurity>);
 
@@ -29,14 +30,18 @@ struct SharedSecurity {
     credentials: Mutex<Arc<Credentials>>,
     reloaded: Mutex<Option<Instant>>,
     pauses: LoginPauses,
+    /// Not a part of `credentials`, so that it outlives a reload.
+    token: Arc<SharedToken>,
 }
 
 impl Security {
     pub(crate) fn new(
         protocol: SecurityProtocol,
         all: &BTreeMap<String, String>,
+        token_callback: Option<TokenCallback>,
     ) -> Result<Self, Error> {
-        let properties = Properties::select(all)?;
+        let mut properties = Properties::select(all)?;
+        properties.token_callback = token_callback;
         let credentials = Credentials::load(protocol, &properties)?;
         let zookeeper = all.get("zookeeper.connect");
         if let Some(connect) = zookeeper {
@@ -68,6 +73,10 @@ impl Security {
 
     pub(crate) fn pauses(&self) -> &LoginPauses {
         &self.0.pauses
+    }
+
+    pub(crate) fn token(&self) -> &Arc<SharedToken> {
+        &self.0.token
     }
 
     /// Pauses the connections to a broker, and returns the error for the caller.

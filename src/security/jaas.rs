@@ -81,12 +81,14 @@ impl JaasLogin {
         self.options.get(name).map(Secret::expose)
     }
 
-    /// Returns user and password. Fails unless the module is one of the `modules` for `purpose`.
-    pub(super) fn account(
-        &self,
-        modules: &[&str],
-        purpose: &str,
-    ) -> Result<(String, Secret), Error> {
+    /// Returns the options whose names start with `prefix`, without it.
+    pub(super) fn options_after(&self, prefix: &str) -> impl Iterator<Item = (&str, &str)> {
+        let options = self.options.iter();
+        options.filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.expose())))
+    }
+
+    /// Fails unless the module is one of the `modules` for `purpose`.
+    pub(super) fn check_module(&self, modules: &[&str], purpose: &str) -> Result<(), Error> {
         if let Some(module) = &self.module
             && !modules.iter().any(|name| module.ends_with(name))
         {
@@ -100,6 +102,16 @@ impl JaasLogin {
                 format!("{cause}; {purpose} needs {}", modules.join(" or ")),
             ));
         }
+        Ok(())
+    }
+
+    /// Returns user and password. Fails unless the module is one of the `modules` for `purpose`.
+    pub(super) fn account(
+        &self,
+        modules: &[&str],
+        purpose: &str,
+    ) -> Result<(String, Secret), Error> {
+        self.check_module(modules, purpose)?;
         let required = |name| {
             self.option(name)
                 .filter(|value| !value.is_empty() && !value.contains('\0'))

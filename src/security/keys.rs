@@ -1,12 +1,25 @@
 //! The names of all keys for TLS and logins. `docs/security.md` describes them.
 
 pub(super) const JAAS_FILE: &str = "java.security.auth.login.config";
+pub(super) const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
+pub(super) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 const KEYS: &[&str] = &[
     "enable.ssl.certificate.verification",
     JAAS_FILE,
     "sasl.jaas.config",
+    LOGIN_HANDLER,
+    "sasl.login.connect.timeout.ms",
+    "sasl.login.read.timeout.ms",
+    "sasl.login.retry.backoff.max.ms",
+    "sasl.login.retry.backoff.ms",
     "sasl.mechanism",
+    "sasl.oauthbearer.client.credentials.client.id",
+    "sasl.oauthbearer.client.credentials.client.secret",
+    "sasl.oauthbearer.header.urlencode",
+    "sasl.oauthbearer.jwt.retriever.class",
+    "sasl.oauthbearer.scope",
+    TOKEN_URL,
     "sasl.password",
     "sasl.username",
     "ssl.certificate.location",
@@ -140,7 +153,7 @@ pub(crate) fn is_known(key: &str) -> bool {
 }
 
 pub(super) fn is_ignored(key: &str) -> bool {
-    IGNORED.iter().any(|prefix| key.starts_with(prefix))
+    IGNORED.iter().any(|prefix| key.starts_with(prefix)) && !KEYS.contains(&key)
 }
 
 /// Returns whether ignoring the key could make a connection less secure than intended.
@@ -166,6 +179,14 @@ pub(super) fn is_credential(key: &str) -> bool {
 }
 
 pub(crate) fn is_secret(key: &str) -> bool {
-    let suffixes = ["password", ".key", "key.pem", "jaas.config", "digest.auth"];
+    let suffixes = [
+        "password",
+        "passphrase",
+        "secret",
+        ".key",
+        "key.pem",
+        "jaas.config",
+        "digest.auth",
+    ];
     suffixes.iter().any(|suffix| key.ends_with(suffix))
 }

@@ -4,10 +4,13 @@ mod exchange;
 mod mechanism;
 mod password;
 
+use std::sync::Arc;
+
 use crate::config::invalid;
 use crate::error::Error;
 use crate::security::jaas::JaasLogin;
 use crate::security::login::mechanism::MECHANISM;
+use crate::security::oauth::OauthLogin;
 use crate::security::properties::Properties;
 
 pub(crate) use exchange::{Exchange, SaslToken};
@@ -20,6 +23,7 @@ const SECTION: &str = "KafkaClient";
 /// The account for brokers, by the kind of its proof.
 pub(crate) enum Login {
     Password(PasswordLogin),
+    Oauth(Arc<OauthLogin>),
 }
 
 impl Login {
@@ -29,7 +33,12 @@ impl Login {
     }
 
     pub(super) fn load(properties: &Properties) -> Result<Self, Error> {
+        OauthLogin::check_handler(properties)?;
         let mechanism = mechanism(properties)?;
+        if mechanism == Mechanism::OauthBearer {
+            let jaas = JaasLogin::load(properties, JAAS, SECTION)?;
+            return OauthLogin::load(properties, jaas.as_ref()).map(|it| Self::Oauth(it.into()));
+        }
         let jaas = match JaasLogin::from_account_keys(properties)? {
             Some(jaas) => properties.one_of(&[JAAS, jaas.key]).map(|_| jaas)?,
             None => JaasLogin::load(properties, JAAS, SECTION)?
@@ -41,6 +50,7 @@ impl Login {
     pub(crate) fn mechanism(&self) -> Mechanism {
         match self {
             Self::Password(login) => login.mechanism,
+            Self::Oauth(_) => Mechanism::OauthBearer,
         }
     }
 
@@ -48,13 +58,7 @@ impl Login {
     pub(crate) fn user(&self) -> String {
         match self {
             Self::Password(login) => login.user.clone(),
-        }
-    }
-
-    /// Starts the login on one connection.
-    pub(crate) fn start(&self) -> Result<Box<dyn Exchange + '_>, String> {
-        match self {
-            Self::Password(login) => login.start(),
+            Self::Oauth(_) => "the subject of the token".into(),
         }
     }
 }
@@ -67,7 +71,8 @@ fn mechanism(properties: &Properties) -> Result<Mechanism, Error> {
             "GSSAPI" => String::from("GSSAPI (Kerberos) is not supported"),
             _ => format!("{name} is not supported"),
         };
-        let cure = "PLAIN (brokers since 0.10), SCRAM-SHA-256 or SCRAM-SHA-512 (since 0.10.2)";
+        let cure = "PLAIN (brokers since 0.10), SCRAM-SHA-256 or SCRAM-SHA-512 (since 0.10.2), \
+                    or OAUTHBEARER (since 2.0)";
         invalid(MECHANISM, format!("{cause}; set {MECHANISM} to {cure}"))
     })
 }

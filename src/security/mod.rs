@@ -15,6 +15,7 @@
 //! - `tls_failure`: the causes of its errors
 //! - `key_store`: the formats of certificates and keys
 //! - `login`, `jaas`, `scram`: user names and passwords, Java's syntax for them, and their proof
+//! - `oauth`: the tokens for OAUTHBEARER
 //! - `secret`: a text that is never printed
 
 #[cfg(feature = "security")]
@@ -37,6 +38,8 @@ mod login;
 #[cfg(feature = "security")]
 mod login_pauses;
 #[cfg(feature = "security")]
+pub(crate) mod oauth;
+#[cfg(feature = "security")]
 mod properties;
 #[cfg(feature = "security")]
 pub(crate) mod scram;
@@ -51,19 +54,22 @@ mod zookeeper_credentials;
 
 #[cfg(not(feature = "security"))]
 pub use disabled::Security;
-#[cfg(feature = "security")]
-pub use handle::Security;
+#[cfg(not(feature = "security"))]
+pub(crate) use disabled::TokenCallback;
 #[cfg(feature = "security")]
 pub(crate) use {
     crypto_provider::provider,
     key_store::to_pem,
     login::{Exchange, Login, Mechanism, SaslToken},
     login_pauses::Rejection,
+    oauth::{OauthLogin, SharedToken, TokenCallback, TokenFailure},
     secret::Secret,
     tls_failure::printable,
     tls_settings::{TlsSettings, server_name},
     zookeeper_credentials::ZooKeeperCredentials,
 };
+#[cfg(feature = "security")]
+pub use {handle::Security, oauth::OauthToken};
 
 #[cfg(test)]
 #[cfg(feature = "security")]

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use zeroize::Zeroizing;
 
 use crate::config::{invalid, read_bounded, trimmed};
 use crate::error::Error;
 use crate::security::keys;
+use crate::security::oauth::TokenCallback;
 use crate::security::secret::Secret;
 
 pub(super) const PROTOCOL: &str = "security.protocol";
@@ -15,7 +17,11 @@ pub(super) const ZOOKEEPER: &str = "zookeeper.connect";
 
 /// Values by Kafka's name of the key.
 #[derive(Default)]
-pub(super) struct Properties(BTreeMap<String, Secret>);
+pub(super) struct Properties {
+    values: BTreeMap<String, Secret>,
+    /// The only setting that is not a text.
+    pub(super) token_callback: Option<TokenCallback>,
+}
 
 impl Properties {
     pub(super) fn select(all: &BTreeMap<String, String>) -> Result<Self, Error> {
@@ -35,21 +41,30 @@ impl Properties {
             };
             selected.insert(name.to_owned(), value);
         }
-        Ok(Self(selected))
+        Ok(Self::from_iter(selected))
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.values.keys().map(String::as_str)
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
-        self.0.get(key).map(Secret::expose)
+        self.values.get(key).map(Secret::expose)
     }
 
     pub(super) fn flag(&self, key: &str) -> Result<Option<bool>, Error> {
         let flag = self.get(key).map(|text| text.to_lowercase().parse());
         flag.transpose()
             .map_err(|_| invalid(key, "is neither `true` nor `false`"))
+    }
+
+    pub(super) fn millis(&self, key: &str, default: u32) -> Result<Duration, Error> {
+        let text = self.get(key).filter(|text| !text.is_empty());
+        let millis = text.map_or(Some(default), |text| text.parse().ok());
+        millis
+            .filter(|millis| *millis > 0)
+            .map(|millis| Duration::from_millis(millis.into()))
+            .ok_or_else(|| invalid(key, "must be a positive number of milliseconds"))
     }
 
     /// Reads the file that `key` names.
@@ -100,6 +115,15 @@ impl Properties {
                 format!("has no effect; set {missing}, or remove the key"),
             )),
             None => Ok(()),
+        }
+    }
+}
+
+impl FromIterator<(String, Secret)> for Properties {
+    fn from_iter<I: IntoIterator<Item = (String, Secret)>>(pairs: I) -> Self {
+        Self {
+            values: pairs.into_iter().collect(),
+            token_callback: None,
         }
     }
 }

@@ -65,7 +65,7 @@ fn incomplete_settings_are_errors_with_a_cure() {
         &[
             "sasl.mechanism=PLAIN => a section KafkaClient",
             "sasl.mechanism=GSSAPI => GSSAPI (Kerberos) is not supported; set",
-            "sasl.mechanism=OAUTHBEARER => OAUTHBEARER is not supported; set",
+            "sasl.mechanism=NTLM => NTLM is not supported; set",
             "sasl.password=hunter2 => `sasl.username`: is required",
             "sasl.username=a|sasl.password=hunter2\0x => contains NUL",
             "sasl.username=a|sasl.password=b|sasl.jaas.config=c => cannot be combined",
@@ -135,6 +135,11 @@ fn risky_and_ignored_settings_cause_one_warning() {
             TLS,
             "ssl.keystore.location=@stores/test-three-keys.pem|ssl.key.password=x",
             "skipping one of the keys",
+        ),
+        (
+            SASL,
+            "sasl.mechanism=OAUTHBEARER|sasl.oauthbearer.token.endpoint.url=file:missing",
+            "token unencrypted",
         ),
         ("", "zookeeper.digest.auth=a:b", "unencrypted"),
     ] {
@@ -437,7 +442,8 @@ fn reloading_an_empty_jaas_file_keeps_the_zookeeper_login() {
     let properties =
         pairs("zookeeper.connect=h|sasl.mechanism=PLAIN|sasl.username=a|sasl.password=b")
             .chain([(keys::JAAS_FILE.into(), file.path().display().to_string())]);
-    let security = Security::new(SecurityProtocol::SaslPlaintext, &properties.collect()).unwrap();
+    let security =
+        Security::new(SecurityProtocol::SaslPlaintext, &properties.collect(), None).unwrap();
     fs::write(&file, "").unwrap();
     security.reload();
     assert_eq!(

@@ -18,7 +18,7 @@ use crate::security::tls_failure;
 
 /// The trusted CAs, the client's certificate and the protocol options.
 pub(crate) struct TlsSettings {
-    /// The first part of the keys: `ssl` or `zookeeper.ssl`.
+    /// The first part of the keys: `ssl`, `zookeeper.ssl`, or that of a token endpoint.
     pub(super) prefix: &'static str,
     /// The file or key with the trusted CAs. `None` for the system's.
     pub(super) trust_store: Option<String>,

@@ -12,7 +12,7 @@
 //! ```
 //!
 //! Only `members` uses the crate, so the binaries of the tests include it themselves.
-//! Everything else uses std, tempfile, serde_json and rustix, so that unit tests and benchmarks can include it.
+//! Everything else uses only std and other crates, so that unit tests and benchmarks can include it.
 //! Every process ends with its owner, even if the owner is killed.
 //! Every wait has a deadline.
 

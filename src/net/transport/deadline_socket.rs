@@ -47,6 +47,12 @@ impl DeadlineSocket {
         self.deadline = deadline;
     }
 
+    /// Returns the conditions that also end a wait for something other than the broker.
+    #[cfg(feature = "security")]
+    pub(super) fn limits(&self) -> (Instant, &Canceller) {
+        (self.deadline, &self.canceller)
+    }
+
     /// Whether the peer has closed the connection or sent unexpected bytes. Does not block.
     pub(super) fn is_stale(&self) -> bool {
         if self.socket.set_nonblocking(true).is_err() {

@@ -33,7 +33,7 @@ pub(in crate::net) fn handshake(
     let session = credentials
         .login
         .as_ref()
-        .map(|login| log_in(&mut transport, login, address, &options.client_id))
+        .map(|login| log_in(&mut transport, login, address, options))
         .transpose()?;
     Ok((transport, session))
 }

@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use zeroize::Zeroizing;
 use crate::cluster::BrokerAddress;
 use crate::error::{Error, ErrorCode};
 use crate::net::node_api_versions::NodeApiVersions;
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::transport::{
     HandshakeError, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
 };
@@ -17,7 +19,10 @@ use crate::protocol::sasl::{
     MAX_LOGIN_FRAME, SaslAuthenticateRequest, SaslHandshakeRequest, token_frame,
 };
 use crate::protocol::{ApiVersionsRequest, Reader, Request, Response, request_frame};
-use crate::security::{Exchange, Login, Mechanism, Rejection, SaslToken, printable};
+use crate::security::{
+    Exchange, Login, Mechanism, OauthLogin, Rejection, SaslToken, SharedToken, TokenFailure,
+    printable,
+};
 
 const LOGGING_IN: &str = "logging in";
 
@@ -32,21 +37,26 @@ pub(super) fn log_in(
     transport: &mut Transport,
     login: &Login,
     address: &BrokerAddress,
-    client_id: &str,
+    options: &SimpleConsumerOptions,
 ) -> Result<SaslSession, HandshakeError> {
     let mut sasl = SaslLogin {
         transport,
         login,
         address,
-        client_id,
+        client_id: &options.client_id,
         correlation_id: 0,
         version: None,
         renewal: None,
     };
     let supported = sasl.request_versions()?;
     sasl.select_mechanism(&supported)?;
-    let mut exchange = login.start().map_err(|reason| sasl.rejected(reason))?;
-    sasl.run(&mut *exchange)?;
+    match login {
+        Login::Password(login) => {
+            let mut exchange = login.start().map_err(|reason| sasl.rejected(reason))?;
+            sasl.run(&mut *exchange)?;
+        }
+        Login::Oauth(login) => sasl.present_token(login, options.security.token())?,
+    }
     Ok(SaslSession {
         supported,
         renewal: sasl.renewal,
@@ -123,6 +133,44 @@ impl SaslLogin<'_> {
             received = self.exchange(token, exchange.probable_cause())?;
         }
         Ok(())
+    }
+
+    /// Logs in with OAUTHBEARER, whose first refusal has the error code 0 and a non-empty token (RFC 7628).
+    fn present_token(
+        &mut self,
+        login: &Arc<OauthLogin>,
+        shared: &Arc<SharedToken>,
+    ) -> Result<(), HandshakeError> {
+        let too_old = || self.rejected("OAUTHBEARER needs brokers from 2.0 on".into());
+        let version = self.version.ok_or_else(too_old)?;
+        let (deadline, canceller) = self.transport.socket().limits();
+        let token = shared.get(login, deadline, || canceller.is_cancelled());
+        let token = token.map_err(|failure| match failure {
+            TokenFailure::Temporary(reason) => {
+                HandshakeError::Lost(LOGGING_IN, io::Error::other(reason))
+            }
+            TokenFailure::Permanent(reason) => self.rejected(reason),
+        })?;
+        let request = |message| SaslAuthenticateRequest {
+            token: Bytes::from_owner(SaslToken::new(message)),
+        };
+        let sent = Instant::now();
+        let response = self.call(&request(token.message()), version)?;
+        let refusal = match response.error {
+            Some(code) => response.message.unwrap_or_else(|| code.to_string()),
+            None if response.token.is_empty() => {
+                self.renewal = renewal(sent, response.session_lifetime_ms);
+                return Ok(());
+            }
+            None => {
+                // The broker only records the failure after this acknowledgement. No response can undo it.
+                drop(self.call(&request(vec![1]), version));
+                String::from_utf8_lossy(&response.token).into_owned()
+            }
+        };
+        shared.refused(&token);
+        let (refusal, cure) = (printable(&token.hide_in(&refusal)), token.cure());
+        Err(self.rejected(format!("broker rejected the token: {refusal}; {cure}")))
     }
 
     /// Sends a token, and returns the broker's.

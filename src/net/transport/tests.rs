@@ -63,6 +63,31 @@ fn each_failure_names_its_cause_and_cure() {
     }
 }
 
+#[test]
+fn a_refused_token_is_an_error_even_with_code_0() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "hunter2").unwrap();
+    let url = format!("file:{}", file.path().display());
+    let oauth = [
+        ("sasl.mechanism", "OAUTHBEARER"),
+        ("sasl.oauthbearer.token.endpoint.url", &url),
+    ];
+    let refusal = Token("invalid hunter2");
+    for last in [
+        vec![refusal.clone(), Reject("other")],
+        vec![refusal.clone(), Token("")],
+        vec![refusal],
+        vec![Reject("invalid hunter2")],
+    ] {
+        let steps = [vec![Versions(1), Mechanisms(None)], last].concat();
+        let error = failure("SASL_PLAINTEXT", &oauth, steps);
+        assert!(
+            error.contains("broker rejected the token: invalid (hidden);"),
+            "{error}"
+        );
+    }
+}
+
 /// The rejected certificates have a wrong name too, which must not hide their other fault.
 #[test]
 fn without_name_verification_the_chain_is_still_verified() {

@@ -9,18 +9,21 @@ pub(super) const MECHANISM: &str = "sasl.mechanism";
 pub(crate) enum Mechanism {
     Plain,
     Scram(ScramHash),
+    OauthBearer,
 }
 
 impl Mechanism {
-    pub(crate) const ALL: [Self; 3] = [
+    /// The mechanisms with a user name and a password.
+    pub(crate) const WITH_PASSWORD: [Self; 3] = [
         Self::Plain,
         Self::Scram(ScramHash::Sha256),
         Self::Scram(ScramHash::Sha512),
     ];
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        Self::ALL
+        Self::WITH_PASSWORD
             .into_iter()
+            .chain([Self::OauthBearer])
             .find(|mechanism| mechanism.name() == name)
     }
 
@@ -29,6 +32,7 @@ impl Mechanism {
             Self::Plain => "PLAIN",
             Self::Scram(ScramHash::Sha256) => "SCRAM-SHA-256",
             Self::Scram(ScramHash::Sha512) => "SCRAM-SHA-512",
+            Self::OauthBearer => "OAUTHBEARER",
         }
     }
 }

@@ -52,7 +52,7 @@ impl PasswordLogin {
         })
     }
 
-    pub(super) fn start(&self) -> Result<Box<dyn Exchange + '_>, String> {
+    pub(crate) fn start(&self) -> Result<Box<dyn Exchange + '_>, String> {
         let Mechanism::Scram(hash) = self.mechanism else {
             return Ok(Box::new(PasswordExchange::Plain(self)));
         };

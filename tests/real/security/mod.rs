@@ -1,4 +1,5 @@
 //! Do TLS and logins work with real servers? The checks of one version share its servers.
 
 mod brokers;
+mod oauth;
 mod zookeeper;

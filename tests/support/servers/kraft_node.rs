@@ -54,6 +54,15 @@ impl KRaftNode {
         Self::start_in(temporary_folder(), version, secure, "")
     }
 
+    /// Like [`start_with`](Self::start_with), with more lines for `server.properties`.
+    pub fn start_with_settings(
+        version: &'static str,
+        secure: &SecureListeners,
+        settings: &str,
+    ) -> Self {
+        Self::start_in(temporary_folder(), version, Some(secure), settings)
+    }
+
     /// Like [`start`](Self::start), with tiered storage for topics that set `remote.storage.enable`.
     pub fn start_tiered(version: &'static str) -> Self {
         let folder = temporary_folder();

@@ -9,6 +9,8 @@ mod port;
 mod process;
 mod real_cluster;
 mod secure_listeners;
+#[cfg(feature = "oauth")]
+mod token_endpoint;
 mod zookeeper;
 
 pub use components::Components;
@@ -20,4 +22,6 @@ pub use port::free_port;
 pub use process::{JavaCommand, JavaProcess, send_signal};
 pub use real_cluster::RealCluster;
 pub use secure_listeners::{JAAS_FILE, SecureListeners, security_fixture};
+#[cfg(feature = "oauth")]
+pub use token_endpoint::{CLIENT_SECRET, OAUTH_PACKAGE, TokenEndpoint};
 pub use zookeeper::{ZooKeeper, ZooKeeperVersion};

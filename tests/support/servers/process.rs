@@ -64,11 +64,14 @@ impl JavaCommand {
         self
     }
 
-    /// Passes a line `java.security.auth.login.config=...` of a configuration file to the JVM.
+    /// Passes the lines of a configuration file that are system properties for logins to the JVM.
     pub fn jaas_of(mut self, file: &Path) -> Self {
         let text = fs::read_to_string(file).expect("read the configuration");
-        let line = text.lines().find(|line| line.starts_with(JAAS_FILE));
-        self.options.extend(line.map(|line| format!("-D{line}")));
+        let prefixes = [JAAS_FILE, "org.apache.kafka.sasl."];
+        let lines = text
+            .lines()
+            .filter(|line| prefixes.iter().any(|it| line.starts_with(it)));
+        self.options.extend(lines.map(|line| format!("-D{line}")));
         self
     }
 

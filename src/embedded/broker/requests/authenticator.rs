@@ -126,14 +126,18 @@ impl<'a> Authenticator<'a> {
         request: &SaslHandshakeRequest,
         context: &RequestContext<'_>,
     ) -> SaslHandshakeResponse {
+        let offered =
+            Mechanism::named(&request.mechanism).filter(|it| Mechanism::WITH_PASSWORD.contains(it));
         let selected = context
             .check()
-            .and(Mechanism::named(&request.mechanism).ok_or(ErrorCode::UnsupportedSaslMechanism));
+            .and(offered.ok_or(ErrorCode::UnsupportedSaslMechanism));
         self.stage = selected.map_or(LoginStage::Failed, LoginStage::Selected);
         self.is_raw = context.version == 0;
         SaslHandshakeResponse {
             error: selected.err(),
-            mechanisms: Mechanism::ALL.map(|it| it.name().to_owned()).into(),
+            mechanisms: Mechanism::WITH_PASSWORD
+                .map(|it| it.name().to_owned())
+                .into(),
         }
     }
 

@@ -42,6 +42,8 @@ pub(super) enum Step {
     Versions(i16),
     Mechanisms(Option<ErrorCode>),
     Reject(&'static str),
+    /// Responds to SaslAuthenticate with this token and without an error.
+    Token(&'static str),
     Receive,
     /// Sends bytes without TLS.
     Send(&'static [u8]),
@@ -79,7 +81,7 @@ pub(super) fn channel(
     if protocol.ends_with("SSL") {
         config = config.set("ssl.ca.pem", to_pem("CERTIFICATE", TRUSTED.der()));
     }
-    if protocol.starts_with("SASL") {
+    if protocol.starts_with("SASL") && config.get("sasl.mechanism").is_none() {
         config = config
             .set("sasl.mechanism", "PLAIN")
             .set("sasl.username", "alice")
@@ -136,6 +138,12 @@ impl ScriptedBroker {
                 error: Some(ErrorCode::SaslAuthenticationFailed),
                 message: Some(message.into()),
                 token: "".into(),
+                session_lifetime_ms: 0,
+            })?,
+            Step::Token(token) => self.respond(&SaslAuthenticateResponse {
+                error: None,
+                message: None,
+                token: token.into(),
                 session_lifetime_ms: 0,
             })?,
             Step::Receive => drop(self.receive()?),

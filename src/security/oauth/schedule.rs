@@ -1,0 +1,124 @@
+//! Decides when to use, replace and drop the token. Reads no clock.
+
+use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::security::oauth::failure::TokenFailure;
+use crate::security::oauth::token::OauthToken;
+
+/// The number of requests in a row for which a login without a token waits.
+const ATTEMPTS: u32 = 3;
+
+/// The longest wait for a new token while the old one is valid. A longer one could delay a heartbeat too much.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The current token, and the state of the request for the next one.
+#[derive(Default)]
+pub(super) struct TokenSchedule {
+    current: Option<HeldToken>,
+    /// The start of the running request.
+    requested: Option<Instant>,
+    /// The last failure, and the pause after it.
+    failure: Option<(TokenFailure, Range<Instant>)>,
+    failures: u32,
+}
+
+struct HeldToken {
+    token: Arc<OauthToken>,
+    received: Instant,
+    replacement: Instant,
+    /// `None` if it is unknown.
+    expiry: Option<Instant>,
+}
+
+/// What a login does next.
+#[derive(Debug)]
+pub(super) enum TokenStep {
+    Use(Arc<OauthToken>),
+    /// Starts a request, whose result the schedule expects.
+    Request,
+    Wait,
+    Fail(TokenFailure),
+}
+
+impl TokenSchedule {
+    /// Returns the next step of a login that waits during `wait`.
+    pub(super) fn next(&mut self, wait: &RangeInclusive<Instant>, now: Instant) -> TokenStep {
+        let (start, deadline) = (*wait.start(), *wait.end());
+        // The broker decides on a token that arrives expired, because the clock of this host can be wrong.
+        if let Some(held) = &self.current
+            && (now < held.replacement || held.received >= start)
+        {
+            return TokenStep::Use(Arc::clone(&held.token));
+        }
+        let can_retry = |failure: &TokenFailure| {
+            matches!(failure, TokenFailure::Temporary(_)) && self.failures < ATTEMPTS
+        };
+        // A login that wakes after a short pause must still see its failure.
+        let pausing = self.failure.as_ref().filter(|(failure, pause)| {
+            now < pause.end || (pause.start >= start && !can_retry(failure))
+        });
+        if self.requested.is_none() && pausing.is_none() {
+            self.requested = Some(now);
+            return TokenStep::Request;
+        }
+        if let Some(held) = &self.current
+            && held.expiry.is_none_or(|expiry| now < expiry)
+        {
+            // The login needs the other half of the remaining time.
+            let end = held.expiry.map_or(deadline, |expiry| expiry.min(deadline));
+            let is_worth_waiting = self.requested.is_some_and(|since| {
+                now < since + PATIENCE.min(end.saturating_duration_since(since) / 2)
+            });
+            if !is_worth_waiting {
+                return TokenStep::Use(Arc::clone(&held.token));
+            }
+        }
+        match pausing {
+            Some((failure, pause)) if can_retry(failure) && pause.end < deadline => TokenStep::Wait,
+            Some((failure, _)) => TokenStep::Fail(failure.clone()),
+            None => TokenStep::Wait,
+        }
+    }
+
+    /// Stores a token that is valid for `life`. Unless it `is_reusable`, the next login requests another one.
+    pub(super) fn on_token(
+        &mut self,
+        token: OauthToken,
+        life: Option<Duration>,
+        is_reusable: bool,
+        now: Instant,
+    ) {
+        // Connections reconnect after 85 % of their session. With the same token, each session would be shorter.
+        let reuse = life.filter(|_| is_reusable).unwrap_or_default() / 5 * 4;
+        *self = Self {
+            current: Some(HeldToken {
+                token: Arc::new(token),
+                received: now,
+                replacement: now.checked_add(reuse).unwrap_or(now),
+                expiry: life.and_then(|life| now.checked_add(life)),
+            }),
+            ..Self::default()
+        };
+    }
+
+    /// Starts a pause, which doubles within `backoff` with each failure.
+    pub(super) fn on_failure(
+        &mut self,
+        failure: TokenFailure,
+        backoff: &RangeInclusive<Duration>,
+        now: Instant,
+    ) {
+        let factor = 2_u32.saturating_pow(self.failures);
+        let pause = backoff.start().saturating_mul(factor).min(*backoff.end());
+        self.failure = Some((failure, now..now + pause));
+        self.failures = self.failures.saturating_add(1);
+        self.requested = None;
+    }
+
+    /// Drops `token`, unless another one has replaced it.
+    pub(super) fn on_refusal(&mut self, token: &Arc<OauthToken>) {
+        self.current.take_if(|held| Arc::ptr_eq(&held.token, token));
+    }
+}
