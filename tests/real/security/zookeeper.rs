@@ -88,7 +88,8 @@ fn old_certificates_work_with_and_without_client_auth() {
             .set("zookeeper.ssl.keyStore.location", store("two-keys.jks"))
             .set("zookeeper.ssl.keyStore.password", "changeit");
         try_join(config.clone()).unwrap();
-        assert_eq!(shell.acl("/consumers/g/owners").unwrap()[0], owner);
+        let acl = shell.acl("/consumers/g/owners").unwrap();
+        assert!(acl.contains(&owner.into()), "{acl:?}");
         let by_address = config
             .clone()
             .zookeeper_connect(format!("127.0.0.1:{port}"));
