@@ -34,10 +34,24 @@ pub(super) struct CertificateVerifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// The cause of a signature that rustls only reports as wrong.
+/// The cause and cure of a signature that rustls only reports as wrong.
 #[derive(Debug, thiserror::Error)]
-#[error("RSA key with fewer than 2048 bits")]
-pub(super) struct ShortKey;
+pub(super) enum KeyError {
+    #[error(
+        "the RSA key of the certificate or its CA has fewer than 2048 bits; renew it with a longer key"
+    )]
+    Short,
+    #[error(
+        "the handshake is not signed with the key of the certificate; check the key store of the server"
+    )]
+    Foreign,
+}
+
+impl From<KeyError> for Error {
+    fn from(cause: KeyError) -> Self {
+        CertificateError::Other(OtherError(Arc::new(cause))).into()
+    }
+}
 
 impl CertificateVerifier {
     pub(super) fn of_system(authorities: Vec<CertificateDer<'static>>, checks_name: bool) -> Self {
@@ -131,7 +145,14 @@ impl CertificateVerifier {
             }
             _ => check(der),
         };
-        result.map_err(|error| with_cause(error, Certificate::read(der).into_iter()))
+        result.map_err(
+            |error| match with_cause(error, Certificate::read(der).into_iter()) {
+                Error::InvalidCertificate(CertificateError::BadSignature) => {
+                    KeyError::Foreign.into()
+                }
+                error => error,
+            },
+        )
     }
 }
 
@@ -194,7 +215,7 @@ impl ServerCertVerifier for CertificateVerifier {
 /// Replaces the error for a wrong signature if the key of one of the `signers` is too short.
 fn with_cause<'a>(error: Error, mut signers: impl Iterator<Item = Certificate<'a>>) -> Error {
     if error == CertificateError::BadSignature.into() && signers.any(|it| it.has_short_key()) {
-        CertificateError::Other(OtherError(Arc::new(ShortKey))).into()
+        KeyError::Short.into()
     } else {
         error
     }

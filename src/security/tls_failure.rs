@@ -2,7 +2,7 @@
 
 use rustls::{AlertDescription as Alert, CertificateError, Error};
 
-use crate::security::certificate_verifier::ShortKey;
+use crate::security::certificate_verifier::KeyError;
 use crate::security::tls_settings::TlsSettings;
 
 /// The starts of the identifiers of refused signature algorithms.
@@ -91,9 +91,7 @@ fn explain_certificate(tls: &TlsSettings, error: &CertificateError) -> String {
                 known.map_or("a rare algorithm", |(_, name)| name)
             )
         }
-        Other(cause) if cause.0.is::<ShortKey>() => {
-            format!("{ShortKey} in the certificate or its CA; renew it with a longer key")
-        }
+        Other(cause) if cause.0.is::<KeyError>() => cause.to_string(),
         Other(cause) => explain_rule(tls, &cause.to_string()),
         _ => format!("certificate is invalid: {error}; renew it"),
     }

@@ -115,7 +115,7 @@ fn each_form_fails_with_a_wrong_handshake_key() {
         for more in [&[][..], &[ANY_NAME]] {
             assert_has(
                 server.connect(HOST, form.trusted(&server, &root), more),
-                "not signed",
+                "handshake is not signed",
                 form,
             );
         }
