@@ -20,9 +20,11 @@ main() {
         ;;
     esac
 
+    [ -z "$quick" ] || step tests/setup.sh --build
     [ -n "$quick" ] || step tests/setup.sh $all_brokers
     step cargo fmt --check
     step without_security
+    step without_kerberos
     step examples
     if [ -n "$quick" ]; then
         lints
@@ -61,6 +63,13 @@ without_security() {
     local crates
     crates=$(cargo tree --no-default-features --edges normal --prefix none)
     ! grep -E '^(aws-lc|http|percent-encoding|rcgen|rsasl|rustls|x509-cert|zeroize)' <<<"$crates"
+}
+
+# The default build must need neither libclang nor the GSSAPI library.
+without_kerberos() {
+    local crates
+    crates=$(cargo tree --edges normal,build --prefix none)
+    ! grep -E '^(bindgen|libgssapi)' <<<"$crates"
 }
 
 # Each example must print the values "order 1" to "order 20" once. The features of the tests save a build.

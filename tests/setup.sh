@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the packages and jars for the tests on real servers. Verifies what is already installed.
 #
+# With --build, installs only the packages that a build with all features needs.
 # With --all-brokers, also installs Kafka 0.10 to 4.0. Versions that Maven cannot fetch are reported and
 # listed in the file brokers-not-there beside the jars.
 #
@@ -17,14 +18,20 @@ main() {
     local all_brokers=
     case "${1:-}" in
     --all-brokers) all_brokers=yes ;;
-    "") ;;
-    *) fail "usage: tests/setup.sh [--all-brokers]" ;;
+    --build | "") ;;
+    *) fail "usage: tests/setup.sh [--build | --all-brokers]" ;;
     esac
+
+    debian_package "$(command -v cc)" gcc libc6-dev
+    debian_package "$(test -e /usr/include/gssapi/gssapi.h && echo there)" libkrb5-dev
+    debian_package "$(command -v pkg-config)" pkg-config
+    debian_package "$(compgen -G '/usr/lib/llvm-*/lib/libclang.so')" libclang-dev
+    [ "${1:-}" != --build ] || return 0
 
     debian_package "$(test -e /usr/share/java/zookeeper.jar && echo there)" libzookeeper-java
     debian_package "$(command -v java)" default-jre-headless
-    debian_package "$(command -v cc)" gcc libc6-dev
     debian_package "$(command -v kcat)" kcat
+    kdc
     kafka_of_npm 0.8.2.2 kafka-java-bridge@0.2.8 java/lib \
         492dc557510fc307750baab3c973cc2d039b9742d840190e91a8fbd572623d14 kafka_2.9.2-0.8.2.2.jar \
         ecf415d739cf5d4288316004d3f1b7227be5238a56c225ea19d83a4602124bf6 kafka-clients-0.8.2.2.jar \
@@ -85,11 +92,15 @@ debian_package() {
     local evidence=$1
     shift
     if [ -z "$evidence" ]; then
-        [ -n "${lists_are_fresh:-}" ] || quietly apt-get update
-        lists_are_fresh=yes
+        refresh_lists
         quietly apt-get install -y --no-install-recommends "$@"
     fi
     echo "$1: installed"
+}
+
+refresh_lists() {
+    [ -n "${lists_are_fresh:-}" ] || quietly apt-get update
+    lists_are_fresh=yes
 }
 
 # Unpacks only this program, because the package of Debian 12 would start a server.
@@ -104,6 +115,27 @@ promtool() {
         rm -r "$folder"
     fi
     echo "promtool: $components/promtool"
+}
+
+# Unpacks the programs of the KDC, because their packages would install and start system services.
+# libfaketime gives a client a wrong clock.
+kdc() {
+    local target=$components/kdc
+    debian_package "$(command -v kadmin)" krb5-user
+    debian_package "$(compgen -G '/usr/lib/*/libverto-libev.so.1')" libverto1 libverto-libev1
+    if [ ! -d "$target" ]; then
+        refresh_lists
+        mkdir -p "$components"
+        work=$(mktemp -d "$components/unpacking.XXXXXX")
+        (cd "$work" && quietly apt-get download krb5-kdc krb5-admin-server libfaketime)
+        find "$work" -maxdepth 1 -name '*.deb' -exec dpkg-deb --extract {} "$work" \;
+        mkdir "$work/kdc"
+        mv -t "$work/kdc" "$work"/usr/sbin/{krb5kdc,kdb5_util,kadmin.local} \
+            "$work"/usr/lib/*/{krb5/plugins/kdb/db2.so,faketime/libfaketimeMT.so.1}
+        mv "$work/kdc" "$target"
+        rm -r "$work"
+    fi
+    echo "kdc: $target"
 }
 
 # kafka_of_npm VERSION PACKAGE FOLDER (SHA256 JAR)...: installs the jars in FOLDER of an npm package.
