@@ -109,6 +109,19 @@ pub enum Error {
         reason: String,
     },
 
+    /// The Kerberos library would not use the files that the configuration names.
+    ///
+    /// It takes their paths only from the environment. Start the process with these variables.
+    #[error(
+        "Kerberos takes its files from the environment; start the process with {}",
+        assignments(variables)
+    )]
+    #[non_exhaustive]
+    KerberosEnvironment {
+        /// The name and the value of each variable.
+        variables: Vec<(&'static str, String)>,
+    },
+
     /// The login to a broker failed.
     #[error("cannot log in to broker {address}: {reason}")]
     Authentication {
@@ -406,6 +419,7 @@ impl Error {
             | Self::NoAuth { .. }
             | Self::Tls { .. }
             | Self::Authentication { .. }
+            | Self::KerberosEnvironment { .. }
             | Self::MissingChroot { .. }
             | Self::MemberIdTaken { .. }
             | Self::OffsetFenced { .. }
@@ -471,6 +485,13 @@ impl fmt::Debug for Error {
 /// The end of a text about a name that does not exist.
 pub(crate) fn did_you_mean(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |name| format!("; did you mean {name}?"))
+}
+
+fn assignments(variables: &[(&str, String)]) -> String {
+    let assignments = variables
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"));
+    Vec::from_iter(assignments).join(" ")
 }
 
 fn cure(code: ErrorCode) -> String {

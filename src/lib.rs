@@ -51,6 +51,7 @@
 //! Six features are on by default, and the library works without them: `cli` builds the tool `kzc`, `embedded` adds a
 //! cluster inside the process, `libdeflate` decompresses gzip faster, `security` adds TLS and logins, `oauth` requests
 //! tokens from an HTTPS endpoint, and `zstd` reads messages in that compression.
+//! The feature `kerberos` is off by default, because it needs the GSSAPI library of the system.
 
 // Marks the items that need a feature; docs.rs sets the condition.
 #![cfg_attr(docsrs, feature(doc_cfg))]

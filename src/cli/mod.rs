@@ -16,6 +16,7 @@
 //! - `value_parsers`: numbers, times, offsets and properties in options
 //! - `exit_error`, `ending`: why a run ends, with its exit status
 //! - `settings`, `start_position`: the configuration of `consume` and `perf`
+//! - `restart`: replaces the process if Kerberos needs other environment variables
 //! - `session`: joins the group, and leaves it at the end
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `message_progress`, `status_line`: the progress bar, and other lines on standard error
@@ -35,6 +36,7 @@ mod limits;
 mod message_progress;
 mod printable;
 mod produce_arguments;
+mod restart;
 mod run;
 mod session;
 mod settings;

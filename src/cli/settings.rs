@@ -11,6 +11,7 @@ use kafka_zk_consumer::{
 
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::exit_error::ExitError;
+use crate::cli::restart::build_or_restart;
 use crate::cli::value_parsers::OffsetArgument;
 
 const ZOOKEEPER: &str = "zookeeper.connect";
@@ -76,7 +77,7 @@ impl Settings {
         if arguments.exit_at_end || arguments.until_time.is_some() || has_ranges {
             builder = builder.stop_at_end(true);
         }
-        let mut settings = Self::build(builder, is_temporary)?;
+        let mut settings = Self::build(builder, &arguments.common, is_temporary)?;
         settings.joins_group = arguments.partition.is_none() && !has_ranges;
         settings.check_end(arguments)?;
         Ok(settings)
@@ -133,7 +134,7 @@ impl Settings {
         }
         // With --from-latest, the run measures messages that are written during it.
         builder = builder.stop_at_end(!arguments.from_latest);
-        Self::build(builder, is_temporary)
+        Self::build(builder, &arguments.common, is_temporary)
     }
 
     /// The group counts as temporary if none is configured.
@@ -143,10 +144,14 @@ impl Settings {
             // The file must not redirect a deletion to the brokers' group of the same name.
             builder = builder.group_coordination(GroupCoordination::ZooKeeper);
         }
-        Self::build(builder, is_temporary)
+        Self::build(builder, arguments, is_temporary)
     }
 
-    fn build(mut builder: ConsumerConfigBuilder, is_temporary: bool) -> Result<Self, ExitError> {
+    fn build(
+        mut builder: ConsumerConfigBuilder,
+        arguments: &CommonArguments,
+        is_temporary: bool,
+    ) -> Result<Self, ExitError> {
         if builder
             .get("consumed.on")
             .and_then(|it| it.trim().parse().ok())
@@ -159,7 +164,7 @@ impl Settings {
             // The key is for the application's group. Without offsets, a rebalance would repeat or skip messages.
             builder = builder.set("enable.auto.commit", "true");
         }
-        let config = builder.build().map_err(|error| ExitError::usage(&error))?;
+        let config = build_or_restart(builder, arguments.config.as_deref())?;
         Ok(Self {
             config,
             is_temporary,

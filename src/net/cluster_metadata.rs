@@ -137,8 +137,11 @@ impl ClusterMetadata {
         }
         let timeout = FIRST_TIMEOUT.min(self.options.socket_timeout);
         let mut result = Ok(());
-        for broker in self.directory.brokers(stop)?.brokers {
-            let options = self.options.for_channel(ProtocolVersion::Probe, timeout);
+        let registered = self.directory.brokers(stop)?;
+        for broker in &registered.brokers {
+            let version =
+                ProtocolVersion::of_registration(registered.versions.get(&broker.id).copied());
+            let options = self.options.for_channel(version, timeout);
             let channel =
                 RequestChannel::new(broker.address.clone(), options, Canceller::observing(stop));
             match probe(channel, &broker.address) {

@@ -23,7 +23,7 @@ use crate::net::transport::{
     DeadlineSocket, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
 };
 #[cfg(feature = "security")]
-use crate::net::transport::{HandshakeError, handshake, tls_rejection};
+use crate::net::transport::{HandshakeError, handshake, probe_listener, tls_rejection};
 use crate::protocol::{
     ApiVersionsRequest, DecodeError, MetadataRequest, Reader, Request, Response, request_frame,
 };
@@ -194,14 +194,13 @@ impl RequestChannel {
 
     /// The version of the broker, from a probe if the caller gave none.
     fn known_version(&mut self) -> Result<ProtocolVersion, Error> {
-        let configured = Some(self.options.broker_version);
-        let known = configured.filter(|version| *version != ProtocolVersion::Probe);
-        if let Some(version) = known.or(self.probed) {
+        if let Some(version) = self.version_without_probe() {
             return Ok(version);
         }
         if self.options.security.protocol().has_login() {
-            // Older brokers support none of the mechanisms.
-            return Ok(ProtocolVersion::V0_10);
+            // The login needs the version, so a new connection probes it.
+            self.connect()?;
+            return Ok(self.probed.unwrap_or(ProtocolVersion::V0_10));
         }
         // The canceller ends only the latest connection.
         self.disconnect();
@@ -211,6 +210,20 @@ impl RequestChannel {
         log::debug!("probed broker {}: {version:?}", self.address);
         self.probed = Some(version);
         Ok(version)
+    }
+
+    fn version_without_probe(&self) -> Option<ProtocolVersion> {
+        let security = &self.options.security;
+        match self.options.broker_version {
+            // Older brokers support none of the other mechanisms.
+            ProtocolVersion::Probe
+                if security.protocol().has_login() && !security.uses_kerberos() =>
+            {
+                Some(ProtocolVersion::V0_10)
+            }
+            ProtocolVersion::Probe => self.probed,
+            configured => Some(configured),
+        }
     }
 
     /// Sends `request` and returns its response. Connects if necessary.
@@ -356,7 +369,51 @@ impl RequestChannel {
         self.is_admitted = false;
         self.supported = None;
         #[cfg(feature = "security")]
+        let transport = self.open_securely()?;
+        #[cfg(not(feature = "security"))]
+        let transport = Transport::Plain(self.open_socket()?);
+        self.connection = Some(BufReader::with_capacity(READ_BUFFER_BYTES, transport));
+        self.connections = self.connections.wrapping_add(1);
+        Ok(())
+    }
+
+    /// Connects, and runs the TLS handshake and the login if `security.protocol` has them.
+    #[cfg(feature = "security")]
+    fn open_securely(&mut self) -> Result<Transport, Error> {
         self.options.security.pauses().admit(&self.address)?;
+        if self.options.security.uses_kerberos() && self.version_without_probe().is_none() {
+            let probed = probe_listener(self.open_socket()?, &self.address, &self.options);
+            self.canceller.release();
+            self.probed = Some(probed.map_err(|error| self.not_secured(error))?);
+        }
+        let version = self.version_without_probe().unwrap_or_default();
+        let (transport, session) =
+            handshake(self.open_socket()?, &self.address, &self.options, version)
+                .map_err(|error| self.not_secured(error))?;
+        if let Some(session) = session {
+            self.renewal = session.renewal;
+            self.supported = (version == ProtocolVersion::V0_10).then_some(session.supported);
+        }
+        Ok(transport)
+    }
+
+    #[cfg(feature = "security")]
+    fn not_secured(&mut self, error: HandshakeError) -> Error {
+        self.canceller.release();
+        // The broker may have another version now.
+        self.probed = None;
+        match error {
+            _ if self.canceller.is_cancelled() => Error::Closed,
+            HandshakeError::Lost(doing, source) => self.lost(doing, source),
+            HandshakeError::Rejected(rejection) => {
+                self.options.security.rejected(&self.address, rejection)
+            }
+            HandshakeError::Other(error) => error,
+        }
+    }
+
+    /// Returns a new socket whose deadline is one socket timeout from now.
+    fn open_socket(&mut self) -> Result<DeadlineSocket, Error> {
         let deadline = Instant::now() + self.options.socket_timeout;
         let socket = self.open();
         let socket = Arc::new(socket.map_err(|source| self.lost("connecting", source))?);
@@ -364,43 +421,8 @@ impl RequestChannel {
             return Err(Error::Closed);
         }
         log::debug!("connected to {}", self.address);
-        let socket = DeadlineSocket::new(
-            socket,
-            self.canceller.clone(),
-            self.silence.clone(),
-            deadline,
-        );
-        #[cfg(feature = "security")]
-        let transport = self.secure(socket)?;
-        #[cfg(not(feature = "security"))]
-        let transport = Transport::Plain(socket);
-        self.connection = Some(BufReader::with_capacity(READ_BUFFER_BYTES, transport));
-        self.connections = self.connections.wrapping_add(1);
-        Ok(())
-    }
-
-    /// Runs the TLS handshake and the login, if `security.protocol` has them.
-    #[cfg(feature = "security")]
-    fn secure(&mut self, socket: DeadlineSocket) -> Result<Transport, Error> {
-        let (transport, session) =
-            handshake(socket, &self.address, &self.options).map_err(|error| {
-                self.canceller.release();
-                match error {
-                    _ if self.canceller.is_cancelled() => Error::Closed,
-                    HandshakeError::Lost(doing, source) => self.lost(doing, source),
-                    HandshakeError::Rejected(rejection) => {
-                        self.options.security.rejected(&self.address, rejection)
-                    }
-                    HandshakeError::Other(error) => error,
-                }
-            })?;
-        if let Some(session) = session {
-            self.renewal = session.renewal;
-            if self.known_version()? == ProtocolVersion::V0_10 {
-                self.supported = Some(session.supported);
-            }
-        }
-        Ok(transport)
+        let (canceller, silence) = (self.canceller.clone(), self.silence.clone());
+        Ok(DeadlineSocket::new(socket, canceller, silence, deadline))
     }
 
     /// Connects to the advertised address, or to its replacement in `broker.address.map`.

@@ -16,7 +16,7 @@ use std::time::Instant;
 pub(super) use deadline_socket::DeadlineSocket;
 pub(super) use frame::{REQUIRES_TLS, ReceiveError, read_frame};
 #[cfg(feature = "security")]
-pub(super) use handshake::{HandshakeError, handshake, tls_rejection};
+pub(super) use handshake::{HandshakeError, handshake, probe_listener, tls_rejection};
 
 /// A connection whose reads and writes end at a deadline.
 pub(super) enum Transport {

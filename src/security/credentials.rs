@@ -3,6 +3,7 @@
 use crate::config::{SecurityProtocol, invalid, mode_warning};
 use crate::error::Error;
 use crate::security::jaas::JaasLogin;
+use crate::security::kerberos::check_environment;
 use crate::security::keys::{JAAS_FILE, is_ignored};
 use crate::security::login::{Login, Mechanism};
 use crate::security::properties::{Properties, ZOOKEEPER};
@@ -45,7 +46,7 @@ impl Credentials {
         }
         let has_client_section = if properties.get(ZOOKEEPER).is_some() {
             loaded.zookeeper = ZooKeeperCredentials::load(properties)?;
-            loaded.zookeeper.login.is_some()
+            loaded.zookeeper.has_login()
         } else {
             // A JVM consumer without ZooKeeper ignores its settings too.
             matches!(
@@ -61,6 +62,11 @@ impl Credentials {
                 "security.protocol to SASL_SSL, add a section Client for ZooKeeper",
             )?;
         }
+        let kerberos = match &loaded.login {
+            Some(Login::Kerberos(login)) => Some(login),
+            _ => None,
+        };
+        check_environment(properties, kerberos, loaded.zookeeper.kerberos.as_ref())?;
         Ok(loaded)
     }
 
@@ -71,6 +77,7 @@ impl Credentials {
         warnings.extend(
             properties
                 .get(JAAS_FILE)
+                .filter(|_| !self.has_only_kerberos())
                 .and_then(|path| mode_warning(path.as_ref())),
         );
         // No error, because a JVM consumer can share its file with other clients.
@@ -89,6 +96,15 @@ impl Credentials {
         }
         warnings.extend(self.exposure(has_zookeeper));
         warnings
+    }
+
+    /// Returns whether all logins use Kerberos, whose JAAS options contain no secret.
+    fn has_only_kerberos(&self) -> bool {
+        match self.login {
+            Some(Login::Kerberos(_)) => self.zookeeper.login.is_none(),
+            Some(_) => false,
+            None => self.zookeeper.kerberos.is_some(),
+        }
     }
 
     /// Lists the keys for another protocol, and those for Java or for brokers.

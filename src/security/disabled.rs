@@ -36,6 +36,10 @@ impl Security {
         SecurityProtocol::Plaintext
     }
 
+    pub(crate) fn uses_kerberos(&self) -> bool {
+        false
+    }
+
     pub(crate) fn user(&self) -> Option<String> {
         None
     }

@@ -11,6 +11,7 @@ use crate::cluster::BrokerAddress;
 use crate::config::SecurityProtocol;
 use crate::error::Error;
 use crate::security::credentials::Credentials;
+use crate::security::login::Login;
 use crate::security::login_pauses::{LoginPauses, Rejection};
 use crate::security::oauth::{SharedToken, TokenCallback};
 use crate::security::properties::Properties;
@@ -67,6 +68,11 @@ impl Security {
         Some(self.credentials().login.as_ref()?.user())
     }
 
+    /// Returns whether the login to brokers is GSSAPI, the only one of Kafka 0.9.
+    pub(crate) fn uses_kerberos(&self) -> bool {
+        matches!(self.credentials().login, Some(Login::Kerberos(_)))
+    }
+
     pub(crate) fn credentials(&self) -> Arc<Credentials> {
         Arc::clone(&self.0.credentials.lock())
     }
@@ -93,10 +99,10 @@ impl Security {
         }
         *reloaded = Some(Instant::now());
         drop(reloaded);
-        let had_login = self.credentials().zookeeper.login.is_some();
+        let had_login = self.credentials().zookeeper.has_login();
         match Credentials::load(self.0.protocol, &self.0.properties) {
             // A half-written JAAS file must not make the client anonymous, and its new nodes unprotected.
-            Ok(credentials) if had_login && credentials.zookeeper.login.is_none() => {
+            Ok(credentials) if had_login && !credentials.zookeeper.has_login() => {
                 log::warn!(
                     "keeping the previous credentials: the JAAS file has no login for ZooKeeper"
                 );

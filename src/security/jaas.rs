@@ -87,19 +87,21 @@ impl JaasLogin {
         options.filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.expose())))
     }
 
+    pub(super) fn has_module(&self, name: &str) -> bool {
+        self.module.as_ref().is_some_and(|it| it.ends_with(name))
+    }
+
     /// Fails unless the module is one of the `modules` for `purpose`.
     pub(super) fn check_module(&self, modules: &[&str], purpose: &str) -> Result<(), Error> {
         if let Some(module) = &self.module
             && !modules.iter().any(|name| module.ends_with(name))
         {
-            let cause = if module.ends_with("Krb5LoginModule") {
-                String::from("GSSAPI (Kerberos) is not supported")
-            } else {
-                format!("{module} is the wrong module")
-            };
             return Err(invalid(
                 self.key,
-                format!("{cause}; {purpose} needs {}", modules.join(" or ")),
+                format!(
+                    "{module} is the wrong module; {purpose} needs {}",
+                    modules.join(" or ")
+                ),
             ));
         }
         Ok(())

@@ -1,13 +1,18 @@
 //! The names of all keys for TLS and logins. `docs/security.md` describes them.
 
 pub(super) const JAAS_FILE: &str = "java.security.auth.login.config";
+pub(super) const KRB5_FILE: &str = "java.security.krb5.conf";
+pub(super) const BROKER_SERVICE: &str = "sasl.kerberos.service.name";
+pub(super) const ZOOKEEPER_SERVICE: &str = "zookeeper.sasl.client.username";
 pub(super) const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
 pub(super) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 const KEYS: &[&str] = &[
     "enable.ssl.certificate.verification",
     JAAS_FILE,
+    KRB5_FILE,
     "sasl.jaas.config",
+    BROKER_SERVICE,
     LOGIN_HANDLER,
     "sasl.login.connect.timeout.ms",
     "sasl.login.read.timeout.ms",
@@ -41,6 +46,7 @@ const KEYS: &[&str] = &[
     "zookeeper.clientCnxnSocket",
     "zookeeper.digest.auth",
     "zookeeper.sasl.client",
+    ZOOKEEPER_SERVICE,
     "zookeeper.sasl.clientconfig",
     "zookeeper.sasl.jaas.config",
     "zookeeper.set.acl",
@@ -129,7 +135,6 @@ const IGNORED: &[&str] = &[
     "ssl.secure.random.implementation",
     "ssl.trustmanager.algorithm",
     "zookeeper.sasl.client.canonicalize.hostname",
-    "zookeeper.sasl.client.username",
 ];
 
 const PREFIXES: &[&str] = &[

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::config::invalid;
 use crate::error::Error;
 use crate::security::jaas::JaasLogin;
+use crate::security::kerberos::KerberosLogin;
 use crate::security::login::mechanism::MECHANISM;
 use crate::security::oauth::OauthLogin;
 use crate::security::properties::Properties;
@@ -24,6 +25,7 @@ const SECTION: &str = "KafkaClient";
 pub(crate) enum Login {
     Password(PasswordLogin),
     Oauth(Arc<OauthLogin>),
+    Kerberos(KerberosLogin),
 }
 
 impl Login {
@@ -39,6 +41,13 @@ impl Login {
             let jaas = JaasLogin::load(properties, JAAS, SECTION)?;
             return OauthLogin::load(properties, jaas.as_ref()).map(|it| Self::Oauth(it.into()));
         }
+        if mechanism == Mechanism::Gssapi {
+            KerberosLogin::check_feature(MECHANISM)?;
+            properties.one_of(&[JAAS, "sasl.username"])?;
+            let jaas = JaasLogin::load(properties, JAAS, SECTION)?
+                .ok_or_else(|| JaasLogin::missing(JAAS, SECTION))?;
+            return KerberosLogin::for_brokers(properties, &jaas).map(Self::Kerberos);
+        }
         let jaas = match JaasLogin::from_account_keys(properties)? {
             Some(jaas) => properties.one_of(&[JAAS, jaas.key]).map(|_| jaas)?,
             None => JaasLogin::load(properties, JAAS, SECTION)?
@@ -51,6 +60,7 @@ impl Login {
         match self {
             Self::Password(login) => login.mechanism,
             Self::Oauth(_) => Mechanism::OauthBearer,
+            Self::Kerberos(_) => Mechanism::Gssapi,
         }
     }
 
@@ -59,20 +69,26 @@ impl Login {
         match self {
             Self::Password(login) => login.user.clone(),
             Self::Oauth(_) => "the subject of the token".into(),
+            Self::Kerberos(login) => login.user().into(),
         }
     }
 }
 
 fn mechanism(properties: &Properties) -> Result<Mechanism, Error> {
     let name = properties.get(MECHANISM).unwrap_or_default().to_uppercase();
+    // GSSAPI is Java's default, so most files for Kerberos name no mechanism.
+    if name.is_empty()
+        && JaasLogin::load(properties, JAAS, SECTION)?.is_some_and(|it| KerberosLogin::is_in(&it))
+    {
+        return Ok(Mechanism::Gssapi);
+    }
     Mechanism::named(&name).ok_or_else(|| {
         let cause = match name.as_str() {
             "" => String::from("is required for a login"),
-            "GSSAPI" => String::from("GSSAPI (Kerberos) is not supported"),
             _ => format!("{name} is not supported"),
         };
         let cure = "PLAIN (brokers since 0.10), SCRAM-SHA-256 or SCRAM-SHA-512 (since 0.10.2), \
-                    or OAUTHBEARER (since 2.0)";
+                    OAUTHBEARER (since 2.0), or GSSAPI (since 0.9)";
         invalid(MECHANISM, format!("{cause}; set {MECHANISM} to {cure}"))
     })
 }

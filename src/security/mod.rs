@@ -16,6 +16,7 @@
 //! - `key_store`: the formats of certificates and keys
 //! - `login`, `jaas`, `scram`: user names and passwords, Java's syntax for them, and their proof
 //! - `oauth`: the tokens for OAUTHBEARER
+//! - `kerberos`: logins with tickets
 //! - `secret`: a text that is never printed
 
 #[cfg(feature = "security")]
@@ -30,6 +31,8 @@ mod disabled;
 mod handle;
 #[cfg(feature = "security")]
 pub(crate) mod jaas;
+#[cfg(feature = "security")]
+mod kerberos;
 #[cfg(feature = "security")]
 mod key_store;
 pub(crate) mod keys;
@@ -59,6 +62,7 @@ pub(crate) use disabled::TokenCallback;
 #[cfg(feature = "security")]
 pub(crate) use {
     crypto_provider::provider,
+    kerberos::{KerberosLogin, TicketRequest},
     key_store::to_pem,
     login::{Exchange, Login, Mechanism, SaslToken},
     login_pauses::Rejection,

@@ -64,7 +64,6 @@ fn incomplete_settings_are_errors_with_a_cure() {
         SASL,
         &[
             "sasl.mechanism=PLAIN => a section KafkaClient",
-            "sasl.mechanism=GSSAPI => GSSAPI (Kerberos) is not supported; set",
             "sasl.mechanism=NTLM => NTLM is not supported; set",
             "sasl.password=hunter2 => `sasl.username`: is required",
             "sasl.username=a|sasl.password=hunter2\0x => contains NUL",
@@ -424,7 +423,7 @@ fn invalid_jaas_lines_name_the_cause() {
         "PlainLoginModule required password=hunter2; => username is missing",
         "PlainLoginModule required; ScramLoginModule required; => exactly one",
         "LdapLoginModule required; => LdapLoginModule is the wrong module; sasl.mechanism PLAIN",
-        "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true; => Kerberos",
+        "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true; => wrong module",
         "OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"alice\"; => wrong module",
     ] {
         assert_errors(SASL, &[&format!("sasl.jaas.config={row}")]);

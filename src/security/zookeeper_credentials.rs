@@ -3,6 +3,7 @@
 use crate::config::{ConnectString, invalid};
 use crate::error::Error;
 use crate::security::jaas::JaasLogin;
+use crate::security::kerberos::KerberosLogin;
 use crate::security::properties::Properties;
 use crate::security::secret::Secret;
 use crate::security::tls_settings::{TlsSettings, server_name};
@@ -16,6 +17,7 @@ pub(crate) struct ZooKeeperCredentials {
     pub(crate) tls: Option<TlsSettings>,
     /// User and password for DIGEST-MD5.
     pub(crate) login: Option<(String, Secret)>,
+    pub(crate) kerberos: Option<KerberosLogin>,
     /// User and password for `addauth digest`.
     pub(crate) digest: Option<(String, Secret)>,
     /// `zookeeper.set.acl`. `None` protects nodes if the client has an identity.
@@ -25,9 +27,17 @@ pub(crate) struct ZooKeeperCredentials {
 impl ZooKeeperCredentials {
     pub(super) fn load(properties: &Properties) -> Result<Self, Error> {
         let key = "zookeeper.set.acl";
+        let jaas = jaas(properties)?;
+        let (kerberos, password) = match &jaas {
+            Some(jaas) if KerberosLogin::is_in(jaas) => {
+                (Some(KerberosLogin::for_zookeeper(properties, jaas)?), None)
+            }
+            jaas => (None, jaas.as_ref().map(account).transpose()?),
+        };
         let loaded = Self {
             tls: tls(properties)?,
-            login: login(properties)?,
+            login: password,
+            kerberos,
             digest: digest(properties)?,
             sets_acl: properties.flag(key)?,
         };
@@ -42,6 +52,9 @@ impl ZooKeeperCredentials {
 
     /// Describes the identity of the client. `None` if it is anonymous.
     pub(crate) fn identity(&self) -> Option<String> {
+        if let Some(login) = &self.kerberos {
+            return Some(format!("sasl:{}", login.user()));
+        }
         match (&self.login, &self.digest) {
             (Some((user, _)), _) => Some(format!("sasl:{user}")),
             (_, Some((user, _))) => Some(format!("digest:{user}")),
@@ -49,6 +62,11 @@ impl ZooKeeperCredentials {
                 .has_certificate()
                 .then(|| "the subject of its certificate".into()),
         }
+    }
+
+    /// Returns whether the client logs in with SASL.
+    pub(crate) fn has_login(&self) -> bool {
+        self.login.is_some() || self.kerberos.is_some()
     }
 
     pub(crate) fn has_certificate(&self) -> bool {
@@ -85,7 +103,7 @@ fn tls(properties: &Properties) -> Result<Option<TlsSettings>, Error> {
     TlsSettings::load(properties, "zookeeper.ssl").map(Some)
 }
 
-fn login(properties: &Properties) -> Result<Option<(String, Secret)>, Error> {
+fn jaas(properties: &Properties) -> Result<Option<JaasLogin>, Error> {
     let is_enabled = properties.flag("zookeeper.sasl.client")?;
     if is_enabled == Some(false) {
         return Ok(None);
@@ -95,12 +113,14 @@ fn login(properties: &Properties) -> Result<Option<(String, Secret)>, Error> {
         properties.get("zookeeper.sasl.clientconfig"),
     );
     let section = named.unwrap_or("Client");
-    let Some(jaas) = JaasLogin::load(properties, key, section)? else {
-        if is_enabled.is_some() || named.is_some() {
-            return Err(JaasLogin::missing(key, section));
-        }
-        return Ok(None);
-    };
+    let jaas = JaasLogin::load(properties, key, section)?;
+    if jaas.is_none() && (is_enabled.is_some() || named.is_some()) {
+        return Err(JaasLogin::missing(key, section));
+    }
+    Ok(jaas)
+}
+
+fn account(jaas: &JaasLogin) -> Result<(String, Secret), Error> {
     // ZooKeeper's client takes the password from either module, and many installations use Kafka's.
     let (user, password) = jaas.account(&["DigestLoginModule", "PlainLoginModule"], "ZooKeeper")?;
     // zookeeper-client neither escapes nor converts these characters.
@@ -111,7 +131,7 @@ fn login(properties: &Properties) -> Result<Option<(String, Secret)>, Error> {
             "user name and password for ZooKeeper must be ASCII without quotes and backslashes",
         ));
     }
-    Ok(Some((user, password)))
+    Ok((user, password))
 }
 
 fn digest(properties: &Properties) -> Result<Option<(String, Secret)>, Error> {

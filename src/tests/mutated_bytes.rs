@@ -50,6 +50,8 @@ fn decode_mutations() {
         crate::security::jaas::tests::samples(),
         #[cfg(feature = "security")]
         crate::security::samples(),
+        #[cfg(feature = "security")]
+        crate::zk::login_samples(),
         #[cfg(feature = "oauth")]
         crate::security::oauth::tests::samples::samples(),
     ];

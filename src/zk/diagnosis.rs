@@ -29,6 +29,8 @@ pub(super) struct ConnectFailures(BTreeMap<String, Diagnosis>);
 enum Diagnosis {
     /// A retry may succeed.
     Failed(String),
+    /// The KDC is unavailable. A retry may succeed.
+    NoTicket(String),
     /// Another kind of server uses the port, so retries are useless.
     OtherService(&'static str),
     /// The TLS handshake or the login failed, so retries are useless.
@@ -45,6 +47,7 @@ impl ConnectFailures {
     ) {
         let diagnosis = match error {
             OpenError::Diagnosed(reason) => Ok(Diagnosis::Failed(reason)),
+            OpenError::NoTicket(reason) => Ok(Diagnosis::NoTicket(reason)),
             OpenError::Rejected(reason) => Ok(Diagnosis::Rejected(reason)),
             _ => diagnose(server, timeout).await,
         };
@@ -70,12 +73,12 @@ impl ConnectFailures {
         )
     }
 
-    /// Returns the failures with their cure. A rejection contains its own.
+    /// Returns the failures with their cure. A failed login contains its own.
     pub(super) fn with_cure(&self) -> String {
         if self
             .0
             .values()
-            .any(|it| matches!(it, Diagnosis::Rejected(_)))
+            .any(|it| matches!(it, Diagnosis::Rejected(_) | Diagnosis::NoTicket(_)))
         {
             self.to_string()
         } else {
@@ -85,7 +88,12 @@ impl ConnectFailures {
 
     /// Whether retries are useless for all of the `servers`.
     pub(super) fn are_final(&self, servers: usize) -> bool {
-        let is_final = |diagnosis: &Diagnosis| !matches!(diagnosis, Diagnosis::Failed(_));
+        let is_final = |diagnosis: &Diagnosis| {
+            matches!(
+                diagnosis,
+                Diagnosis::OtherService(_) | Diagnosis::Rejected(_)
+            )
+        };
         self.0.len() == servers && self.0.values().all(is_final)
     }
 }
@@ -98,9 +106,9 @@ impl fmt::Display for ConnectFailures {
         for (number, (server, diagnosis)) in self.0.iter().enumerate() {
             let separator = if number == 0 { "" } else { "; " };
             match diagnosis {
-                Diagnosis::Failed(reason) | Diagnosis::Rejected(reason) => {
-                    write!(f, "{separator}{server}: {reason}")?
-                }
+                Diagnosis::Failed(reason)
+                | Diagnosis::NoTicket(reason)
+                | Diagnosis::Rejected(reason) => write!(f, "{separator}{server}: {reason}")?,
                 Diagnosis::OtherService(service) => {
                     write!(f, "{separator}{server} {service}")?;
                 }

@@ -89,6 +89,8 @@ pub(super) enum OpenError {
     Diagnosed(String),
     /// The TLS handshake or the login failed, so retries need a pause.
     Rejected(String),
+    /// The KDC is unavailable. Retries cannot lock the account, so they need no pause.
+    NoTicket(String),
 }
 
 impl From<ClientError> for OpenError {

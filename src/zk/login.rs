@@ -1,5 +1,6 @@
 //! Opens a connection with TLS and a login, and finds the failures that zookeeper-client hides.
 
+pub(crate) mod sasl;
 mod tls_tunnel;
 
 use std::io;
@@ -11,7 +12,7 @@ use futures_lite::{AsyncReadExt, AsyncWriteExt};
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions};
 
 use crate::cluster::BrokerAddress;
-use crate::security::{Secret, ZooKeeperCredentials};
+use crate::security::{Exchange, Secret, TicketRequest, TokenFailure, ZooKeeperCredentials};
 use crate::zk::access::Access;
 use crate::zk::error::OpenError;
 use crate::zk::session::ZkSession;
@@ -26,15 +27,16 @@ const STATUS_COMMAND: &[u8] = b"srvr";
 
 const CHECK_LOGIN: &str = "check zookeeper.sasl.jaas.config or the JAAS file";
 
-/// Connects to `server`, and verifies the login.
+/// Connects to `server`, and verifies the login. `deadline` only limits the wait for a Kerberos ticket.
 pub(super) async fn connect(
     connector: Connector,
     server: &BrokerAddress,
     session: &ZkSession,
+    deadline: Instant,
 ) -> Result<Connected, OpenError> {
     let security = &session.config.security;
     let credentials = &security.credentials().zookeeper;
-    let connected = log_in(connector, server, session, credentials).await;
+    let connected = log_in(connector, server, session, credentials, deadline).await;
     if matches!(
         connected,
         Err(OpenError::Rejected(_) | OpenError::Diagnosed(_))
@@ -59,15 +61,31 @@ async fn log_in(
     server: &BrokerAddress,
     session: &ZkSession,
     credentials: &ZooKeeperCredentials,
+    deadline: Instant,
 ) -> Result<Connected, OpenError> {
-    let (client, tunnel) = connect_once(connector, server, session, credentials).await?;
+    let (principal, exchange) = match &credentials.kerberos {
+        Some(login) => match TicketRequest::start(login, &server.host)
+            .until(deadline)
+            .await
+        {
+            Ok(ticket) => Some(ticket).unzip(),
+            Err(TokenFailure::Temporary(reason)) => return Err(OpenError::NoTicket(reason)),
+            Err(TokenFailure::Permanent(reason)) => return Err(OpenError::Rejected(reason)),
+        },
+        None => (None, None),
+    };
+    let (client, tunnel) = connect_once(connector, server, session, credentials, exchange).await?;
     let has_certificate = tunnel.as_ref().is_some_and(TlsTunnel::has_sent_certificate);
-    if let Some((user, _)) = &credentials.login {
+    let user = credentials.login.as_ref().map(|(user, _)| user);
+    if let Some(user) = principal.as_ref().or(user) {
         let has_other_identity = has_certificate || credentials.digest.is_some();
         verify_login(&client, session, user, has_other_identity).await?;
     }
+    let mut access = access(server, credentials, has_certificate)?;
+    // The configuration can omit the principal or its realm.
+    access.identity = principal.map(|it| format!("sasl:{it}")).or(access.identity);
     Ok(Connected {
-        access: access(server, credentials, has_certificate)?,
+        access,
         tunnel: tunnel.map(|tunnel| tunnel.task),
         client,
     })
@@ -79,7 +97,7 @@ fn access(
     credentials: &ZooKeeperCredentials,
     has_certificate: bool,
 ) -> Result<Access, OpenError> {
-    let is_known = has_certificate || credentials.login.is_some() || credentials.digest.is_some();
+    let is_known = has_certificate || credentials.has_login() || credentials.digest.is_some();
     if !is_known && credentials.has_certificate() {
         let cure = "set ssl.clientAuth on the server, or zookeeper.set.acl to false";
         match credentials.sets_acl {
@@ -130,11 +148,14 @@ async fn connect_once(
     server: &BrokerAddress,
     session: &ZkSession,
     credentials: &ZooKeeperCredentials,
+    exchange: Option<Box<dyn Exchange + Send>>,
 ) -> Result<(Client, Option<TlsTunnel>), OpenError> {
     let mut connector = configure(connector, credentials);
     let (mut address, mut tunnel) = (server.to_string(), None);
-    if let Some(tls) = &credentials.tls {
-        let opened = tunnel.insert(TlsTunnel::open(server, tls, &session.executor).await?);
+    let tls = credentials.tls.as_ref();
+    if tls.is_some() || exchange.is_some() {
+        let opened =
+            tunnel.insert(TlsTunnel::open(server, tls, exchange, &session.executor).await?);
         connector = connector.with_tls(opened.options.clone());
         address = format!("tcp+tls://{}", opened.address);
     }
@@ -152,7 +173,7 @@ async fn connect_once(
     };
     // The crate reports its own timeout as `NoHosts` too.
     let is_timeout = start.elapsed() >= session.timeout() / 3;
-    Err(match (error, tunnel.zip(credentials.tls.as_ref())) {
+    Err(match (error, tunnel) {
         (Error::AuthFailed, _) => OpenError::Rejected(match credentials.identity() {
             Some(identity) => format!("the server rejected the login of {identity}; {CHECK_LOGIN}"),
             None => "the server requires a login; set zookeeper.sasl.jaas.config".into(),
@@ -161,7 +182,7 @@ async fn connect_once(
             "connection closed during the login; on ZooKeeper 3.4 this usually means a wrong user name or \
              password; {CHECK_LOGIN}"
         )),
-        (Error::NoHosts, Some((tunnel, tls))) => tunnel.failure(tls).await,
+        (Error::NoHosts, Some(tunnel)) => tunnel.failure(tls).await,
         (error, _) => error.into(),
     })
 }

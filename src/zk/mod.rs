@@ -57,5 +57,9 @@ pub(crate) use event::{SessionEvent, ZkEvent};
 pub(crate) use znode::{CreateOutcome, NodeLifetime, Znode};
 
 #[cfg(test)]
+#[cfg(feature = "security")]
+pub(crate) use login::sasl::tests::samples as login_samples;
+
+#[cfg(test)]
 #[cfg(any(feature = "embedded", feature = "real-brokers"))]
 pub(crate) mod tests;

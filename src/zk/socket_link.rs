@@ -73,11 +73,16 @@ pub(super) async fn open(
         connector = connector.with_session(info);
     }
     let spawner = Spawner::new(&session.executor);
+    let deadline = opened + connect_timeout;
     let late = async {
-        Timer::after(connect_timeout).await;
+        Timer::at(deadline).await;
         Err(OpenError::Failed("no response".into()))
     };
-    let connected = future::or(spawner.scope(connect(connector, server, session)), late).await;
+    let connected = future::or(
+        spawner.scope(connect(connector, server, session, deadline)),
+        late,
+    )
+    .await;
     // The diagnosis uses clear text, and would report that the server requires TLS.
     #[cfg(feature = "security")]
     if let Err(OpenError::Failed(reason)) = &connected
@@ -114,6 +119,7 @@ async fn connect(
     connector: zookeeper_client::Connector,
     server: &BrokerAddress,
     session: &ZkSession,
+    _deadline: Instant,
 ) -> Result<Connected, OpenError> {
     let cluster = format!("{server}{}", session.connect.chroot());
     Ok(Connected {

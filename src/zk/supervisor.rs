@@ -225,6 +225,7 @@ impl Supervisor {
     async fn connect(&mut self, info: Option<&SessionInfo>) -> Option<OwnedLink> {
         let mut pace = PACE;
         let mut login_pace = SLOW_PACE;
+        let mut is_kdc_reported = false;
         loop {
             let server = self.hosts.next()?;
             match self.attempt(&server, info.cloned(), Duration::MAX).await {
@@ -237,7 +238,16 @@ impl Supervisor {
                     pause(login_pace).await;
                     login_pace = (login_pace * 2).min(SLOWEST_LOGIN_PACE);
                 }
-                Err(OpenError::Failed(reason) | OpenError::Diagnosed(reason)) => {
+                Err(OpenError::NoTicket(reason)) if !is_kdc_reported => {
+                    is_kdc_reported = true;
+                    let reason = format!("{server}: {reason}");
+                    self.emit(SessionEvent::LoginFailed { reason });
+                }
+                Err(
+                    OpenError::Failed(reason)
+                    | OpenError::Diagnosed(reason)
+                    | OpenError::NoTicket(reason),
+                ) => {
                     log::debug!("zookeeper {server}: {reason}");
                 }
             }

@@ -4,8 +4,9 @@ use std::io;
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
+use crate::net::protocol_version::ProtocolVersion;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
-use crate::net::transport::sasl_login::{SaslSession, log_in};
+use crate::net::transport::sasl_login::{SaslSession, log_in, probe_login};
 use crate::net::transport::tls_socket::TlsSocket;
 use crate::net::transport::{DeadlineSocket, Transport, is_closed};
 use crate::security::{Rejection, TlsSettings};
@@ -24,18 +25,30 @@ pub(in crate::net) fn handshake(
     socket: DeadlineSocket,
     address: &BrokerAddress,
     options: &SimpleConsumerOptions,
+    version: ProtocolVersion,
 ) -> Result<(Transport, Option<SaslSession>), HandshakeError> {
     let credentials = options.security.credentials();
-    let mut transport = match &credentials.tls {
-        Some(tls) => start_tls(socket, tls, &address.host)?,
-        None => Transport::Plain(socket),
-    };
+    let mut transport = open_transport(socket, credentials.tls.as_ref(), address)?;
     let session = credentials
         .login
         .as_ref()
-        .map(|login| log_in(&mut transport, login, address, options))
+        .map(|login| log_in(&mut transport, login, address, options, version))
         .transpose()?;
     Ok((transport, session))
+}
+
+/// Finds the version of a broker with a SASL listener. Uses up the connection.
+pub(in crate::net) fn probe_listener(
+    socket: DeadlineSocket,
+    address: &BrokerAddress,
+    options: &SimpleConsumerOptions,
+) -> Result<ProtocolVersion, HandshakeError> {
+    let credentials = options.security.credentials();
+    let mut transport = open_transport(socket, credentials.tls.as_ref(), address)?;
+    let login = credentials.login.as_ref();
+    login.map_or(Ok(ProtocolVersion::Probe), |login| {
+        probe_login(&mut transport, login, address, options)
+    })
 }
 
 /// Returns the TLS error in `error`. With TLS 1.3 it can replace the first response.
@@ -49,13 +62,16 @@ pub(in crate::net) fn tls_rejection(
     ))
 }
 
-fn start_tls(
+fn open_transport(
     socket: DeadlineSocket,
-    tls: &TlsSettings,
-    host: &str,
+    tls: Option<&TlsSettings>,
+    address: &BrokerAddress,
 ) -> Result<Transport, HandshakeError> {
+    let Some(tls) = tls else {
+        return Ok(Transport::Plain(socket));
+    };
     let rejected = |reason| HandshakeError::Rejected(Rejection::Tls(reason));
-    let connection = tls.connection(host).map_err(rejected)?;
+    let connection = tls.connection(&address.host).map_err(rejected)?;
     let mut socket = Box::new(TlsSocket { socket, connection });
     let Err(error) = socket.handshake() else {
         return Ok(Transport::Tls(socket));

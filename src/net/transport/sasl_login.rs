@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 use crate::cluster::BrokerAddress;
 use crate::error::{Error, ErrorCode};
 use crate::net::node_api_versions::NodeApiVersions;
+use crate::net::protocol_version::ProtocolVersion;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::transport::{
     HandshakeError, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
@@ -20,8 +21,8 @@ use crate::protocol::sasl::{
 };
 use crate::protocol::{ApiVersionsRequest, Reader, Request, Response, request_frame};
 use crate::security::{
-    Exchange, Login, Mechanism, OauthLogin, Rejection, SaslToken, SharedToken, TokenFailure,
-    printable,
+    Exchange, KerberosLogin, Login, Mechanism, OauthLogin, Rejection, SaslToken, SharedToken,
+    TicketRequest, TokenFailure, printable,
 };
 
 const LOGGING_IN: &str = "logging in";
@@ -33,34 +34,54 @@ pub(in crate::net) struct SaslSession {
     pub(in crate::net) renewal: Option<Instant>,
 }
 
+/// `version` is that of the broker. Only Kerberos depends on it.
 pub(super) fn log_in(
     transport: &mut Transport,
     login: &Login,
     address: &BrokerAddress,
     options: &SimpleConsumerOptions,
+    version: ProtocolVersion,
 ) -> Result<SaslSession, HandshakeError> {
-    let mut sasl = SaslLogin {
-        transport,
-        login,
-        address,
-        client_id: &options.client_id,
-        correlation_id: 0,
-        version: None,
-        renewal: None,
+    let mut sasl = SaslLogin::new(transport, login, address, options);
+    let supported = match (login, version) {
+        // Kafka 0.9 expects a ticket as the first frame. Later brokers up to 3.9 accept that too.
+        (Login::Kerberos(_), ProtocolVersion::V0_8 | ProtocolVersion::V0_9) => {
+            NodeApiVersions::v0_9()
+        }
+        _ => {
+            let supported = sasl.request_versions()?;
+            sasl.select_mechanism(&supported)?;
+            supported
+        }
     };
-    let supported = sasl.request_versions()?;
-    sasl.select_mechanism(&supported)?;
     match login {
         Login::Password(login) => {
             let mut exchange = login.start().map_err(|reason| sasl.rejected(reason))?;
             sasl.run(&mut *exchange)?;
         }
         Login::Oauth(login) => sasl.present_token(login, options.security.token())?,
+        Login::Kerberos(login) => sasl.present_ticket(login)?,
     }
     Ok(SaslSession {
         supported,
         renewal: sasl.renewal,
     })
+}
+
+/// Finds out whether a SASL listener is that of Kafka 0.9, which closes the connection at SaslHandshake.
+pub(super) fn probe_login(
+    transport: &mut Transport,
+    login: &Login,
+    address: &BrokerAddress,
+    options: &SimpleConsumerOptions,
+) -> Result<ProtocolVersion, HandshakeError> {
+    let mechanism = login.mechanism().name().to_owned();
+    match SaslLogin::new(transport, login, address, options)
+        .call(&SaslHandshakeRequest { mechanism }, 0)
+    {
+        Err(HandshakeError::Lost(_, error)) if is_closed(&error) => Ok(ProtocolVersion::V0_9),
+        response => response.map(|_| ProtocolVersion::V0_10),
+    }
 }
 
 struct SaslLogin<'a> {
@@ -74,11 +95,30 @@ struct SaslLogin<'a> {
     renewal: Option<Instant>,
 }
 
-impl SaslLogin<'_> {
+impl<'a> SaslLogin<'a> {
+    fn new(
+        transport: &'a mut Transport,
+        login: &'a Login,
+        address: &'a BrokerAddress,
+        options: &'a SimpleConsumerOptions,
+    ) -> Self {
+        Self {
+            transport,
+            login,
+            address,
+            client_id: &options.client_id,
+            correlation_id: 0,
+            version: None,
+            renewal: None,
+        }
+    }
+
     /// Brokers from 1.0 on close the connection at a second ApiVersions before the login.
     fn request_versions(&mut self) -> Result<NodeApiVersions, HandshakeError> {
         match self.call(&ApiVersionsRequest, 0) {
-            Err(HandshakeError::Lost(doing, error)) if is_closed(&error) => {
+            Err(HandshakeError::Lost(doing, error))
+                if is_closed(&error) && self.login.mechanism() != Mechanism::Gssapi =>
+            {
                 let reason =
                     format!("{error}; PLAIN needs brokers from 0.10 on, and SCRAM from 0.10.2 on");
                 Err(HandshakeError::Lost(
@@ -105,7 +145,7 @@ impl SaslLogin<'_> {
         let (usable, others): (Vec<_>, Vec<_>) = response
             .mechanisms
             .into_iter()
-            .partition(|name| Mechanism::named(name).is_some());
+            .partition(|name| Mechanism::named(name).is_some_and(|it| it != Mechanism::Gssapi));
         Err(self.rejected(match response.error {
             None => return Ok(()),
             Some(ErrorCode::UnsupportedSaslMechanism) if usable.is_empty() => {
@@ -130,9 +170,17 @@ impl SaslLogin<'_> {
             .step(&received)
             .map_err(|reason| self.rejected(reason))?
         {
-            received = self.exchange(token, exchange.probable_cause())?;
+            received = self.exchange(token, exchange)?;
         }
         Ok(())
+    }
+
+    fn present_ticket(&mut self, login: &KerberosLogin) -> Result<(), HandshakeError> {
+        let (deadline, canceller) = self.transport.socket().limits();
+        let (_, mut exchange) = TicketRequest::start(login, &self.address.host)
+            .wait(deadline, || canceller.is_cancelled())
+            .map_err(|failure| self.lacks_token(failure))?;
+        self.run(&mut *exchange)
     }
 
     /// Logs in with OAUTHBEARER, whose first refusal has the error code 0 and a non-empty token (RFC 7628).
@@ -145,12 +193,7 @@ impl SaslLogin<'_> {
         let version = self.version.ok_or_else(too_old)?;
         let (deadline, canceller) = self.transport.socket().limits();
         let token = shared.get(login, deadline, || canceller.is_cancelled());
-        let token = token.map_err(|failure| match failure {
-            TokenFailure::Temporary(reason) => {
-                HandshakeError::Lost(LOGGING_IN, io::Error::other(reason))
-            }
-            TokenFailure::Permanent(reason) => self.rejected(reason),
-        })?;
+        let token = token.map_err(|failure| self.lacks_token(failure))?;
         let request = |message| SaslAuthenticateRequest {
             token: Bytes::from_owner(SaslToken::new(message)),
         };
@@ -177,7 +220,7 @@ impl SaslLogin<'_> {
     fn exchange(
         &mut self,
         token: SaslToken,
-        probable_cause: &str,
+        exchange: &dyn Exchange,
     ) -> Result<Bytes, HandshakeError> {
         let token = Bytes::from_owner(token);
         let login = format!(
@@ -185,26 +228,37 @@ impl SaslLogin<'_> {
             self.login.user(),
             self.login.mechanism().name()
         );
+        let probable_cause = exchange.probable_cause();
         let Some(version) = self.version else {
-            return self.exchange_raw(&token).map_err(|error| match error {
-                ReceiveError::Socket(error) if is_closed(&error) => self.rejected(format!(
-                    "connection closed during {login}; {probable_cause}"
-                )),
-                error => self.failed("SASL", error),
-            });
+            return self
+                .exchange_raw(&token, exchange.awaits_response())
+                .map_err(|error| match error {
+                    ReceiveError::Socket(error) if is_closed(&error) => self.rejected(format!(
+                        "connection closed during {login}; {probable_cause}"
+                    )),
+                    error => self.failed("SASL", error),
+                });
         };
         let sent = Instant::now();
         let response = self.call(&SaslAuthenticateRequest { token }, version)?;
         if let Some(code) = response.error {
             let message = response.message.unwrap_or_else(|| code.to_string());
-            return Err(self.rejected(format!("broker rejected {login}: {}", printable(&message))));
+            let mut reason = format!("broker rejected {login}: {}", printable(&message));
+            // Brokers report every failure of Kerberos as "invalid credentials".
+            if self.login.mechanism() == Mechanism::Gssapi {
+                reason = format!("{reason}; {probable_cause}");
+            }
+            return Err(self.rejected(reason));
         }
         self.renewal = renewal(sent, response.session_lifetime_ms);
         Ok(response.token)
     }
 
-    fn exchange_raw(&mut self, token: &[u8]) -> Result<Bytes, ReceiveError> {
+    fn exchange_raw(&mut self, token: &[u8], awaits_response: bool) -> Result<Bytes, ReceiveError> {
         self.send(token_frame(token))?;
+        if !awaits_response {
+            return Ok(Bytes::new());
+        }
         let mut frame = Reader::next_frame(&mut *self.transport, 0, MAX_LOGIN_FRAME)?;
         let mut token = Vec::new();
         frame.fill("token", frame.remaining(), &mut token)?;
@@ -249,6 +303,15 @@ impl SaslLogin<'_> {
         supported
             .common::<Q>(Q::VERSIONS, self.address)
             .map_err(HandshakeError::Other)
+    }
+
+    fn lacks_token(&self, failure: TokenFailure) -> HandshakeError {
+        match failure {
+            TokenFailure::Temporary(reason) => {
+                HandshakeError::Lost(LOGGING_IN, io::Error::other(reason))
+            }
+            TokenFailure::Permanent(reason) => self.rejected(reason),
+        }
     }
 
     fn rejected(&self, reason: String) -> HandshakeError {

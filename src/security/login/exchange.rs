@@ -12,6 +12,11 @@ pub(crate) trait Exchange {
     /// `received` is empty in the first step. An error names the cause and the cure.
     fn step(&mut self, received: &[u8]) -> Result<Option<SaslToken>, String>;
 
-    /// Returns the probable cause of a rejection without a reason, as brokers before 1.0 send it.
-    fn probable_cause(&self) -> &'static str;
+    /// Returns whether the server sends a token after the latest one of the client.
+    fn awaits_response(&self) -> bool {
+        true
+    }
+
+    /// Returns the probable cause of a rejection without a reason or with a vague one.
+    fn probable_cause(&self) -> String;
 }

@@ -10,6 +10,7 @@ pub(crate) enum Mechanism {
     Plain,
     Scram(ScramHash),
     OauthBearer,
+    Gssapi,
 }
 
 impl Mechanism {
@@ -23,7 +24,7 @@ impl Mechanism {
     pub(crate) fn named(name: &str) -> Option<Self> {
         Self::WITH_PASSWORD
             .into_iter()
-            .chain([Self::OauthBearer])
+            .chain([Self::OauthBearer, Self::Gssapi])
             .find(|mechanism| mechanism.name() == name)
     }
 
@@ -33,6 +34,7 @@ impl Mechanism {
             Self::Scram(ScramHash::Sha256) => "SCRAM-SHA-256",
             Self::Scram(ScramHash::Sha512) => "SCRAM-SHA-512",
             Self::OauthBearer => "OAUTHBEARER",
+            Self::Gssapi => "GSSAPI",
         }
     }
 }

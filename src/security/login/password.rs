@@ -86,7 +86,7 @@ impl Exchange for PasswordExchange<'_> {
         Ok(Some(message.into_bytes().into()))
     }
 
-    fn probable_cause(&self) -> &'static str {
-        "the user name or password is probably wrong"
+    fn probable_cause(&self) -> String {
+        "the user name or password is probably wrong".into()
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! zookeeper-client accepts neither a socket nor a configuration of rustls. Its own TLS rejects old certificates,
 //! cannot select among keys, and hides the cause of a failure.
+//! A Kerberos login needs the tunnel too, even if the connection to the server has no TLS.
 
 use std::error::Error;
 use std::io;
@@ -17,7 +18,6 @@ use async_executor::{Executor, Task};
 use async_net::{TcpListener, TcpStream};
 use futures_lite::io::split;
 use futures_lite::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, future};
-use futures_rustls::client::TlsStream;
 use futures_rustls::{TlsAcceptor, TlsConnector};
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::crypto::CryptoProvider;
@@ -28,28 +28,39 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig, SignatureScheme};
 use zookeeper_client::TlsOptions;
 
 use crate::cluster::BrokerAddress;
-use crate::security::{Secret, TlsSettings, provider, server_name, to_pem};
+use crate::security::{Exchange, Secret, TlsSettings, provider, server_name, to_pem};
 use crate::zk::error::OpenError;
+use crate::zk::login::sasl::{self, FailedLogin};
 
 /// The most data in one TLS record.
 const BUFFER_SIZE: usize = 16 << 10;
 
-/// A TLS connection to a server, and a local port that accepts one connection for it.
+/// A connection to a server, and a local port that accepts one connection for it.
 pub(super) struct TlsTunnel {
     pub(super) address: SocketAddr,
     /// The only key that the port accepts, so that other processes cannot use the client's identity.
     pub(super) options: TlsOptions,
     /// Ends when either side closes its connection. Dropping it closes both.
     pub(super) task: Task<io::Result<()>>,
-    keys: Arc<WatchedKeys>,
+    /// `None` without TLS to the server.
+    keys: Option<Arc<WatchedKeys>>,
 }
 
 impl TlsTunnel {
+    /// Connects to `server`. The `login` runs when the client has opened its session.
     pub(super) async fn open(
         server: &BrokerAddress,
-        tls: &TlsSettings,
+        tls: Option<&TlsSettings>,
+        login: Option<Box<dyn Exchange + Send>>,
         executor: &Executor<'static>,
     ) -> Result<Self, OpenError> {
+        let socket = TcpStream::connect((server.host.as_str(), server.port))
+            .await
+            .and_then(|socket| socket.set_nodelay(true).map(|()| socket))
+            .map_err(|error| OpenError::Diagnosed(error.to_string()))?;
+        let Some(tls) = tls else {
+            return Self::serve(socket, None, login, executor).await;
+        };
         let name = server_name(&server.host).map_err(OpenError::Rejected)?;
         let mut config = ClientConfig::clone(tls.config(&server.host));
         let keys = Arc::new(WatchedKeys {
@@ -59,38 +70,48 @@ impl TlsTunnel {
         config.client_auth_cert_resolver = keys.clone();
         // A resumed session would not show whether the server knows the certificate.
         config.resumption = Resumption::disabled();
-        let socket = TcpStream::connect((server.host.as_str(), server.port))
-            .await
-            .and_then(|socket| socket.set_nodelay(true).map(|()| socket))
-            .map_err(|error| OpenError::Diagnosed(error.to_string()))?;
         let remote = TlsConnector::from(Arc::new(config))
             .connect(name, socket)
             .await
             .map_err(|error| keys.explain(tls, &error, keys.was_requested()))?;
+        Self::serve(remote, Some(keys), login, executor).await
+    }
+
+    async fn serve(
+        remote: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        keys: Option<Arc<WatchedKeys>>,
+        login: Option<Box<dyn Exchange + Send>>,
+        executor: &Executor<'static>,
+    ) -> Result<Self, OpenError> {
         let (listener, address, acceptor, options) = listen().await.map_err(|error| {
             OpenError::Diagnosed(format!("cannot open a loopback port for TLS: {error}"))
         })?;
         Ok(Self {
             address,
             options,
-            task: executor.spawn(forward(listener, acceptor, remote)),
+            task: executor.spawn(forward(listener, acceptor, remote, login)),
             keys,
         })
     }
 
     /// Returns whether the server has requested and received a client certificate.
     pub(super) fn has_sent_certificate(&self) -> bool {
-        self.keys.was_requested() && self.keys.has_certs()
+        self.keys
+            .as_ref()
+            .is_some_and(|keys| keys.was_requested() && keys.has_certs())
     }
 
     /// Returns why no session was opened. With TLS 1.3, an alert can replace the first response.
-    pub(super) async fn failure(self, tls: &TlsSettings) -> OpenError {
-        match self.task.cancel().await {
-            Some(Err(error)) => self.keys.explain(tls, &error, true),
-            Some(Ok(())) => self
-                .keys
-                .explain(tls, &io::ErrorKind::UnexpectedEof.into(), true),
-            None => OpenError::Diagnosed("no response".into()),
+    pub(super) async fn failure(self, tls: Option<&TlsSettings>) -> OpenError {
+        let error = match self.task.cancel().await {
+            Some(Err(error)) => error,
+            Some(Ok(())) => io::ErrorKind::UnexpectedEof.into(),
+            None => return OpenError::Diagnosed("no response".into()),
+        };
+        match (error.downcast(), self.keys.zip(tls)) {
+            (Ok(FailedLogin(reason)), _) => OpenError::Rejected(reason),
+            (Err(error), Some((keys, tls))) => keys.explain(tls, &error, true),
+            (Err(error), None) => OpenError::Failed(error.to_string()),
         }
     }
 }
@@ -160,9 +181,10 @@ async fn listen()
 async fn forward(
     listener: TcpListener,
     acceptor: TlsAcceptor,
-    remote: TlsStream<TcpStream>,
+    mut remote: impl AsyncRead + AsyncWrite + Unpin,
+    login: Option<Box<dyn Exchange + Send>>,
 ) -> io::Result<()> {
-    let local = loop {
+    let mut local = loop {
         let (socket, _) = listener.accept().await?;
         socket.set_nodelay(true)?;
         // A connection of another process fails here.
@@ -171,6 +193,9 @@ async fn forward(
         }
     };
     drop(listener);
+    if let Some(mut exchange) = login {
+        sasl::log_in(&mut local, &mut remote, &mut *exchange).await?;
+    }
     let ((requests, to_client), (responses, to_server)) = (split(local), split(remote));
     // Responses come first, because an alert explains more than the failed write after it.
     future::or(copy(responses, to_client), copy(requests, to_server)).await
@@ -222,7 +247,7 @@ mod tests {
             let server = BrokerAddress::new("localhost", listener.local_addr().unwrap().port());
             let accept = async { acceptor().accept(listener.accept().await.unwrap().0).await };
             let (tunnel, server) =
-                future::zip(TlsTunnel::open(&server, tls, &executor), accept).await;
+                future::zip(TlsTunnel::open(&server, Some(tls), None, &executor), accept).await;
             let (tunnel, mut server) = (tunnel.ok().unwrap(), server.unwrap());
             assert!(!tunnel.has_sent_certificate());
 

@@ -10,6 +10,7 @@ use crate::cli::commands::produce::partitioner::Partitioner;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::class_name;
 use crate::cli::produce_arguments::{Compression, ProduceArguments};
+use crate::cli::restart::build_or_restart;
 
 /// Keys of Kafka's producers that are safe to ignore. They tune buffers, waits and acknowledgements.
 ///
@@ -91,9 +92,9 @@ impl ProduceSettings {
             .console
             .message_send_max_retries
             .or(retries.transpose()?);
-        let config = with_addresses(builder, arguments)?.build();
+        let builder = with_addresses(builder, arguments)?;
         Ok(Self {
-            config: config.map_err(|error| ExitError::usage(&error))?,
+            config: build_or_restart(builder, arguments.config.as_deref())?,
             codec,
             partitioner,
             retries,

@@ -1,0 +1,46 @@
+//! Restarts the tool with the environment that Kerberos needs.
+
+use std::path::Path;
+
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder};
+
+use crate::cli::exit_error::ExitError;
+
+/// Builds the configuration, which was read from `file`. Replaces the process if its environment does not fit.
+///
+/// The caller must not have read standard input or started any work.
+pub(crate) fn build_or_restart(
+    builder: ConsumerConfigBuilder,
+    file: Option<&Path>,
+) -> Result<ConsumerConfig, ExitError> {
+    builder.build().map_err(|error| match &error {
+        // A pipe would be empty at the second start.
+        #[cfg(unix)]
+        kafka_zk_consumer::Error::KerberosEnvironment { variables, .. }
+            if file.is_none_or(Path::is_file) =>
+        {
+            ExitError::runtime(&error.to_string(), &restart(variables))
+        }
+        _ => ExitError::usage(&error),
+    })
+}
+
+/// Returns only after a failure. The process keeps its id, so supervisors and signals still find it.
+#[cfg(unix)]
+fn restart(variables: &[(&str, String)]) -> std::io::Error {
+    use std::env;
+    use std::os::unix::process::CommandExt;
+    use std::process::Command;
+
+    let mut words = env::args_os();
+    env::current_exe().map_or_else(
+        |error| error,
+        |program| {
+            Command::new(program)
+                .arg0(words.next().unwrap_or_default())
+                .args(words)
+                .envs(variables.iter().cloned())
+                .exec()
+        },
+    )
+}

@@ -1,0 +1,135 @@
+//! The options of Java's `Krb5LoginModule`.
+
+use std::fs::File;
+use std::path::Path;
+
+use crate::config::invalid;
+use crate::error::Error;
+use crate::security::jaas::JaasLogin;
+use crate::security::keys::{BROKER_SERVICE, ZOOKEEPER_SERVICE};
+use crate::security::properties::Properties;
+
+const MODULE: &str = "Krb5LoginModule";
+
+pub(super) const MISSING_FEATURE: &str =
+    "Kerberos (GSSAPI) needs the Cargo feature `kerberos`; build with --features kerberos";
+
+/// A principal, the source of its tickets, and the service to which it logs in.
+#[derive(Clone)]
+#[cfg_attr(not(feature = "kerberos"), expect(dead_code))]
+pub(crate) struct KerberosLogin {
+    /// The key that configures this login, for errors.
+    pub(super) key: &'static str,
+    /// `None` for the principal of the ticket cache, or the first one of the keytab.
+    pub(super) principal: Option<String>,
+    pub(super) source: TicketSource,
+    /// The first part of the server's principal.
+    pub(super) service: String,
+    /// The key that sets `service`, for errors.
+    pub(super) service_key: &'static str,
+}
+
+/// The origin of the tickets, with the path of its file. `None` for the default of the library.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum TicketSource {
+    Keytab(Option<String>),
+    Cache(Option<String>),
+}
+
+impl KerberosLogin {
+    pub(in crate::security) fn is_in(jaas: &JaasLogin) -> bool {
+        jaas.has_module(MODULE)
+    }
+
+    /// Fails in a build without Kerberos.
+    pub(in crate::security) fn check_feature(key: &str) -> Result<(), Error> {
+        cfg!(feature = "kerberos")
+            .then_some(())
+            .ok_or_else(|| invalid(key, MISSING_FEATURE))
+    }
+
+    pub(in crate::security) fn for_brokers(
+        properties: &Properties,
+        jaas: &JaasLogin,
+    ) -> Result<Self, Error> {
+        match (jaas.option("serviceName"), properties.get(BROKER_SERVICE)) {
+            (Some(one), Some(other)) if one != other => Err(invalid(
+                BROKER_SERVICE,
+                format!("is `{other}`, but serviceName in JAAS is `{one}`; remove one of them"),
+            )),
+            (Some(service), _) => Self::new(jaas, service, "serviceName in JAAS"),
+            (None, service) => Self::new(jaas, service.unwrap_or("kafka"), BROKER_SERVICE),
+        }
+    }
+
+    /// As in ZooKeeper's client, `serviceName` has no effect.
+    pub(in crate::security) fn for_zookeeper(
+        properties: &Properties,
+        jaas: &JaasLogin,
+    ) -> Result<Self, Error> {
+        let service = properties.get(ZOOKEEPER_SERVICE).unwrap_or("zookeeper");
+        Self::new(jaas, service, ZOOKEEPER_SERVICE)
+    }
+
+    /// Returns the principal, for messages.
+    pub(crate) fn user(&self) -> &str {
+        self.principal.as_deref().unwrap_or("the default principal")
+    }
+
+    fn new(jaas: &JaasLogin, service: &str, service_key: &'static str) -> Result<Self, Error> {
+        Self::check_feature(jaas.key)?;
+        jaas.check_module(&[MODULE], "sasl.mechanism GSSAPI")?;
+        if service.is_empty() || service.contains(['/', '@', '\0']) {
+            return Err(invalid(
+                service_key,
+                format!("`{service}` is not the first part of a principal; remove host and realm"),
+            ));
+        }
+        Ok(Self {
+            key: jaas.key,
+            principal: jaas.option("principal").map(str::to_owned),
+            source: TicketSource::of(jaas)?,
+            service: service.to_owned(),
+            service_key,
+        })
+    }
+}
+
+impl TicketSource {
+    /// With both options Java prefers the cache. Here a keytab that exists wins, because its tickets never run out.
+    fn of(jaas: &JaasLogin) -> Result<Self, Error> {
+        let flag = |name| {
+            jaas.option(name)
+                .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+        };
+        let path = |name| jaas.option(name).map(|it| file_path(it).to_owned());
+        let keytab = path("keyTab");
+        let has_keytab = keytab.as_ref().is_some_and(|it| Path::new(it).exists());
+        match (flag("useKeyTab"), flag("useTicketCache")) {
+            (true, uses_cache) if has_keytab || !uses_cache => {
+                if let Some(path) = &keytab {
+                    File::open(path).map_err(|error| {
+                        invalid(
+                            jaas.key,
+                            format!("cannot read the keyTab `{path}`: {error}"),
+                        )
+                    })?;
+                }
+                Ok(Self::Keytab(keytab))
+            }
+            (_, true) => Ok(Self::Cache(path("ticketCache"))),
+            _ => Err(invalid(
+                jaas.key,
+                "Kerberos with a password is not supported; set useKeyTab=true and keyTab, or useTicketCache=true",
+            )),
+        }
+    }
+}
+
+/// Removes the type from the name of a keytab or ticket cache that is a file.
+pub(super) fn file_path(name: &str) -> &str {
+    match name.split_once(':') {
+        Some((kind, path)) if kind.eq_ignore_ascii_case("file") => path,
+        _ => name,
+    }
+}
