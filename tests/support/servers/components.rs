@@ -22,6 +22,13 @@ impl Components {
         path
     }
 
+    /// The folder with the programs of the KDC, and libfaketime.
+    pub fn kdc() -> PathBuf {
+        let path = root().join("kdc");
+        assert_present(&path);
+        path
+    }
+
     /// Logger that Kafka from 1.0 on needs but does not depend on.
     pub fn logger() -> String {
         debian(&["slf4j-log4j12.jar", "log4j-1.2.jar"])

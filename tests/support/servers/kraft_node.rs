@@ -129,8 +129,7 @@ impl KRaftNode {
              offsets.topic.replication.factor=1\n\
              transaction.state.log.num.partitions=1\n\
              transaction.state.log.replication.factor=1\n\
-             transaction.state.log.min.isr=1\n\
-             {settings}",
+             transaction.state.log.min.isr=1\n",
             logs.display()
         );
         let mut users = Vec::new();
@@ -143,6 +142,7 @@ impl KRaftNode {
                 format!("--add-scram=SCRAM-SHA-{bits}=[name=alice,password=alice-secret]")
             }));
         }
+        properties += &settings.replace("{port}", &port.to_string());
         format_storage(version, &folder, &properties, &users);
         Self {
             version,

@@ -11,12 +11,12 @@ use std::{fs, io, panic, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::{JAAS_FILE, wait_until};
+use crate::support::{JAAS_FILE, KRB5_FILE, wait_until};
 
 /// Starts a watchdog, then replaces itself with java, which keeps the process id.
 /// The watchdog reads a pipe from the owner. A line dismisses it; end of file means that the owner died, so it kills
 /// java.
-const LAUNCHER: &str = r#"
+pub(super) const LAUNCHER: &str = r#"
 input=$1
 shift
 exec 3<&0
@@ -67,11 +67,16 @@ impl JavaCommand {
     /// Passes the lines of a configuration file that are system properties for logins to the JVM.
     pub fn jaas_of(mut self, file: &Path) -> Self {
         let text = fs::read_to_string(file).expect("read the configuration");
-        let prefixes = [JAAS_FILE, "org.apache.kafka.sasl."];
+        let prefixes = [JAAS_FILE, KRB5_FILE, "org.apache.kafka.sasl."];
         let lines = text
             .lines()
             .filter(|line| prefixes.iter().any(|it| line.starts_with(it)));
         self.options.extend(lines.map(|line| format!("-D{line}")));
+        if text.contains(KRB5_FILE) {
+            // Old versions of Kafka read the default realm from a private class.
+            let export = "--add-exports=java.security.jgss/sun.security.krb5=ALL-UNNAMED";
+            self.options.push(export.into());
+        }
         self
     }
 
