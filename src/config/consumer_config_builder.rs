@@ -146,7 +146,7 @@ impl ConsumerConfigBuilder {
 
     /// Skips the keys of other programs, whose variables need not exist here.
     fn replace_variables(&mut self) -> Result<(), Error> {
-        let providers = ConfigProviders::take(&mut self.properties)?;
+        let providers = ConfigProviders::take(&mut self.properties);
         for (key, value) in &mut self.properties {
             if KEYS.iter().any(|(known, _)| known == key)
                 || security_keys::is_known(key)
@@ -166,7 +166,22 @@ impl ConsumerConfigBuilder {
             return Values::parse(&self.properties)?.consistent();
         }
         let renamed = java_keys::rename(&mut self.properties)?;
-        let values = Values::parse(&self.properties).map_err(|mut error| {
+        let checked = |properties: &_| Values::parse(properties).and_then(Values::consistent);
+        if let Ok(values) = checked(&self.properties) {
+            return Ok(values);
+        }
+        // Java has wider limits for its times and sizes, and none between them. Keep each number that fits.
+        let mut numbers = Vec::new();
+        for key in &renamed {
+            if self
+                .get(key.own)
+                .is_some_and(|it| trimmed(it).parse::<i64>().is_ok())
+                && key.own != "auto.commit.enable"
+            {
+                numbers.extend(self.properties.remove(key.own).map(|value| (key, value)));
+            }
+        }
+        let mut values = checked(&self.properties).map_err(|mut error| {
             if let Error::InvalidConfig { key, .. } = &mut error
                 && let Some(RenamedKey { java, .. }) = renamed.iter().find(|it| it.own == key)
             {
@@ -174,19 +189,18 @@ impl ConsumerConfigBuilder {
             }
             error
         })?;
-        values.consistent().or_else(|error| {
-            // Java has no limits between its times and sizes. `enable.auto.commit=false` breaks no limit.
-            for RenamedKey { java, own } in renamed {
-                let mut others = self.properties.clone();
-                others.remove(own);
-                if let Ok(values) = Values::parse(&others).and_then(Values::consistent) {
+        // In reverse, the timeout of a request comes before the wait that it limits.
+        for (RenamedKey { java, own }, number) in numbers.into_iter().rev() {
+            self.properties.insert((*own).to_owned(), number);
+            match checked(&self.properties) {
+                Ok(with_number) => values = with_number,
+                Err(error) => {
                     log::warn!("property {java} is ignored, because it causes an {error}");
-                    self.properties = others;
-                    return Ok(values);
+                    self.properties.remove(*own);
                 }
             }
-            Err(error)
-        })
+        }
+        Ok(values)
     }
 
     fn warn_of_broker_keys(&self, strategy: PartitionAssignmentStrategy) {
@@ -316,7 +330,7 @@ impl ConsumerConfigBuilder {
                 None => {
                     let java = java_keys::names().filter(|_| !self.is_in_zookeeper());
                     let known = KEYS.iter().map(|(known, _)| *known).chain(java);
-                    let hint = did_you_mean(nearest_key::find(key, known));
+                    let hint = did_you_mean(nearest_key::find(&nearest_key::in_kafka(key), known));
                     log::warn!("property {key} is unknown, and ignored{hint}");
                 }
             }

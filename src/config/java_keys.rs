@@ -19,7 +19,7 @@ pub(super) enum JavaKey {
     Harmless,
     /// Is ignored with a warning that states this behaviour.
     Different(&'static str),
-    /// Is an error for this reason, because ignoring it could lose messages.
+    /// Is an error for this reason unless it has Java's default, because ignoring it could lose messages.
     Refused(&'static str),
 }
 
@@ -131,14 +131,18 @@ impl JavaKey {
 
     /// Returns how this consumer differs from one that applies `value`, if an application can notice that.
     pub(super) fn difference(self, value: &str) -> Option<&'static str> {
-        let value = trimmed(value);
         match self {
-            Different(text) if !value.is_empty() && !value.eq_ignore_ascii_case("classic") => {
-                Some(text)
-            }
+            Different(text) if !is_default(value) => Some(text),
             _ => None,
         }
     }
+}
+
+/// Returns whether `value` is Java's default of a key that is not supported.
+fn is_default(value: &str) -> bool {
+    ["", "classic", "implicit"]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(trimmed(value)))
 }
 
 pub(super) fn names<'a>() -> impl Iterator<Item = &'a str> {
@@ -150,7 +154,7 @@ pub(super) fn rename(properties: &mut BTreeMap<String, String>) -> Result<Vec<Re
     let mut renamed = Vec::new();
     for &(java, effect) in KEYS {
         if let Refused(reason) = effect
-            && properties.contains_key(java)
+            && properties.get(java).is_some_and(|it| !is_default(it))
         {
             return Err(invalid(java, reason));
         }
@@ -189,7 +193,10 @@ pub(super) fn reference() -> String {
     page += &format!("| {} | as described on this page |\n", all(Same));
     let rows = KEYS.iter().filter_map(|(key, effect)| match effect {
         Renamed(own) => Some((0, format!("| `{key}` | sets `{own}` |\n"))),
-        Refused(reason) => Some((1, format!("| `{key}` | an error: {reason} |\n"))),
+        Refused(reason) => Some((
+            1,
+            format!("| `{key}` | an error, except for the default: {reason} |\n"),
+        )),
         Different(text) => Some((2, format!("| `{key}` | a warning: {text} |\n"))),
         Same | Harmless => None,
     });

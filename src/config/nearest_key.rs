@@ -17,6 +17,20 @@ pub(super) fn equivalent(key: &str) -> Option<&'static str> {
     found.map(|(_, here)| *here)
 }
 
+/// Returns Kafka's spelling of a key of Spring or librdkafka.
+pub(super) fn in_kafka(key: &str) -> String {
+    if key == "metadata.broker.list" {
+        return "bootstrap.servers".into();
+    }
+    let Some(mut rest) = key.strip_prefix("spring.kafka.") else {
+        return key.into();
+    };
+    for prefix in ["consumer.", "properties."] {
+        rest = rest.strip_prefix(prefix).unwrap_or(rest);
+    }
+    rest.replace('-', ".")
+}
+
 /// Returns the most similar of `keys`, or `None` if none is similar. Works for topics too.
 pub(crate) fn find<'a>(key: &str, keys: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     keys.into_iter()
@@ -50,6 +64,16 @@ fn sorted(key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_of_other_clients_get_the_spelling_of_kafka() {
+        let keys = [
+            "spring.kafka.consumer.group-id",
+            "metadata.broker.list",
+            "a-b",
+        ];
+        assert_eq!(keys.map(in_kafka), ["group.id", "bootstrap.servers", "a-b"]);
+    }
 
     const KNOWN: [&str; 12] = [
         "zookeeper.connect",

@@ -84,7 +84,8 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let mut lines = Vec::new();
     let mut begun: Option<(usize, String)> = None;
     for (number, natural) in (1..).zip(text.split('\n')) {
-        let natural = natural.trim_start_matches(is_blank);
+        let is_indent = |c| is_blank(c) || (begun.is_none() && is_invisible(c));
+        let natural = natural.trim_start_matches(is_indent);
         if begun.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
             continue;
         }
@@ -107,6 +108,11 @@ fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\x0c')
 }
 
+/// Returns whether `c` is one of the spaces that a text from a web page can have around a key.
+fn is_invisible(c: char) -> bool {
+    matches!(c, '\u{a0}' | '\u{200b}' | '\u{202f}' | '\u{feff}')
+}
+
 /// Splits a line at the first `=`, `:` or blank. Ignores blanks around the separator.
 fn split(line: &str) -> Result<(String, String), String> {
     let mut escaped = false;
@@ -125,7 +131,7 @@ fn split(line: &str) -> Result<(String, String), String> {
     let rest = rest.trim_start_matches(is_blank);
     let value = rest.strip_prefix(['=', ':']).unwrap_or(rest);
     Ok((
-        unescape(key)?,
+        unescape(key.trim_end_matches(is_invisible))?,
         unescape(value.trim_start_matches(is_blank))?,
     ))
 }
@@ -178,6 +184,12 @@ fn code_unit(rest: &mut Peekable<Chars<'_>>) -> Result<u16, String> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+
+    #[test]
+    fn invisible_spaces_are_no_part_of_a_key() {
+        let parsed = parse("\u{a0} a\u{200b}=\u{a0}b\n\u{a0}# c").unwrap();
+        assert_eq!(parsed, [("a".into(), "\u{a0}b".into())]);
+    }
     use crate::tests::mutated_bytes::Sample;
 
     pub(crate) fn samples() -> Vec<Sample> {

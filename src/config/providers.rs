@@ -26,8 +26,8 @@ const SOURCES: [(VariableSource, &str, &str); 3] = [
     ),
 ];
 
-/// The providers of a configuration, by name.
-pub(super) struct ConfigProviders(BTreeMap<String, ConfigProvider>);
+/// The providers of a configuration, by name. An unusable one fails only where a value needs it.
+pub(super) struct ConfigProviders(BTreeMap<String, Result<ConfigProvider, Error>>);
 
 struct ConfigProvider {
     source: VariableSource,
@@ -46,15 +46,15 @@ enum VariableSource {
 
 impl ConfigProviders {
     /// Removes the keys that define providers from `properties`.
-    pub(super) fn take(properties: &mut BTreeMap<String, String>) -> Result<Self, Error> {
+    pub(super) fn take(properties: &mut BTreeMap<String, String>) -> Self {
         let list = properties.remove(KEY).unwrap_or_default();
         let mut providers = BTreeMap::new();
         for name in list.split(',').map(trimmed).filter(|it| !it.is_empty()) {
             if !providers.contains_key(name) {
-                providers.insert(name.to_owned(), ConfigProvider::take(name, properties)?);
+                providers.insert(name.to_owned(), ConfigProvider::take(name, properties));
             }
         }
-        Ok(Self(providers))
+        Self(providers)
     }
 
     /// Replaces the variables in the value of a key. Replacements are not searched again.
@@ -72,6 +72,9 @@ impl ConfigProviders {
             if let Some(provider) = self.0.get(name) {
                 let (path, key) = rest.split_once(':').unwrap_or(("", rest));
                 let failed = |cause| format!("cannot replace ${{{name}:{rest}}}: {cause}");
+                let provider = provider
+                    .as_ref()
+                    .map_err(|error| failed(error.to_string()))?;
                 replaced.extend([before, &provider.get(path, key).map_err(failed)?]);
             } else if SOURCES.iter().any(|(_, usual, _)| *usual == name) {
                 return Err(format!("contains ${{{name}:...}}; add {name} to {KEY}"));
@@ -236,8 +239,12 @@ mod tests {
             ("${env:KZC_NOT_SET}", "", "is not set"),
             ("${env:CARGO_PKG_NAME}", &pattern, "allowlist.pattern"),
             ("${file:@/secrets:a}", "", "add file to config.providers"),
-            ("c", &class, "`com.example.Vault` is not supported"),
-            ("c", "config.providers=vault", "vault.class`: is missing"),
+            ("${f:a}", &class, "`com.example.Vault` is not supported"),
+            (
+                "${vault:a}",
+                "config.providers=vault",
+                "vault.class`: is missing",
+            ),
         ] {
             let error = client_id(value, more).unwrap_err();
             assert!(

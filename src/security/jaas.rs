@@ -72,7 +72,7 @@ impl JaasLogin {
         invalid(
             key,
             format!(
-                "is required for the login, unless {JAAS_FILE} names a file with a section {section}"
+                "is required for the login, unless the property {JAAS_FILE} names a file with a section {section}"
             ),
         )
     }

@@ -32,7 +32,6 @@ fn every_key_of_java_has_a_recorded_effect() {
 fn the_defaults_of_consumer_and_producer_are_accepted() {
     let defaults = java_keys("consumer").chain(java_keys("producer"));
     let defaults = defaults.filter(|(key, _)| !security_keys::affects_security(key));
-    let defaults = defaults.filter(|(key, _)| *key != "share.acknowledgement.mode");
     let builder = ConsumerConfig::builder().properties(defaults).group_id("g");
     builder.clone().bootstrap_servers("b:1").build().unwrap();
     let builder = builder.bootstrap_servers("b:1").zookeeper_connect("z:1");
@@ -100,6 +99,21 @@ fn a_contradicting_time_of_java_keeps_the_default() {
     let config = built(&format!("{BROKERS} {text}")).unwrap();
     assert_eq!(config.rebalance_timeout(), Duration::from_secs(60));
     assert_eq!(config.auto_commit_interval(), Duration::from_millis(10));
+    let text = "max.poll.interval.ms=1000 max.partition.fetch.bytes=0 fetch.max.wait.ms=40000 request.timeout.ms=50000";
+    let config = built(&format!("{BROKERS} {text}")).unwrap();
+    assert_eq!(config.fetch_wait_max(), Duration::from_secs(40));
+    assert!(!config.is_fetch_size_explicit());
+}
+
+#[test]
+fn an_unknown_provider_fails_only_if_a_known_key_uses_it() {
+    let text = format!("{ZOOKEEPER} config.providers=v config.providers.v.class=x.Vault");
+    assert!(built(&format!("{text} database=${{v:a}}")).is_ok());
+    let error = built(&format!("{text} client.id=${{v:a}}")).unwrap_err();
+    assert!(
+        error.to_string().contains("`x.Vault` is not supported"),
+        "{error}"
+    );
 }
 
 fn java_keys(client: &str) -> impl Iterator<Item = (&'static str, &'static str)> {

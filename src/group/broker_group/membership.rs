@@ -313,7 +313,7 @@ impl MemberState {
         (self.generation, self.has_left) = (None, has_left);
     }
 
-    /// Returns whether a quarter of the `lease` has passed since the confirmation of `coordinator`.
+    /// Returns whether the confirmation of `coordinator` ends within `left`.
     fn needs_confirmation(&self, coordinator: &BrokerAddress, left: Duration) -> bool {
         let end = self.lease.confirmed_until(coordinator);
         !self.has_left && end.is_none_or(|end| end <= sync::now() + left)
