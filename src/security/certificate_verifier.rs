@@ -34,7 +34,7 @@ pub(super) struct CertificateVerifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// The cause and cure of a signature that rustls only reports as wrong.
+/// The cause and cure of an unsuitable key, for which rustls has no exact error.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum KeyError {
     #[error(
@@ -45,6 +45,13 @@ pub(super) enum KeyError {
         "the handshake is not signed with the key of the certificate; check the key store of the server"
     )]
     Foreign,
+    #[error(
+        "the issuer of the certificate is not a CA; renew the issuer with CA:TRUE and the key usage keyCertSign, \
+         or add the server's own certificate to the trust store"
+    )]
+    NotForIssuing,
+    #[error("certificate is not for handshakes; renew it with the key usage digitalSignature")]
+    NotForSigning,
 }
 
 impl From<KeyError> for Error {
@@ -69,7 +76,11 @@ impl CertificateVerifier {
         let own_authorities = store
             .key_certificates()
             .filter(|der| Certificate::read(der).is_ok_and(|it| it.is_authority()));
-        let authorities = store.trusted.iter().chain(own_authorities);
+        let authorities = store
+            .trusted
+            .iter()
+            .chain(own_authorities)
+            .filter(can_issue);
         let trusted = store.trusted.iter().chain(store.key_certificates());
         Self {
             configured: Some(trusted.cloned().collect()),
@@ -94,7 +105,8 @@ impl CertificateVerifier {
         algorithms: &[&dyn SignatureVerificationAlgorithm],
     ) -> Result<(), Error> {
         let parsed = ParsedCertificate::try_from(certificate)?;
-        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, issuers, now, algorithms)?;
+        let issuers: Vec<_> = issuers.iter().filter(can_issue).cloned().collect();
+        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, &issuers, now, algorithms)?;
         self.verify_name(&parsed, name)
     }
 
@@ -119,7 +131,11 @@ impl CertificateVerifier {
         let issuers: Vec<_> = issuers.iter().filter(is_supported).cloned().collect();
         upgraded.with_algorithms(self.algorithms.all, |algorithms| {
             self.verify(&upgraded.der, &issuers, name, now, algorithms)
-        })
+        })?;
+        if certificate.forbids_signing() {
+            return Err(KeyError::NotForSigning.into());
+        }
+        Ok(())
     }
 
     fn verify_name(
@@ -175,6 +191,7 @@ impl ServerCertVerifier for CertificateVerifier {
                 let chain = iter::once(certificate).chain(issuers);
                 let names: Vec<_> = chain
                     .flat_map(|der| Certificate::read(der))
+                    .filter(|it| it.issuer != it.subject)
                     .map(|it| it.issuer)
                     .collect();
                 let known = issuers
@@ -212,12 +229,22 @@ impl ServerCertVerifier for CertificateVerifier {
     }
 }
 
-/// Replaces the error for a wrong signature if the key of one of the `signers` is too short.
+/// rustls ignores the key usage, and would let a trusted server certificate sign for any other name.
+fn can_issue(der: &&CertificateDer<'_>) -> bool {
+    !Certificate::read(der).is_ok_and(|it| it.forbids_issuing())
+}
+
+/// Replaces a general error if one of the `signers` has a short key or is not a CA.
 fn with_cause<'a>(error: Error, mut signers: impl Iterator<Item = Certificate<'a>>) -> Error {
-    if error == CertificateError::BadSignature.into() && signers.any(|it| it.has_short_key()) {
-        KeyError::Short.into()
-    } else {
-        error
+    use CertificateError::{BadSignature, UnknownIssuer};
+    match error {
+        Error::InvalidCertificate(BadSignature) if signers.any(|it| it.has_short_key()) => {
+            KeyError::Short.into()
+        }
+        Error::InvalidCertificate(UnknownIssuer) if signers.any(|it| it.forbids_issuing()) => {
+            KeyError::NotForIssuing.into()
+        }
+        error => error,
     }
 }
 

@@ -130,9 +130,6 @@ fn explain_rule(tls: &TlsSettings, name: &str) -> String {
                 needs_store(tls)
             )
         }
-        "EndEntityUsedAsCa" => {
-            "the issuer of the certificate is not a CA; renew the issuer with CA:TRUE".into()
-        }
         _ => format!("certificate is invalid: {name}; renew it"),
     }
 }

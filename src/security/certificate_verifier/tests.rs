@@ -2,7 +2,7 @@
 
 use rcgen::{
     BasicConstraints, CertificateParams, CustomExtension, ExtendedKeyUsagePurpose, GeneralSubtree,
-    IsCa, NameConstraints, date_time_ymd,
+    IsCa, KeyUsagePurpose, NameConstraints, date_time_ymd,
 };
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -172,6 +172,51 @@ fn the_issuers_of_each_form_are_verified() {
                 form,
             );
         }
+    }
+}
+
+#[test]
+fn only_a_ca_signs_others_even_in_the_trust_store() {
+    let changes: [fn(&mut CertificateParams); 3] = [
+        |it| it.is_ca = IsCa::NoCa,
+        |it| it.is_ca = IsCa::ExplicitNoCa,
+        |it| it.key_usages.push(KeyUsagePurpose::DigitalSignature),
+    ];
+    let root = Peer::authority("root", None, |_| {});
+    for (change, above) in changes
+        .into_iter()
+        .flat_map(|it| [(it, None), (it, Some(&root))])
+    {
+        let issuer = Peer::authority("issuer.test", above, change);
+        assert_eq!(
+            issuer.connect("issuer.test", issuer.chain[0].clone(), &[]),
+            ""
+        );
+        for form in [Modern, Version1, CommonName, Authority] {
+            let server = Peer::server(form, &issuer, |_| {});
+            for trusted in &issuer.chain {
+                assert_has(
+                    server.connect(HOST, trusted.clone(), &[]),
+                    "is not a CA",
+                    form,
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_ca_that_only_signs_certificates_is_no_server() {
+    let root = Peer::authority("root", None, |_| {});
+    for form in [CommonName, Authority] {
+        let server = Peer::server(form, &root, |it| {
+            it.key_usages.push(KeyUsagePurpose::KeyCertSign)
+        });
+        assert_has(
+            server.connect(HOST, root.chain[0].clone(), &[]),
+            "digitalSignature",
+            form,
+        );
     }
 }
 

@@ -8,7 +8,7 @@ use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::der::oid::db::rfc5912::RSA_ENCRYPTION;
 use x509_cert::der::{Decode, DecodeOwned, Encode, Error, Result, Tag, TagNumber, Tagged};
 use x509_cert::ext::Extension;
-use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage};
+use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage};
 use x509_cert::name::Name;
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 use x509_cert::time::Validity;
@@ -102,7 +102,19 @@ impl<'a> Certificate<'a> {
             .is_ok_and(|usage| usage.is_none_or(|usage| usage.0.contains(&purpose)))
     }
 
-    /// Returns whether Java accepts this certificate as a CA, if it is trusted.
+    /// Returns whether the key usage excludes the signature of a handshake.
+    pub(crate) fn forbids_signing(&self) -> bool {
+        matches!(self.extension::<KeyUsage>(), Ok(Some(usage)) if !usage.digital_signature())
+    }
+
+    /// Returns whether version 3 lacks `CA:TRUE`, or has a key usage without `keyCertSign`.
+    pub(crate) fn forbids_issuing(&self) -> bool {
+        let constraints = self.extension::<BasicConstraints>();
+        (self.is_version_3 && constraints.is_ok_and(|it| it.is_none_or(|it| !it.ca)))
+            || matches!(self.extension::<KeyUsage>(), Ok(Some(usage)) if !usage.key_cert_sign())
+    }
+
+    /// Returns whether the certificate has `CA:TRUE`, or is a root before version 3.
     pub(crate) fn is_authority(&self) -> bool {
         match self.extension::<BasicConstraints>() {
             Ok(Some(constraints)) => constraints.ca,
