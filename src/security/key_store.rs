@@ -30,7 +30,7 @@ pub(super) struct KeyStore {
     /// The certificates that are only there to complete the chains of keys.
     issuers: Vec<CertificateDer<'static>>,
     keys: Vec<KeyEntry>,
-    /// Whether the algorithm of the MAC is unknown.
+    /// Whether a password is set, but the MAC is missing or has an unknown algorithm.
     pub(super) is_unverified: bool,
 }
 

@@ -310,7 +310,7 @@ fn unreadable_stores_name_the_key_or_a_command() {
 }
 
 #[test]
-fn a_pkcs12_store_with_too_many_safes_is_rejected() {
+fn a_pkcs12_store_needs_few_safes_and_should_have_a_mac() {
     let der = |tag, body: &[u8]| [&[tag, 0x81, body.len().try_into().unwrap()], body].concat();
     let data = |items: &[u8]| {
         let kind = der(6, b"\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01");
@@ -324,7 +324,10 @@ fn a_pkcs12_store_with_too_many_safes_is_rejected() {
             0x30,
             &[der(2, &[3]), data(&data(&[]).repeat(safes))].concat(),
         );
-        assert_eq!(StoreFormat::read(&store, None).is_ok(), is_valid);
+        for password in [None, Some("changeit")] {
+            let is_unverified = StoreFormat::read(&store, password).map(|it| it.is_unverified);
+            assert_eq!(is_unverified.ok(), is_valid.then_some(password.is_some()));
+        }
     }
 }
 

@@ -33,7 +33,8 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Sto
     let mut signed = content(&mut file)?.1.value(OCTETS)?;
     let is_unverified = match (file.optional(SEQUENCE)?, password) {
         (Some(mac), Some(password)) => !verify(mac, signed.0, password)?,
-        _ => false,
+        (None, Some(_)) => true,
+        (_, None) => false,
     };
     let mut safes = signed.value(SEQUENCE)?;
     let mut bags = Bags::default();

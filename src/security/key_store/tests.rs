@@ -32,7 +32,7 @@ fn each_encryption_opens_only_with_its_password() {
     for name in ENCRYPTED {
         let chain = sent(&keys(name), &[]);
         assert_eq!(names(&chain), ["client", "middle", "ca"], "{name}");
-        assert_eq!(store(name).is_unverified, name == "md5-mac.p12");
+        assert_eq!(store(name).is_unverified, name.ends_with("-mac.p12"));
         let wrong = open(&bytes(name), "changeIt");
         assert!(matches!(wrong, Err(StoreError::Password)), "{name}");
     }
