@@ -113,9 +113,14 @@ fn explain_name(tls: &TlsSettings, host: &str, presented: &[String]) -> String {
             needs_store(tls)
         )
     } else {
+        // The check cannot be disabled for a token endpoint.
+        let or = matches!(prefix, "ssl" | "zookeeper.ssl").then(|| {
+            format!(", or set {prefix}.endpoint.identification.algorithm to an empty value")
+        });
         format!(
             "certificate has no subject alternative names, and its common name is not a DNS name; renew it for \
-             {host}, or set {prefix}.endpoint.identification.algorithm to an empty value"
+             {host}{}",
+            or.unwrap_or_default()
         )
     }
 }

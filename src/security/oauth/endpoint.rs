@@ -27,6 +27,9 @@ const LARGEST_RESPONSE: usize = 256 * 1024;
 /// The prefix of the endpoint's TLS settings. It distinguishes them from the keys for brokers in errors.
 const TLS_PREFIX: &str = "the JAAS option ssl";
 
+/// The options that would let any holder of a trusted certificate receive the client secret.
+const NAME_OPTIONS: [&str; 2] = ["endpoint.identification.algorithm", "hostnameVerification"];
+
 /// The address of a token endpoint, with its own TLS settings.
 pub(super) struct HttpEndpoint {
     /// The host without brackets.
@@ -145,6 +148,8 @@ impl fmt::Display for HttpEndpoint {
 /// As in Java, reads the options `ssl.*` of the JAAS login, because the cluster's CA rarely signs the endpoint.
 fn tls_settings(jaas: Option<&JaasLogin>) -> Result<TlsSettings, Error> {
     let options = jaas.into_iter().flat_map(|jaas| jaas.options_after("ssl."));
+    // Java also verifies the name of an endpoint in every case.
+    let options = options.filter(|(name, _)| !NAME_OPTIONS.contains(name));
     let options = options.map(|(name, value)| (format!("{TLS_PREFIX}.{name}"), Secret::new(value)));
     TlsSettings::load(&options.collect(), TLS_PREFIX).map_err(|error| match error {
         Error::InvalidConfig { key, reason } => invalid(

@@ -150,6 +150,14 @@ fn the_endpoint_needs_its_own_ca_and_its_name() {
         (for_brokers, "set the JAAS option ssl.truststore.location"),
         (client(&endpoint, &stranger), "not signed by a CA"),
         (client(&other, ""), "not for 127.0.0.1"),
+        (
+            client(&other, "ssl.endpoint.identification.algorithm=''"),
+            "not for 127.0.0.1",
+        ),
+        (
+            client(&other, "ssl.hostnameVerification=false"),
+            "not for 127.0.0.1",
+        ),
     ] {
         let failure = token(&security(config)).unwrap_err();
         assert!(
