@@ -113,7 +113,8 @@ impl Credentials {
             (key.starts_with("ssl.") && self.tls.is_none())
                 || (key.starts_with("sasl.") && self.login.is_none())
         });
-        let ignored = Vec::from_iter(others.into_iter().filter(|key| is_ignored(key)));
+        let has_tokens = matches!(self.login, Some(Login::Oauth(_)));
+        let ignored = Vec::from_iter(others.into_iter().filter(|key| is_ignored(key, has_tokens)));
         [
             (
                 "properties have no effect with this security.protocol",

@@ -154,11 +154,14 @@ pub(crate) fn all<'a>() -> impl Iterator<Item = &'a str> {
 }
 
 pub(crate) fn is_known(key: &str) -> bool {
-    all().any(|known| known == key) || is_ignored(key)
+    all().any(|known| known == key) || is_ignored(key, false)
 }
 
-pub(super) fn is_ignored(key: &str) -> bool {
-    IGNORED.iter().any(|prefix| key.starts_with(prefix)) && !KEYS.contains(&key)
+/// Returns whether the key has no effect. Some keys only have one if the login `has_tokens`.
+pub(super) fn is_ignored(key: &str, has_tokens: bool) -> bool {
+    let is_for_tokens = key.starts_with("sasl.login.") || key.starts_with("sasl.oauthbearer.");
+    let is_used = KEYS.contains(&key) && (has_tokens || !is_for_tokens);
+    !is_used && IGNORED.iter().any(|prefix| key.starts_with(prefix))
 }
 
 /// Returns whether ignoring the key could make a connection less secure than intended.

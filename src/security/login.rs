@@ -35,7 +35,6 @@ impl Login {
     }
 
     pub(super) fn load(properties: &Properties) -> Result<Self, Error> {
-        OauthLogin::check_handler(properties)?;
         let mechanism = mechanism(properties)?;
         if mechanism == Mechanism::OauthBearer {
             let jaas = JaasLogin::load(properties, JAAS, SECTION)?;
@@ -53,7 +52,10 @@ impl Login {
             None => JaasLogin::load(properties, JAAS, SECTION)?
                 .ok_or_else(|| JaasLogin::missing(JAAS, SECTION))?,
         };
-        PasswordLogin::new(mechanism, &jaas).map(Self::Password)
+        // Without an account, the handler was meant to provide one.
+        PasswordLogin::new(mechanism, &jaas)
+            .or_else(|error| OauthLogin::check_handler(properties).and(Err(error)))
+            .map(Self::Password)
     }
 
     pub(crate) fn mechanism(&self) -> Mechanism {

@@ -98,6 +98,12 @@ fn risky_and_ignored_settings_cause_one_warning() {
         ),
         (TLS, "ssl.client.auth=required", "brokers have no effect"),
         (
+            SASL,
+            "sasl.mechanism=SCRAM-SHA-256|sasl.jaas.config=ScramLoginModule required username=a password=b;|\
+             sasl.login.callback.handler.class=Mine|sasl.oauthbearer.scope=c",
+            "no effect here: sasl.login.callback.handler.class, sasl.oauthbearer.scope",
+        ),
+        (
             TLS,
             "sasl.mechanism=GSSAPI|sasl.jaas.config=",
             "protocol: sasl.jaas.config, sasl.mechanism",

@@ -62,6 +62,7 @@ impl OauthLogin {
         properties: &Properties,
         jaas: Option<&JaasLogin>,
     ) -> Result<Self, Error> {
+        Self::check_handler(properties)?;
         for key in ["sasl.username", "sasl.password"] {
             properties.reject(key, "sasl.mechanism to PLAIN or SCRAM")?;
         }
@@ -82,7 +83,7 @@ impl OauthLogin {
         })
     }
 
-    /// Rejects a login that needs Java code, with any mechanism. A callback replaces that code.
+    /// Rejects a login that needs Java code. A callback replaces that code.
     pub(in crate::security) fn check_handler(properties: &Properties) -> Result<(), Error> {
         if properties.token_callback.is_some() {
             return Ok(());

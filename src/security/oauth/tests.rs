@@ -87,7 +87,7 @@ fn invalid_settings_are_errors_with_a_cure() {
         (with("sasl.client.callback.handler.class", "com.example.Handler"), "is Java code"),
         (with("sasl.oauthbearer.jwt.retriever.class", "com.example.Retriever"), "is Java code"),
         (with("sasl.oauthbearer.assertion.private.key.passphrase", "hunter2"), "assertions are not supported"),
-        ([with("sasl.mechanism", "PLAIN"), with(LOGIN_HANDLER, "Mine")].concat(), "is Java code"),
+        ([with("sasl.mechanism", "PLAIN"), with(JAAS, "PlainLoginModule required;"), with(LOGIN_HANDLER, "Mine")].concat(), "is Java code"),
     ];
     for (properties, expected) in rows {
         let error = base().properties(properties).build().unwrap_err().chain();
