@@ -332,10 +332,32 @@ impl<'a> SaslLogin<'a> {
 }
 
 /// Selects 85 to 95 % of the lifetime, so that connections do not all reconnect together.
+///
+/// A broker closes the connection if it reads a request after the end, so a short session ends up to 1 s earlier.
 fn renewal(start: Instant, lifetime_ms: i64) -> Option<Instant> {
     let lifetime = u64::try_from(lifetime_ms)
         .ok()
         .filter(|millis| *millis > 0)?;
     let percent = 85 + RandomState::new().hash_one(start) % 11;
-    start.checked_add(Duration::from_millis(lifetime.checked_mul(percent)? / 100))
+    let latest = lifetime - (lifetime / 4).min(1000);
+    let millis = latest.min(lifetime.checked_mul(percent)? / 100);
+    start.checked_add(Duration::from_millis(millis))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_session_leaves_time_for_its_last_request() {
+        let start = Instant::now();
+        for (lifetime, expected) in [
+            (2000, 1500..=1500),
+            (4000, 3000..=3000),
+            (100_000, 85_000..=95_000),
+        ] {
+            let millis = (renewal(start, lifetime).unwrap() - start).as_millis();
+            assert!(expected.contains(&millis), "{lifetime}: {millis}");
+        }
+    }
 }

@@ -13,6 +13,9 @@ const ATTEMPTS: u32 = 3;
 /// The longest wait for a new token while the old one is valid. A longer one could delay a heartbeat too much.
 const PATIENCE: Duration = Duration::from_secs(1);
 
+/// The least remaining life with which a token is reused, unless that is more than half of its life.
+const SHORTEST_SESSION: Duration = Duration::from_secs(2);
+
 /// The current token, and the state of the request for the next one.
 #[derive(Default)]
 pub(super) struct TokenSchedule {
@@ -90,8 +93,9 @@ impl TokenSchedule {
         is_reusable: bool,
         now: Instant,
     ) {
-        // Connections reconnect after 85 % of their session. With the same token, each session would be shorter.
-        let reuse = life.filter(|_| is_reusable).unwrap_or_default() / 5 * 4;
+        // Connections must reconnect after the replacement. With the same token, each session would be shorter.
+        let usable = life.filter(|_| is_reusable).unwrap_or_default();
+        let reuse = usable - (usable / 5).max(SHORTEST_SESSION.min(usable / 2));
         *self = Self {
             current: Some(HeldToken {
                 token: Arc::new(token),

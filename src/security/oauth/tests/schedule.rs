@@ -17,6 +17,13 @@ fn a_token_is_replaced_after_80_percent_of_its_life() {
 }
 
 #[test]
+fn a_short_token_is_replaced_two_seconds_before_its_end() {
+    let mut schedule = holding(Some(5));
+    assert!(matches!(login(&mut schedule, 2), Use(_)));
+    assert!(matches!(login(&mut schedule, 3), Request));
+}
+
+#[test]
 fn the_old_token_serves_while_a_request_hangs() {
     let mut schedule = holding(Some(100));
     assert!(matches!(login(&mut schedule, 80), Request));
