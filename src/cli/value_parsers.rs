@@ -5,9 +5,14 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-use jiff::civil::{Date, DateTime};
+use jiff::civil::{Date, DateTime, Time, date};
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
+
+use crate::cli::status_line::print_status;
+
+/// The least milliseconds that are likely to mean a time, in 1973.
+const LIKELY_MILLIS: i64 = 100_000_000_000;
 
 const TIME_FORMS: &str =
     "a time such as 2026-12-17, 2026-12-17T08:30:00Z or 6h, or milliseconds since 1970";
@@ -39,17 +44,71 @@ impl FromStr for OffsetArgument {
     }
 }
 
+/// Parses the value of `--from-time` and `--until-time`. Warns of a small number.
+pub(crate) fn time(text: &str) -> Result<i64, String> {
+    let millis = any_time(text)?;
+    if let Ok(1..LIKELY_MILLIS) = text.trim().parse() {
+        // The log starts after the arguments are parsed.
+        print_status(&format!(
+            "warning: the time {millis} means milliseconds since 1970; write other times as 2026-12-17T08:30:00Z or 6h"
+        ));
+    }
+    Ok(millis)
+}
+
+/// Parses the value of `--to-datetime`. Rejects a small number, which would rewind a group to its start.
+pub(crate) fn reset_time(text: &str) -> Result<i64, String> {
+    let millis = any_time(text)?;
+    match text.trim().parse() {
+        Ok(0..LIKELY_MILLIS) => Err(String::from(
+            "not a time such as 2026-12-17T08:30:00Z or 6h; for the start of the log, pass --to-earliest",
+        )),
+        _ => Ok(millis),
+    }
+}
+
+/// Parses `PT6H`, `6h`, `06:00:00`, `2 days ago` or `now` into the milliseconds since 1970 of that long ago.
+pub(crate) fn duration_ago(text: &str) -> Result<i64, String> {
+    time_ago(text.trim(), Timestamp::now())
+        .map(|it| it.as_millisecond().max(0))
+        .ok_or_else(|| "not a duration such as PT6H, 6h or 2 days".into())
+}
+
 /// Parses a time, a date, a duration ago or a number into milliseconds since 1970.
 ///
 /// The default zone is UTC. Times before 1970 become 0, because brokers give negative ones other meanings.
-pub(crate) fn time(text: &str) -> Result<i64, String> {
+fn any_time(text: &str) -> Result<i64, String> {
     let text = text.trim();
     if let Ok(millis @ 0..) = text.parse() {
-        return other_meaning(millis).map_or(Ok(millis), Err);
+        let error = time_of_day(text).or_else(|| other_meaning(millis));
+        return error.map_or(Ok(millis), Err);
     }
-    let time = calendar_time(text).or_else(|| time_ago(text, Timestamp::now()));
-    time.map(|it| it.as_millisecond().max(0))
-        .ok_or_else(|| format!("not {TIME_FORMS}"))
+    // `08:30:00` would be a valid duration, and `+6h` means the future.
+    let ago = || {
+        duration_ago(text)
+            .ok()
+            .filter(|_| !text.contains([':', '+']))
+    };
+    let time = calendar_time(text).map(|it| it.as_millisecond().max(0));
+    time.or_else(ago).ok_or_else(|| format!("not {TIME_FORMS}"))
+}
+
+/// Returns the error for a number such as `0830`.
+fn time_of_day(digits: &str) -> Option<String> {
+    let fits = digits.starts_with('0') && matches!(digits.len(), 4 | 6);
+    let time = Time::strptime("%H%M%S", format!("{digits:0<6}")).ok();
+    let time = time.filter(|_| fits)?;
+    Some(format!(
+        "looks like a time of day; write it with a date, as 2026-12-17T{time}"
+    ))
+}
+
+/// Returns the error for a number of days since 1900, in the years 2000 to 2049.
+fn date_serial(days: i64) -> Option<String> {
+    let span = Span::new().try_days(days).ok()?;
+    let date = date(1899, 12, 30).checked_add(span).ok()?;
+    let is_likely = (2000..2050).contains(&date.year());
+    is_likely.then(|| format!("looks like a date of a spreadsheet; write {date}"))
 }
 
 /// Returns the error for a number that is unlikely to be milliseconds. As such, most would mean 1970.
@@ -73,6 +132,7 @@ fn other_meaning(number: i64) -> Option<String> {
     };
     match digits.len() {
         4 => date("0101000000").map(|it| as_date("year", it)),
+        5 => date_serial(number),
         6 => (date("01000000").map(|it| as_date("month", it))).or_else(|| with_format("%y%m%d")),
         8 => (date("000000").map(|it| as_date("date", it)))
             .or_else(|| with_format("%d%m%Y"))
@@ -96,7 +156,12 @@ fn calendar_time(text: &str) -> Option<Timestamp> {
     let text = text.replace('+', " +").replace('Z', " Z");
     let mut words = Vec::from_iter(text.split_whitespace());
     let zone = words.pop_if(|it| it.starts_with(['+', '-', 'Z']));
-    let (time, zone) = (words.join("T"), zone.unwrap_or("Z"));
+    let (mut time, zone) = (words.join("T"), zone.unwrap_or("Z"));
+    if let Some((date, clock)) = time.split_once('T')
+        && clock.find(':') == Some(1)
+    {
+        time = format!("{date}T0{clock}");
+    }
     [
         time.clone(),
         format!("{time}{zone}"),
@@ -106,16 +171,13 @@ fn calendar_time(text: &str) -> Option<Timestamp> {
     .find_map(|it| it.parse().ok())
 }
 
-/// Parses `PT6H`, `6h`, `2 days ago` or `now`.
 fn time_ago(text: &str, now: Timestamp) -> Option<Timestamp> {
     let span: Span = match text {
         "now" => Span::new(),
-        // `08:30:00` would be a valid duration, and `+6h` means the future.
-        _ if text.contains([':', '+']) => return None,
         _ => text.parse().ok()?,
     };
     let time = now.to_zoned_datetime(TimeZone::UTC).checked_sub(span.abs());
-    time.ok().map(|it| it.timestamp())
+    Some(time.map_or(Timestamp::MIN, |it| it.timestamp()))
 }
 
 /// Returns a parser for whole numbers in `range`. Unlike clap's parser, it names the range in every error.
@@ -188,6 +250,8 @@ mod tests {
             (" 2025-12-17  19:33:20 utc\r", EVENING),
             ("2025-12-17T19:33:20UTC", EVENING),
             ("2025-12-17 19:33", EVENING - 20_000),
+            ("2025-12-17 8:30", MIDNIGHT + 30_600_000),
+            ("2025-12-17T9:30:00+01:00", MIDNIGHT + 30_600_000),
             ("20251217T193320", EVENING),
             ("2025-12-17", MIDNIGHT),
             ("2025-12-17 UTC", MIDNIGHT),
@@ -199,14 +263,23 @@ mod tests {
             ("946684800000", 946_684_800_000),
             ("9223372036854775807", i64::MAX),
         ] {
-            assert_eq!(time(text), Ok(millis), "{text}");
+            assert_eq!(any_time(text), Ok(millis), "{text}");
         }
     }
 
     #[test]
     fn parses_durations_as_times_ago() {
         let now = Timestamp::from_second(1_766_000_000).unwrap();
-        for text in ["PT48H", "P2D", "48h", "-48h", "2 days", "2 days ago"] {
+        for text in [
+            "PT48H",
+            "P2D",
+            "48h",
+            "-48h",
+            "+48h",
+            "48:00:00",
+            "2 days",
+            "2 days ago",
+        ] {
             let time = time_ago(text, now).expect(text);
             assert_eq!(now.duration_since(time).as_hours(), 48, "{text}");
         }
@@ -219,6 +292,8 @@ mod tests {
             ("1766000000", "2025-12-17T19:33:20Z, or 1766000000000"),
             ("1766000000000000", "1766000000000 for"),
             ("1766000000000000000", "1766000000000 for"),
+            ("46380", "write 2026-12-24"),
+            ("0830", "T08:30:00"),
             ("2028", "write 2028-01-01"),
             ("202802", "write 2028-02-01"),
             ("20280130", "write 2028-01-30"),
@@ -245,5 +320,13 @@ mod tests {
         ] {
             assert_eq!(time(text), Err(format!("not {TIME_FORMS}")), "{text}");
         }
+    }
+
+    #[test]
+    fn a_reset_rejects_small_numbers() {
+        for text in ["0", "6", "+6", "0830", "1500", "86400000"] {
+            assert!(reset_time(text).is_err(), "{text}");
+        }
+        assert_eq!(reset_time("1766000000123"), Ok(1_766_000_000_123));
     }
 }

@@ -4,10 +4,13 @@
 //! - `class_properties`: the properties of Kafka's formatter and line reader
 //! - `ranges_file`: the format of `--ranges` and `--ranges-out`
 //! - `text_table`: reads a table as editors and spreadsheets save it
+//! - `table_header`, `table_line`: the columns of such a table, and the kinds of its lines
 //! - `result_file`: replaces a file at the end of a run, in one step
 
 pub(crate) mod class_properties;
 pub(crate) mod offsets_file;
 pub(crate) mod ranges_file;
 pub(crate) mod result_file;
+mod table_header;
+mod table_line;
 mod text_table;

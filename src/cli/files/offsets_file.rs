@@ -3,14 +3,19 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kafka_zk_consumer::{Error, ResetTarget, TopicPartition};
+use kafka_zk_consumer::{Error, ResetTarget, TopicPartition, TopicSelection};
 
 use crate::cli::exit_error::ExitError;
-use crate::cli::files::text_table::{SEPARATORS, TextTable, excerpt, is_title, whole_number};
+use crate::cli::files::table_line::{SEPARATORS, excerpt, is_title};
+use crate::cli::files::text_table::{TextTable, whole_number};
 
 const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
 
 const ZNODE: &str = "/consumers/GROUP/offsets/TOPIC/PARTITION:OFFSET";
+
+/// Maximum numbers of groups and of offsets in a file. Together they need less than 200 MB.
+const MOST_GROUPS: usize = 100_000;
+const MOST_OFFSETS: usize = 750_000;
 
 /// The offsets of `--from-file`.
 #[derive(Debug)]
@@ -21,7 +26,10 @@ pub(crate) struct OffsetsFile {
 
 /// The offsets of each group. A file without groups has one with an empty name.
 #[derive(Debug, Default)]
-struct GroupOffsets(BTreeMap<String, OffsetRows>);
+struct GroupOffsets {
+    by_group: BTreeMap<String, OffsetRows>,
+    count: usize,
+}
 
 type OffsetRows = BTreeMap<TopicPartition, OffsetRow>;
 
@@ -45,7 +53,7 @@ impl OffsetsFile {
         groups: &[String],
         is_explicit: bool,
     ) -> Result<Vec<(String, ResetTarget)>, ExitError> {
-        let found = &self.groups.0;
+        let found = &self.groups.by_group;
         let fail = |rows: &OffsetRows, reason: String| {
             let line = rows.values().map(|it| it.line).min();
             Err(self.table.error(line.unwrap_or(1), reason))
@@ -100,13 +108,45 @@ impl OffsetsFile {
         Ok(targets.collect())
     }
 
+    /// Fails if the file has no offset of `group` in any of `topics`, and warns of each topic without one.
+    pub(crate) fn check_topics(
+        &self,
+        group: &str,
+        topics: &[TopicSelection],
+    ) -> Result<(), ExitError> {
+        let missing = topics.iter().filter(|it| {
+            !self.rows_of(group).any(|(of, _)| {
+                of.topic() == it.topic
+                    && (it.partitions.is_empty() || it.partitions.contains(&of.partition()))
+            })
+        });
+        let missing = Vec::from_iter(missing.map(|it| match it.partitions[..] {
+            [] => format!("topic `{}`", it.topic),
+            _ => format!("partitions {:?} of topic `{}`", it.partitions, it.topic),
+        }));
+        let (name, group, names) = (self.table.name(), excerpt(group), missing.join(" or "));
+        let text = format!("{name}: the file has no offsets of {names} for group `{group}`");
+        match missing.len() {
+            0 => {}
+            count if count < topics.len() => log::warn!("{text}"),
+            _ => {
+                return Err(ExitError::Usage(format!(
+                    "{text}; change or remove --topic"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Adds the file and the line to an error of the library that rejects a topic or a partition of `group`.
     pub(crate) fn locate(&self, group: &str, error: &Error) -> ExitError {
         let rows = self.rows_of(group).filter(|(of, _)| match error {
             Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. } => {
                 of.topic() == topic
             }
-            Error::InvalidArgument { name: "group", .. } => self.groups.0.contains_key(group),
+            Error::InvalidArgument { name: "group", .. } => {
+                self.groups.by_group.contains_key(group)
+            }
             Error::InvalidArgument { reason, .. } => reason.contains(&format!(" {of} ")),
             _ => false,
         });
@@ -128,16 +168,16 @@ impl OffsetsFile {
         if table.lines().any(|(_, line)| is_znode(line)) {
             groups.add_znodes(&table)?;
         } else if table.has_first_column(&COLUMNS)? {
-            table.rows(COLUMNS, |line, cells| match cells {
+            table.rows(COLUMNS, false, |line, cells| match cells {
                 ["", ..] => Err("the group is empty".into()),
                 cells => groups.add(line, cells),
             })?;
         } else if table.lines().next().is_some() {
-            table.rows(without_group, |line, [topic, partition, offset]| {
+            table.rows(without_group, true, |line, [topic, partition, offset]| {
                 groups.add(line, ["", topic, partition, offset])
             })?;
         }
-        if groups.0.is_empty() {
+        if groups.by_group.is_empty() {
             return Err(ExitError::Usage(format!(
                 "{}: the file has no offsets",
                 table.name()
@@ -148,7 +188,7 @@ impl OffsetsFile {
 
     /// Returns the rows of a group, or for a copy the rows of the only group.
     fn rows_of(&self, group: &str) -> impl Iterator<Item = (&TopicPartition, &OffsetRow)> {
-        let found = &self.groups.0;
+        let found = &self.groups.by_group;
         let rows = found.get(group).or_else(|| found.values().next());
         rows.into_iter().flatten()
     }
@@ -162,7 +202,14 @@ impl GroupOffsets {
     ) -> Result<(), String> {
         let partition = TopicPartition::new(topic, whole_number("partition", partition)?);
         let offset = whole_number("offset", offset)?;
-        let rows = self.0.entry(group.to_owned()).or_default();
+        self.count += 1;
+        let is_full = self.by_group.len() == MOST_GROUPS && !self.by_group.contains_key(group);
+        if is_full || self.count > MOST_OFFSETS {
+            return Err(format!(
+                "more than {MOST_GROUPS} groups or {MOST_OFFSETS} offsets; split the file"
+            ));
+        }
+        let rows = self.by_group.entry(group.to_owned()).or_default();
         match rows.insert(partition, OffsetRow { line, offset }) {
             Some(first) => Err(format!(
                 "line {} has an offset of the same partition",
@@ -174,18 +221,22 @@ impl GroupOffsets {
 
     /// Adds lines in the format of `ExportZkOffsets`. They are no CSV, because a group can contain any separator.
     fn add_znodes(&mut self, table: &TextTable) -> Result<(), ExitError> {
+        let mut titles = Vec::new();
         for (line, text) in table.lines() {
             let text = only_cell(text);
             if text.is_empty() || text.starts_with('#') {
                 continue;
             }
-            if self.0.is_empty() && !text.contains("/offsets/") && is_title(&[&text]) {
-                table.check_title(line, false, ZNODE)?;
+            if self.by_group.is_empty() && !text.contains("/offsets/") && is_title(&[&text]) {
+                table.add_title(&mut titles, line, &[&text], false)?;
                 continue;
             }
-            let result = split_znode(&text).and_then(|cells| self.add(line, cells));
-            result.map_err(|reason| table.error(line, reason))?;
+            let fail = |reason: String| table.error(line, reason);
+            let cells @ [_, topic, ..] = split_znode(&text).map_err(fail)?;
+            table.check_titles(&titles, topic, ZNODE)?;
+            self.add(line, cells).map_err(fail)?;
         }
+        table.report_titles(&titles);
         Ok(())
     }
 }
@@ -236,7 +287,11 @@ fn check_printable(name: &str) -> Result<(), ExitError> {
 /// Rejects a name that a spreadsheet would evaluate, or that `--from-file` would read as another one.
 fn check_cell(name: &str) -> Result<(), ExitError> {
     check_printable(name)?;
-    let reason = if name.trim_start().starts_with(['=', '+', '-', '@']) {
+    // In many languages, a spreadsheet splits at semicolons, where quotes for commas do not protect a name.
+    let parts = name.split(';');
+    let mut parts =
+        parts.map(|it| it.trim_start_matches(|it: char| it.is_whitespace() || it == '"'));
+    let reason = if parts.any(|it| it.starts_with(['=', '+', '-', '@'])) {
         "a spreadsheet would take it for a formula"
     } else if name.starts_with(['#', '"']) || name.trim() != name || is_znode(name) {
         "--from-file would not read the same name"
@@ -296,7 +351,7 @@ mod tests {
     /// Returns the offsets of each target, as in `a t/0:5`.
     fn read(text: &str, groups: &str, is_explicit: bool) -> Result<String, String> {
         let groups = Vec::from_iter(groups.split_whitespace().map(str::to_owned));
-        let file = OffsetsFile::parse(TextTable::decode("f", text.as_bytes()));
+        let file = TextTable::decode("f", text.as_bytes()).and_then(OffsetsFile::parse);
         let targets = file.and_then(|it| it.targets(&groups, is_explicit));
         let mut words = Vec::new();
         for (group, target) in targets.map_err(|it| it.text().to_owned())? {
@@ -333,6 +388,30 @@ mod tests {
             (TWO_GROUPS, "a", false, "line 2: the offset is of group `b`"),
             (TWO_GROUPS, "c", true, "such as `a`, but not `c`"),
             (TWO_GROUPS, "a b c", true, "no offsets of `c`"),
+            (
+                "consumer,topic,partition,offset\na,t,0,5",
+                "b",
+                false,
+                "of group `a`",
+            ),
+            (
+                "topic,partition,offset,Groups\nt,0,5,a",
+                "b",
+                false,
+                "of group `a`",
+            ),
+            (
+                "Gruppe,topic,partition,offset\na,t,0,5",
+                "b",
+                false,
+                "column `Gruppe`",
+            ),
+            (
+                ",topic,partition,offset\na,t,0,5",
+                "b",
+                false,
+                "column with `a`",
+            ),
             ("t,0,5", "", false, "line 1: the line has no group"),
         ] {
             let error = read(text, groups, is_explicit).unwrap_err();
@@ -352,6 +431,17 @@ mod tests {
             ),
             (&format!("t,1,7\n{entry}"), "line 1: expected /consumers/"),
             (&format!("{}\n{entry}", &entry[1..]), "line 1: expected"),
+            (
+                &format!("/consumers/g/ofsets/t/1:5\n{entry}"),
+                "line 1: expected",
+            ),
+            (&format!("t:1:5\n{entry}"), "line 1: expected"),
+            (&format!("t,,\n{entry}"), "line 1: a topic without numbers"),
+            (&format!("{entry}\n#VALUE!"), "line 2: `#VALUE!`"),
+            (
+                "group,topic,partition,offset\n,t,0,5",
+                "line 2: the group is empty",
+            ),
             ("t,0,5 t,1,7", "line 1: 5 cells"),
             ("t,0,5\ng,t,1,7", "line 2: 4 cells"),
             ("g,t,0,5\n,t,1,7", "line 2: the group is empty"),
@@ -374,10 +464,20 @@ mod tests {
             read_back(format_znodes(offsets(group)).unwrap(), group);
             read_back(format_csv(offsets(group), true).unwrap(), group);
         }
-        for group in ["=1+1", "+a", "-a", "@a", " =a", "#a", "a "] {
+        for group in [
+            "=1+1", "+a", "-a", "@a", " =a", "a;=1+1", "a; @b", "#a", "a ",
+        ] {
             read_back(format_znodes(offsets(group)).unwrap(), group);
             let error = format_csv(offsets(group), true).unwrap_err();
             assert!(error.text().contains("without --csv"), "{group}");
         }
+    }
+
+    #[test]
+    fn limits_the_number_of_groups() {
+        let mut groups = GroupOffsets::default();
+        let mut add = |group: usize| groups.add(1, [&group.to_string(), "t", "0", "5"]);
+        assert_eq!((0..MOST_GROUPS).try_for_each(&mut add), Ok(()));
+        assert!(add(MOST_GROUPS).unwrap_err().contains("100000 groups"));
     }
 }

@@ -31,7 +31,7 @@ impl RangesFile {
     /// Reads a file, or standard input for `-`.
     pub(crate) fn read(path: &Path) -> Result<Self, ExitError> {
         let table = TextTable::read(path)?;
-        let rows = table.rows(COLUMNS, RangeRow::parse)?;
+        let rows = table.rows(COLUMNS, false, RangeRow::parse)?;
         Ok(Self { table, rows })
     }
 
@@ -95,6 +95,7 @@ impl RangesFile {
 
 impl RangeRow {
     fn parse(line: usize, [topic, partition, start, end]: [&str; 4]) -> Result<Self, String> {
+        let topic = topic.strip_prefix('\'').unwrap_or(topic);
         let partition = TopicPartition::new(topic, whole_number("partition", partition)?);
         let (start, end) = (whole_number("start", start)?, whole_number("end", end)?);
         if end < start {
@@ -114,7 +115,24 @@ impl RangeRow {
 pub(crate) fn format_ranges(ranges: &[(TopicPartition, Range<i64>)]) -> String {
     let mut text = COLUMNS.join(",") + "\n";
     text.extend(ranges.iter().map(|(of, Range { start, end })| {
-        format!("{},{},{start},{end}\n", of.topic(), of.partition())
+        // A spreadsheet would take `-a` for a formula. No topic has an apostrophe in its name.
+        let mark = if of.topic().starts_with('-') { "'" } else { "" };
+        format!("{mark}{},{},{start},{end}\n", of.topic(), of.partition())
     }));
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_like_a_formula_is_marked_and_read_back() {
+        let ranges = [(TopicPartition::new("-neg", 0), 1..5)];
+        let text = format_ranges(&ranges);
+        assert!(text.ends_with("\n'-neg,0,1,5\n"), "{text}");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        assert!(RangesFile::read(file.path()).unwrap().ranges().eq(ranges));
+    }
 }

@@ -1,6 +1,5 @@
 //! Reads a table as editors and spreadsheets save it.
 
-use std::cmp::Reverse;
 use std::fmt::Display;
 use std::fs::File;
 use std::io;
@@ -11,27 +10,23 @@ use csv::{ReaderBuilder, StringRecord};
 use kafka_zk_consumer::decode_text;
 
 use crate::cli::exit_error::ExitError;
-use crate::cli::printable::printable;
+use crate::cli::files::table_header::{TableHeader, has_column};
+use crate::cli::files::table_line::{
+    CELL_BREAK, SEPARATORS, excerpt, has_date, is_number, is_title, join_quoted_lines,
+    separator_of, spreadsheet_error, unquote, without_comment,
+};
 
 /// Maximum size of a file, in MiB.
 const LARGEST: usize = 16;
 
-/// Maximum number of characters that an error quotes from a file.
-const QUOTED: usize = 100;
+/// Maximum number of cells in a row, as in Excel.
+const MOST_CELLS: usize = 16_384;
 
-pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
+/// Maximum number of lines of text above a table.
+const MOST_TITLES: usize = 100;
 
-/// Words that a header can have before and after the name of a column.
-const PREFIXES: [&str; 7] = [
-    "",
-    "committed",
-    "consumer",
-    "current",
-    "kafka",
-    "new",
-    "target",
-];
-const SUFFIXES: [&str; 6] = ["", "id", "name", "no", "number", "offset"];
+/// The first bytes of .xlsx and .ods, which are zip files, and of .xls.
+const WORKBOOKS: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0"];
 
 /// The text of a table with at least one column of numbers, which distinguishes its rows from a header.
 #[derive(Debug)]
@@ -42,11 +37,13 @@ pub(crate) struct TextTable {
     text: String,
 }
 
-/// The cell of each column in a row.
-struct ColumnLayout<const N: usize> {
-    positions: [usize; N],
-    /// Number of cells in the header, including those of unknown columns.
-    width: usize,
+/// A line of text above the first row.
+pub(super) struct Title {
+    line: usize,
+    /// The first cells, which could be the group and the topic of a broken row.
+    names: Vec<String>,
+    /// The line could name the columns.
+    is_header: bool,
 }
 
 impl TextTable {
@@ -60,19 +57,34 @@ impl TextTable {
             ),
         };
         let bytes = bytes.map_err(|error| ExitError::Usage(format!("{name}: {error}")))?;
-        let table = Self::decode(&name, &bytes);
+        Self::decode(&name, &bytes)
+    }
+
+    pub(super) fn decode(name: &str, bytes: &[u8]) -> Result<Self, ExitError> {
+        if WORKBOOKS.iter().any(|it| bytes.starts_with(it)) {
+            return Err(ExitError::Usage(format!(
+                "{name}: the file is a workbook or an archive, not text; save the table as CSV"
+            )));
+        }
+        let table = Self {
+            name: name.to_owned(),
+            text: join_quoted_lines(&decode_text(bytes)),
+        };
         if bytes.len() > LARGEST << 20 {
             let reason = format!("the file is larger than {LARGEST} MiB; split it");
             return Err(table.error(table.text.lines().count(), reason));
         }
-        Ok(table)
-    }
-
-    pub(super) fn decode(name: &str, bytes: &[u8]) -> Self {
-        Self {
-            name: name.to_owned(),
-            text: decode_text(bytes),
+        for (line, text) in (1..).zip(table.text.lines()) {
+            if text.split(SEPARATORS).nth(MOST_CELLS).is_some() {
+                let reason = format!("more than {MOST_CELLS} cells; write one row per line");
+                return Err(table.error(line, reason));
+            }
+            if let Some(cell) = spreadsheet_error(text).map(excerpt) {
+                let reason = format!("`{cell}` is an error of the spreadsheet; correct the cell");
+                return Err(table.error(line, reason));
+            }
         }
+        Ok(table)
     }
 
     /// Returns whether the table has the first of `columns`, which is optional.
@@ -81,7 +93,7 @@ impl TextTable {
     pub(crate) fn has_first_column(&self, columns: &[&str]) -> Result<bool, ExitError> {
         let mut has_all = None;
         self.visit(|_, cells| {
-            let names = |column: &&str| position_of(column, cells).is_some();
+            let names = |column: &&str| has_column(column, cells);
             if has_all.is_none() && columns.iter().skip(1).all(names) {
                 has_all = Some(columns.iter().all(names));
             } else if has_all.is_none() && !is_title(cells) {
@@ -95,35 +107,54 @@ impl TextTable {
     /// Converts each row with `parse`, which receives the line number and the cells of `columns`.
     ///
     /// A header can reorder the columns and add others. Skips comments, empty rows, and titles above the table.
+    /// With `lacks_group`, an unknown column before the first of `columns` is an error.
     /// Fails without any header or row, because a failed export leaves such a file.
     pub(crate) fn rows<const N: usize, T>(
         &self,
         columns: [&str; N],
+        lacks_group: bool,
         mut parse: impl FnMut(usize, [&str; N]) -> Result<T, String>,
     ) -> Result<Vec<T>, ExitError> {
         let format = columns.join(",");
-        let mut layout = None;
-        let mut title = None;
-        let mut rows = Vec::new();
+        let topic = columns.iter().position(|it| *it == "topic");
+        let (mut layout, mut warning) = (None, None);
+        let (mut titles, mut rows) = (Vec::new(), Vec::new());
         self.visit(|line, cells| {
-            if let Some(header) = ColumnLayout::of_header(columns, cells) {
-                layout = Some(header);
-            } else if layout.is_none() && is_title(cells) {
-                title = Some((line, cells.len()));
-            } else {
-                if let (None, Some((line, width))) = (&layout, title) {
-                    self.check_title(line, width >= N, &format)?;
+            let fail = |reason: String| self.error(line, reason);
+            if columns.iter().all(|it| has_column(it, cells)) {
+                let header = layout.insert(TableHeader::parse(columns, cells).map_err(fail)?);
+                if lacks_group {
+                    header.exclude_group(cells).map_err(fail)?;
                 }
-                let layout = layout.get_or_insert_with(ColumnLayout::in_order);
-                let row = layout.select(cells, &format);
-                let row = row.and_then(|cells| parse(line, cells));
-                rows.push(row.map_err(|reason| self.error(line, reason))?);
+                let text = header.warning(cells);
+                if let Some(text) = text.filter(|it| warning.as_ref() != Some(it)) {
+                    log::warn!("{}, line {line}: {}", self.name, warning.insert(text));
+                }
+                if rows.is_empty() {
+                    titles.clear();
+                }
+            } else if layout.is_none() && is_title(cells) {
+                self.add_title(&mut titles, line, cells, cells.len() >= N)?;
+            } else {
+                if let Some(title) = titles.last().filter(|it| it.is_header) {
+                    let reason = format!("unknown header; name the columns {format}");
+                    return Err(self.error(title.line, reason));
+                }
+                let layout = layout.get_or_insert_with(TableHeader::in_order);
+                let cells = layout.select(cells, &format).map_err(fail)?;
+                if let Some(topic) = topic.and_then(|it| cells.get(it)) {
+                    self.check_titles(&titles, topic, &format)?;
+                }
+                rows.push(parse(line, cells).map_err(fail)?);
             }
             Ok(())
         })?;
-        match (layout, title) {
-            (Some(_), _) => Ok(rows),
-            (None, Some((line, _))) => Err(self.error(line, format!("expected {format}"))),
+        match (layout, titles.last()) {
+            (Some(_), _) => {
+                self.report_titles(&titles);
+                Ok(rows)
+            }
+            (None, Some(title)) => Err(self.error(title.line, format!("expected {format}"))),
             (None, None) => Err(ExitError::Usage(format!(
                 "{}: the file is empty; a table without rows needs the header {format}",
                 self.name
@@ -144,33 +175,62 @@ impl TextTable {
     /// Returns the text of an [`error`](Self::error).
     pub(crate) fn locate(&self, line: usize, reason: impl Display) -> String {
         let text = self.text.lines().nth(line.saturating_sub(1));
-        let text = excerpt(&text.unwrap_or_default().replace('\t', " "));
+        let text = excerpt(&text.unwrap_or_default().replace(['\t', CELL_BREAK], " "));
         format!("{}, line {line}: {reason}\n  {text}", self.name)
     }
 
-    /// Handles text directly above the first row. Unknown column names could mean another order or a count.
-    pub(super) fn check_title(
+    /// Records a line of text above the first row. Unknown column names could mean another order or a count.
+    pub(super) fn add_title(
         &self,
+        titles: &mut Vec<Title>,
         line: usize,
-        is_header: bool,
-        format: &str,
+        cells: &[&str],
+        is_wide: bool,
     ) -> Result<(), ExitError> {
-        if is_header {
-            return Err(self.error(line, format!("unknown header; name the columns {format}")));
+        if titles.len() == MOST_TITLES {
+            let reason = format!("more than {MOST_TITLES} lines of text before the first row");
+            return Err(self.error(line, reason));
         }
-        log::warn!("{}, line {line}: skipped as a title", self.name);
+        titles.push(Title {
+            line,
+            names: Vec::from_iter(cells.iter().take(2).map(|it| (*it).to_owned())),
+            is_header: is_wide && !has_date(cells),
+        });
         Ok(())
     }
 
-    /// Passes the number and the cells of each line to `on_line`, without empty cells at the end.
+    /// Rejects a title that is the topic of a row, because it is an entry without its numbers.
+    pub(super) fn check_titles(
+        &self,
+        titles: &[Title],
+        topic: &str,
+        format: &str,
+    ) -> Result<(), ExitError> {
+        let is_broken = |title: &&Title| title.names.iter().any(|it| it == topic && !it.is_empty());
+        titles.iter().find(is_broken).map_or(Ok(()), |title| {
+            let reason =
+                format!("a topic without numbers; expected {format}, or # before a comment");
+            Err(self.error(title.line, reason))
+        })
+    }
+
+    pub(super) fn report_titles(&self, titles: &[Title]) {
+        for Title { line, .. } in titles {
+            log::warn!("{}, line {line}: skipped as a title", self.name);
+        }
+    }
+
+    /// Passes the number and the cells of each line to `on_line`, without the empty cells around the table.
     fn visit(
         &self,
         mut on_line: impl FnMut(usize, &[&str]) -> Result<(), ExitError>,
     ) -> Result<(), ExitError> {
         let lines = self.lines().map(|(_, line)| without_comment(line));
         let text: String = lines.flat_map(|line| [line, "\n"]).collect();
+        let separator = self.separator();
+        let margin = self.margin(separator);
         let mut reader = ReaderBuilder::new()
-            .delimiter(u8::try_from(self.separator()).unwrap_or(b','))
+            .delimiter(u8::try_from(separator).unwrap_or(b','))
             .has_headers(false)
             .flexible(true)
             .from_reader(text.as_bytes());
@@ -184,6 +244,8 @@ impl TextTable {
             }
             let mut cells: Vec<&str> = record.iter().map(unquote).collect();
             while cells.pop_if(|cell| cell.is_empty()).is_some() {}
+            let empty = cells.iter().take(margin).take_while(|it| it.is_empty());
+            cells.drain(..empty.count());
             match cells.first() {
                 Some(cell) if !cell.starts_with('#') => on_line(line, &cells)?,
                 // Kafka puts a name such as `#1` in quotes, and a spreadsheet does so with some comments.
@@ -205,52 +267,26 @@ impl TextTable {
         })
     }
 
-    /// Returns the separator that prevails in most lines.
+    /// Returns the number of columns at the left that are empty in the header and in all rows.
+    fn margin(&self, separator: char) -> usize {
+        let margins = self.lines().filter_map(|(_, line)| {
+            let mut cells = line.split(separator).map(unquote);
+            let margin = cells.position(|it| !it.is_empty())?;
+            cells.any(|it| !it.is_empty()).then_some(margin)
+        });
+        margins.min().unwrap_or(0)
+    }
+
+    /// Returns the separator that prevails in most lines. The later line decides a tie, because titles come first.
     fn separator(&self) -> char {
-        let mut counts = SEPARATORS.map(|separator| (separator, 0_usize));
-        for found in self.lines().filter_map(|(_, line)| separator_of(line)) {
-            let counts = counts.iter_mut().filter(|(it, _)| *it == found);
-            counts.for_each(|(_, count)| *count += 1);
+        let mut ranks = SEPARATORS.map(|separator| (0_usize, 0, separator));
+        for (line, text) in self.lines() {
+            let found = separator_of(text);
+            for (count, last, _) in ranks.iter_mut().filter(|(.., it)| Some(*it) == found) {
+                (*count, *last) = (*count + 1, line);
+            }
         }
-        let most = counts.into_iter().rev().max_by_key(|(_, count)| *count);
-        most.map_or(',', |(separator, _)| separator)
-    }
-}
-
-impl<const N: usize> ColumnLayout<N> {
-    fn in_order() -> Self {
-        Self {
-            positions: std::array::from_fn(|position| position),
-            width: N,
-        }
-    }
-
-    /// Returns `None` unless the cells name all columns.
-    fn of_header(columns: [&str; N], cells: &[&str]) -> Option<Self> {
-        let mut positions = [0; N];
-        for (position, column) in positions.iter_mut().zip(columns) {
-            *position = position_of(column, cells)?;
-        }
-        let width = cells.len();
-        Some(Self { positions, width })
-    }
-
-    /// Returns the cells of the columns. Rejects further cells, which a comma in a number would cause.
-    fn select<'a>(&self, cells: &[&'a str], format: &str) -> Result<[&'a str; N], String> {
-        let count = cells.len();
-        if count > self.width {
-            return Err(format!(
-                "{count} cells for {} columns; remove the others, or name them in a header with {format}",
-                self.width
-            ));
-        }
-        if count < N {
-            return Err(format!(
-                "only {count} of {N} cells; expected {format}, or # before a comment"
-            ));
-        }
-        let cell = |position: usize| cells.get(position).copied().unwrap_or_default();
-        Ok(self.positions.map(cell))
+        ranks.into_iter().max().map_or(',', |(.., it)| it)
     }
 }
 
@@ -279,77 +315,6 @@ fn read_limited(source: impl Read) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Removes blanks, and the quotes that the CSV reader keeps after a blank.
-fn unquote(cell: &str) -> &str {
-    let cell = cell.trim();
-    let inner = cell.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
-    inner.map_or(cell, str::trim)
-}
-
-/// Returns the most frequent separator outside quotes, or the first of equally frequent ones.
-fn separator_of(line: &str) -> Option<char> {
-    let parts = without_comment(line).trim().split('"').step_by(2);
-    let characters = || parts.clone().flat_map(str::chars);
-    let ranks = SEPARATORS.into_iter().filter_map(|separator| {
-        let first = characters().position(|it| it == separator)?;
-        let count = characters().filter(|it| *it == separator).count();
-        Some((count, Reverse(first), separator))
-    });
-    ranks.max().map(|(.., separator)| separator)
-}
-
-/// Removes a comment after a cell with a number. Elsewhere, `#` can be part of a name.
-fn without_comment(line: &str) -> &str {
-    let Some((row, _)) = line.split_once('#') else {
-        return line;
-    };
-    let last = row.trim_end().rsplit_once(SEPARATORS);
-    let follows_number = last.is_some_and(|(_, cell)| is_number(unquote(cell)));
-    if follows_number && row.matches('"').count() % 2 == 0 {
-        row
-    } else {
-        line
-    }
-}
-
-/// Returns the cell of a header with the name of `column`, or else the only one with a name like `NEW-OFFSET`.
-fn position_of(column: &str, cells: &[&str]) -> Option<usize> {
-    let is_similar = |cell: &str| {
-        let letters = cell.to_ascii_lowercase().replace([' ', '-', '.', '_'], "");
-        let rest = letters.split_once(column);
-        rest.is_some_and(|(before, after)| PREFIXES.contains(&before) && SUFFIXES.contains(&after))
-    };
-    let exact = cells.iter().position(|it| it.eq_ignore_ascii_case(column));
-    exact.or_else(|| {
-        let mut similar = (0..).zip(cells).filter(|(_, cell)| is_similar(cell));
-        let (position, _) = similar.next()?;
-        similar.next().is_none().then_some(position)
-    })
-}
-
-/// Returns whether the cells are text, and not a row with a missing cell or a wrong separator.
-pub(super) fn is_title(cells: &[&str]) -> bool {
-    let is_break = |it: char| it.is_whitespace() || SEPARATORS.contains(&it) || "\"|".contains(it);
-    let words = cells.iter().flat_map(|cell| cell.split(is_break));
-    let numbers = words.filter(|word| !word.is_empty()).map(is_number);
-    let has_pair = numbers
-        .clone()
-        .zip(numbers.skip(1))
-        .any(|(one, next)| one && next);
-    !has_pair && !cells.iter().any(|cell| is_number(cell))
-}
-
-fn is_number(word: &str) -> bool {
-    word.parse().is_ok_and(f64::is_finite)
-}
-
-pub(super) fn excerpt(text: &str) -> String {
-    match text.char_indices().nth(QUOTED) {
-        Some((end, _)) => format!("{}...", printable(text.get(..end).unwrap_or_default())),
-        None => printable(text),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -357,8 +322,8 @@ mod tests {
     const CLEAN: &str = "a,0,10\nb,1,20\n";
 
     fn parse(bytes: &[u8]) -> Result<Vec<(String, u8, i64)>, String> {
-        let table = TextTable::decode("f.csv", bytes);
-        let rows = table.rows(["topic", "partition", "offset"], |_, [a, b, c]| {
+        let table = TextTable::decode("f.csv", bytes).map_err(|it| it.text().to_owned())?;
+        let rows = table.rows(["topic", "partition", "offset"], false, |_, [a, b, c]| {
             let (b, c) = (whole_number("partition", b)?, whole_number("offset", c)?);
             Ok((a.to_owned(), b, c))
         });
@@ -384,6 +349,16 @@ mod tests {
             "Offsets of 24 Dec 2026\na,0,10 # was 5, or 6\nb,1,+20\t#\n",
             "Topic name,partition_id,NEW-OFFSET\na,0,10\nb,1,20\n",
             "topic,partition,current offset,offset\na,0,5,10\nb,1,5,20\n",
+            "topic,partition,offset,new offset\na,0,5,10\nb,1,5,20\n",
+            "topic,partition,new-offset,current-offset\na,0,10,5\nb,1,20,5\n",
+            "topic,partition,current-offset,target\na,0,5,10\nb,1,5,20\n",
+            "topic,partition,current offset,reset to\na,0,5,10\nb,1,5,20\n",
+            "Backup,,,\n,a,0,10\n,b,1,20\n",
+            ";;topic;partition;offset\n;;a;0;10\n;;b;1;20\n",
+            "topic,partition,offset,note\na,0,10,\"x\n\n# \"\"y\"\", 2\"\nb,1,20,\n",
+            "Offsets, 24 Dec, 2026\na,0,10\nb,1,20\n",
+            "Offsets, December 24, 2026\na;0;10\nb;1;20\n",
+            "Offsets as of 08:30\n#TODO!\n#####\na,0,10\nb,1,20\n",
             "Report, final;;\n;;\nTopic ;PARTITION;offset\na;0;10\nb;1;20\n",
             "offset,note,topic,partition\n10,\"x, y\",a,0\n20,,b,1\n",
             "topic,partition,offset\na,0,10\ntopic,partition,offset\nb,1,20\n",
@@ -431,9 +406,38 @@ mod tests {
             ("a,0,10 b,1,20", "line 1: 5 cells"),
             ("topic,partition,lag\na,0,10", "line 1: unknown header"),
             (
-                "topic,partition,new-offset,current-offset\na,0,1,2",
-                "line 1: unknown header",
+                "topic,partition,offset,Offset\na,0,1,2",
+                "line 1: two columns for the offset",
             ),
+            (
+                "topic,partition,new offset,target\na,0,1,2",
+                "line 1: two columns",
+            ),
+            ("a,0,10\n#N/A,1,20", "line 2: `#N/A` is an error"),
+            (
+                "a;0;10\n\"#REF!\";#REF!;#REF!",
+                "line 2: `#REF!` is an error",
+            ),
+            (
+                "#\u{a1}VALOR!,1,20\na,0,10",
+                "line 1: `#\u{a1}VALOR!` is an error",
+            ),
+            ("a:0:5\nb,1,20", "line 1: only 1 of 3 cells"),
+            (
+                "a,,\nBackup\nb,0,1\na,1,20",
+                "line 1: a topic without numbers",
+            ),
+            ("may,x,2026\na,1,20", "line 1: partition is `x`"),
+            (
+                "TOPIC  PARTITION  OFFSET\na  0  10",
+                "line 2: only 1 of 3 cells; blanks separate no cells",
+            ),
+            ("\"a\nb\",0,10", "line 1: a line break"),
+            (
+                "topic,partition,offset,note\na,0,10,\"x\ny\"\nb,1,z",
+                "line 4: offset is `z`",
+            ),
+            (&",".repeat(MOST_CELLS), "line 1: more than 16384 cells"),
             ("access denied", "line 1: expected topic,partition,offset"),
             (
                 "topic,partition,offset,note\na,0,10,\"x\nb,1,20,y\"",
@@ -449,7 +453,13 @@ mod tests {
     fn an_error_quotes_the_start_of_its_line() {
         let line = format!("\u{1b}{},0,x", "a".repeat(500));
         let error = parse(format!("{CLEAN}{line}").as_bytes()).unwrap_err();
-        let quoted = format!("\n  %1B{}...", "a".repeat(QUOTED - 1));
+        let quoted = format!("\n  %1B{}...", "a".repeat(99));
         assert!(error.ends_with(&quoted), "{error}");
+    }
+
+    #[test]
+    fn a_workbook_is_refused_with_the_cure() {
+        let error = parse(b"PK\x03\x04\x14\0").unwrap_err();
+        assert!(error.ends_with("save the table as CSV"), "{error}");
     }
 }

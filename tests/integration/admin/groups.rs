@@ -138,6 +138,12 @@ fn invalid_arguments_and_files_write_nothing() {
         ("g --all-topics --to-offset -1", "", "--to-offset"),
         ("g --all-topics --to-datetime noon", "", "--to-datetime"),
         ("g --all-topics --to-datetime 20150301", "", "--to-datetime"),
+        ("g --all-topics --to-datetime 1500", "", "--to-earliest"),
+        (
+            "g --from-file - --topic one",
+            "orders,0,1",
+            "no offsets of topic `one`",
+        ),
         ("g --all-topics --by-duration 6", "", "--by-duration"),
         ("g --all-topics --from-storage disk", "", "--from-storage"),
         ("g --from-file /missing", "", "/missing"),
@@ -156,6 +162,12 @@ fn invalid_arguments_and_files_write_nothing() {
         );
     }
     kzc.reports("delete g --topic ..", 2, "invalid topic name");
+    kzc.reports("delete g --topic orders:0,1", 2, "whole topics");
+    kzc.reports(
+        "reset-offsets new --topic orders --to-latest",
+        1,
+        "with --from-file",
+    );
     kzc.reports("delete --execute", 2, "GROUP");
     kzc.reports("delete g/offsets --execute", 2, "g/offsets");
     assert_eq!(znodes(&shell, "/consumers"), before);
@@ -182,6 +194,10 @@ fn export_of_another_group_does_not_move_the_configured_one() {
     assert_eq!(kzc.offsets("billing"), ["1"]);
     kzc.run(&format!("{reset} billing"), "audit,orders,0,8", 0);
     assert_eq!(kzc.offsets("billing"), ["8"]);
+    let (_, stderr) = kzc.run(&reset, "topic,partition,offset,target\norders,0,8,3", 0);
+    let warning = "ignoring `offset`; using `topic`, `partition`, `target`";
+    assert!(stderr.contains(warning), "{stderr}");
+    assert_eq!(kzc.offsets("billing"), ["3"]);
 }
 
 #[test]
@@ -193,7 +209,11 @@ fn accepts_the_command_lines_of_kafkas_tool() {
     }
     let kzc = Operator::of_brokers(&cluster.servers());
     kzc.import("a b", "orders,0,4");
-    assert_eq!(kzc.groups("--list --command-config /dev/null"), "a\nb\n");
+    assert_eq!(kzc.groups("--list --property group.id=a"), "a\nb\n");
+    assert_eq!(kzc.run("topics --list", "", 0).0, "orders\n");
+    let (table, _) = kzc.run("topics --describe --topic orders", "", 0);
+    assert_eq!(columns(&table, &[0, 1]), ["orders 0", "orders 1"]);
+    kzc.groups("--delete --group a --dry-run");
     let table = kzc.groups("--describe --all-groups --offsets --timeout 9000");
     assert_eq!(columns(&table, &[0, 3]), ["a 4", "b 4"]);
     let reset = "--reset-offsets --to-current --export";
@@ -207,7 +227,7 @@ fn accepts_the_command_lines_of_kafkas_tool() {
     );
     assert_eq!(kzc.offsets("a"), ["4", "9"]);
     kzc.groups("--delete --group a");
-    kzc.groups("--delete-offsets --group b --topic orders");
+    kzc.groups("--delete-offsets --group b --topic orders --topic orders");
     assert_eq!(kzc.groups("export-offsets"), "");
 }
 

@@ -14,6 +14,9 @@ const ACTIONS: [(&str, &[&str]); 5] = [
     ("--delete-offsets", &["delete"]),
 ];
 
+const NO_ACTION: &str = "no action: pass a command such as `describe` directly after `groups`, \
+                         or one of --list, --describe, --reset-offsets, --delete and --delete-offsets";
+
 /// Options without effect here, with whether each takes a value.
 const IGNORED: [(&str, bool); 3] = [
     ("--new-consumer", false),
@@ -35,7 +38,17 @@ const UNSUPPORTED: [(&str, &str); 3] = [
 pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>, Error> {
     let is_verbose = |word: &OsString| ["-v", "-vv", "--verbose"].contains(&name_of(word));
     let mut commands = (1..).zip(&words).skip(1).filter(|(_, it)| !is_verbose(it));
+    let fail = |text: String| Err(invalid(text));
     let start = match (commands.next(), commands.next()) {
+        (Some((_, command)), _) if command == "topics" => {
+            let mut options = words.iter().map(name_of).take_while(|it| *it != "--");
+            return match options.find(|it| ["--create", "--alter", "--delete"].contains(it)) {
+                Some(action) => fail(format!(
+                    "{action} is not supported, because `kzc topics` only reads; use kafka-topics"
+                )),
+                None => Ok(words),
+            };
+        }
         (Some((end, command)), Some((_, next)))
             if command == "groups" && name_of(next).starts_with("--") =>
         {
@@ -45,29 +58,26 @@ pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>,
     };
     let options = words.split_off(start);
     let has = |option: &str| options.iter().any(|it| name_of(it) == option);
-    let fail = |text: String| Err(Error::raw(ErrorKind::InvalidValue, text + "\n"));
     if let Some((option, replacement)) = UNSUPPORTED.iter().find(|(it, _)| has(it)) {
         return fail(format!("{option} is not supported; {replacement}"));
     }
     let mut actions = ACTIONS.iter().filter(|(it, _)| has(it));
     let (action, subcommand) = match (actions.next(), actions.next()) {
-        (None, _) => return Ok([words, options].concat()),
+        (None, _) if has("--help") || has("-h") => {
+            return Ok([words, vec!["--help".into()]].concat());
+        }
+        (None, _) => return fail(NO_ACTION.into()),
         (Some((one, _)), Some((other, _))) => {
             return fail(format!("{one} cannot be used with {other}"));
         }
         (Some(action), None) => *action,
     };
     words.extend(subcommand.iter().map(OsString::from));
-    if action.starts_with("--delete") {
-        // Kafka's tool deletes at once, but neither the group of a property file nor more than the named topic.
-        if !has("--group") && !has("--all-groups") {
-            return fail(format!("{action} requires --group"));
-        }
-        if action == "--delete-offsets" && !has("--topic") {
-            return fail(format!("{action} requires --topic"));
-        }
-        words.extend((!has("--execute")).then(|| "--execute".into()));
-    }
+    words.extend(
+        implied_option(action, has)
+            .map_err(invalid)?
+            .map(OsString::from),
+    );
     let mut options = options.into_iter();
     while let Some(word) = options.next() {
         match IGNORED.iter().find(|(it, _)| *it == name_of(&word)) {
@@ -77,6 +87,31 @@ pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>,
         }
     }
     Ok(words)
+}
+
+/// Returns the option with which a subcommand acts like Kafka's tool. Fails where that tool does.
+fn implied_option(
+    action: &str,
+    has: impl Fn(&str) -> bool,
+) -> Result<Option<&'static str>, String> {
+    // Kafka's tool never uses the group of a property file.
+    let has_groups = has("--group") || has("--all-groups");
+    match action {
+        "--list" if !has_groups => Ok(Some("--all-groups")),
+        "--delete-offsets" if has("--all-groups") => Err(format!(
+            "{action} cannot be used with --all-groups; name each group with --group"
+        )),
+        "--delete" | "--delete-offsets" if !has_groups => Err(format!("{action} requires --group")),
+        "--delete-offsets" if !has("--topic") => Err(format!("{action} requires --topic")),
+        "--delete" | "--delete-offsets" if !has("--execute") && !has("--dry-run") => {
+            Ok(Some("--execute"))
+        }
+        _ => Ok(None),
+    }
+}
+
+fn invalid(text: String) -> Error {
+    Error::raw(ErrorKind::InvalidValue, text + "\n")
 }
 
 /// Returns the text before `=`.
@@ -98,7 +133,11 @@ mod tests {
     #[test]
     fn actions_become_subcommands() {
         for (line, expected) in [
-            ("--zookeeper z --list", "list --names --zookeeper z"),
+            (
+                "--zookeeper z --list",
+                "list --names --all-groups --zookeeper z",
+            ),
+            ("--delete --group g --dry-run", "delete --group g --dry-run"),
             (
                 "--timeout 5 --describe --offsets --group g",
                 "describe --group g",
@@ -120,11 +159,24 @@ mod tests {
         for (line, part) in [
             ("--delete --command-config f", "requires --group"),
             ("--delete-offsets --group g", "requires --topic"),
+            (
+                "--delete-offsets --all-groups --topic t",
+                "with --all-groups",
+            ),
+            ("--bootstrap-server b --group g", "no action"),
             ("--list --delete", "cannot be used with"),
             ("--describe --group g --state", "`kzc groups list`"),
         ] {
             let error = convert(&format!("kzc groups {line}")).unwrap_err();
             assert!(error.contains(part), "{error}");
+        }
+    }
+
+    #[test]
+    fn rejects_changes_of_topics() {
+        for action in ["--create", "--alter", "--delete"] {
+            let error = convert(&format!("kzc topics --partitions 3 {action}")).unwrap_err();
+            assert!(error.contains("only reads"), "{error}");
         }
     }
 }

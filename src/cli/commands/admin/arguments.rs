@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use jiff::{Span, SpanRelativeTo};
 use kafka_zk_consumer::{ConsumerConfig, GroupAdmin, OffsetsStorage, TopicSelection};
 
 use crate::cli::consume_arguments::CommonArguments;
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 use crate::cli::settings::Settings;
-use crate::cli::value_parsers::{property, time, within};
+use crate::cli::value_parsers::{duration_ago, property, reset_time, within};
 
 pub(crate) const GROUPS_EXAMPLE: &str = "\
 Examples:
@@ -73,13 +73,16 @@ pub(crate) enum GroupsCommand {
     ResetOffsets(ResetArguments),
     /// Exit with status 3 unless each partition has a leader and an owner
     Check(CheckArguments),
-    /// Delete stopped groups, or their offsets of one topic
+    /// Delete stopped groups, or their offsets of some topics
     Delete {
         #[command(flatten)]
         groups: GroupArguments,
-        /// Delete only the offsets of this topic
-        #[arg(long)]
-        topic: Option<String>,
+        /// Delete only the offsets of this topic; may be repeated
+        #[arg(long, value_parser = whole_topic)]
+        topic: Vec<String>,
+        /// Change nothing, which is the default
+        #[arg(long, hide = true, conflicts_with = "execute")]
+        dry_run: bool,
         /// Apply the changes
         #[arg(long)]
         execute: bool,
@@ -94,7 +97,7 @@ pub(crate) struct ClusterOptions {
     #[arg(long, value_name = "HOST:PORT,...")]
     zookeeper: Option<String>,
     /// HOST:PORT,... of brokers, for groups without ZooKeeper
-    #[arg(long, value_name = "BROKERS", conflicts_with = "zookeeper")]
+    #[arg(long, aliases = ["broker", "broker-list"], value_name = "BROKERS", conflicts_with = "zookeeper")]
     bootstrap_server: Option<String>,
     /// Java properties file of a consumer
     #[arg(long, alias = "command-config", value_name = "FILE")]
@@ -160,10 +163,10 @@ pub(crate) struct ResetArguments {
     )]
     pub(super) shift_by: Option<i64>,
     /// Move to the first message of this time; UTC by default
-    #[arg(long, group = "target", value_name = "TIME", allow_hyphen_values = true, value_parser = time)]
+    #[arg(long, group = "target", value_name = "TIME", allow_hyphen_values = true, value_parser = reset_time)]
     pub(super) to_datetime: Option<i64>,
     /// Move to this long before now: PT6H, 6h, "2 days"
-    #[arg(long, group = "target", value_name = "TIME", value_parser = duration_millis)]
+    #[arg(long, group = "target", value_name = "TIME", value_parser = duration_ago)]
     pub(super) by_duration: Option<i64>,
     /// Read export-offsets or [group,]topic,partition,offset; - is standard input
     #[arg(long, groups = ["target", "scope"], value_name = "FILE")]
@@ -225,6 +228,18 @@ pub(crate) struct TopicsArguments {
     /// Topics; by default all except Kafka's internal ones
     #[arg(value_name = "TOPIC")]
     pub(super) topics: Vec<String>,
+    /// The same as TOPIC
+    #[arg(long, hide = true)]
+    pub(super) topic: Vec<String>,
+    /// Print only the names, like kafka-topics
+    #[arg(long, hide = true, conflicts_with_all = ["describe", "json"])]
+    pub(super) list: bool,
+    /// Print the partitions, which is the default
+    #[arg(long, hide = true)]
+    describe: bool,
+    /// Omit Kafka's internal topics, which is the default
+    #[arg(long, hide = true)]
+    exclude_internal: bool,
     #[command(flatten)]
     pub(super) cluster: ClusterOptions,
     #[command(flatten)]
@@ -282,33 +297,19 @@ impl GroupArguments {
     }
 }
 
-fn duration_millis(text: &str) -> Result<i64, String> {
-    let duration = text
-        .parse()
-        .and_then(|span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
-    let millis = duration
-        .ok()
-        .and_then(|it| i64::try_from(it.as_millis()).ok());
-    millis
-        .filter(|it| *it >= 0)
-        .ok_or_else(|| "not a duration such as PT6H, 6h or 2 days".into())
+fn whole_topic(text: &str) -> Result<String, String> {
+    match text.split_once(':') {
+        Some((topic, _)) => Err(format!(
+            "kzc deletes only the offsets of whole topics; pass --topic {}, or move these partitions with reset-offsets",
+            printable(topic)
+        )),
+        None => Ok(text.to_owned()),
+    }
 }
 
 fn interval(text: &str) -> Result<Duration, String> {
     match text.parse() {
         Ok(seconds @ 0.1..=3600.0) => Ok(Duration::from_secs_f64(seconds)),
         _ => Err("not a number from 0.1 to 3600".into()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_durations() {
-        for text in ["PT48H", "48h", "2 days"] {
-            assert_eq!(duration_millis(text), Ok(172_800_000));
-        }
     }
 }

@@ -76,7 +76,8 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             topic,
             execute,
             format,
-        } => delete(groups, topic.as_deref(), *execute, *format),
+            ..
+        } => delete(groups, topic, *execute, *format),
     }
 }
 
@@ -227,14 +228,21 @@ fn export(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError> {
 
 fn delete(
     arguments: &GroupArguments,
-    topic: Option<&str>,
+    topics: &[String],
     execute: bool,
     format: Format,
 ) -> Result<(), ExitError> {
     let (config, names) = arguments.require()?;
     let admin = GroupAdmin::connect(&config)?;
-    let mut groups = admin.describe_all(&names)?;
-    for group in &mut groups {
+    let mut topics = BTreeSet::from_iter(topics.iter().map(|it| Some(it.as_str())));
+    if topics.is_empty() {
+        topics.insert(None);
+    }
+    let mut groups = Vec::new();
+    for group in admin.describe_all(&names)? {
+        groups.extend(topics.iter().map(|topic| (group.clone(), *topic)));
+    }
+    for &mut (ref mut group, topic) in &mut groups {
         admin.check_delete(group, topic)?;
         group
             .partitions
@@ -253,7 +261,7 @@ fn delete(
             ));
         }
     }
-    let rows = groups.iter().map(|group| {
+    let rows = groups.iter().map(|&(ref group, topic)| {
         let error = execute
             .then(|| admin.delete(&group.name, topic))
             .and_then(Result::err);

@@ -1,6 +1,5 @@
 //! `kzc groups reset-offsets`: plans new offsets, and writes them with `--execute`.
 
-use jiff::Timestamp;
 use kafka_zk_consumer::{Error, ErrorCode, GroupAdmin, ResetPlan, ResetTarget, TopicPartition};
 use serde_json::{Value, json};
 
@@ -70,11 +69,20 @@ fn plan(arguments: &ResetArguments) -> Result<(GroupAdmin, Vec<ResetPlan>), Exit
                 .filter_map(|it| Some((it, target(arguments)?))),
         ),
     };
+    if let Some(file) = &file {
+        for (group, _) in &targets {
+            file.check_topics(group, &arguments.topic)?;
+        }
+    }
     let admin = GroupAdmin::connect(&config)?;
     let plans = targets.iter().map(|(group, target)| {
         let plan = admin.plan_reset(group, &arguments.topic, target, arguments.force);
         plan.map_err(|error| match &file {
             Some(file) => file.locate(group, &error),
+            None if matches!(error, Error::UnknownGroup { .. }) => ExitError::Runtime(format!(
+                "{}\nto create the group, pass its offsets with --from-file, as lines of topic,partition,offset",
+                ExitError::library(&error).text()
+            )),
             None => error.into(),
         })
     });
@@ -114,12 +122,9 @@ fn describe_writes(plan: &ResetPlan, error: Option<&Error>) -> String {
 
 /// Returns the target of the flags. `None` only with `--from-file`.
 fn target(arguments: &ResetArguments) -> Option<ResetTarget> {
-    let earlier = arguments
-        .by_duration
-        .map(|it| Timestamp::now().as_millisecond().saturating_sub(it));
     arguments
         .to_datetime
-        .or(earlier)
+        .or(arguments.by_duration)
         .map(ResetTarget::Time)
         .or(arguments.to_earliest.then_some(ResetTarget::Earliest))
         .or(arguments.to_latest.then_some(ResetTarget::Latest))

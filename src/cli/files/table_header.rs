@@ -1,0 +1,169 @@
+//! Finds the columns of a table in its header.
+
+use crate::cli::files::table_line::{CELL_BREAK, excerpt, is_number};
+
+/// Words that a header can have before and after the name of a column.
+const PREFIXES: [&str; 7] = [
+    "",
+    "committed",
+    "consumer",
+    "current",
+    "kafka",
+    "new",
+    "target",
+];
+const SUFFIXES: [&str; 6] = ["", "id", "name", "no", "number", "offset"];
+
+/// Words that mark the column with the new offset. Each is also a name of that column.
+const NEW: [&str; 7] = [
+    "desired", "moveto", "new", "reset", "resetto", "setto", "target",
+];
+
+/// The cell of each column in a row.
+pub(super) struct TableHeader<const N: usize> {
+    positions: [usize; N],
+    /// Number of cells in the header, including those of unknown columns.
+    width: usize,
+    /// Columns without a name, which could be the group.
+    unnamed: Vec<usize>,
+}
+
+/// The ways in which a cell can name a column, the best one first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum NameMatch {
+    New,
+    Exact,
+    Similar,
+    Synonym,
+}
+
+impl<const N: usize> TableHeader<N> {
+    /// Returns the layout of a table without a header.
+    pub(super) fn in_order() -> Self {
+        Self {
+            positions: std::array::from_fn(|position| position),
+            width: N,
+            unnamed: Vec::new(),
+        }
+    }
+
+    /// Reads cells that name all columns. Fails if two of them fit a column equally well.
+    pub(super) fn parse(columns: [&str; N], cells: &[&str]) -> Result<Self, String> {
+        let mut header = Self::in_order();
+        header.width = cells.len();
+        for (position, column) in header.positions.iter_mut().zip(columns) {
+            let best = cells.iter().filter_map(|it| name_match(column, it)).min();
+            let mut found = (0..)
+                .zip(cells)
+                .filter(|(_, it)| name_match(column, it) == best);
+            match (found.next(), found.next()) {
+                (Some((_, one)), Some((_, other))) => {
+                    let [one, other] = [one, other].map(|it| excerpt(it));
+                    return Err(format!(
+                        "two columns for the {column}, `{one}` and `{other}`; remove one"
+                    ));
+                }
+                (first, _) => *position = first.map_or(0, |(position, _)| position),
+            }
+        }
+        Ok(header)
+    }
+
+    /// Rejects a column that could be the group. Without it, the offsets would move another group.
+    pub(super) fn exclude_group(&mut self, cells: &[&str]) -> Result<(), String> {
+        let topic = self.positions.first().copied().unwrap_or_default();
+        for (position, name) in cells.iter().copied().enumerate() {
+            if has_column("group", &[name]) {
+                return Err("the rows above have no group; split the file".into());
+            }
+            if position >= topic || self.positions.contains(&position) {
+                continue;
+            }
+            if !name.is_empty() {
+                return Err(unknown_before_topic(&format!("`{}`", excerpt(name))));
+            }
+            self.unnamed.push(position);
+        }
+        Ok(())
+    }
+
+    /// Returns a warning with the ignored and the used cells of the header. `None` if all are used.
+    pub(super) fn warning(&self, cells: &[&str]) -> Option<String> {
+        let names = |is_used: bool| {
+            let cells = (0..).zip(cells).filter(|(position, name)| {
+                !name.is_empty() && self.positions.contains(position) == is_used
+            });
+            excerpt(&Vec::from_iter(cells.map(|(_, name)| format!("`{name}`"))).join(", "))
+        };
+        let ignored = Some(names(false)).filter(|it| !it.is_empty())?;
+        Some(format!("ignoring {ignored}; using {}", names(true)))
+    }
+
+    /// Returns the cells of the columns. Rejects further cells, which a comma in a number would cause.
+    pub(super) fn select<'a>(
+        &self,
+        cells: &[&'a str],
+        format: &str,
+    ) -> Result<[&'a str; N], String> {
+        let count = cells.len();
+        if count > self.width {
+            return Err(format!(
+                "{count} cells for {} columns; remove the others, or name them in a header with {format}",
+                self.width
+            ));
+        }
+        if count < N {
+            let words = cells.iter().flat_map(|it| it.split_whitespace());
+            let cure = if words.filter(|it| is_number(it)).count() > 1 && count == 1 {
+                "blanks separate no cells, so use commas, semicolons or tabs".into()
+            } else {
+                format!("expected {format}, or # before a comment")
+            };
+            return Err(format!("only {count} of {N} cells; {cure}"));
+        }
+        let cell = |position: usize| cells.get(position).copied().unwrap_or_default();
+        // Data frames number their rows in a column without a name.
+        let mut unnamed = self.unnamed.iter().map(|it| cell(*it));
+        if let Some(text) = unnamed.find(|it| !it.is_empty() && !is_number(it)) {
+            return Err(unknown_before_topic(&format!("with `{}`", excerpt(text))));
+        }
+        let selected = self.positions.map(cell);
+        if selected.iter().any(|it| it.contains(CELL_BREAK)) {
+            return Err(format!("a line break in a cell of {format}; remove it"));
+        }
+        Ok(selected)
+    }
+}
+
+/// Returns whether one of the cells names the column.
+pub(super) fn has_column(column: &str, cells: &[&str]) -> bool {
+    cells.iter().any(|it| name_match(column, it).is_some())
+}
+
+fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
+    if !cell.starts_with(char::is_alphabetic) {
+        return None;
+    }
+    let mut letters = cell.to_ascii_lowercase();
+    letters.retain(|it| !it.is_whitespace() && !"-._()".contains(it));
+    let is_offset = matches!(column, "offset" | "start" | "end");
+    match (column, letters.as_str(), letters.split_once(column)) {
+        (.., Some(("", ""))) => Some(NameMatch::Exact),
+        (.., Some((word, "" | "offset") | ("", word))) if is_offset && NEW.contains(&word) => {
+            Some(NameMatch::New)
+        }
+        (.., Some((before, after))) if PREFIXES.contains(&before) && SUFFIXES.contains(&after) => {
+            Some(NameMatch::Similar)
+        }
+        ("offset", word, _) if NEW.contains(&word) => Some(NameMatch::New),
+        ("group", "groups" | "consumergroups", _) => Some(NameMatch::Similar),
+        ("group", "consumer" | "consumers", _) => Some(NameMatch::Synonym),
+        _ => None,
+    }
+}
+
+fn unknown_before_topic(column: &str) -> String {
+    format!(
+        "unknown column {column} before the topic; name it `group` if it is the group, or remove it"
+    )
+}
