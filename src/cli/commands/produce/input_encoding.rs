@@ -2,19 +2,32 @@
 
 use std::mem;
 
+use crate::cli::status_line::print_status;
+
 /// The byte order mark in UTF-8.
 pub(super) const MARK: &[u8] = b"\xef\xbb\xbf";
 
+/// Maximum number of bytes that wait for the end of the first line.
+const MOST_HELD: usize = 16 << 20;
+
+/// Number of bytes that show whether unconverted input looks like UTF-16.
+const SAMPLE: usize = 1024;
+
 type Unit = fn([u8; 2]) -> u16;
 
-/// Detects the encoding at the start of the input. Bytes that are not UTF-16 stay unchanged.
+/// Converts input that starts with a UTF-16 byte order mark and a line of text. Other bytes stay unchanged.
 ///
 /// The rules are stricter than those for text files, because messages can be binary.
 #[derive(Debug, Default)]
 pub(super) struct InputDecoder {
     encoding: InputEncoding,
-    /// The start of a character, or of the byte order mark.
+    /// The start of a character, or the whole input while its encoding is unknown.
     held: Vec<u8>,
+    /// Number of bytes after the mark that are text. Checking them again would take quadratic time.
+    checked: usize,
+    /// The first bytes of unconverted input.
+    sample: Vec<u8>,
+    has_warned: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,12 +44,17 @@ impl InputDecoder {
         let is_end = piece.is_empty();
         self.held.extend_from_slice(piece);
         if let InputEncoding::Unknown = self.encoding {
-            if matches!(self.held.as_slice(), [0xfe | 0xff]) && !is_end {
-                return Ok(());
+            self.encoding = self.detect(is_end);
+            match self.encoding {
+                InputEncoding::Unknown => return Ok(()),
+                InputEncoding::Bytes => {}
+                InputEncoding::Utf16(_) => {
+                    print_status("kzc: converting the input from UTF-16 to UTF-8")
+                }
             }
-            self.encoding = detect(&self.held)?;
         }
         let InputEncoding::Utf16(unit) = self.encoding else {
+            self.check_sample();
             text.append(&mut self.held);
             return Ok(());
         };
@@ -55,30 +73,70 @@ impl InputDecoder {
         }
         Ok(())
     }
+
+    fn detect(&mut self, is_end: bool) -> InputEncoding {
+        let (unit, rest): (Unit, _) = match self.held.as_slice() {
+            [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
+            [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
+            [0xfe | 0xff] if !is_end => return InputEncoding::Unknown,
+            _ => return InputEncoding::Bytes,
+        };
+        let line = rest.get(..MOST_HELD).unwrap_or(rest);
+        let pairs = line.get(self.checked..).unwrap_or_default().as_chunks().0;
+        for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
+            match decoded {
+                Ok('\n' | '\r') => return InputEncoding::Utf16(unit),
+                Ok(it) if it == '\t' || !it.is_control() => self.checked += 2 * it.len_utf16(),
+                // The next piece can complete a surrogate pair.
+                Err(_) if self.checked + 4 > line.len() => break,
+                _ => return InputEncoding::Bytes,
+            }
+        }
+        if !is_end && line.len() < MOST_HELD {
+            InputEncoding::Unknown
+        } else if self.checked == line.len() && !line.contains(&b'\n') {
+            InputEncoding::Utf16(unit)
+        } else {
+            InputEncoding::Bytes
+        }
+    }
+
+    /// Warns once if input that stays unchanged looks like UTF-16 or UTF-32.
+    fn check_sample(&mut self) {
+        let missing = SAMPLE - self.sample.len();
+        if missing == 0 || self.has_warned {
+            return;
+        }
+        self.sample.extend(self.held.iter().take(missing));
+        if let Some(name) = likely_encoding(&self.sample) {
+            self.has_warned = true;
+            log::warn!(
+                "the input looks like {name}, but is sent unchanged; \
+                 if it is text, convert it with `iconv -f {name} -t UTF-8`"
+            );
+        }
+    }
 }
 
-fn detect(start: &[u8]) -> Result<InputEncoding, String> {
-    Ok(match start {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err(String::from("the input is UTF-32; save it as UTF-8"));
-        }
-        [0xff, 0xfe, ..] => InputEncoding::Utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => InputEncoding::Utf16(u16::from_be_bytes),
-        _ if starts_with_text(start, u16::from_le_bytes) => {
-            InputEncoding::Utf16(u16::from_le_bytes)
-        }
-        _ if starts_with_text(start, u16::from_be_bytes) => {
-            InputEncoding::Utf16(u16::from_be_bytes)
-        }
-        _ => InputEncoding::Bytes,
-    })
+fn likely_encoding(start: &[u8]) -> Option<&'static str> {
+    match start {
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Some("UTF-32"),
+        [0xff, 0xfe, 0x20..0x7f, 0, ..] | [0xfe, 0xff, 0, 0x20..0x7f, ..] => Some("UTF-16"),
+        _ if starts_with_text(start, u16::from_le_bytes) => Some("UTF-16LE"),
+        _ if starts_with_text(start, u16::from_be_bytes) => Some("UTF-16BE"),
+        _ => None,
+    }
 }
 
-/// Returns whether the input starts with an ASCII character, and has a whole line without control characters.
+/// Returns whether the input starts with four ASCII characters, or with one and a whole line of text.
 fn starts_with_text(start: &[u8], unit: Unit) -> bool {
     let mut units = start.as_chunks().0.iter().copied().map(unit);
+    let ascii = units
+        .clone()
+        .take_while(|it| (0x20..0x7f).contains(it))
+        .count();
     let is_control = |unit: &u16| *unit < 0x20 && *unit != u16::from(b'\t');
-    matches!(units.next(), Some(0x20..0x7f)) && matches!(units.find(is_control), Some(0x0a | 0x0d))
+    ascii >= 4 || (ascii > 0 && matches!(units.find(is_control), Some(0x0a | 0x0d)))
 }
 
 #[cfg(test)]
@@ -101,8 +159,9 @@ mod tests {
             for piece in 1..8 {
                 assert_eq!(decoded(&encoded(text), piece).unwrap(), text.as_bytes());
             }
-            assert_eq!(decoded(&encoded("a:1\nb"), 100).unwrap(), b"a:1\nb");
-            let error = decoded(&encoded(text)[..8], 100).unwrap_err();
+            let unended = "\u{feff}a\u{1f600}";
+            assert_eq!(decoded(&encoded(unended), 1).unwrap(), unended.as_bytes());
+            let error = decoded(&encoded(text)[..15], 100).unwrap_err();
             assert!(error.contains("ends within"), "{error}");
         }
     }
@@ -115,8 +174,18 @@ mod tests {
             b"\xff",
             b"a\0",
             b"\xe9\n",
+            b"\0Abc\0\nnext\nthird!\n",
+            b"A\0\n\0B\0\n",
+            b"\xff\xfe\x01\x02\nabc\ndefg\n",
+            b"\xfe\xffabc\ndef\n",
+            b"\xff\xfe\x01\0\n\0",
+            b"\xff\xfe\0\0a\0\0\0",
+            b"\xff\xfe\0\xd8a\0\n\0",
+            b"\xff\xfeabc",
         ] {
-            assert_eq!(decoded(bytes, 100).unwrap(), bytes);
+            for piece in 1..=bytes.len() {
+                assert_eq!(decoded(bytes, piece).unwrap(), bytes);
+            }
         }
     }
 }

@@ -14,6 +14,8 @@ pub(super) struct InputMessage {
     pub(super) headers: Vec<InputHeader>,
     /// Milliseconds since 1970. `None` uses the time of sending.
     pub(super) timestamp: Option<i64>,
+    /// Number of the line in the input, from 1.
+    pub(super) line: u64,
 }
 
 pub(super) fn too_many_headers() -> String {

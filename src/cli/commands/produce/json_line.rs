@@ -35,15 +35,26 @@ pub(super) fn parse_json(line: &[u8]) -> Result<InputMessage, String> {
         Some(Value::Array(all)) => all.into_iter().map(header).collect::<Result<_, _>>()?,
         Some(_) => return Err(String::from("`headers` is not an array")),
     };
-    let timestamp = object.remove("timestamp").filter(|it| !it.is_null());
-    let timestamp = timestamp.map(|it| it.as_i64().ok_or("`timestamp` is not a whole number"));
+    let timestamp = timestamp(&object.remove("timestamp").unwrap_or_default())?;
     check_empty(&object)?;
     Ok(InputMessage {
         key,
         value: value.ok_or("`value` is missing; a tombstone has \"value\":null")?,
         headers,
-        timestamp: timestamp.transpose()?.filter(|millis| *millis >= 0),
+        timestamp,
+        ..InputMessage::default()
     })
+}
+
+/// Returns `None` for null and for -1, which is Kafka's value for a missing timestamp.
+fn timestamp(value: &Value) -> Result<Option<i64>, &'static str> {
+    match value.as_i64() {
+        Some(-1) => Ok(None),
+        Some(millis @ 0..) => Ok(Some(millis)),
+        Some(_) => Err("`timestamp` is negative; omit it to use the current time"),
+        None if value.is_null() => Ok(None),
+        None => Err("`timestamp` is not a whole number"),
+    }
 }
 
 fn header(value: Value) -> Result<InputHeader, String> {
@@ -114,6 +125,7 @@ mod tests {
             (r#"{"value":"","headers":{"a":"1"}}"#, "not an array"),
             (r#"{"value":"","headers":[{"key":"a"}]}"#, "no `name`"),
             (r#"{"value":"","timestamp":"now"}"#, "`timestamp`"),
+            (r#"{"value":"","timestamp":-2}"#, "negative"),
             (r#"{"value":""} x"#, "at column 14"),
         ] {
             let error = parse_json(line.as_bytes()).unwrap_err();

@@ -28,6 +28,7 @@ const PIECES: usize = 64;
 /// Longest wait for a line before the caller checks whether the run has ended.
 const SLICE: Duration = Duration::from_millis(100);
 
+/// The bytes of one read. Empty at the end of the input.
 type Piece = Result<Vec<u8>, String>;
 
 /// Returns the messages of the lines that were read so far, without waiting for a full batch.
@@ -35,11 +36,14 @@ type Piece = Result<Vec<u8>, String>;
 pub(super) struct LineBatches {
     pieces: Receiver<Piece>,
     format: LineFormat,
+    decoder: InputDecoder,
     text: LineBuffer,
     /// Number of the next line, from 1.
     number: u64,
-    /// The input starts with a byte order mark. Concatenated files then have more of them.
-    is_marked: bool,
+    /// The error of the decoder, which follows the lines in `text`.
+    invalid: Option<String>,
+    /// The run has ended, so only the lines in `text` remain.
+    is_stopped: bool,
     /// The error after the last batch.
     failure: Option<NoLine>,
 }
@@ -81,9 +85,11 @@ impl LineBatches {
         Self {
             pieces,
             format,
+            decoder: InputDecoder::default(),
             text: LineBuffer::default(),
             number: 1,
-            is_marked: false,
+            invalid: None,
+            is_stopped: false,
             failure: None,
         }
     }
@@ -117,6 +123,25 @@ impl LineBatches {
         Ok(batch)
     }
 
+    /// Stops reading. Returns whether lines may have waited for the detection of the encoding or the line end.
+    ///
+    /// [`next`](Self::next) then returns them, without an incomplete last line.
+    pub(super) fn release_held_lines(&mut self) -> bool {
+        self.is_stopped = true;
+        if self.text.line_end.is_some() {
+            return false;
+        }
+        // An incomplete character belongs to the incomplete line.
+        let _ = self.decode(&[]);
+        self.text.select_line_end();
+        true
+    }
+
+    fn decode(&mut self, piece: &[u8]) -> Result<(), String> {
+        self.text.discard_consumed();
+        self.decoder.decode(piece, &mut self.text.bytes)
+    }
+
     /// Returns the position of the next line, without consuming it.
     fn await_line(&mut self, timeout: Duration) -> Result<Range<usize>, NoLine> {
         loop {
@@ -126,13 +151,16 @@ impl LineBatches {
                 .map_err(|reason| self.failed(&reason))?
             {
                 Some(line) => return Ok(line),
-                None if self.text.is_complete => return Err(NoLine::End),
+                None if self.text.is_complete || self.is_stopped => return Err(NoLine::End),
                 None => {}
+            }
+            if let Some(reason) = &self.invalid {
+                return Err(self.failed(reason));
             }
             match self.pieces.recv_timeout(timeout) {
                 Ok(piece) => {
                     let piece = piece.map_err(|reason| self.failed(&reason))?;
-                    self.text.append(&piece);
+                    self.invalid = self.decode(&piece).err();
                 }
                 Err(RecvTimeoutError::Timeout) => return Err(NoLine::Timeout),
                 Err(RecvTimeoutError::Disconnected) => self.text.is_complete = true,
@@ -142,8 +170,7 @@ impl LineBatches {
 
     fn parse(&mut self, line: Range<usize>) -> Result<Option<InputMessage>, NoLine> {
         let whole = self.text.consume(line);
-        self.is_marked |= self.number == 1 && whole.starts_with(MARK);
-        let line = whole.strip_prefix(MARK).filter(|_| self.is_marked);
+        let line = whole.strip_prefix(MARK).filter(|_| self.number == 1);
         // An editor saves an empty file as only the mark.
         if line.is_some_and(<[u8]>::is_empty) {
             return Ok(None);
@@ -152,8 +179,9 @@ impl LineBatches {
         let line = line.strip_suffix(b"\n").unwrap_or(line);
         let parsed = self.format.parse(line.strip_suffix(b"\r").unwrap_or(line));
         let message = parsed.map_err(|reason| self.failed(&reason))?;
+        let line = self.number;
         self.number += 1;
-        Ok(message)
+        Ok(message.map(|message| InputMessage { line, ..message }))
     }
 
     fn failed(&self, reason: &str) -> NoLine {
@@ -165,11 +193,10 @@ impl LineBatches {
 }
 
 impl LineBuffer {
-    fn append(&mut self, piece: &[u8]) {
+    fn discard_consumed(&mut self) {
         self.bytes.drain(..self.start);
         self.searched -= self.start;
         self.start = 0;
-        self.bytes.extend_from_slice(piece);
     }
 
     /// Returns the position of the next line with its line end. `None` if it is not complete.
@@ -184,11 +211,7 @@ impl LineBuffer {
         self.searched = end - usize::from(is_ended);
         let is_too_long = self.searched - self.start > LONGEST << 20;
         if self.line_end.is_none() && (is_ended || is_too_long || self.is_complete) {
-            // A value can contain carriage returns, so they end lines only in text without any line feed.
-            let is_text = |byte: &u8| *byte >= b' ' || matches!(byte, b'\t' | b'\r');
-            let has_returns = self.bytes.contains(&b'\r') && self.bytes.iter().all(is_text);
-            self.line_end = Some(if has_returns { b'\r' } else { b'\n' });
-            self.searched = 0;
+            self.select_line_end();
             return self.find_line();
         }
         if is_too_long {
@@ -199,6 +222,31 @@ impl LineBuffer {
         Ok((is_ended || (self.is_complete && end > self.start)).then_some(self.start..end))
     }
 
+    /// A value can contain carriage returns, so they end lines only in text without any line feed.
+    fn select_line_end(&mut self) {
+        let first = self
+            .bytes
+            .split(|byte| *byte == b'\n')
+            .next()
+            .unwrap_or_default();
+        let is_text = first
+            .iter()
+            .all(|byte| *byte >= b' ' || matches!(byte, b'\t' | b'\r'));
+        let splits = is_text && first.len() == self.bytes.len() && first.contains(&b'\r');
+        if is_text && first.strip_suffix(b"\r").unwrap_or(first).contains(&b'\r') {
+            if splits {
+                log::warn!("the input has no line feed, so each carriage return ends a message");
+            } else {
+                log::warn!(
+                    "line 1 contains carriage returns, and is sent as one message; \
+                     to split it, use `tr '\\r' '\\n'`"
+                );
+            }
+        }
+        self.line_end = Some(if splits { b'\r' } else { b'\n' });
+        self.searched = 0;
+    }
+
     fn consume(&mut self, line: Range<usize>) -> &[u8] {
         self.start = line.end;
         self.searched = line.end;
@@ -206,26 +254,17 @@ impl LineBuffer {
     }
 }
 
-/// Sends the decoded input until its end, its first error, or the end of the receiver.
+/// Sends the input until its end, its first error, or the end of the receiver.
 fn read_pieces(mut input: impl Read, sender: &SyncSender<Piece>) {
-    let mut decoder = InputDecoder::default();
     let mut buffer = vec![0; PIECE];
     loop {
-        let mut text = Vec::new();
-        let result = match input.read(&mut buffer) {
-            Ok(count) => {
-                let piece = buffer.get(..count).unwrap_or_default();
-                decoder.decode(piece, &mut text).map(|()| count)
-            }
+        let piece = match input.read(&mut buffer) {
+            Ok(count) => Ok(buffer.get(..count).unwrap_or_default().to_vec()),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => Err(format!("cannot read standard input: {error}")),
         };
-        if sender.send(Ok(text)).is_err() || result == Ok(0) {
-            return;
-        }
-        if let Err(reason) = result {
-            // The receiver can have ended.
-            let _ = sender.send(Err(reason));
+        let is_last = piece.as_ref().map_or(true, Vec::is_empty);
+        if sender.send(piece).is_err() || is_last {
             return;
         }
     }
@@ -266,7 +305,7 @@ mod tests {
     fn finds_the_same_lines_in_pieces_of_any_size() {
         for (input, expected) in [
             ("a\nb\r\n\nc", &["a", "b", "", "c"][..]),
-            ("\u{feff}a\r\n\u{feff}b\r\n", &["a", "b"]),
+            ("\u{feff}a\r\n\u{feff}b\r\n", &["a", "\u{feff}b"]),
             ("a\n\u{feff}b\n", &["a", "\u{feff}b"]),
             ("\u{feff}", &[]),
             ("a\rb\r", &["a", "b"]),
@@ -279,6 +318,31 @@ mod tests {
                 assert!(matches!(batches.next(), Err(NoLine::End)));
             }
         }
+    }
+
+    #[test]
+    fn the_end_of_the_run_releases_held_lines() {
+        for input in [
+            &b"a\rb\rpart"[..],
+            b"\xff\xfea\0\r\0b\0\r\0p",
+            b"\xff\xfea\nb\npart",
+        ] {
+            let (sender, receiver) = sync_channel(1);
+            sender.send(Ok(input.to_vec())).unwrap();
+            let mut batches = LineBatches::new(receiver, LineFormat::Text(TextFormat::default()));
+            assert!(matches!(batches.next(), Err(NoLine::Timeout)));
+            assert!(batches.release_held_lines());
+            let lines = batches.next().unwrap();
+            assert_eq!(Vec::from_iter(lines.iter().map(|it| it.line)), [1, 2]);
+            assert!(matches!(batches.next(), Err(NoLine::End)));
+        }
+    }
+
+    #[test]
+    fn reports_invalid_utf16_after_the_lines_before_it() {
+        let mut batches = batches(b"\xff\xfea\0\n\0\0\xdc\n\0", PIECE, None);
+        assert_eq!(values(&mut batches), ["a"]);
+        assert!(failure(&mut batches).starts_with("line 2: the input is invalid UTF-16"));
     }
 
     #[test]

@@ -177,7 +177,14 @@ impl Production<'_> {
     }
 
     fn run(&mut self, batches: &mut LineBatches) -> Result<(), ExitError> {
-        while !self.ending.is_due() {
+        let mut is_last = false;
+        loop {
+            if !is_last && self.ending.is_due() {
+                is_last = true;
+                if !batches.release_held_lines() {
+                    break;
+                }
+            }
             match batches.next() {
                 Ok(batch) if !self.await_quota() => {
                     let text = format!(
@@ -223,7 +230,10 @@ impl Production<'_> {
             let is_hopeless = !failure.is_retriable || is_last;
             if is_hopeless || !self.ending.pause(BACKOFF) {
                 let lost: usize = left.values().map(Vec::len).sum();
-                let text = format!("{lost} messages not appended: {}", failure.reason);
+                let first = left.get(&failure.partition).and_then(|it| it.first());
+                let line = first.filter(|_| failure.is_too_large);
+                let line = line.map_or_else(String::new, |it| format!("line {}: ", it.line));
+                let text = format!("{lost} messages not appended: {line}{}", failure.reason);
                 return Err(ExitError::Runtime(text));
             }
             let refreshed = self.producer.refresh().err();
