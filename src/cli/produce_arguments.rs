@@ -1,9 +1,11 @@
 //! Arguments of `kzc produce`.
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
-use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, ValueEnum};
+use clap::builder::{EnumValueParser, NonEmptyStringValueParser, PossibleValue, TypedValueParser};
+use clap::parser::ValueSource;
+use clap::{Arg, Args, ValueEnum};
 use kafka_zk_consumer::BrokerAddressMap;
 use kafka_zk_consumer::net::BrokerAddress;
 use kafka_zk_consumer::protocol::Codec;
@@ -64,11 +66,11 @@ pub(crate) struct ProduceArguments {
     /// Compression of each batch
     ///
     /// zstd requires brokers of Kafka 2.1 or later.
-    #[arg(long, value_name = "CODEC", value_enum, default_value = "none")]
-    pub(crate) compression: Compression,
+    #[arg(long, value_name = "CODEC", value_parser = CompressionParser, default_value = "none")]
+    pub(crate) compression: ExplicitCompression,
 
     /// Kafka's form of --compression, whose value is optional
-    #[arg(long, hide = true, value_name = "CODEC", value_enum, num_args = 0..=1, default_missing_value = "gzip", conflicts_with = "compression")]
+    #[arg(long, hide = true, value_name = "CODEC", value_parser = Compression::of_kafka, num_args = 0..=1, default_missing_value = "gzip", conflicts_with = "compression")]
     pub(crate) compression_codec: Option<Compression>,
 
     /// Replace addresses that the brokers registered
@@ -80,8 +82,8 @@ pub(crate) struct ProduceArguments {
 
     /// Java properties file of a consumer or producer
     ///
-    /// Its addresses, its compression and its keys for TLS and logins apply. Other options override the file.
-    #[arg(long, aliases = ["command-config", "producer.config"], value_name = "FILE")]
+    /// Its addresses and its keys for TLS and logins apply. Other options override the file.
+    #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 
     #[command(flatten)]
@@ -121,6 +123,14 @@ pub(crate) enum Compression {
 }
 
 impl Compression {
+    /// Parses a name in any letter case, or the number of a codec as in Kafka 0.8.
+    pub(crate) fn of_kafka(text: &str) -> Result<Self, &'static str> {
+        let numbered = |number: usize| Self::value_variants().get(number).copied();
+        let named = Self::from_str(text, true).ok();
+        let found = named.or_else(|| numbered(text.parse().ok()?));
+        found.ok_or("not none, gzip, snappy, lz4 or zstd")
+    }
+
     pub(crate) fn codec(self) -> Option<Codec> {
         match self {
             Self::None => None,
@@ -129,6 +139,44 @@ impl Compression {
             Self::Lz4 => Some(Codec::Lz4),
             Self::Zstd => Some(Codec::Zstd),
         }
+    }
+}
+
+/// `None` for the default, which must not override a file. With the alias, clap does not unwrap the `Option`.
+type ExplicitCompression = Option<Compression>;
+
+/// Distinguishes `--compression none` from the default.
+#[derive(Clone)]
+struct CompressionParser;
+
+impl TypedValueParser for CompressionParser {
+    type Value = ExplicitCompression;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        argument: Option<&Arg>,
+        text: &OsStr,
+    ) -> Result<Self::Value, clap::Error> {
+        EnumValueParser::new()
+            .parse_ref(command, argument, text)
+            .map(Some)
+    }
+
+    fn parse_ref_(
+        &self,
+        command: &clap::Command,
+        argument: Option<&Arg>,
+        text: &OsStr,
+        source: ValueSource,
+    ) -> Result<Self::Value, clap::Error> {
+        let value = self.parse_ref(command, argument, text)?;
+        Ok(value.filter(|_| source != ValueSource::DefaultValue))
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        let all = Compression::value_variants().iter();
+        Some(Box::new(all.filter_map(ValueEnum::to_possible_value)))
     }
 }
 
@@ -184,7 +232,7 @@ mod tests {
         let arguments = produce(&["--broker", "a:1,[::1]:2"]).unwrap();
         let brokers = ["a:1", "[::1]:2"];
         assert_eq!(arguments.cluster.broker, brokers);
-        assert_eq!(arguments.compression.codec(), None);
+        assert_eq!(arguments.compression, None);
         // Names of the option in Kafka's tools.
         for other in ["--broker-list", "--bootstrap-server"] {
             let arguments = produce(&[other, "a:1,[::1]:2"]).unwrap();
@@ -192,7 +240,7 @@ mod tests {
         }
         let arguments = produce(&["--zookeeper", "h:1", "--compression", "lz4"]).unwrap();
         assert_eq!(arguments.cluster.zookeeper.as_deref(), Some("h:1"));
-        assert_eq!(arguments.compression.codec(), Some(Codec::Lz4));
+        assert_eq!(arguments.compression, Some(Compression::Lz4));
     }
 
     #[test]

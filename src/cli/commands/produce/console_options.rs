@@ -44,8 +44,17 @@ pub(crate) struct ConsoleProducerOptions {
     #[arg(long, hide = true, value_name = "KEY=VALUE", value_parser = property)]
     property: Vec<(String, String)>,
 
+    #[arg(
+        long = "producer.config",
+        hide = true,
+        alias = "command-config",
+        value_name = "FILE",
+        conflicts_with = "config"
+    )]
+    pub(super) producer_config: Option<PathBuf>,
+
     #[arg(long, hide = true, alias = "command-property", value_name = "KEY=VALUE", value_parser = property)]
-    producer_property: Vec<(String, String)>,
+    pub(super) producer_property: Vec<(String, String)>,
 
     #[arg(long, hide = true, value_name = "KEY=VALUE", value_parser = property)]
     reader_property: Vec<(String, String)>,
@@ -73,11 +82,10 @@ pub(crate) struct ConsoleProducerOptions {
 }
 
 impl ConsoleProducerOptions {
-    /// Returns the properties that are not for the reader.
-    pub(super) fn producer_properties(&self) -> impl Iterator<Item = &(String, String)> {
+    /// Returns the part of `--property` that is not for the reader.
+    pub(super) fn client_properties(&self) -> impl Iterator<Item = &(String, String)> {
         let mixed = self.property.iter();
-        let mixed = mixed.filter(|(key, _)| !KEYS.contains(&key.as_str()));
-        mixed.chain(&self.producer_property)
+        mixed.filter(|(key, _)| !KEYS.contains(&key.as_str()))
     }
 
     /// Returns the format that `--key-separator`, `--json` and these options select.

@@ -1,8 +1,8 @@
 //! Builds the configuration of `kzc produce` from file, properties and flags.
 
 use std::env;
+use std::path::Path;
 
-use clap::ValueEnum;
 use kafka_zk_consumer::protocol::Codec;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, GroupCoordination};
 
@@ -54,6 +54,19 @@ const IGNORED: &[&str] = &[
     "value.serializer",
 ];
 
+/// Keys that apply only through `--producer.config` and `--producer-property`.
+///
+/// A file of `--config` is shared with other programs, whose keys must not move messages or fail the run.
+const PRODUCER_ONLY: &[&str] = &[
+    "compression.codec",
+    "compression.type",
+    "message.send.max.retries",
+    "partitioner.class",
+    "partitioner.ignore.keys",
+    "retries",
+    "transactional.id",
+];
+
 /// The configuration of one run.
 #[derive(Debug)]
 pub(super) struct ProduceSettings {
@@ -69,17 +82,13 @@ pub(super) struct ProduceSettings {
 impl ProduceSettings {
     /// Applies the file, then properties, then flags.
     pub(super) fn new(arguments: &ProduceArguments) -> Result<Self, ExitError> {
-        let mut builder = ConsumerConfig::builder().group_id("unused");
-        if let Some(path) = &arguments.config {
-            builder = builder
-                .load(path)
-                .map_err(|error| ExitError::usage(&error))?;
-        }
-        for (key, value) in arguments.console.producer_properties() {
-            if ConsumerConfigBuilder::is_secret(key) {
-                log::warn!("property {key} is visible in the process list; use --config");
-            }
-            builder = builder.set(key, value);
+        let file = arguments.config.as_deref();
+        let file = file.or(arguments.console.producer_config.as_deref());
+        let mut builder = properties(file, arguments)?;
+        if take(&mut builder, ["transactional.id"]).is_some_and(|(_, id)| !id.is_empty()) {
+            return Err(ExitError::Usage(String::from(
+                "kzc cannot write transactions; remove the property transactional.id",
+            )));
         }
         for key in IGNORED {
             builder.remove(key);
@@ -94,7 +103,7 @@ impl ProduceSettings {
             .or(retries.transpose()?);
         let builder = with_addresses(builder, arguments)?;
         Ok(Self {
-            config: build_or_restart(builder, arguments.config.as_deref())?,
+            config: build_or_restart(builder, file)?,
             codec,
             partitioner,
             retries,
@@ -102,10 +111,50 @@ impl ProduceSettings {
     }
 }
 
-/// Removes the new and the old key of a setting. Returns the first one that is set, with its value.
-fn take<'a>(builder: &mut ConsumerConfigBuilder, keys: [&'a str; 2]) -> Option<(&'a str, String)> {
-    let [new, old] = keys.map(|key| Some((key, builder.remove(key)?.trim().to_owned())));
-    new.or(old)
+/// Applies the file, then `--property`, then `--producer-property`.
+fn properties(
+    file: Option<&Path>,
+    arguments: &ProduceArguments,
+) -> Result<ConsumerConfigBuilder, ExitError> {
+    let mut builder = ConsumerConfig::builder().group_id("unused");
+    if let Some(path) = file {
+        builder = builder
+            .load(path)
+            .map_err(|error| ExitError::usage(&error))?;
+    }
+    if arguments.config.is_some() {
+        for key in PRODUCER_ONLY {
+            if builder.remove(key).is_some() {
+                log::warn!("property {key} is ignored in --config; use --producer.config");
+            }
+        }
+    }
+    let (ignored, others): (Vec<_>, Vec<_>) = arguments
+        .console
+        .client_properties()
+        .partition(|(key, _)| PRODUCER_ONLY.contains(&key.as_str()));
+    for (key, _) in ignored {
+        log::warn!("property {key} is ignored in --property; use --producer-property");
+    }
+    for (key, value) in others
+        .into_iter()
+        .chain(&arguments.console.producer_property)
+    {
+        if ConsumerConfigBuilder::is_secret(key) {
+            log::warn!("property {key} is visible in the process list; use --config");
+        }
+        builder = builder.set(key, value);
+    }
+    Ok(builder)
+}
+
+/// Removes all keys of a setting. Returns the first one that is set, with its value.
+fn take<'a, const N: usize>(
+    builder: &mut ConsumerConfigBuilder,
+    keys: [&'a str; N],
+) -> Option<(&'a str, String)> {
+    let values = keys.map(|key| Some((key, builder.remove(key)?.trim().to_owned())));
+    values.into_iter().flatten().next()
 }
 
 fn invalid(key: &str, text: &str) -> ExitError {
@@ -118,19 +167,14 @@ fn codec(
 ) -> Result<Option<Codec>, ExitError> {
     let configured = take(builder, ["compression.type", "compression.codec"]);
     let compression = match (
-        arguments.compression_codec,
-        arguments.compression,
+        arguments.compression_codec.or(arguments.compression),
         configured,
     ) {
-        (Some(flag), ..) => flag,
-        (None, Compression::None, Some((key, text))) => {
-            // Kafka 0.8 also accepts the numbers of the codecs.
-            let numbered = |number: usize| Compression::value_variants().get(number).copied();
-            let named = Compression::from_str(&text, true).ok();
-            let found = named.or_else(|| numbered(text.parse().ok()?));
-            found.ok_or_else(|| invalid(key, &text))?
+        (Some(flag), _) => flag,
+        (None, Some((key, text))) => {
+            Compression::of_kafka(&text).map_err(|_| invalid(key, &text))?
         }
-        (None, flag, _) => flag,
+        (None, None) => Compression::None,
     };
     Ok(compression.codec())
 }
@@ -191,4 +235,59 @@ fn with_addresses(
         );
     }
     Ok(builder)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::arguments::{Arguments, Command};
+    use clap::Parser;
+
+    const FILE: &str = "retries=0\ncompression.type=gzip\n\
+                        partitioner.class=org.apache.kafka.clients.producer.internals.DefaultPartitioner";
+
+    /// The last option names a file with this text.
+    fn settings(options: &str, text: &str) -> Result<ProduceSettings, ExitError> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let line = format!("kzc produce --broker h:1 --topic t {options}");
+        match Arguments::parse_from(line.split(' ').chain(file.path().to_str())).command {
+            Command::Produce(arguments) => ProduceSettings::new(&arguments),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn config_and_property_ignore_the_keys_of_producers() {
+        let invalid = "retries=${R}\ncompression.type=producer\npartitioner.class=a.B\n\
+                       partitioner.ignore.keys=true\ntransactional.id=a";
+        for text in [FILE, invalid] {
+            let it = settings("--property retries=1 --config", text).unwrap();
+            assert_eq!((it.codec, it.partitioner, it.retries), (None, None, None));
+        }
+    }
+
+    #[test]
+    fn producer_config_applies_the_keys_of_producers() {
+        let it = settings("--producer.config", FILE).unwrap();
+        assert_eq!(
+            (it.partitioner, it.retries),
+            (Some(Partitioner::Murmur2), Some(0))
+        );
+        let error = settings("--producer.config", "transactional.id=a").unwrap_err();
+        assert!(error.text().contains("transactional.id"));
+    }
+
+    #[test]
+    fn an_explicit_codec_overrides_the_file() {
+        for (option, codec) in [
+            ("--sync", Some(Codec::Gzip)),
+            ("--compression none", None),
+            ("--compression-codec 2", Some(Codec::Snappy)),
+            ("--compression-codec LZ4", Some(Codec::Lz4)),
+        ] {
+            let it = settings(&format!("{option} --producer.config"), FILE).unwrap();
+            assert_eq!(it.codec, codec, "{option}");
+        }
+    }
 }
