@@ -285,9 +285,9 @@ mod tests {
             ["--streams", "0"],
             ["--streams", "1001"],
             ["--streams", "x"],
-            ["--timeout-ms", "-1"],
+            ["--timeout-ms", "-2"],
             ["--timeout-ms", "2147483648"],
-            ["--max-messages", "-1"],
+            ["--max-messages", "-2"],
         ] {
             assert!(consume(&more).is_err(), "{more:?}");
         }

@@ -66,8 +66,8 @@ pub(crate) struct CommonArguments {
 
     /// HOST:PORT,... of brokers, for a group without ZooKeeper
     ///
-    /// Requires Kafka 2.4 or later, except with --partition or --ranges. This option sets bootstrap.servers and
-    /// group.coordination=kafka.
+    /// Requires Kafka 2.4 or later, except with --partition, --offset or --ranges. This option sets
+    /// bootstrap.servers and group.coordination=kafka.
     #[arg(long, aliases = ["broker", "broker-list"], value_name = "BROKERS", conflicts_with = "zookeeper")]
     pub(crate) bootstrap_server: Option<String>,
 
@@ -164,17 +164,17 @@ pub(crate) struct ConsumeArguments {
     /// A number, earliest or latest. Without --partition, -N begins N messages before the end of each partition. The
     /// run does not use the group: its offsets are neither read nor changed.
     #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning", "from_time"])]
-    pub(crate) offset: Option<OffsetArgument>,
+    offset: Option<OffsetArgument>,
 
     /// End after N messages, over all streams
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = within(0..=u64::MAX))]
-    pub(crate) max_messages: Option<u64>,
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = or_unlimited(within(0..=u64::MAX)))]
+    pub(crate) max_messages: Option<Limit<u64>>,
 
     /// End after N milliseconds without a message
     ///
     /// By default consumer.timeout.ms, which is never unless configured.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = millis_from(0))]
-    pub(crate) timeout_ms: Option<Duration>,
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = or_unlimited(millis_from(0)))]
+    pub(crate) timeout_ms: Option<Limit<Duration>>,
 
     /// End where the partitions ended at the start
     ///
@@ -207,6 +207,32 @@ pub(crate) struct ConsumeArguments {
 
     #[command(flatten)]
     pub(crate) console: ConsoleConsumerOptions,
+}
+
+impl ConsumeArguments {
+    /// Returns `--offset`. With `--partition`, `-0` is the offset 0.
+    pub(crate) fn offset(&self) -> Option<OffsetArgument> {
+        match (self.offset, self.partition) {
+            (Some(OffsetArgument::Last(0)), Some(_)) => Some(OffsetArgument::Number(0)),
+            (offset, _) => offset,
+        }
+    }
+
+    /// Returns whether the run reads chosen partitions or ranges, and so needs no group.
+    pub(crate) fn chooses_partitions(&self) -> bool {
+        let has_offset = self.offset.is_some() && self.topics.topic.is_some();
+        has_offset || self.partition.is_some() || self.topics.ranges.is_some()
+    }
+}
+
+/// `None` for no limit. With the alias, clap does not take the value for optional.
+type Limit<T> = Option<T>;
+
+/// Extends a parser by -1, which means no limit in Kafka's tools.
+fn or_unlimited<T>(
+    parse: impl Fn(&str) -> Result<T, String> + Clone,
+) -> impl Fn(&str) -> Result<Limit<T>, String> + Clone {
+    move |text| (text != "-1").then(|| parse(text)).transpose()
 }
 
 #[derive(Args, Debug)]

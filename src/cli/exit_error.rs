@@ -28,6 +28,10 @@ impl ExitError {
     pub(crate) fn library(error: &kafka_zk_consumer::Error) -> Self {
         use kafka_zk_consumer::Error::{InvalidArgument, InvalidConfig, UnknownGroup};
         match error {
+            // The prefix of the library would repeat the first words.
+            InvalidArgument { reason, .. } if reason.starts_with("invalid ") => {
+                Self::Usage(printable(reason))
+            }
             InvalidArgument { .. } | InvalidConfig { .. } => Self::usage(error),
             UnknownGroup { .. } => Self::Runtime(format!(
                 "{}\n`kzc groups list` shows the groups: \

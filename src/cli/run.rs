@@ -12,6 +12,7 @@ use log::{Level, LevelFilter, Log, Metadata, Record};
 use crate::cli::arguments::{Arguments, Command};
 use crate::cli::commands::admin::{groups, top, topics, with_subcommand};
 use crate::cli::commands::consume::consume;
+use crate::cli::commands::consume::kcat_options::with_kcat_tips;
 #[cfg(feature = "embedded")]
 use crate::cli::commands::demo::demo;
 #[cfg(feature = "embedded")]
@@ -26,7 +27,10 @@ use crate::cli::status_line::print_status;
 
 /// Runs the tool with these arguments. The first one is the name of the program.
 pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
-    let arguments = match with_subcommand(words.collect()).and_then(Arguments::try_parse_from) {
+    let parse = |words: Vec<OsString>| {
+        Arguments::try_parse_from(&words).map_err(|error| with_kcat_tips(error, &words))
+    };
+    let arguments = match with_subcommand(words.collect()).and_then(parse) {
         Ok(arguments) => arguments,
         Err(error) => {
             // The output can be closed.

@@ -33,8 +33,8 @@ const UNCOMMITTED: &str = "the last commit may have failed, so the next run can 
 pub(crate) enum Subscription {
     Topic(String, usize),
     Filter(TopicFilter, usize),
-    /// One partition, without the group.
-    Partition(TopicPartition),
+    /// These partitions, without the group.
+    Partitions(Vec<TopicPartition>, usize),
     /// Exact offsets, without the group.
     Ranges(RangesFile, usize),
 }
@@ -53,8 +53,8 @@ impl Subscription {
             Self::Filter(filter, streams) => {
                 connector.create_message_streams_by_filter(filter, *streams)?
             }
-            Self::Partition(partition) => {
-                connector.create_message_streams_for([partition.clone()], 1)?
+            Self::Partitions(partitions, streams) => {
+                connector.create_message_streams_for(partitions.iter().cloned(), *streams)?
             }
             Self::Ranges(file, streams) => connector
                 .create_message_streams_for_ranges(file.ranges(), *streams)

@@ -35,7 +35,7 @@ impl Settings {
     pub(crate) fn for_consume(arguments: &ConsumeArguments) -> Result<Self, ExitError> {
         check_offset(arguments)?;
         let has_ranges = arguments.topics.ranges.is_some();
-        let has_start = arguments.from_time.is_some() || arguments.offset.is_some();
+        let has_start = arguments.from_time.is_some() || arguments.offset().is_some();
         let uses_group = arguments.partition.is_none() && !has_start && !has_ranges;
         let common = CommonArguments {
             properties: arguments
@@ -44,7 +44,7 @@ impl Settings {
             ..arguments.common.clone()
         };
         let (mut builder, is_temporary) = for_reading(&common, "console-consumer", uses_group)?;
-        let wanted = match arguments.offset {
+        let wanted = match arguments.offset() {
             Some(OffsetArgument::Earliest) => {
                 Some((AutoOffsetReset::Smallest, "--offset earliest"))
             }
@@ -62,13 +62,13 @@ impl Settings {
         };
         builder = reset(builder, wanted, default)?;
         if arguments.from_time.is_some()
-            || matches!(arguments.offset, Some(OffsetArgument::Last(_)))
+            || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
         {
             // Partitions created during the run are read from their first message.
             builder = builder.auto_offset_reset(AutoOffsetReset::Smallest);
         }
         if let Some(timeout) = arguments.timeout_ms {
-            builder = builder.consumer_timeout(Some(timeout));
+            builder = builder.consumer_timeout(timeout);
         }
         // Without offsets, each rebalance of a temporary group would repeat or skip messages.
         if arguments.no_commit && !is_temporary {
@@ -78,7 +78,7 @@ impl Settings {
             builder = builder.stop_at_end(true);
         }
         let mut settings = Self::build(builder, &arguments.common, is_temporary)?;
-        settings.joins_group = arguments.partition.is_none() && !has_ranges;
+        settings.joins_group = !arguments.chooses_partitions();
         settings.check_end(arguments)?;
         Ok(settings)
     }
@@ -112,7 +112,7 @@ impl Settings {
         self.is_temporary
             && self.config.stop_at_end()
             && self.config.auto_offset_reset() == AutoOffsetReset::Largest
-            && matches!(arguments.offset, None | Some(OffsetArgument::Latest))
+            && matches!(arguments.offset(), None | Some(OffsetArgument::Latest))
             && arguments.topics.ranges.is_none()
     }
 
@@ -175,7 +175,7 @@ impl Settings {
 
 /// Fails for an `--offset` that only makes sense in one partition, without `--partition`.
 fn check_offset(arguments: &ConsumeArguments) -> Result<(), ExitError> {
-    match (arguments.offset, arguments.partition) {
+    match (arguments.offset(), arguments.partition) {
         (None | Some(OffsetArgument::Last(_)), _) | (_, Some(_)) => Ok(()),
         (Some(_), None) => Err(ExitError::Usage(String::from(
             "--offset requires --partition, unless it is -N for the last N messages of each partition",
@@ -467,6 +467,16 @@ mod tests {
         let config = settings("consume", &more).unwrap().config;
         assert_eq!(config.consumer_timeout(), Some(Duration::from_millis(7)));
         assert!(!config.auto_commit_enable());
+        let unlimited = [
+            more[0],
+            more[1],
+            "--timeout-ms",
+            "-1",
+            "--max-messages",
+            "-1",
+        ];
+        let config = settings("consume", &unlimited).unwrap().config;
+        assert_eq!(config.consumer_timeout(), None);
         let config = settings("perf", &more[..2]).unwrap().config;
         assert_eq!(config.consumer_timeout(), Some(Duration::from_millis(5)));
         let config = settings("perf", &["--fetch-size", "77"]).unwrap().config;

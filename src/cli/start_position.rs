@@ -18,7 +18,7 @@ pub(crate) fn seek(
     arguments: &ConsumeArguments,
     until: Option<i64>,
 ) -> Result<(), ExitError> {
-    let starts = match (arguments.from_time, arguments.offset) {
+    let starts = match (arguments.from_time, arguments.offset()) {
         (Some(time), _) => offsets_at(connector, OffsetTime::Timestamp(time))?,
         (_, Some(OffsetArgument::Last(count))) => before_the_ends(connector, count, until)?,
         (_, Some(OffsetArgument::Number(offset))) => {
@@ -34,7 +34,7 @@ pub(crate) fn seek(
     for (partition, offset) in starts {
         connector.seek(&partition, offset)?;
     }
-    if arguments.partition.is_none() {
+    if !arguments.chooses_partitions() {
         // After a lost session, the temporary group would start at the oldest message.
         connector.commit_offsets()?;
     }

@@ -35,7 +35,7 @@ impl FromStr for OffsetArgument {
             "earliest" => Ok(Self::Earliest),
             "latest" => Ok(Self::Latest),
             number => match number.parse() {
-                // `-0` selects no message, not the whole log.
+                // The sign also distinguishes `-0` from `0`.
                 Ok(offset) if !number.starts_with('-') => Ok(Self::Number(offset)),
                 Ok(negative) => Ok(Self::Last(i64::saturating_neg(negative))),
                 Err(_) => Err(String::from("not earliest, latest or a whole number")),

@@ -62,6 +62,30 @@ fn kafkas_options_work_without_warnings() {
 }
 
 #[test]
+fn ambiguous_input_causes_one_warning() {
+    let (_cluster, produce, consume) = cluster();
+    for (input, warning) in [
+        ("A\0\n\0B\0\n", "iconv -f UTF-16LE"),
+        ("a\rb\rc\r", "each carriage return ends a message"),
+        ("d\re\n", "line 1 contains carriage returns"),
+    ] {
+        let (status, _, stderr) = run(&produce, input);
+        assert_eq!((status, stderr.lines().count()), (0, 2), "{stderr}");
+        assert!(stderr.contains(warning), "{stderr}");
+    }
+    // The key is not printed, so its class does not matter.
+    let line = format!("{consume} --property key.deserializer=com.example.Avro --max-messages -1");
+    assert_eq!(run(&line, "").1, "A\0\n\0B\0\na\nb\nc\nd\re\n");
+}
+
+#[test]
+fn a_message_that_is_too_large_names_its_line() {
+    let (_cluster, produce, _) = cluster();
+    let (status, _, stderr) = run(&produce, &format!("a\n{}\n", "x".repeat(2 << 20)));
+    assert!(status == 1 && stderr.contains("line 2: "), "{stderr}");
+}
+
+#[test]
 fn a_number_of_the_wrong_size_stops_or_is_skipped() {
     let (_cluster, produce, consume) = cluster();
     assert_eq!(run(&produce, "\0\x01\nabc\n\0\x02\n").0, 0);
@@ -88,6 +112,9 @@ fn an_unusable_option_names_its_replacement() {
             "consume --property value.deserializer=com.example.Avro",
             "--json",
         ),
+        ("consume -b h:1 -e", "-e, use --exit-at-end"),
+        ("-C -o beginning", "-C, use kzc consume"),
+        ("produce -tname", "-t, use --topic"),
         ("consume --property print.epoch=true", "print.offset"),
         (
             "consume --group g --delete-consumer-offsets",

@@ -26,9 +26,27 @@ fn reads_a_partition_from_brokers_of_every_version() {
         let (status, stdout, stderr) = consume(&broker, "--topic orders --partition 0 --offset -1");
         assert_eq!((status, stdout.as_str()), (0, "b\n"), "{version}: {stderr}");
         assert_eq!(stderr, "Processed a total of 1 messages\n", "{version}");
+        let (_, stdout, stderr) = consume(&broker, "--topic orders --offset -1");
+        assert_eq!(stdout, "b\n", "{version}: {stderr}");
         let (status, _, stderr) = consume(&broker, "--topic order --partition 0");
         assert_eq!(status, 1, "{version}: {stderr}");
         assert!(stderr.contains("did you mean"), "{version}: {stderr}");
+    }
+}
+
+#[test]
+fn errors_name_the_options() {
+    let (_cluster, broker) = cluster(BrokerVersion::V0_8_2);
+    for (more, part) in [
+        ("a,b", "pass --include"),
+        ("a/b --partition 0", "kzc: invalid topic name `a/b`"),
+        (
+            "orders --partition 0 --until-time 2020-01-01",
+            "--until-time",
+        ),
+    ] {
+        let (status, _, stderr) = consume(&broker, &format!("--topic {more}"));
+        assert!(status != 0 && stderr.contains(part), "{stderr}");
     }
 }
 
@@ -37,6 +55,7 @@ fn leaves_no_group_on_the_brokers() {
     let (_cluster, broker) = cluster(BrokerVersion::V4_4);
     for start in [
         "--partition 0 --offset 0",
+        "--partition 0 --offset -0",
         "--offset -2",
         "--from-beginning",
     ] {

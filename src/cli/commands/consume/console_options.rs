@@ -62,11 +62,11 @@ pub(crate) struct ConsoleConsumerOptions {
     #[arg(long, hide = true, value_name = "FILE")]
     formatter_config: Option<PathBuf>,
 
-    #[arg(long, hide = true, value_name = "CLASS", value_parser = Deserializer::of_class)]
-    key_deserializer: Option<Deserializer>,
+    #[arg(long, hide = true, value_name = "CLASS")]
+    key_deserializer: Option<String>,
 
-    #[arg(long, hide = true, value_name = "CLASS", value_parser = Deserializer::of_class)]
-    value_deserializer: Option<Deserializer>,
+    #[arg(long, hide = true, value_name = "CLASS")]
+    value_deserializer: Option<String>,
 
     #[arg(long, hide = true)]
     delete_consumer_offsets: bool,
@@ -146,25 +146,36 @@ impl ConsoleConsumerOptions {
             ([], _) => printed(&properties)?,
         };
         let text = |key, default: &str| properties.get(key).unwrap_or(default).as_bytes().to_vec();
-        // As in Kafka: the option overrides the property.
-        let deserializer = |option: Option<Deserializer>, key| {
-            let of_property = || properties.get(key).map(Deserializer::of_class);
-            let found = option.map(Ok).or_else(of_property).transpose();
-            found.map_err(|reason| ExitError::Usage(format!("property {key}: {reason}")))
+        // A class that kzc lacks is harmless unless its field is printed.
+        let deserializer = |field, class: Option<&str>| {
+            let class = class.filter(|_| fields.contains(&field));
+            let found = class.map(Deserializer::of_class).transpose();
+            found
+                .map(Option::unwrap_or_default)
+                .map_err(ExitError::Usage)
         };
+        // As in Kafka: the option overrides the property.
+        let of_key = self
+            .key_deserializer
+            .as_deref()
+            .or(properties.get("key.deserializer"));
+        let of_value = self
+            .value_deserializer
+            .as_deref()
+            .or(properties.get("value.deserializer"));
         // Kafka's help names the second key, but its formatter reads only the first.
-        let of_headers = deserializer(None, "headers.deserializer")?;
-        let of_headers = deserializer(of_headers, "header.deserializer")?;
+        let of_headers = properties
+            .get("headers.deserializer")
+            .or(properties.get("header.deserializer"));
         Ok(OutputFormat::Fields(FieldFormat {
+            of_key: deserializer(OutputField::Key, of_key)?,
+            of_value: deserializer(OutputField::Value, of_value)?,
+            of_headers: deserializer(OutputField::Headers, of_headers)?,
             fields,
             field_separator: text("key.separator", "\t"),
             line_separator: text("line.separator", "\n"),
             headers_separator: text("headers.separator", ","),
             null_literal: text("null.literal", "null"),
-            of_key: deserializer(self.key_deserializer, "key.deserializer")?.unwrap_or_default(),
-            of_value: deserializer(self.value_deserializer, "value.deserializer")?
-                .unwrap_or_default(),
-            of_headers: of_headers.unwrap_or_default(),
         }))
     }
 }

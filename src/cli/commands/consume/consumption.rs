@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_zk_consumer::{
-    BatchLimits, ConsumerConnector, Message, MessageStream, OnBadMessage, StreamError, TopicFilter,
-    TopicPartition,
+    BatchLimits, ConsumerConfig, ConsumerConnector, GroupAdmin, Message, MessageStream,
+    OnBadMessage, StreamError, TopicFilter, TopicPartition,
 };
 use parking_lot::Mutex;
 
@@ -22,6 +22,7 @@ use crate::cli::files::ranges_file::{RangesFile, format_ranges};
 use crate::cli::files::result_file::ResultFile;
 use crate::cli::limits::{IdleTimeout, MessageLimit};
 use crate::cli::message_progress::MessageProgress;
+use crate::cli::printable::printable;
 use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
@@ -62,12 +63,12 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
         &arguments.print,
         arguments.json,
     )?;
-    let subscription = subscription(arguments)?;
+    let subscription = subscription(arguments, config)?;
     let ranges_out = arguments.ranges_out.as_deref();
     let ranges_out = ranges_out.map(RangesOut::check).transpose()?;
     let consumption = Consumption {
         output: Output::new(io::stdout(), format, config.on_bad_message()),
-        message_limit: MessageLimit::new(arguments.max_messages),
+        message_limit: MessageLimit::new(arguments.max_messages.flatten()),
         idle: IdleTimeout::new(settings.config.consumer_timeout()),
         on_bad_message: settings.config.on_bad_message(),
         stop_at_end: settings.config.stop_at_end(),
@@ -78,7 +79,7 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
         // Messages on the terminal already show the progress.
         progress: MessageProgress::new(
             settings.config.stop_at_end() && !io::stdout().is_terminal(),
-            arguments.max_messages,
+            arguments.max_messages.flatten(),
         ),
     };
     let mut reader = None;
@@ -95,7 +96,8 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
         consumption.read(connector, stream)
     };
     let mut result = session::run(&settings, join, ending, &consumption.progress, read)
-        .and_then(|()| consumption.check_complete());
+        .and_then(|()| consumption.check_complete())
+        .map_err(|failure| name_time_option(arguments, failure));
     if let (Some(ranges_out), Some(connector)) = (ranges_out, reader) {
         result = ranges_out.write(&connector, result);
     }
@@ -111,8 +113,21 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
     result
 }
 
+/// Replaces the key in an error of the library with the option that has set it.
+fn name_time_option(arguments: &ConsumeArguments, failure: ExitError) -> ExitError {
+    let named = |text: String| text.replace("configuration `stop.at.time`", "--until-time");
+    match (arguments.until_time, failure) {
+        (Some(_), ExitError::Usage(text)) => ExitError::Usage(named(text)),
+        (Some(_), ExitError::Runtime(text)) => ExitError::Runtime(named(text)),
+        (_, failure) => failure,
+    }
+}
+
 /// Returns the topics, partition or ranges to read. Fails if a regular expression or the file is invalid.
-fn subscription(arguments: &ConsumeArguments) -> Result<Subscription, ExitError> {
+fn subscription(
+    arguments: &ConsumeArguments,
+    config: &ConsumerConfig,
+) -> Result<Subscription, ExitError> {
     let streams = arguments.common.streams;
     let topics = &arguments.topics;
     if let Some(path) = &topics.ranges {
@@ -121,17 +136,33 @@ fn subscription(arguments: &ConsumeArguments) -> Result<Subscription, ExitError>
     let filter = match (&topics.whitelist, &topics.blacklist) {
         (Some(regex), _) => TopicFilter::whitelist(regex),
         (None, Some(regex)) => TopicFilter::blacklist(regex),
-        (None, None) => {
-            let topic = topics.topic.clone().unwrap_or_default();
-            return Ok(match arguments.partition {
-                Some(number) => Subscription::Partition(TopicPartition::new(topic, number)),
-                None => Subscription::Topic(topic, streams),
-            });
-        }
+        (None, None) => return of_topic(arguments, config),
     };
     filter
         .map(|filter| Subscription::Filter(filter, streams))
         .map_err(|error| ExitError::usage(&error))
+}
+
+fn of_topic(
+    arguments: &ConsumeArguments,
+    config: &ConsumerConfig,
+) -> Result<Subscription, ExitError> {
+    let topic = arguments.topics.topic.clone().unwrap_or_default();
+    if topic.contains([',', '|', '*']) {
+        return Err(ExitError::Usage(format!(
+            "invalid topic name `{}`: --topic takes one name; for several topics, pass --include",
+            printable(&topic)
+        )));
+    }
+    let streams = arguments.common.streams;
+    Ok(match arguments.partition {
+        Some(number) => Subscription::Partitions(vec![TopicPartition::new(topic, number)], 1),
+        None if arguments.chooses_partitions() => {
+            let logs = GroupAdmin::connect(config)?.topics(&[topic])?;
+            Subscription::Partitions(logs.into_keys().collect(), streams)
+        }
+        None => Subscription::Topic(topic, streams),
+    })
 }
 
 impl<'a> RangesOut<'a> {
