@@ -5,6 +5,7 @@
 
 use std::io;
 use std::io::ErrorKind;
+use std::ops::Range;
 
 use futures_lite::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -12,6 +13,9 @@ use crate::security::Exchange;
 
 const SASL_OPERATION: i32 = 102;
 const MAX_FRAME: usize = 64 << 10;
+
+/// The id follows the protocol version and the timeout.
+const SESSION_ID: Range<usize> = 8..16;
 
 const IGNORED: &str = "the server accepted the connection but not the Kerberos login; check the section Server of \
                        its JAAS file, its key, and its clock";
@@ -29,8 +33,8 @@ pub(super) async fn log_in(
 ) -> io::Result<()> {
     send(server, &receive(client).await?).await?;
     let response = receive(server).await?;
-    // The timeout follows the protocol version, and is 0 for an expired session.
-    if integer(&response, 4).is_some_and(|timeout| timeout > 0) {
+    // zookeeper-client accepts every session whose id is not 0, even with an invalid timeout.
+    if response.get(SESSION_ID) != Some(&[0; 8]) {
         exchange_tokens(server, exchange).await?;
     }
     send(client, &response).await
@@ -107,8 +111,8 @@ pub(crate) mod tests {
     use crate::security::SaslToken;
     use crate::tests::mutated_bytes::Sample;
 
-    const SESSION: &[u8] = b"\0\0\0\x08\0\0\0\0\0\0\x17\x70";
-    const EXPIRED: &[u8] = b"\0\0\0\x08\0\0\0\0\0\0\0\0";
+    const SESSION: &[u8] = b"\0\0\0\x10\0\0\0\0\0\0\x17\x70\0\0\0\0\0\0\0\x01";
+    const EXPIRED: &[u8] = b"\0\0\0\x10\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
 
     #[test]
     fn the_client_gets_its_session_after_the_last_token() {
@@ -127,6 +131,14 @@ pub(crate) mod tests {
         let (result, to_client, to_server) = run(EXPIRED);
         result.unwrap();
         assert_eq!((&*to_client, &*to_server), (EXPIRED, &b"\0\0\0\x01c"[..]));
+    }
+
+    #[test]
+    fn a_session_with_an_invalid_timeout_needs_a_login() {
+        for timeout in [0, -1].map(i32::to_be_bytes) {
+            let (result, to_client, _) = run(&[&SESSION[..8], &timeout, &SESSION[12..]].concat());
+            assert!(result.is_err() && to_client.is_empty());
+        }
     }
 
     #[test]
