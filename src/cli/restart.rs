@@ -17,12 +17,20 @@ pub(crate) fn build_or_restart(
         // A pipe would be empty at the second start.
         #[cfg(unix)]
         kafka_zk_consumer::Error::KerberosEnvironment { variables, .. }
-            if file.is_none_or(Path::is_file) =>
+            if file.is_none_or(Path::is_file) && !are_set(variables) =>
         {
             ExitError::runtime(&error.to_string(), &restart(variables))
         }
         _ => ExitError::usage(&error),
     })
+}
+
+/// A restart that changes nothing would repeat forever.
+#[cfg(unix)]
+fn are_set(variables: &[(&str, String)]) -> bool {
+    variables
+        .iter()
+        .all(|(name, value)| std::env::var(name).is_ok_and(|it| it == *value))
 }
 
 /// Returns only after a failure. The process keeps its id, so supervisors and signals still find it.
