@@ -3,7 +3,7 @@
 use crate::config::{SecurityProtocol, invalid, mode_warning};
 use crate::error::Error;
 use crate::security::jaas::JaasLogin;
-use crate::security::kerberos::check_environment;
+use crate::security::kerberos::{KerberosLogin, check_environment};
 use crate::security::keys::{JAAS_FILE, is_ignored};
 use crate::security::login::{Login, Mechanism};
 use crate::security::properties::{Properties, ZOOKEEPER};
@@ -62,11 +62,11 @@ impl Credentials {
                 "security.protocol to SASL_SSL, add a section Client for ZooKeeper",
             )?;
         }
-        let kerberos = match &loaded.login {
-            Some(Login::Kerberos(login)) => Some(login),
-            _ => None,
-        };
-        check_environment(properties, kerberos, loaded.zookeeper.kerberos.as_ref())?;
+        check_environment(
+            properties,
+            loaded.kerberos(),
+            loaded.zookeeper.kerberos.as_ref(),
+        )?;
         Ok(loaded)
     }
 
@@ -80,6 +80,8 @@ impl Credentials {
                 .filter(|_| !self.has_only_kerberos())
                 .and_then(|path| mode_warning(path.as_ref())),
         );
+        let kerberos = self.kerberos().or(self.zookeeper.kerberos.as_ref());
+        warnings.extend(kerberos.and_then(KerberosLogin::warning));
         // No error, because a JVM consumer can share its file with other clients.
         if self.login.is_none() && Login::is_in_jaas(properties) {
             warnings.push(
@@ -96,6 +98,14 @@ impl Credentials {
         }
         warnings.extend(self.exposure(has_zookeeper));
         warnings
+    }
+
+    /// Returns the login to brokers, if it uses Kerberos.
+    fn kerberos(&self) -> Option<&KerberosLogin> {
+        match &self.login {
+            Some(Login::Kerberos(login)) => Some(login),
+            _ => None,
+        }
     }
 
     /// Returns whether all logins use Kerberos, whose JAAS options contain no secret.

@@ -34,7 +34,10 @@ pub(crate) fn check_environment(
         // The library ignores a missing file.
         properties.file(KRB5_FILE)?;
     }
-    let variables = missing_variables(&login.source, config, |name| env::var(name).ok());
+    let has_principal = login.principal.is_some();
+    let variables = missing_variables(&login.source, has_principal, config, |name| {
+        env::var(name).ok()
+    });
     if variables.is_empty() {
         return Ok(());
     }
@@ -44,16 +47,22 @@ pub(crate) fn check_environment(
 /// Returns the variables to set, given the `current` ones.
 pub(super) fn missing_variables(
     source: &TicketSource,
+    has_principal: bool,
     config: Option<&str>,
     current: impl Fn(&str) -> Option<String>,
 ) -> Vec<(&'static str, String)> {
     let differs =
         |name, path| !current(name).is_some_and(|value| is_same_file(file_path(&value), path));
+    let is_private = current(CACHE).is_some_and(|it| it.starts_with("MEMORY:"));
     let mut variables = match source {
         TicketSource::Keytab(Some(path)) if differs(KEYTAB, path) => vec![
             (KEYTAB, format!("FILE:{path}")),
             (CACHE, PRIVATE_CACHE.into()),
         ],
+        // The library would prefer the owner of the cache to the principal of the keytab.
+        TicketSource::Keytab(_) if !has_principal && !is_private => {
+            vec![(CACHE, PRIVATE_CACHE.into())]
+        }
         TicketSource::Cache(Some(path)) if differs(CACHE, path) => vec![(CACHE, path.clone())],
         _ => Vec::new(),
     };

@@ -1,5 +1,7 @@
 //! Causes and cures for the errors of the GSSAPI library.
 
+use std::net::IpAddr;
+
 use libgssapi::error::{Error as GssError, MajorFlags};
 
 use crate::security::kerberos::login::{KerberosLogin, TicketSource};
@@ -18,6 +20,7 @@ const BAD_INTEGRITY: u32 = 31;
 const TICKET_EXPIRED: u32 = 32;
 const TICKET_NOT_YET_VALID: u32 = 33;
 const CLOCK_SKEW: u32 = 37;
+const MALFORMED_CONFIG: u32 = 136;
 const NOT_IN_CACHE: u32 = 141;
 const CLOCK_SKEW_IN_RESPONSE: u32 = 148;
 const UNKNOWN_REALM: u32 = 154;
@@ -30,8 +33,15 @@ const CACHE_OF_OTHER_PRINCIPAL: u32 = 39_756_032;
 
 /// Returns why `login` has no ticket for `host`, and the cure.
 pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> String {
-    let user = login.user();
+    let (user, service, cause) = (login.user(), &login.service, cause(error));
     let cure = match (code(error), &login.source) {
+        (UNKNOWN_SERVER, _) if cause.contains("krbtgt/") => {
+            format!("map {host} to the server's realm in [domain_realm] of krb5.conf")
+        }
+        (UNKNOWN_SERVER, _) if host.parse::<IpAddr>().is_ok() => {
+            "replace the IP address by the host name of the server's principal, in the configuration or in \
+             the broker's advertised.listeners".into()
+        }
         (UNKNOWN_SERVER, _) => format!(
             "set {} to the first part of the server's principal, and use the host name in that principal",
             login.service_key
@@ -47,6 +57,7 @@ pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> St
         (UNKNOWN_REALM | NO_DEFAULT_REALM, _) => {
             "set java.security.krb5.conf to a file with the realm and its KDC".into()
         }
+        (MALFORMED_CONFIG, _) => "correct the syntax of krb5.conf".into(),
         (NO_ENCRYPTION_TYPE, _) => "create AES keys for the client and the server".into(),
         (PREAUTHENTICATION_FAILED | BAD_INTEGRITY, TicketSource::Keytab(_)) => {
             "the key in the keytab is outdated; export the keytab again".into()
@@ -58,19 +69,22 @@ pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> St
         (_, TicketSource::Keytab(_)) if error.minor == CACHE_OF_OTHER_PRINCIPAL => {
             "set KRB5CCNAME to MEMORY:kzc, and use one principal in each process".into()
         }
-        (NOT_IN_CACHE, TicketSource::Keytab(path)) => format!(
-            "the keytab has no key for it; set principal in JAAS to one that `klist -k {}` lists",
-            path.as_deref().unwrap_or("-i")
+        (NOT_IN_CACHE, TicketSource::Keytab(Some(path))) => format!(
+            "the keytab has no key for this name and realm; set principal in JAAS to one that `klist -k {path}` lists"
         ),
+        (_, TicketSource::Keytab(None)) => "set keyTab in JAAS".into(),
         (_, TicketSource::Keytab(_)) => {
             "check keyTab and principal in JAAS with `kinit -k -t`".into()
         }
         (_, TicketSource::Cache(_)) => format!(
-            "run `kinit {}`, or set useKeyTab=true and keyTab in JAAS",
-            login.principal.as_deref().unwrap_or("PRINCIPAL")
+            "run `kinit {}`, or {}",
+            login.principal.as_deref().unwrap_or("PRINCIPAL"),
+            login.missing_keytab.as_ref().map_or_else(
+                || "set useKeyTab=true and keyTab in JAAS".into(),
+                |path| format!("correct keyTab in JAAS, because `{path}` is missing")
+            )
         ),
     };
-    let (service, cause) = (&login.service, cause(error));
     format!("no Kerberos ticket of {user} for {service}/{host}: {cause}; {cure}")
 }
 

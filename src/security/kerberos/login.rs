@@ -1,9 +1,10 @@
 //! The options of Java's `Krb5LoginModule`.
 
 use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 
-use crate::config::invalid;
+use crate::config::{invalid, mode_warning};
 use crate::error::Error;
 use crate::security::jaas::JaasLogin;
 use crate::security::keys::{BROKER_SERVICE, ZOOKEEPER_SERVICE};
@@ -23,6 +24,8 @@ pub(crate) struct KerberosLogin {
     /// `None` for the principal of the ticket cache, or the first one of the keytab.
     pub(super) principal: Option<String>,
     pub(super) source: TicketSource,
+    /// The option `keyTab`, if the ticket cache replaces it because the file is missing.
+    pub(super) missing_keytab: Option<String>,
     /// The first part of the server's principal.
     pub(super) service: String,
     /// The key that sets `service`, for errors.
@@ -76,6 +79,14 @@ impl KerberosLogin {
         self.principal.as_deref().unwrap_or("the default principal")
     }
 
+    /// Returns a warning if other users can access the keytab.
+    pub(in crate::security) fn warning(&self) -> Option<String> {
+        match &self.source {
+            TicketSource::Keytab(path) => mode_warning(path.as_ref()?.as_ref()),
+            TicketSource::Cache(_) => None,
+        }
+    }
+
     fn new(jaas: &JaasLogin, service: &str, service_key: &'static str) -> Result<Self, Error> {
         Self::check_feature(jaas.key)?;
         jaas.check_module(&[MODULE], "sasl.mechanism GSSAPI")?;
@@ -85,10 +96,16 @@ impl KerberosLogin {
                 format!("`{service}` is not the first part of a principal; remove host and realm"),
             ));
         }
+        let source = TicketSource::of(jaas)?;
+        let is_fallback = is_set(jaas, "useKeyTab") && matches!(source, TicketSource::Cache(_));
         Ok(Self {
             key: jaas.key,
             principal: jaas.option("principal").map(str::to_owned),
-            source: TicketSource::of(jaas)?,
+            source,
+            missing_keytab: jaas
+                .option("keyTab")
+                .filter(|_| is_fallback)
+                .map(str::to_owned),
             service: service.to_owned(),
             service_key,
         })
@@ -98,22 +115,13 @@ impl KerberosLogin {
 impl TicketSource {
     /// With both options Java prefers the cache. Here a keytab that exists wins, because its tickets never run out.
     fn of(jaas: &JaasLogin) -> Result<Self, Error> {
-        let flag = |name| {
-            jaas.option(name)
-                .is_some_and(|it| it.eq_ignore_ascii_case("true"))
-        };
         let path = |name| jaas.option(name).map(|it| file_path(it).to_owned());
         let keytab = path("keyTab");
         let has_keytab = keytab.as_ref().is_some_and(|it| Path::new(it).exists());
-        match (flag("useKeyTab"), flag("useTicketCache")) {
+        match (is_set(jaas, "useKeyTab"), is_set(jaas, "useTicketCache")) {
             (true, uses_cache) if has_keytab || !uses_cache => {
                 if let Some(path) = &keytab {
-                    File::open(path).map_err(|error| {
-                        invalid(
-                            jaas.key,
-                            format!("cannot read the keyTab `{path}`: {error}"),
-                        )
-                    })?;
+                    check_readable(jaas.key, path)?;
                 }
                 Ok(Self::Keytab(keytab))
             }
@@ -124,6 +132,24 @@ impl TicketSource {
             )),
         }
     }
+}
+
+fn is_set(jaas: &JaasLogin, option: &str) -> bool {
+    jaas.option(option)
+        .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+}
+
+/// The library would only report that the principal has no ticket.
+fn check_readable(key: &str, keytab: &str) -> Result<(), Error> {
+    // A folder can be opened, but not read.
+    let read = File::open(keytab).and_then(|mut file| file.read(&mut [0]));
+    read.map(drop).map_err(|error| {
+        let cure = "set keyTab in JAAS to a keytab that this user can read";
+        invalid(
+            key,
+            format!("cannot read the keyTab `{keytab}`: {error}; {cure}"),
+        )
+    })
 }
 
 /// Removes the type from the name of a keytab or ticket cache that is a file.

@@ -51,6 +51,7 @@ mod with_the_feature {
         for row in [
             "principal=alice; => set useKeyTab=true",
             "useKeyTab=true keyTab='@missing'; => cannot read the keyTab",
+            "useKeyTab=true keyTab='@'; => a keytab that this user can read",
             "useTicketCache=true serviceName=a;|sasl.kerberos.service.name=b => remove one",
             "useTicketCache=true serviceName='kafka/h'; => remove host and realm",
             "useTicketCache=true;|java.security.krb5.conf=@missing => cannot read",
@@ -83,13 +84,24 @@ mod with_the_feature {
     }
 
     #[test]
+    fn a_keytab_without_a_principal_needs_a_private_cache() {
+        let missing = |cache: &str| {
+            missing_variables(&Keytab(Some("keys".into())), false, None, |name| {
+                Some(if name == "KRB5CCNAME" { cache } else { "keys" }.into())
+            })
+        };
+        assert_eq!(missing("tickets"), [("KRB5CCNAME", "MEMORY:kzc".into())]);
+        assert!(missing("MEMORY:own").is_empty());
+    }
+
+    #[test]
     fn only_variables_for_other_files_are_missing() {
         let (path, alias) = (
             security_fixture("kafka.jaas"),
             security_fixture("./kafka.jaas"),
         );
         let names = |source, current: &str| -> Vec<&str> {
-            let variables = missing_variables(&source, Some(&path), |_| Some(current.into()));
+            let variables = missing_variables(&source, true, Some(&path), |_| Some(current.into()));
             variables.into_iter().map(|(name, _)| name).collect()
         };
         assert!(names(Keytab(Some(path.clone())), &format!("FILE:{alias}")).is_empty());
