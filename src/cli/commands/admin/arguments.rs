@@ -168,7 +168,7 @@ pub(crate) struct ResetArguments {
     /// Move to this long before now: PT6H, 6h, "2 days"
     #[arg(long, group = "target", value_name = "TIME", value_parser = duration_ago)]
     pub(super) by_duration: Option<i64>,
-    /// Read export-offsets or [group,]topic,partition,offset; - is standard input
+    /// Read export-offsets or rows of topic,partition,offset; - is standard input
     #[arg(long, groups = ["target", "scope"], value_name = "FILE")]
     pub(super) from_file: Option<PathBuf>,
     /// Copy the offsets in zookeeper or kafka to the other storage
