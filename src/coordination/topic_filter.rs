@@ -30,6 +30,21 @@ pub(crate) enum WildcardPattern {
 /// assert_eq!(filter.regex(), r"orders\.(eu|us)|bills");
 /// # Ok::<(), kafka_zk_consumer::Error>(())
 /// ```
+///
+/// # Unsupported syntax
+///
+/// Look-around, back references and possessive quantifiers work. These parts are refused, because the regex crates
+/// have no exact equivalent:
+///
+/// - the flag `x`, and the flag `i` together with `\p` or non-ASCII characters
+/// - classes within negated classes, and scripts and blocks in `\p`
+/// - `\G`, `\N`, `\R`, `\X` and `\b{g}`
+/// - quantifiers after `^`, `$` and look-around
+/// - more than 256 KiB
+///
+/// The call that creates the streams also refuses a filter that backtracks more than 100,000 times for a topic. If
+/// such a topic is created later, rebalances fail until it is deleted, and the member keeps its partitions. If another
+/// member has such a filter, its subscription is reported and counts as empty.
 #[derive(Clone, Debug)]
 pub struct TopicFilter {
     pattern: WildcardPattern,
@@ -51,8 +66,7 @@ impl TopicFilter {
     /// Selects the topics that match.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if the expression is invalid in Java or not supported here.
-    /// docs/compatibility.md lists the unsupported syntax.
+    /// [`Error::InvalidArgument`] if the expression is invalid in Java or [not supported](Self#unsupported-syntax).
     pub fn whitelist(regex: &str) -> Result<Self, Error> {
         Self::new(WildcardPattern::WhiteList, regex).map_err(invalid_filter)
     }
