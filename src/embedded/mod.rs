@@ -1,23 +1,53 @@
 //! A Kafka cluster with ZooKeeper inside the process, for demos, development and tests without Java.
 //!
-//! ```text
-//!  EmbeddedCluster
-//!    |-- EmbeddedZooKeeper <== clients
-//!    |        ^ LocalSession
-//!    |        |
-//!    +---- BrokerServer    <== clients, one for each broker
-//! ```
-//!
 //! The servers speak the real protocols on loopback sockets, so any client can connect. Data is in memory, and in a
 //! folder if one is set. Not for production: ZooKeeper has no authentication.
 //!
-//! - `embedded_cluster`, `cluster_builder`, `cluster_description`: starts, changes and describes a cluster
-//! - `broker`, `zookeeper`: the servers
-//! - `broker_settings`, `broker_version`: the configuration of the brokers, and the Kafka versions that they emulate
-//! - `faults`: the faults that a broker can cause
-//! - `acceptor`, `reserved_port`: listen for connections
-//! - `listener_security`: the certificate and the users of the brokers
-//! - `clock`: the time in Kafka's unit
+//! This test checks that a consumer can read a topic after the loss of a broker:
+//!
+//! ```
+//! use kafka_zk_consumer::embedded::EmbeddedCluster;
+//! use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, ConsumerConnector};
+//!
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! // One partition with two replicas.
+//! let cluster = EmbeddedCluster::builder().brokers(2).topic("orders", 1, 2).start()?;
+//! cluster.produce("orders", 0, ["order 1"])?;
+//! cluster.kill(0)?;
+//!
+//! let config = ConsumerConfig::builder()
+//!     .zookeeper_connect(cluster.connect_string())
+//!     .group_id("printers")
+//!     .auto_offset_reset(AutoOffsetReset::Smallest)
+//!     .build()?;
+//! let mut stream = ConsumerConnector::connect(config)?.create_message_stream("orders")?;
+//! let message = stream.next().ok_or("the stream has ended")??;
+//! assert_eq!(message.value(), Some(&b"order 1"[..]));
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! | to | use |
+//! |---|---|
+//! | choose brokers, topics and the Kafka version | [`ClusterBuilder`], [`BrokerVersion`] |
+//! | write messages, stop brokers or move leaders | [`EmbeddedCluster`] |
+//! | break connections or responses | [`ConnectionFault`], [`ResponseFault`] |
+//! | inspect leaders and logs | [`ClusterDescription`] |
+//! | run only ZooKeeper, or read and write its nodes | [`EmbeddedZooKeeper`], [`LocalSession`] |
+
+//  EmbeddedCluster
+//    |-- EmbeddedZooKeeper <== clients
+//    |        ^ LocalSession
+//    |        |
+//    +---- BrokerServer    <== clients, one for each broker
+//
+// - `embedded_cluster`, `cluster_builder`, `cluster_description`: starts, changes and describes a cluster
+// - `broker`, `zookeeper`: the servers
+// - `broker_settings`, `broker_version`: the configuration of the brokers, and the Kafka versions that they emulate
+// - `faults`: the faults that a broker can cause
+// - `acceptor`, `reserved_port`: listen for connections
+// - `listener_security`: the certificate and the users of the brokers
+// - `clock`: the time in Kafka's unit
 
 mod acceptor;
 mod broker;

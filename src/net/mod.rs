@@ -1,32 +1,80 @@
-//! Clients of Kafka brokers: connections, request versions, and the metadata of the cluster.
+//! Clients of a single Kafka broker, without a consumer group.
 //!
-//! ```text
-//!  SimpleConsumer    SyncProducer    ClusterMetadata    OffsetChannel
-//!        |                |            |      |            |     |
-//!        |                |            |      +---> BrokerDirectory (ZooKeeper)
-//!        v                v            v                   v
-//!      RequestChannel: one connection, numbered requests, negotiated versions
-//!                                  |
-//!                                  v
-//!      Transport: TCP, TLS, login <--- Canceller, from any thread
+//! [`SimpleConsumer`] requests messages, offsets and metadata, and [`SyncProducer`] appends messages. Their requests
+//! and responses are in [`protocol`](crate::protocol). The caller finds the leader of a partition, and keeps the
+//! offsets. To follow leaders that move, use
+//! [`create_message_streams_for`](crate::ConsumerConnector::create_message_streams_for) instead.
+//!
+//! This program finds the leader of a partition, and reads its messages:
+//!
+//! ```
+//! use kafka_zk_consumer::TopicPartition;
+//! use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
+//! use kafka_zk_consumer::protocol::FetchRequest;
+//!
+//! # #[cfg(not(feature = "embedded"))]
+//! # fn main() {}
+//! # #[cfg(feature = "embedded")]
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let cluster = kafka_zk_consumer::embedded::EmbeddedCluster::builder().brokers(2).topic("orders", 1, 1).start()?;
+//! # cluster.produce("orders", 0, ["order 1"])?;
+//! # let address = cluster.bootstrap().remove(1);
+//! // Any broker can name the leader.
+//! let any_broker = SimpleConsumer::new(address, SimpleConsumerOptions::default())?;
+//! let metadata = any_broker.topic_metadata(&["orders"])?;
+//! let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+//! let id = partitions.find(|it| it.partition == 0).and_then(|it| it.leader);
+//! let leader = metadata.brokers.iter().find(|it| Some(it.id) == id).ok_or("no leader")?;
+//!
+//! let leader = SimpleConsumer::new(leader.address.clone(), SimpleConsumerOptions::default())?;
+//! let request = FetchRequest::default().fetch(TopicPartition::new("orders", 0), 0, 1 << 20);
+//! let mut values = Vec::new();
+//! for partition in leader.fetch(&request)?.partitions {
+//!     // The error of a single partition does not fail the call.
+//!     if let Some(code) = partition.header.error {
+//!         return Err(code.to_string().into());
+//!     }
+//!     for message in partition.message_set.messages() {
+//!         values.extend(message?.value);
+//!     }
+//! }
+//! assert_eq!(values, ["order 1"]);
+//! # Ok(())
+//! # }
 //! ```
 //!
-//! - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
-//! - `simple_consumer_options`: the timeout, client id and security of a connection
-//! - `simple_consumer/offset_lookup`: finds the start, the end or the offset of a time in a log
-//! - `sync_producer`: produces messages, without retries
-//! - `cluster_metadata`, `metadata_round`, `cluster_view`: leaders of partitions, their refresh, and its result
-//! - `cluster_metadata/elected_leaders`: corrects outdated leaders from ZooKeeper
-//! - `coordinator`: the clients of a group's coordinator, for offsets and for members
-//! - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
-//! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
-//! - `request_channel`: a connection with its requests and responses; `request_channel/throttle` delays them for a quota
-//! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
-//! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
-//! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
+//! | to | use |
+//! |---|---|
+//! | set the timeout, the client id, TLS or a login | [`SimpleConsumerOptions`], [`SyncProducerOptions`] |
+//! | skip the detection of the broker's version | [`ProtocolVersion`] |
+//! | list the brokers that are registered in ZooKeeper | [`registered_brokers`] |
+//! | end a call from another thread | [`SimpleConsumer::close`], [`SyncProducer::close`] |
 //!
-//! Every call has a deadline for the whole response, and another thread can cancel it. No thread outlives a call,
-//! except one that resolves a host name.
+//! Every call blocks, and has a deadline for the whole response. No thread outlives a call, except one that resolves a
+//! host name.
+
+//  SimpleConsumer    SyncProducer    ClusterMetadata    OffsetChannel
+//        |                |            |      |            |     |
+//        |                |            |      +---> BrokerDirectory (ZooKeeper)
+//        v                v            v                   v
+//      RequestChannel: one connection, numbered requests, negotiated versions
+//                                  |
+//                                  v
+//      Transport: TCP, TLS, login <--- Canceller, from any thread
+//
+// - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
+// - `simple_consumer_options`: the timeout, client id and security of a connection
+// - `simple_consumer/offset_lookup`: finds the start, the end or the offset of a time in a log
+// - `sync_producer`: produces messages, without retries
+// - `cluster_metadata`, `metadata_round`, `cluster_view`: leaders of partitions, their refresh, and its result
+// - `cluster_metadata/elected_leaders`: corrects outdated leaders from ZooKeeper
+// - `coordinator`: the clients of a group's coordinator, for offsets and for members
+// - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
+// - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
+// - `request_channel`: a connection with its requests and responses; `request_channel/throttle` delays them for a quota
+// - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
+// - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
+// - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
 
 mod bootstrap_directory;
 mod broker_directory;

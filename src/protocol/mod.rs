@@ -1,27 +1,55 @@
-//! Encodes and decodes Kafka's requests, responses and message sets.
+//! Kafka's requests, responses and message sets, as plain values.
 //!
-//! ```text
-//!  Request ----> Writer ----> frame ~~~~> broker
-//!                                           |
-//!  Response <--- Reader <---- frame <~~~~~~~+
-//!     |
-//!  MessageSet ----> EntryCursor ----> messages, decompressed and checked
+//! The clients in [`net`](super::net) send them, in the highest version that the broker supports. Each request lists
+//! its versions. Kafka's sentinels (code 0, offset -1, leader -1) become `Option` or an enum.
+//!
+//! This program builds a compressed message set, as a producer does, and reads it, as a consumer does:
+//!
+//! ```
+//! use kafka_zk_consumer::protocol::{Codec, MessageSetBuilder};
+//!
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let mut builder = MessageSetBuilder::compressed(Codec::Gzip);
+//! builder.message(0, None, Some(b"order 1"))?;
+//! builder.message(1, Some(b"alice"), Some(b"order 2"))?;
+//! let set = builder.build()?;
+//!
+//! // The iterator decompresses the messages, and verifies their checksums.
+//! let messages = set.messages().collect::<Result<Vec<_>, _>>()?;
+//! assert_eq!(messages[1].offset, 1);
+//! assert_eq!(messages[1].value.as_deref(), Some(&b"order 2"[..]));
+//! # Ok(())
+//! # }
 //! ```
 //!
-//! - `field`: the table of fields, from which encoding and decoding follow
-//! - `request`: what all requests and responses have in common, and their frames
-//! - `reader`, `writer`: the fields of a frame, with a check of each length
-//! - `decode_error`, `encode_error`: the field that failed, and why
-//! - `fetch`, `fetch_metadata`, `fetch_stream`: Fetch, its sessions, and its response while it arrives
-//! - `api_versions`, `find_coordinator`, `list_offsets`, `metadata`, `offset_commit`, `offset_fetch`,
-//!   `offset_for_leader_epoch`, `produce`: the request of that name and its response
-//! - `group`: the requests of groups that a broker coordinates
-//! - `sasl`: the requests of a login
-//! - `replica`: the kind of client that requests data
-//! - `message_set`: messages in all formats and codecs
-//!
-//! Each request lists its supported versions; `net` chooses one for each broker. Sentinels (code 0, offset -1,
-//! leader -1) become `Option` or an enum. This module opens no connections.
+//! | to | use |
+//! |---|---|
+//! | find brokers, partitions and leaders | [`MetadataResponse`] |
+//! | fetch messages | [`FetchRequest`], [`FetchResponse`] |
+//! | read fetched messages | [`MessageSet`], [`MessageAndOffset`] |
+//! | append messages | [`MessageSetBuilder`], [`ProduceRequest`] |
+//! | find the start or the end of a log, or the offset of a time | [`ListOffsetsRequest`], [`OffsetTime`] |
+//! | store and read the offsets of a group | [`OffsetCommitRequest`], [`OffsetFetchRequest`] |
+
+//  Request ----> Writer ----> frame ~~~~> broker
+//                                           |
+//  Response <--- Reader <---- frame <~~~~~~~+
+//     |
+//  MessageSet ----> EntryCursor ----> messages, decompressed and checked
+//
+// - `field`: the table of fields, from which encoding and decoding follow
+// - `request`: what all requests and responses have in common, and their frames
+// - `reader`, `writer`: the fields of a frame, with a check of each length
+// - `decode_error`, `encode_error`: the field that failed, and why
+// - `fetch`, `fetch_metadata`, `fetch_stream`: Fetch, its sessions, and its response while it arrives
+// - `api_versions`, `find_coordinator`, `list_offsets`, `metadata`, `offset_commit`, `offset_fetch`,
+//   `offset_for_leader_epoch`, `produce`: the request of that name and its response
+// - `group`: the requests of groups that a broker coordinates
+// - `sasl`: the requests of a login
+// - `replica`: the kind of client that requests data
+// - `message_set`: messages in all formats and codecs
+//
+// This layer opens no connections.
 
 mod decode_error;
 mod encode_error;

@@ -45,7 +45,7 @@ fn mod_files_describe_each_module() {
 fn mod_files_contain_no_code() {
     let mut violations = Vec::new();
     let allowed = [
-        "//!",
+        "//",
         "mod ",
         "pub mod ",
         "pub(crate) mod ",
