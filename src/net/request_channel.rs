@@ -69,6 +69,8 @@ pub(super) struct RequestChannel {
     /// Whether the broker has served a request over this connection that needs a login on SASL listeners.
     is_admitted: bool,
     /// When to replace the connection, before its login expires.
+    ///
+    /// Requests run one at a time, so this needs no re-authentication (KIP-368).
     renewal: Option<Instant>,
     next_correlation_id: i32,
     /// The result of the last [probe](ProtocolVersion::Probe), until a failure makes it doubtful.

@@ -190,7 +190,8 @@ impl ZkSession {
 
     /// Renews the lease after a successful write or sync, which was sent at `sent`.
     ///
-    /// Reads do not count, because a follower without a leader serves them too.
+    /// Reads do not count, because a follower without a leader serves them too. A leader that is cut off responds to
+    /// a sync until it steps down. That is safe, because the next leader waits a whole timeout before it ends a session.
     pub(super) fn contact(&self, session: i64, sent: Instant) {
         let mut state = self.state.lock();
         if state.session == Some(session) {

@@ -1,8 +1,9 @@
 //! Rules for the pages of the documentation.
 
 use std::fs;
+use std::path::Path;
 
-use crate::source_tree::{assert_none, markdown};
+use crate::source_tree::{Source, assert_none, markdown, sources, without_visibility};
 
 #[test]
 fn markdown_has_one_sentence_per_line() {
@@ -28,6 +29,93 @@ fn markdown_has_one_sentence_per_line() {
         }
     }
     assert_none(&violations);
+}
+
+#[test]
+fn tour_and_design_name_only_what_exists() {
+    let sources = sources();
+    let mut violations = Vec::new();
+    for page in ["docs/tour.md", "docs/design.md"] {
+        let text = fs::read_to_string(root().join(page)).unwrap();
+        let prose = text.split("```").step_by(2).flat_map(str::lines);
+        let missing = prose.flat_map(|line| missing_names(line, &sources));
+        violations.extend(missing.map(|name| format!("{page}: {name} does not exist")));
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn finds_missing_files_functions_and_keys() {
+    let sources = sources();
+    for (line, missing) in [
+        ("`Delivery::start` in `src/group/delivery.rs`", None),
+        ("`Job`, `group.id`, `Consumer.create`, `kzc demo`", None),
+        ("`src/group/absent.rs`", Some("src/group/absent.rs")),
+        ("`absent.rs`", Some("absent.rs")),
+        ("[a page](absent.md#top)", Some("absent.md")),
+        ("`Delivery::absent`", Some("Delivery::absent")),
+        ("`Delivery::start` in `src/lib.rs`", Some("Delivery::start")),
+        ("`AbsentType`", Some("AbsentType")),
+        ("`absent.key.ms`", Some("absent.key.ms")),
+    ] {
+        let missing = Vec::from_iter(missing);
+        assert_eq!(missing_names(line, &sources), missing, "{line}");
+    }
+}
+
+/// Returns the link targets and the names in backticks that the project lacks. The line is from a page in `docs`.
+fn missing_names<'a>(line: &'a str, sources: &[Source]) -> Vec<&'a str> {
+    let links = line.split("](").skip(1);
+    let mut missing: Vec<&str> = links
+        .filter_map(|link| link.split(['#', ')']).next())
+        .filter(|file| !file.contains("://") && !root().join("docs").join(file).exists())
+        .collect();
+    let parts: Vec<&str> = line.split('`').collect();
+    for (at, name) in parts.iter().enumerate().skip(1).step_by(2) {
+        let file = match parts[at..] {
+            [_, " in ", file, ..] => file.strip_prefix("src/"),
+            _ => None,
+        };
+        let is_candidate = |it: &&Source| file.is_none_or(|file| it.path.starts_with(file));
+        let candidates = sources.iter().filter(|it| !it.is_test());
+        if !exists(name, candidates.filter(is_candidate)) {
+            missing.push(name);
+        }
+    }
+    missing
+}
+
+/// Checks a path, `Type::member`, an identifier or a key. Accepts other text, such as commands and Java's names.
+fn exists<'a>(name: &str, mut sources: impl Iterator<Item = &'a Source>) -> bool {
+    let is_word = |c: char| c.is_alphanumeric() || c == '_';
+    let folder = name.split_once('/').map(|(folder, _)| folder);
+    if matches!(folder, Some("src" | "tests" | "docs")) {
+        root().join(name).exists()
+    } else if name.ends_with(".rs") {
+        sources.any(|it| it.path.ends_with(name))
+    } else if let Some((owner, member)) = name.split_once("::") {
+        sources.any(|it| it.code.contains(owner) && has_member(it, owner, member))
+    } else if name.starts_with(char::is_alphabetic) && name.chars().all(is_word) {
+        let has_name = |line: &str| line.split(|c| !is_word(c)).any(|word| word == name);
+        let uses = |it: &Source| it.code.contains(name) && it.statements().any(has_name);
+        sources.any(|it| it.layer == name || uses(it))
+    } else if name.chars().all(|c| c.is_lowercase() || c == '.') {
+        sources.any(|it| it.code.contains(&format!("\"{name}\"")))
+    } else {
+        true
+    }
+}
+
+/// Whether the file declares the type `owner`, and a function or field `member`.
+fn has_member(source: &Source, owner: &str, member: &str) -> bool {
+    let types = source.declared(&["struct ", "enum ", "trait "]);
+    let is_field = |line| without_visibility(line).starts_with(&format!("{member}: "));
+    types.contains(&owner)
+        && (source.declared(&["fn "]).contains(&member) || source.statements().any(is_field))
+}
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 /// Finds a full stop followed by a space and a capital letter.
