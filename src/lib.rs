@@ -14,8 +14,9 @@
 //! # }
 //! ```
 //!
-//! A message is consumed when its thread asks the stream for the next one, so a crash repeats messages and loses none.
+//! A message is consumed when its thread asks the stream for the next one, so a crash repeats messages.
 //! Messages that other threads or async tasks process need `consumed.on=ack` and [`Message::ack`].
+//! `docs/compatibility.md` lists when a message can be lost or repeated.
 //!
 //! ```text
 //!            threads of the connector                      threads of the application

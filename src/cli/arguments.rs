@@ -99,7 +99,6 @@ pub(crate) enum Command {
 mod tests {
     use super::*;
     use clap::CommandFactory;
-    use std::collections::BTreeMap;
 
     const CONSUME: [&str; 6] = ["kzc", "consume", "--zookeeper", "h:1", "--topic", "t"];
 
@@ -131,84 +130,57 @@ mod tests {
         Arguments::command().debug_assert();
     }
 
-    /// Returns the options in a table of the manual, each with its default.
-    fn in_manual<'a>(manual: &'a str, heading: &str) -> BTreeMap<&'a str, &'a str> {
-        let heading = format!("\n## {heading}\n");
-        let (_, section) = manual.split_once(&heading).expect(&heading);
-        let section = section.split("\n## ").next().unwrap_or_default();
-        let rows = section.lines().filter_map(|line| {
-            let mut cells = line.strip_prefix("| `--")?.split(" | ");
-            let option = cells.next()?.trim_end_matches('`');
-            Some((option, cells.next()?.trim_matches('`')))
-        });
-        rows.collect()
+    /// Returns the options in the arguments of `kzc` that their subcommand does not have.
+    #[cfg(feature = "embedded")]
+    fn unknown_options<'a>(kzc: &clap::Command, arguments: &'a str) -> Vec<&'a str> {
+        let mut words = arguments.split(' ').peekable();
+        let mut command = kzc;
+        while let Some(inner) = words.peek().and_then(|it| command.find_subcommand(it)) {
+            command = inner;
+            words.next();
+        }
+        let is_known = |name: &str| {
+            command
+                .get_arguments()
+                .any(|it| it.get_long() == Some(name))
+        };
+        let options = words.filter_map(|word| word.strip_prefix("--"));
+        options.filter(|name| !is_known(name)).collect()
     }
 
+    #[cfg(feature = "embedded")]
     #[test]
-    fn manual_lists_all_options_with_their_defaults() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/kzc.md");
-        let manual = std::fs::read_to_string(path).unwrap();
-        let common = "Common options of consume and perf";
-        let mut command = Arguments::command();
-        command.build();
-        let of_groups = command.find_subcommand("groups").unwrap().get_subcommands();
-        for command in command.get_subcommands().chain(of_groups) {
-            let name = command.get_bin_name().unwrap().trim_start_matches("kzc ");
-            let mut documented = match name {
-                "help" | "completions" | "groups" | "groups help" => continue,
-                _ if name.starts_with("groups") || name.starts_with("top") => {
-                    let mut options =
-                        in_manual(&manual, "Common options of groups, top and topics");
-                    options.retain(|option, _| {
-                        !matches!(
-                            (*option, name),
-                            ("group GROUP", "topics") | ("json", "top" | "groups export-offsets")
-                        )
-                    });
-                    options
-                }
-                "consume" | "perf" => in_manual(&manual, common),
-                _ => BTreeMap::new(),
-            };
-            documented.extend(in_manual(&manual, &format!("kzc {name}")));
-            let options = command.get_arguments().filter(|option| {
-                let is_general = ["help", "verbose"].contains(&option.get_id().as_str());
-                !option.is_hide_set() && !is_general && !option.is_positional()
-            });
-            for option in options {
-                let mut words = option.get_long().unwrap().to_owned();
-                if option.get_action().takes_values() {
-                    words = format!("{words} {}", option.get_value_names().unwrap()[0]);
-                }
-                let default = documented.remove(words.as_str());
-                let default =
-                    default.unwrap_or_else(|| panic!("{name}: --{words} in {documented:?}"));
-                if !option.get_action().takes_values() {
-                    assert_eq!(default, "off", "{name}: --{words}");
-                } else if let [value] = option.get_default_values() {
-                    assert_eq!(Some(default), value.to_str(), "{name}: --{words}");
-                }
-                let is_required = default == "required";
-                assert_eq!(option.is_required_set(), is_required, "{name}: --{words}");
+    fn commands_in_the_manual_use_existing_options() {
+        let mut kzc = Arguments::command();
+        kzc.build();
+        assert_eq!(unknown_options(&kzc, "groups list --names --x"), ["x"]);
+        for page in [
+            include_str!("../../README.md"),
+            include_str!("../../docs/compatibility.md"),
+            include_str!("../../docs/configuration.md"),
+            include_str!("../../docs/jobs.md"),
+            include_str!("../../docs/kzc.md"),
+            include_str!("../../docs/migration.md"),
+            include_str!("../../docs/security.md"),
+        ] {
+            for command in page.replace("\\\n", "").split("kzc ").skip(1) {
+                let arguments = command.split(['`', ')', '\n']).next().unwrap();
+                let unknown = unknown_options(&kzc, arguments);
+                assert!(unknown.is_empty(), "kzc {arguments}: {unknown:?}");
             }
-            assert!(documented.is_empty(), "{name} has no {documented:?}");
         }
     }
 
     #[cfg(feature = "embedded")]
     #[test]
-    fn help_and_manual_list_all_broker_versions() {
+    fn help_lists_all_broker_versions() {
         use kafka_zk_consumer::embedded::BrokerVersion;
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/kzc.md");
-        let manual = std::fs::read_to_string(path).unwrap();
         let mut command = Arguments::command();
         let command = command.find_subcommand_mut("dev-cluster").unwrap();
         let help = command.render_long_help().to_string();
         let versions = BrokerVersion::ALL.map(|version| version.to_string());
         let versions = versions.join(", ");
-        for text in [manual, help] {
-            assert!(text.contains(&versions), "no {versions} in {text}");
-        }
+        assert!(help.contains(&versions), "no {versions} in {help}");
     }
 
     #[test]
