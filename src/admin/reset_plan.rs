@@ -104,7 +104,7 @@ impl ResetPlan {
                 let mut failed = Vec::new();
                 let committed = succeeded(
                     &committed,
-                    channel.commit(&committed, &self.origins(), None, end)?,
+                    channel.commit(&committed, &self.origins(), &HashMap::new(), None, end)?,
                     &mut failed,
                 );
                 outcome(committed, failed)

@@ -288,15 +288,27 @@ impl ConsumerConnector {
         &self,
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> Result<Offsets, Error> {
-        let stop = self.core.delivery.stop_of_caller()?;
-        let offsets: Offsets = offsets.into_iter().collect();
-        offsets.iter().try_for_each(check_offset)?;
-        self.core.join_if_skipped()?;
-        let attempts = self.core.config().commit_attempts();
-        self.core
-            .delivery
-            .committer
-            .commit(&offsets, attempts, &stop)
+        self.commit_given(&Offsets::from_iter(offsets), &HashMap::new())
+    }
+
+    /// As [`commit_offsets_for`](Self::commit_offsets_for), and stores a text beside each offset in Kafka.
+    ///
+    /// [`SimpleConsumer::fetch_offsets`](crate::net::SimpleConsumer::fetch_offsets) returns the text until the next
+    /// commit replaces it. ZooKeeper stores only the offset.
+    ///
+    /// The text takes the place of the topic's id. So a member that starts at such an offset cannot detect by the id
+    /// that the topic was created again.
+    ///
+    /// # Errors
+    /// As `commit_offsets_for`. A broker rejects a text of more than `offset.metadata.max.bytes` with
+    /// [`ErrorCode::OffsetMetadataTooLarge`](crate::ErrorCode::OffsetMetadataTooLarge).
+    pub fn commit_offsets_with_metadata(
+        &self,
+        offsets: impl IntoIterator<Item = (TopicPartition, i64, String)>,
+    ) -> Result<Offsets, Error> {
+        let split = |(of, offset, text): (TopicPartition, _, _)| ((of.clone(), offset), (of, text));
+        let (offsets, metadata): (Offsets, _) = offsets.into_iter().map(split).unzip();
+        self.commit_given(&offsets, &metadata)
     }
 
     /// Pauses all of these partitions until [`resume`](Self::resume).
@@ -474,6 +486,19 @@ impl ConsumerConnector {
     /// [`Event::CommitFailed`]: crate::Event::CommitFailed
     pub fn shutdown(&self) {
         self.core.shut_down();
+    }
+
+    fn commit_given(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        metadata: &HashMap<TopicPartition, String>,
+    ) -> Result<Offsets, Error> {
+        let stop = self.core.delivery.stop_of_caller()?;
+        offsets.iter().try_for_each(check_offset)?;
+        self.core.join_if_skipped()?;
+        let attempts = self.core.config().commit_attempts();
+        let committer = &self.core.delivery.committer;
+        committer.commit(offsets, metadata, attempts, &stop)
     }
 
     /// Returns a handle that does not keep the member in the group.

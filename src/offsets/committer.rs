@@ -135,11 +135,12 @@ impl Committer {
     pub(crate) fn commit(
         &self,
         offsets: &[(TopicPartition, i64)],
+        metadata: &HashMap<TopicPartition, String>,
         attempts: u32,
         stop: &StopSignal,
     ) -> Result<Offsets, Error> {
         self.attempts(attempts, stop, |writing| {
-            Some(self.write_given(writing, offsets, stop))
+            Some(self.write_given(writing, offsets, metadata, stop))
         })
     }
 
@@ -273,6 +274,7 @@ impl Committer {
         &self,
         writing: &MutexGuard<'_, ()>,
         offsets: &[(TopicPartition, i64)],
+        metadata: &HashMap<TopicPartition, String>,
         stop: &StopSignal,
     ) -> Result<Offsets, Error> {
         let owned = self.owned();
@@ -285,7 +287,8 @@ impl Committer {
                 Err(error) => refused.push((partition.clone(), error)),
             }
         }
-        let call = OffsetCall::given(owned.session, stop);
+        let mut call = OffsetCall::given(owned.session, stop);
+        call.metadata.clone_from(metadata);
         self.write(writing, &allowed, refused, call)
     }
 

@@ -349,9 +349,10 @@ impl OffsetStore for KafkaOffsets {
             return Ok(Vec::new());
         }
         let generation = call.session().and_then(|id| self.session.generation(id));
+        let (origins, metadata, end) = (&call.origins, &call.metadata, &self.end(call));
         let results = self
             .channel
-            .commit(offsets, &call.origins, generation, &self.end(call));
+            .commit(offsets, origins, metadata, generation, end);
         let results = results.map_err(|error| Self::explain(error, call))?;
         if let Some(id) = call.session() {
             let errors = results.iter().filter_map(|result| result.as_ref().err());

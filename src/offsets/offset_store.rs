@@ -55,6 +55,8 @@ pub(crate) struct OffsetCall {
     is_explicit: bool,
     /// The data that a commit stores beside the offsets, if the store can.
     pub(crate) origins: HashMap<TopicPartition, LogOrigin>,
+    /// The texts that the application stores beside the offsets, if the store can.
+    pub(crate) metadata: HashMap<TopicPartition, String>,
 }
 
 impl OffsetCall {
@@ -64,6 +66,7 @@ impl OffsetCall {
             session,
             is_explicit: false,
             origins: HashMap::new(),
+            metadata: HashMap::new(),
         }
     }
 

@@ -47,6 +47,8 @@ impl OffsetChannel {
 
     /// Commits offsets, with the `origins` of some. Returns the result of each, in the order of `offsets`.
     ///
+    /// A text in `metadata` takes the place of the origin's text.
+    ///
     /// # Errors
     ///
     /// [`Error::Coordinator`] if no coordinator was found, [`Error::Closed`] if `end` was reached. After
@@ -55,17 +57,19 @@ impl OffsetChannel {
         &self,
         offsets: &[(TopicPartition, i64)],
         origins: &HashMap<TopicPartition, LogOrigin>,
+        metadata: &HashMap<TopicPartition, String>,
         generation: Option<Generation>,
         end: &CallEnd,
     ) -> Result<Vec<Result<(), Error>>, Error> {
         let partitions = offsets.iter().map(|(topic_partition, offset)| {
             let origin = origins.get(topic_partition).copied().unwrap_or_default();
+            let text = metadata.get(topic_partition).cloned();
             FullCommitPartition {
                 topic_partition: topic_partition.clone(),
                 offset: *offset,
                 leader_epoch: origin.leader_epoch,
                 timestamp: None,
-                metadata: Some(origin.metadata()),
+                metadata: Some(text.unwrap_or_else(|| origin.metadata())),
             }
         });
         let request = FullCommitRequest {

@@ -341,9 +341,12 @@ impl World {
         self.servers().books[p].lock().waive(offset);
         let (delivery, floor) = (&self.rig.delivery, self.servers().books[p].lock().floor);
         // The committer can refuse the offset.
-        let _ = delivery
-            .committer
-            .commit(&[(partition(p), offset)], 1, &delivery.stop);
+        let _ = delivery.committer.commit(
+            &[(partition(p), offset)],
+            &Default::default(),
+            1,
+            &delivery.stop,
+        );
         let mut book = self.servers().books[p].lock();
         if offset <= book.replaced_until {
             book.floor = book.floor.min(floor);

@@ -367,9 +367,13 @@ fn call_ends_when_caller_is_no_longer_entitled() {
         is_entitled: Arc::new(move || observed.load(Ordering::Relaxed)),
     };
     let commit = || {
-        bench
-            .channel
-            .commit(&[(partition(0), 7)], &HashMap::new(), None, &end)
+        bench.channel.commit(
+            &[(partition(0), 7)],
+            &HashMap::new(),
+            &HashMap::new(),
+            None,
+            &end,
+        )
     };
     std::thread::scope(|scope| {
         let call = scope.spawn(commit);
@@ -415,7 +419,13 @@ fn returns_one_result_per_partition() {
     let offsets = [(partition(0), 1), (partition(1), 2)];
     let results = bench
         .channel
-        .commit(&offsets, &HashMap::new(), None, &bench.end())
+        .commit(
+            &offsets,
+            &HashMap::new(),
+            &HashMap::new(),
+            None,
+            &bench.end(),
+        )
         .unwrap();
     let refused = results[0].as_ref().unwrap_err();
     assert!(!refused.is_retriable(), "{refused}");
@@ -436,7 +446,13 @@ fn duplicate_partition_has_its_result_twice() {
     let offsets = [(partition(0), 1), (partition(0), 2)];
     let results = bench
         .channel
-        .commit(&offsets, &HashMap::new(), None, &bench.end())
+        .commit(
+            &offsets,
+            &HashMap::new(),
+            &HashMap::new(),
+            None,
+            &bench.end(),
+        )
         .unwrap();
     assert!(results.iter().all(Result::is_ok), "{results:?}");
 }

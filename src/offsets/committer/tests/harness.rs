@@ -85,7 +85,8 @@ impl CommitHarness {
     }
 
     pub(super) fn commit(&self, offsets: &[(TopicPartition, i64)]) -> Result<Offsets, Error> {
-        self.committer.commit(offsets, 1, &self.stop.signal())
+        self.committer
+            .commit(offsets, &Default::default(), 1, &self.stop.signal())
     }
 
     pub(super) fn written(&self) -> Offsets {

@@ -82,8 +82,13 @@ impl ChannelHarness {
     }
 
     pub(super) fn commit(&self) -> Result<Vec<Result<(), Error>>, Error> {
-        self.channel
-            .commit(&[(partition(0), 7)], &HashMap::new(), None, &self.end())
+        self.channel.commit(
+            &[(partition(0), 7)],
+            &HashMap::new(),
+            &HashMap::new(),
+            None,
+            &self.end(),
+        )
     }
 
     pub(super) fn fetch(&self) -> Result<Vec<Result<Option<i64>, Error>>, Error> {
