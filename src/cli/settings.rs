@@ -252,7 +252,8 @@ fn address(
             .bootstrap_servers(servers)
             .group_coordination(GroupCoordination::Kafka));
     }
-    if builder.get(ZOOKEEPER).or(builder.get(BOOTSTRAP)).is_some() {
+    let brokers = builder.get(BOOTSTRAP).filter(|it| !it.trim().is_empty());
+    if builder.get(ZOOKEEPER).or(brokers).is_some() {
         return Ok(builder);
     }
     if let Ok(servers) = env::var("ZOOKEEPER") {

@@ -110,6 +110,9 @@ impl ConsumerConfigBuilder {
     /// [`Error::InvalidConfig`] for the first invalid value.
     pub fn build(mut self) -> Result<ConsumerConfig, Error> {
         self.replace_variables()?;
+        // Templates of property files leave the key empty for a group in ZooKeeper.
+        self.properties
+            .retain(|key, value| key != "bootstrap.servers" || !trimmed(value).is_empty());
         let values = self.check()?;
         let unrecognised_keys = self.unrecognised_keys()?;
         // Before the log: the lines of a private key without their backslashes would appear as unknown keys.
