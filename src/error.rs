@@ -242,6 +242,17 @@ pub enum Error {
         source: Source,
     },
 
+    /// An offset store of the application failed.
+    #[doc(hidden)]
+    #[deprecated = "occurs only with `connect_with_offset_store`"]
+    #[error("offset store: {doing}")]
+    OffsetStore {
+        /// The failed operation.
+        doing: String,
+        /// The error of the store, or the text of its panic.
+        source: Source,
+    },
+
     /// No broker responded to a metadata request.
     #[error("no metadata for {}: {}", Truncated(topics), without_response(brokers))]
     Metadata {
@@ -451,6 +462,8 @@ impl Error {
             | Self::GroupChanged
             | Self::SessionExpired
             | Self::Stream(_) => true,
+            #[allow(deprecated)]
+            Self::OffsetStore { .. } => true,
         }
     }
 

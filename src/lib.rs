@@ -63,6 +63,9 @@ mod config;
 mod consumer;
 mod context;
 mod coordination;
+#[doc(hidden)]
+#[allow(deprecated)]
+mod deprecated;
 #[cfg(feature = "embedded")]
 pub mod embedded;
 mod error;
@@ -112,6 +115,8 @@ pub use config::{
 };
 pub use consumer::{ConsumerConnector, RebalanceListener, Topics};
 pub use coordination::TopicFilter;
+#[doc(hidden)]
+pub use deprecated::root::*;
 pub use error::{Error, ErrorCode, IncompleteReason, StreamError};
 pub use events::{Event, Events};
 pub use group::{ConnectorState, ListenerResult};

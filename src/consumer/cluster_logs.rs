@@ -22,14 +22,21 @@ pub(super) struct ClusterLogs {
 
 /// What a job reads.
 pub(super) enum JobSelection {
-    Topics(TopicCount),
+    Topics {
+        topic_count: TopicCount,
+        /// Whether a topic that does not exist counts as empty.
+        ignores_missing: bool,
+    },
     Partitions(Vec<TopicPartition>),
 }
 
 impl JobLogs for ClusterLogs {
     fn partitions(&self, stop: &StopSignal) -> Result<Vec<TopicPartition>, Error> {
         let topics = match &self.selection {
-            JobSelection::Topics(topic_count) => self.topics(topic_count, stop)?,
+            JobSelection::Topics {
+                topic_count,
+                ignores_missing,
+            } => self.topics(topic_count, *ignores_missing, stop)?,
             JobSelection::Partitions(partitions) => return Ok(partitions.clone()),
         };
         let found = self.session.partitions(&topics, stop)?;
@@ -66,13 +73,22 @@ impl ClusterLogs {
     /// Returns the topics by name. Fails if one does not exist, or if none passes the filter.
     ///
     /// Otherwise a job with a misspelt topic would end at once, without an error.
-    fn topics(&self, topic_count: &TopicCount, stop: &StopSignal) -> Result<Vec<String>, Error> {
+    fn topics(
+        &self,
+        topic_count: &TopicCount,
+        ignores_missing: bool,
+        stop: &StopSignal,
+    ) -> Result<Vec<String>, Error> {
         let existing = self.session.topics(stop)?;
         let exclude_internal = self.context.config.exclude_internal_topics();
         let passing = topic_count
             .resolve_filter(&existing, exclude_internal, &|| stop.is_stopped())
             .map_err(invalid_filter)?;
-        let topics: Vec<String> = passing.topics().map(str::to_owned).collect();
+        let mut topics: Vec<String> = passing.topics().map(str::to_owned).collect();
+        if ignores_missing {
+            topics.retain(|it| existing.binary_search(it).is_ok());
+            return Ok(topics);
+        }
         if let Some(regex) = topic_count.regex().filter(|_| topics.is_empty()) {
             return Err(unknown_topic(regex, &existing));
         }

@@ -9,7 +9,8 @@ use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::consumer::chosen_partitions::ChosenPartitions;
 use crate::consumer::chosen_ranges::ChosenRanges;
-use crate::consumer::connector_core::ConnectorCore;
+use crate::consumer::connector_core::{ConnectorCore, StreamEnding};
+use crate::consumer::group_backend::StoreChoice;
 use crate::consumer::member_owner::MemberOwner;
 use crate::consumer::rebalance_listener::{RebalanceListener, with_connector};
 use crate::consumer::topics::{Selection, Topics};
@@ -53,9 +54,10 @@ use crate::stream::{MessageStream, StreamEnd, StreamParts, StreamQueues};
 /// ```
 #[derive(Clone)]
 pub struct ConsumerConnector {
-    pub(super) core: Arc<ConnectorCore>,
+    pub(crate) core: Arc<ConnectorCore>,
     /// Keeps the member in the group. `None` in the handle that a listener receives, and in clones of it.
     owner: Option<Arc<MemberOwner>>,
+    ending: StreamEnding,
 }
 
 impl ConsumerConnector {
@@ -68,7 +70,7 @@ impl ConsumerConnector {
     /// server can be reached. [`Error::Bootstrap`] if none of `bootstrap.servers` can be reached,
     /// [`Error::UnsupportedVersion`] if it is older than Kafka 2.4.
     pub fn connect(config: ConsumerConfig) -> Result<Self, Error> {
-        ConnectorCore::connect(config, true).map(Self::with_owner)
+        Self::connect_to(config, StoreChoice::Configured)
     }
 
     /// Connects only to read chosen partitions or ranges, from brokers of any version.
@@ -80,7 +82,7 @@ impl ConsumerConnector {
     /// # Errors
     /// As [`connect`](Self::connect), except that `bootstrap.servers` can be older than Kafka 2.4.
     pub fn connect_without_group(config: ConsumerConfig) -> Result<Self, Error> {
-        ConnectorCore::connect(config, false).map(Self::with_owner)
+        Self::connect_to(config, StoreChoice::Unused)
     }
 
     /// Sets the listener for rebalances. Replaces an earlier one.
@@ -264,13 +266,7 @@ impl ConsumerConnector {
     /// it now. [`Error::SessionExpired`] if other members may own the partitions. [`Error::Coordinator`],
     /// [`Error::Broker`] or [`Error::ZooKeeper`] if the offsets cannot be sent. [`Error::Closed`] after the shutdown.
     pub fn commit_offsets(&self) -> Result<Offsets, Error> {
-        let stop = self.core.delivery.stop_of_caller()?;
-        let attempts = self.core.config().commit_attempts();
-        let commit = || self.core.delivery.committer.commit_owned(attempts, &stop);
-        match self.core.delivery.job() {
-            Some(job) => job.commit(None, &stop, &commit),
-            None => commit(),
-        }
+        self.commit_consumed(self.core.config().commit_attempts())
     }
 
     /// Commits these offsets of partitions that this member owns.
@@ -354,24 +350,17 @@ impl ConsumerConnector {
     /// [`Error::InvalidArgument`] if this member does not own the partition or is releasing it, and for a negative
     /// `offset`. Then nothing changes.
     pub fn seek(&self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
-        let refused = |reason| Error::InvalidArgument {
-            name: "seek",
-            reason,
-        };
-        if offset < 0 {
-            return Err(refused(format!(
-                "offset {offset} of {topic_partition} is negative"
-            )));
-        }
+        check_seek(topic_partition, offset)?;
         self.core.join_if_skipped()?;
         let owned = self.core.delivery.owned();
         if !owned
             .info(topic_partition)
             .is_some_and(|info| info.seek(offset))
         {
-            return Err(refused(format!(
-                "{topic_partition} is not owned by this consumer"
-            )));
+            return Err(Error::InvalidArgument {
+                name: "seek",
+                reason: format!("{topic_partition} is not owned by this consumer"),
+            });
         }
         Ok(())
     }
@@ -488,6 +477,15 @@ impl ConsumerConnector {
         self.core.shut_down();
     }
 
+    pub(crate) fn commit_consumed(&self, attempts: u32) -> Result<Offsets, Error> {
+        let stop = self.core.delivery.stop_of_caller()?;
+        let commit = || self.core.delivery.committer.commit_owned(attempts, &stop);
+        match self.core.delivery.job() {
+            Some(job) => job.commit(None, &stop, &commit),
+            None => commit(),
+        }
+    }
+
     fn commit_given(
         &self,
         offsets: &[(TopicPartition, i64)],
@@ -503,13 +501,27 @@ impl ConsumerConnector {
 
     /// Returns a handle that does not keep the member in the group.
     pub(super) fn without_owner(core: Arc<ConnectorCore>) -> Self {
-        Self { core, owner: None }
+        Self {
+            core,
+            owner: None,
+            ending: StreamEnding::Configured,
+        }
     }
 
-    fn with_owner(core: ConnectorCore) -> Self {
-        let core = Arc::new(core);
-        let owner = Some(MemberOwner::of_handles(&core));
-        Self { core, owner }
+    pub(crate) fn connect_to(config: ConsumerConfig, offsets: StoreChoice) -> Result<Self, Error> {
+        let core = Arc::new(ConnectorCore::connect(config, offsets)?);
+        Ok(Self {
+            owner: Some(MemberOwner::of_handles(&core)),
+            ..Self::without_owner(core)
+        })
+    }
+
+    /// Returns a handle that creates [bounded](StreamEnding::Bounded) streams.
+    pub(crate) fn bounded(&self) -> Self {
+        Self {
+            ending: StreamEnding::Bounded,
+            ..self.clone()
+        }
     }
 
     /// Joins the group and creates the streams, by topic. Streams of a filter have no topic.
@@ -518,7 +530,7 @@ impl ConsumerConnector {
         topic_count: TopicCount,
         queues: &StreamQueues,
     ) -> Result<HashMap<Option<String>, Vec<MessageStream>>, Error> {
-        self.core.join(topic_count, queues)?;
+        self.core.join(topic_count, queues, self.ending)?;
         if queues.all().next().is_none() {
             // Dropping a context without streams would shut the member down.
             return Ok(HashMap::new());
@@ -534,13 +546,16 @@ impl ConsumerConnector {
         streams: usize,
     ) -> Result<Vec<MessageStream>, Error> {
         let queues = StreamQueues::of_all_topics(streams, self.core.config());
-        self.core.assign(chosen, ranges, &queues)?;
+        self.core.assign(chosen, ranges, &queues, self.ending)?;
         let streams = queues.streams(&self.stream_parts());
         Ok(streams.into_values().flatten().collect())
     }
 
     fn stream_parts(&self) -> StreamParts {
-        let owner = MemberOwner::of_streams(&self.core, self.owner.clone());
+        let owner = match (self.ending, self.owner.clone()) {
+            (StreamEnding::Bounded, Some(handles)) => handles,
+            (_, handles) => MemberOwner::of_streams(&self.core, handles),
+        };
         self.core.delivery.stream_parts(Some(owner))
     }
 }
@@ -552,6 +567,17 @@ impl fmt::Debug for ConsumerConnector {
             .field("state", &self.core.delivery.state.get())
             .finish_non_exhaustive()
     }
+}
+
+/// Fails for a negative offset.
+pub(crate) fn check_seek(topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
+    if offset < 0 {
+        return Err(Error::InvalidArgument {
+            name: "seek",
+            reason: format!("offset {offset} of {topic_partition} is negative"),
+        });
+    }
+    Ok(())
 }
 
 /// Fails for an illegal topic, and for a negative offset or partition.

@@ -10,7 +10,7 @@ use crate::config::ConsumerConfig;
 use crate::consumer::chosen_partitions::ChosenPartitions;
 use crate::consumer::chosen_ranges::ChosenRanges;
 use crate::consumer::cluster_logs::{ClusterLogs, JobSelection};
-use crate::consumer::group_backend::GroupBackend;
+use crate::consumer::group_backend::{GroupBackend, StoreChoice};
 use crate::context::Context;
 use crate::coordination::{TopicCount, member_id};
 use crate::error::Error;
@@ -25,10 +25,10 @@ use crate::stream::StreamQueues;
 use crate::thread::ShutdownableThread;
 
 /// The state that all handles of a member share. Its threads hold only the `Delivery`, so that it can be dropped.
-pub(super) struct ConnectorCore {
-    pub(super) member_id: String,
-    pub(super) delivery: Arc<Delivery>,
-    pub(super) metadata: Arc<ClusterMetadata>,
+pub(crate) struct ConnectorCore {
+    pub(crate) member_id: String,
+    pub(crate) delivery: Arc<Delivery>,
+    pub(crate) metadata: Arc<ClusterMetadata>,
     pub(super) events: Events,
     has_group: bool,
     /// Receives a message when fetchers have found positions that are not stored yet.
@@ -37,6 +37,15 @@ pub(super) struct ConnectorCore {
     shutting_down: Mutex<()>,
     /// Locked while streams are created and during the shutdown.
     stage: Mutex<Stage>,
+}
+
+/// When the streams of a member end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StreamEnding {
+    /// As `stop.at.end` selects.
+    Configured,
+    /// When the member has consumed its own partitions. It ignores missing topics, and outlives its streams.
+    Bounded,
 }
 
 enum Stage {
@@ -60,14 +69,15 @@ struct FirstRebalance {
 type Reading = (Box<dyn Rebalancer>, Option<(Arc<Job>, JobWatcher)>);
 
 impl ConnectorCore {
-    pub(super) fn connect(config: ConsumerConfig, has_group: bool) -> Result<Self, Error> {
+    pub(super) fn connect(config: ConsumerConfig, offsets: StoreChoice) -> Result<Self, Error> {
+        let has_group = offsets.has_group();
         let (sender, events) = event_channel();
         let context = Context {
             config: Arc::new(config),
             stats: Arc::default(),
             events: sender,
         };
-        let (backend, store, metadata) = GroupBackend::connect(&context, has_group)?;
+        let (backend, store, metadata) = GroupBackend::connect(&context, offsets)?;
         let config = &context.config;
         let (found, positions_found) = bounded(1);
         let idle_bytes = usize::try_from(config.queued_max_bytes()).unwrap_or(usize::MAX);
@@ -104,7 +114,12 @@ impl ConnectorCore {
     }
 
     /// Registers the member, runs the first rebalance, and starts the background threads.
-    pub(super) fn join(&self, topic_count: TopicCount, queues: &StreamQueues) -> Result<(), Error> {
+    pub(super) fn join(
+        &self,
+        topic_count: TopicCount,
+        queues: &StreamQueues,
+        ending: StreamEnding,
+    ) -> Result<(), Error> {
         if !self.has_group {
             return Err(Error::InvalidArgument {
                 name: "topics",
@@ -112,8 +127,11 @@ impl ConnectorCore {
             });
         }
         self.start(queues, |backend| {
-            let selection = JobSelection::Topics(topic_count.clone());
-            let job = self.job(selection, Proof::GroupCommitted, queues)?;
+            let selection = JobSelection::Topics {
+                topic_count: topic_count.clone(),
+                ignores_missing: ending == StreamEnding::Bounded,
+            };
+            let job = self.job(selection, Proof::GroupCommitted, queues, ending)?;
             let (id, delivery) = (self.member_id.clone(), Arc::clone(&self.delivery));
             Ok((backend.rebalancer(id, topic_count, delivery), job))
         })
@@ -125,6 +143,7 @@ impl ConnectorCore {
         mut chosen: ChosenPartitions,
         ranges: Option<&ChosenRanges>,
         queues: &StreamQueues,
+        ending: StreamEnding,
     ) -> Result<(), Error> {
         self.start(queues, |backend| {
             let Delivery { session, stop, .. } = &*self.delivery;
@@ -133,7 +152,7 @@ impl ConnectorCore {
                 .map_err(|error| self.metadata.or_denied(error, stop))?;
             let selection = JobSelection::Partitions(chosen.partitions.clone());
             let job = match ranges {
-                None => self.job(selection, Proof::OwnCommitted, queues)?,
+                None => self.job(selection, Proof::OwnCommitted, queues, ending)?,
                 Some(ranges) => {
                     let logs = self.logs(selection);
                     let ranges = ranges.check(&logs, self.config(), stop)?;
@@ -241,15 +260,13 @@ impl ConnectorCore {
         selection: JobSelection,
         proof: Proof,
         queues: &StreamQueues,
+        ending: StreamEnding,
     ) -> Result<Option<(Arc<Job>, JobWatcher)>, Error> {
         let (config, stop) = (self.config(), &self.delivery.stop);
-        if !config.stop_at_end() {
-            return Ok(None);
-        }
-        let proof = if config.auto_commit_enable() {
-            proof
-        } else {
-            Proof::OwnConsumed
+        let proof = match ending {
+            StreamEnding::Configured if !config.stop_at_end() => return Ok(None),
+            StreamEnding::Configured if config.auto_commit_enable() => proof,
+            StreamEnding::Configured | StreamEnding::Bounded => Proof::OwnConsumed,
         };
         let logs = self.logs(selection);
         let job = Job::new(proof, logs.partitions(stop)?, queues, config);

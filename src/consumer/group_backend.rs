@@ -21,6 +21,22 @@ use crate::zk::{ZkClient, ZkConfig, ZkEvent};
 /// A backend, with the offset store and the metadata that use its connection.
 type Connected = (GroupBackend, Arc<dyn OffsetStore>, Arc<ClusterMetadata>);
 
+/// Where a connector keeps the offsets of its group.
+pub(crate) enum StoreChoice {
+    /// Where the configuration selects.
+    Configured,
+    /// In a store of the application.
+    Custom(Arc<dyn OffsetStore>),
+    /// The connector has no group, and its commits stay in memory.
+    Unused,
+}
+
+impl StoreChoice {
+    pub(super) fn has_group(&self) -> bool {
+        !matches!(self, Self::Unused)
+    }
+}
+
 /// The connection to the service that coordinates the group.
 pub(super) enum GroupBackend {
     ZooKeeper(Arc<ZkClient>, Receiver<ZkEvent>),
@@ -28,14 +44,16 @@ pub(super) enum GroupBackend {
 }
 
 impl GroupBackend {
-    pub(super) fn connect(context: &Context, has_group: bool) -> Result<Connected, Error> {
-        let (backend, mut store, metadata) = match context.config.group_coordination() {
+    pub(super) fn connect(context: &Context, offsets: StoreChoice) -> Result<Connected, Error> {
+        let (backend, store, metadata) = match context.config.group_coordination() {
             GroupCoordination::ZooKeeper => Self::connect_to_zookeeper(context)?,
-            GroupCoordination::Kafka => Self::connect_to_brokers(context, has_group)?,
+            GroupCoordination::Kafka => Self::connect_to_brokers(context, offsets.has_group())?,
         };
-        if !has_group {
-            store = Arc::new(MemoryOffsets::default());
-        }
+        let store = match offsets {
+            StoreChoice::Configured => store,
+            StoreChoice::Custom(custom) => custom,
+            StoreChoice::Unused => Arc::new(MemoryOffsets::default()),
+        };
         Ok((backend, store, metadata))
     }
 

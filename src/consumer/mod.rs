@@ -30,5 +30,7 @@ mod topics;
 mod tests;
 
 pub use connector::ConsumerConnector;
+pub(crate) use connector::check_seek;
+pub(crate) use group_backend::StoreChoice;
 pub use rebalance_listener::RebalanceListener;
 pub use topics::Topics;

@@ -68,6 +68,8 @@ pub use zookeeper::{
     SessionInfo, Stat,
 };
 
+#[doc(hidden)]
+pub use crate::deprecated::embedded::*;
 pub use broker_version::BrokerVersion;
 pub use cluster_builder::ClusterBuilder;
 pub use cluster_description::{BrokerDescription, ClusterDescription, PartitionDescription};

@@ -19,7 +19,7 @@ use crate::fetch::log_checks::{has_moved, known_epochs, topics_of};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::reminders::due_reminders;
 use crate::fetch::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
-use crate::net::ClusterView;
+use crate::net::cluster_view::ClusterView;
 use crate::thread::StopSignal;
 
 /// The fetcher of a partition: broker id, and number among the broker's fetchers.

@@ -11,7 +11,7 @@ use crate::fetch::leader_connection::LeaderConnection;
 use crate::fetch::leaderless_partitions::{ELECTION_TIME, Failures, FetchFailure};
 use crate::fetch::partition::LookupTicket;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::net::ClusterView;
+use crate::net::cluster_view::ClusterView;
 use crate::thread::StopSignal;
 
 type Positions = [(Arc<PartitionTopicInfo>, LookupTicket)];

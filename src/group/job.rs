@@ -29,7 +29,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::error::{Error, StreamError, Truncated};
-use crate::fetch::{ChunkQueue, OffsetRanges, PartitionTopicInfo};
+use crate::fetch::{ChunkQueue, OffsetRanges, PartitionTopicInfo, Progress};
 use crate::group::job::job_partition::JobPartition;
 use crate::group::job::job_state::{EndCause, JobPhase, JobState, StallTimer};
 use crate::group::job::log_ends::LogEnds;
@@ -68,6 +68,16 @@ struct SharedJob {
     unfinished: Vec<Arc<PartitionTopicInfo>>,
     /// Whether an assignment is being started. Its listener may commit, and must not wait for it.
     is_starting: bool,
+}
+
+/// A partition that a worker owns or has owned.
+pub(crate) struct WorkerPartition {
+    /// The offset where the worker stops reading. `None` while it is unknown.
+    pub(crate) limit: Option<i64>,
+    pub(crate) progress: Progress,
+    /// Whether the last assignment has it.
+    pub(crate) is_owned: bool,
+    pub(crate) is_deleted: bool,
 }
 
 impl StreamEnd for Job {
@@ -314,6 +324,21 @@ impl Job {
             all.extend(read.iter().map(|range| (of.clone(), range)));
         }
         all
+    }
+
+    /// Returns the partitions that this worker owns or has owned.
+    pub(crate) fn worker_partitions(&self) -> BTreeMap<TopicPartition, WorkerPartition> {
+        let mut shared = self.shared.lock();
+        shared.refresh();
+        let all = shared.state.partitions.iter();
+        let own = all.filter(|(_, it)| it.stream.is_some() || it.progress != Progress::default());
+        let copy = |it: &JobPartition| WorkerPartition {
+            limit: it.ends.map(|ends| ends.limit),
+            progress: it.progress.clone(),
+            is_owned: it.stream.is_some(),
+            is_deleted: it.is_deleted,
+        };
+        own.map(|(of, it)| (of.clone(), copy(it))).collect()
     }
 
     /// See [`JobState::remaining`].

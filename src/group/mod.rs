@@ -43,11 +43,12 @@ mod zookeeper_rebalancer;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use application_code::guarded;
 pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
 pub use connector_state::ConnectorState;
 pub(crate) use delivery::{Delivery, ThreadPartition};
 pub(crate) use fixed_assignment::FixedAssignment;
-pub(crate) use job::{Job, JobLogs, JobWatcher, Proof};
+pub(crate) use job::{Job, JobLogs, JobWatcher, Proof, WorkerPartition};
 pub use listener_calls::ListenerResult;
 pub(crate) use listener_calls::{Listener, ListenerMethod};
 pub(crate) use member::Member;

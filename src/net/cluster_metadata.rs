@@ -157,6 +157,11 @@ impl ClusterMetadata {
         Arc::clone(&self.state.lock().view)
     }
 
+    /// Returns a signal that stops at the end of the next refresh.
+    pub(crate) fn next_refresh(&self) -> StopSignal {
+        self.state.lock().finished.signal()
+    }
+
     /// When a refresh last began.
     pub(crate) fn last_try(&self) -> Option<Instant> {
         self.state.lock().last_try

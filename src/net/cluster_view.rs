@@ -15,10 +15,10 @@ use crate::protocol::{FullMetadata, TopicMetadata};
 pub(crate) struct ClusterView {
     version: u64,
     /// By id.
-    pub(super) brokers: BTreeMap<i32, Broker>,
+    pub(crate) brokers: BTreeMap<i32, Broker>,
     /// Versions of the brokers' registrations in ZooKeeper.
     registrations: BTreeMap<i32, i32>,
-    topics: BTreeMap<String, TopicView>,
+    pub(crate) topics: BTreeMap<String, TopicView>,
 }
 
 /// One topic of a [`ClusterView`].
@@ -28,6 +28,10 @@ pub(crate) struct TopicView {
     pub(crate) error: Option<ErrorCode>,
     /// The id of each partition's leader. `None` if there is none or its address is unknown.
     pub(crate) partitions: BTreeMap<i32, Option<i32>>,
+    /// Pairs of a partition and a broker that holds it. A list for each partition would need more memory.
+    pub(crate) replicas: Vec<(i32, i32)>,
+    /// As `replicas`, for the brokers that have caught up with the leader.
+    pub(crate) in_sync: Vec<(i32, i32)>,
     pub(crate) id: Option<TopicId>,
     /// By partition. Empty before Kafka 2.4.
     leader_epochs: BTreeMap<i32, i32>,
@@ -127,6 +131,11 @@ impl ClusterView {
 impl TopicView {
     /// Ignores the error codes of partitions: the leader is valid with code 9, and absent with any other.
     fn new(topic: TopicMetadata, id: Option<TopicId>, brokers: &BTreeMap<i32, Broker>) -> Self {
+        let (mut replicas, mut in_sync) = (Vec::new(), Vec::new());
+        for it in &topic.partitions {
+            replicas.extend(it.replicas.iter().map(|broker| (it.partition, *broker)));
+            in_sync.extend(it.isr.iter().map(|broker| (it.partition, *broker)));
+        }
         let partitions = topic.partitions.into_iter().map(|partition| {
             let leader = partition.leader.filter(|id| brokers.contains_key(id));
             (partition.partition, leader)
@@ -134,6 +143,8 @@ impl TopicView {
         Self {
             error: topic.error,
             partitions: partitions.collect(),
+            replicas,
+            in_sync,
             id,
             leader_epochs: BTreeMap::new(),
         }

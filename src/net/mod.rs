@@ -81,7 +81,7 @@ mod broker_directory;
 mod broker_order;
 mod canceller;
 mod cluster_metadata;
-mod cluster_view;
+pub(crate) mod cluster_view;
 mod connect;
 mod coordinator;
 mod fetch_session;
@@ -98,11 +98,12 @@ mod transport;
 
 pub use crate::cluster::{Broker, BrokerAddress, java_hash};
 pub use crate::coordination::registered_brokers;
+#[doc(hidden)]
+pub use crate::deprecated::cluster_view::*;
 pub(crate) use bootstrap_directory::BootstrapDirectory;
 pub(crate) use broker_directory::{BrokerDirectory, RegisteredBrokers};
 pub(crate) use canceller::CallEnd;
 pub(crate) use cluster_metadata::{ClusterMetadata, ClusterMetadataOptions, means_stale};
-pub(crate) use cluster_view::ClusterView;
 pub(crate) use coordinator::{
     CoordinatorDoubts, CoordinatorOptions, Generation, GroupChannel, OffsetChannel,
 };

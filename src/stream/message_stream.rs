@@ -211,6 +211,10 @@ impl MessageStream {
         panic.map_or(visited, |payload| resume_unwind(payload))
     }
 
+    pub(crate) fn queue_and_parts(&mut self) -> (&Arc<ChunkQueue>, &mut StreamParts) {
+        (&self.reader.queue, &mut self.reader.parts)
+    }
+
     /// Passes messages to `visit` until it returns `false` or reaches a limit.
     fn visit_within(
         &mut self,

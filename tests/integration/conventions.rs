@@ -17,7 +17,10 @@ fn no_two_types_have_the_same_name() {
     let sources = sources();
     let mut paths = BTreeMap::new();
     let mut violations = Vec::new();
-    for source in sources.iter().filter(|it| !it.is_test() && !it.is_stub()) {
+    for source in sources
+        .iter()
+        .filter(|it| !it.is_test() && !it.repeats_types())
+    {
         let path = source.path.display();
         for name in source.declared(&["struct ", "enum ", "trait "]) {
             if let Some(other) = paths.insert(name, &source.path) {
@@ -52,6 +55,7 @@ fn mod_files_contain_no_code() {
         "pub use ",
         "pub(crate) use ",
         "#[cfg(",
+        "#[doc(hidden)]",
         // The rest of a long `use`.
         "    ",
         "};",

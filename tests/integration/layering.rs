@@ -12,7 +12,7 @@ const LEAVES: [&str; 9] = [
 ];
 
 /// Each layer and the layers it may use.
-const LAYERS: [(&str, &[&str]); 11] = [
+const LAYERS: [(&str, &[&str]); 12] = [
     ("protocol", &[]),
     ("embedded", &["protocol"]),
     ("net", &["protocol"]),
@@ -56,10 +56,29 @@ const LAYERS: [(&str, &[&str]); 11] = [
             "group",
         ],
     ),
+    (
+        "deprecated",
+        &[
+            "protocol",
+            "embedded",
+            "net",
+            "fetch",
+            "coordination",
+            "admin",
+            "offsets",
+            "stream",
+            "group",
+            "consumer",
+        ],
+    ),
 ];
 
 /// Re-exports for applications, which their own layer does not use.
-const RE_EXPORTS: [(&str, &str); 1] = [("net/mod.rs", "coordination")];
+const RE_EXPORTS: [(&str, &str); 3] = [
+    ("net/mod.rs", "coordination"),
+    ("net/mod.rs", "deprecated"),
+    ("embedded/mod.rs", "deprecated"),
+];
 
 /// Types whose methods are in several files, each with the reason.
 const SPREAD_TYPES: [(&str, &str); 4] = [
@@ -191,7 +210,10 @@ fn methods_of_a_type_are_in_its_file() {
     // Implementations of traits are free, because a higher layer adds them to the types of a lower one.
     let sources = sources();
     let mut places: BTreeMap<&str, BTreeSet<&Path>> = BTreeMap::new();
-    for source in sources.iter().filter(|it| !it.is_test() && !it.is_stub()) {
+    for source in sources
+        .iter()
+        .filter(|it| !it.is_test() && !it.repeats_types())
+    {
         let declared = source.declared(&["struct ", "enum "]);
         for name in source
             .statements()

@@ -30,6 +30,9 @@ const PHRASES: [(&str, &str); 22] = [
     ("let go", "release, revoke"),
 ];
 
+/// Deprecated methods with such a phrase in their names.
+const RELEASED_NAMES: [&str; 2] = ["answers_to_spoil", "spoil_answer"];
+
 /// Maximum length of a function's name.
 const LONGEST_NAME: usize = 60;
 
@@ -42,12 +45,17 @@ fn texts_use_plain_english_and_names_are_short() {
     ];
     let mut complaints = Vec::new();
     for file in sources.concat().into_iter().chain(markdown()) {
-        if file.ends_with("plain_english.rs") {
+        // The programs of that release must stay as they were.
+        let is_frozen = file.iter().any(|part| part == "07693a1");
+        if is_frozen || file.ends_with("plain_english.rs") {
             continue;
         }
         let text = fs::read_to_string(&file).unwrap();
         // The words of a function's name are separated by underscores.
-        let words = text.to_lowercase().replace('_', " ");
+        let without_names = RELEASED_NAMES
+            .iter()
+            .fold(text.to_lowercase(), |text, name| text.replace(name, ""));
+        let words = without_names.replace('_', " ");
         for (phrase, better) in PHRASES {
             for at in places(&words, phrase) {
                 let line = words[..at].lines().count();

@@ -1,0 +1,188 @@
+//! The streams of a job that covers only its own partitions, and reports instead of failing.
+
+use std::collections::{BTreeSet, HashMap};
+use std::fmt;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::cluster::TopicPartition;
+use crate::consumer::ConsumerConnector;
+use crate::coordination::TopicFilter;
+use crate::deprecated::bounded_partition::{BoundedOutcome, BoundedPartition};
+use crate::error::{Error, IncompleteReason, StreamError};
+use crate::group::Job;
+use crate::offsets::Offsets;
+use crate::stream::{Message, MessageStream, StreamEnd, Verdict};
+use crate::thread::StopSignal;
+
+/// A stream that ends when it has consumed its partitions up to the ends that the logs had at its creation.
+///
+/// It does not wait for other members, and [`report`](Self::report) shows the partitions that are short. It returns
+/// [`StreamError::Incomplete`] only after `stop.wait.ms` without progress.
+#[deprecated = "set `stop.at.end`, and use `MessageStream`"]
+pub struct BoundedStream {
+    stream: MessageStream,
+    end: Arc<BoundedEnd>,
+}
+
+#[doc(hidden)]
+impl ConsumerConnector {
+    #[deprecated = "set `stop.at.end`, and use `create_message_streams`"]
+    pub fn create_bounded_streams<T: Into<String>>(
+        &self,
+        topics: impl IntoIterator<Item = (T, usize)>,
+    ) -> Result<HashMap<String, Vec<BoundedStream>>, Error> {
+        let by_topic = self.bounded().create_message_streams(topics)?.into_iter();
+        let end = BoundedEnd::of(self)?;
+        Ok(by_topic
+            .map(|(topic, streams)| (topic, end.apply(streams)))
+            .collect())
+    }
+
+    #[deprecated = "set `stop.at.end`, and use `create_message_streams_by_filter`"]
+    pub fn create_bounded_streams_by_filter(
+        &self,
+        filter: &TopicFilter,
+        streams: usize,
+    ) -> Result<Vec<BoundedStream>, Error> {
+        let streams = self
+            .bounded()
+            .create_message_streams_by_filter(filter, streams)?;
+        Ok(BoundedEnd::of(self)?.apply(streams))
+    }
+
+    #[deprecated = "set `stop.at.end`, and use `create_message_streams_for`"]
+    pub fn create_bounded_streams_for(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        streams: usize,
+    ) -> Result<Vec<BoundedStream>, Error> {
+        let streams = self
+            .bounded()
+            .create_message_streams_for(partitions, streams)?;
+        Ok(BoundedEnd::of(self)?.apply(streams))
+    }
+}
+
+impl BoundedStream {
+    /// Returns the partitions that the member owns or has owned, sorted. Includes those of its other streams.
+    pub fn report(&self) -> Vec<BoundedPartition> {
+        let BoundedEnd { job, missing } = &*self.end;
+        let ranges = job.ranges_read().into_iter();
+        // In reverse, so that the first range of a partition remains.
+        let starts: HashMap<_, _> = ranges.rev().map(|(of, range)| (of, range.start)).collect();
+        let partitions = job.worker_partitions().into_iter();
+        let report = partitions.map(|(of, it)| BoundedPartition {
+            start: starts.get(&of).copied().or(it.progress.position),
+            end: it.limit,
+            position: it.progress.position,
+            outcome: BoundedOutcome::of(&it, missing.lock().contains(&of)),
+            topic_partition: of,
+        });
+        report.collect()
+    }
+}
+
+impl Iterator for BoundedStream {
+    type Item = Result<Message, StreamError>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        self.stream.next()
+    }
+}
+
+impl Deref for BoundedStream {
+    type Target = MessageStream;
+
+    fn deref(&self) -> &MessageStream {
+        &self.stream
+    }
+}
+
+impl DerefMut for BoundedStream {
+    fn deref_mut(&mut self) -> &mut MessageStream {
+        &mut self.stream
+    }
+}
+
+impl From<BoundedStream> for MessageStream {
+    fn from(bounded: BoundedStream) -> Self {
+        bounded.stream
+    }
+}
+
+impl fmt::Debug for BoundedStream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("BoundedStream").field(&self.stream).finish()
+    }
+}
+
+/// Ends the streams as their job does, without the errors that the report replaces.
+struct BoundedEnd {
+    job: Arc<Job>,
+    /// The partitions that have ended with [`IncompleteReason::MissingMessages`].
+    missing: Mutex<BTreeSet<TopicPartition>>,
+}
+
+impl BoundedEnd {
+    fn of(connector: &ConsumerConnector) -> Result<Arc<Self>, Error> {
+        let job = connector.core.delivery.job().ok_or(Error::Closed)?;
+        let missing = Mutex::default();
+        Ok(Arc::new(Self { job, missing }))
+    }
+
+    fn apply(self: &Arc<Self>, streams: Vec<MessageStream>) -> Vec<BoundedStream> {
+        let bounded = |mut stream: MessageStream| {
+            let end = Arc::clone(self);
+            stream.queue_and_parts().1.end = Some(end.clone());
+            BoundedStream { stream, end }
+        };
+        streams.into_iter().map(bounded).collect()
+    }
+}
+
+impl StreamEnd for BoundedEnd {
+    fn check(&self, stream: usize, has_read: bool) -> Verdict {
+        let mut verdict = self.job.check(stream, has_read);
+        if let Verdict::End(errors) = &mut verdict {
+            for error in errors.iter() {
+                if let StreamError::Incomplete {
+                    topic_partition, ..
+                } = error
+                    && error.incomplete_reason() == Some(IncompleteReason::MissingMessages)
+                {
+                    self.missing.lock().insert(topic_partition.clone());
+                }
+            }
+            // A program that expects an endless wait would take a silent end for a success.
+            errors.retain(|it| it.incomplete_reason() == Some(IncompleteReason::Stalled));
+        }
+        verdict
+    }
+
+    fn at_shutdown(&self, stream: usize) -> Vec<StreamError> {
+        // The call updates the progress for the report.
+        self.job.at_shutdown(stream);
+        Vec::new()
+    }
+
+    fn has_all(&self, stream: usize) -> bool {
+        self.job.has_all(stream)
+    }
+
+    fn on_drop(&self, stream: usize) {
+        self.job.on_drop(stream);
+    }
+
+    fn commit(
+        &self,
+        stream: Option<usize>,
+        stop: &StopSignal,
+        commit: &dyn Fn() -> Result<Offsets, Error>,
+    ) -> Result<Offsets, Error> {
+        self.job.commit(stream, stop, commit)
+    }
+}
