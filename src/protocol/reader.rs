@@ -12,6 +12,8 @@ use crate::protocol::decode_error::DecodeError;
 const LEAST_GROWTH: usize = 8 * 1024;
 
 /// The maximum size of a read whose bytes are processed at once. They fit into the second-level cache of a CPU.
+///
+/// Reads are often shorter. `SO_RCVLOWAT` would prevent that, but needs `unsafe`: `socket2` and `rustix` lack it.
 const SHORT_READ: usize = 256 * 1024;
 
 /// Receives the front of a buffer after each read into it.

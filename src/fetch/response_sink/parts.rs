@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::fetch::buffer_pool::{BufferPool, PooledBuffer};
 use crate::protocol::ArrivingSet;
 
-/// The usual size of a part. Smaller ones wake the stream too often.
+/// The usual size of a part. Smaller ones wake the stream too often, and larger ones only need more memory.
 pub(super) const PART_SIZE: usize = 1 << 20;
 
 /// Unused bytes before each message set.
