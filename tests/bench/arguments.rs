@@ -1,41 +1,49 @@
 //! Command-line arguments.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Parser;
 
-/// Measures this crate beside Kafka's consumer, kcat and a plain socket loop
+use crate::ours::Mode;
+
+/// Measures this crate beside Kafka's consumers, librdkafka and kcat
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
-    /// Run only benchmarks whose names contain one of these, such as v0/, gzip, calls, tls, latency, rebalance, jobs or scale
+    /// Run only benchmarks whose names contain one of these
+    ///
+    /// The default is backlog, quiet, start and produce. A part such as zstd or 0.8 selects one backlog.
+    /// The others are jobs, latency, rebalance and tls.
     filters: Vec<String>,
     /// Rounds of each benchmark
-    #[arg(long, value_name = "N", default_value_t = 5)]
+    #[arg(long, value_name = "N", default_value_t = 3)]
     pub(crate) rounds: usize,
-    /// Use a tenth of the messages and partitions; the results mean little
+    /// Divide messages, partitions and times by 20, to check that the benchmark runs
     #[arg(long)]
     quick: bool,
-    /// Leave out Kafka's consumer and kcat, which take most of the time
-    #[arg(long)]
-    pub(crate) no_other_clients: bool,
-    /// Another build of kzc to compare with this one
-    #[arg(long, value_name = "FILE")]
-    pub(crate) kzc: Option<PathBuf>,
     /// Draw the speeds into an SVG file
-    #[arg(long, value_name = "FILE", conflicts_with = "no_other_clients")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) chart: Option<PathBuf>,
+    /// Makes this process a reader
+    #[arg(long, hide = true)]
+    pub(crate) read: Option<Mode>,
     /// Passed by cargo
     #[arg(long, hide = true)]
     bench: bool,
 }
 
 impl Arguments {
-    pub(crate) fn selects(&self, name: &str) -> bool {
-        self.filters.is_empty() || self.filters.iter().any(|part| name.contains(part))
+    pub(crate) fn selects(&self, name: &str, is_default: bool) -> bool {
+        (self.filters.is_empty() && is_default) || self.filters.iter().any(|it| name.contains(it))
     }
 
     /// Applies `--quick` to a number of messages or partitions.
     pub(crate) fn scaled(&self, count: i32) -> i32 {
-        if self.quick { count / 10 } else { count }
+        if self.quick { count / 20 } else { count }
+    }
+
+    /// Applies `--quick` to a time.
+    pub(crate) fn seconds(&self, seconds: i32) -> Duration {
+        Duration::from_millis(self.scaled(1000 * seconds) as u64)
     }
 }

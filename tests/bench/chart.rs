@@ -1,47 +1,55 @@
-//! Draws the speeds of all readers as bars.
+//! Draws the speed of the plain loop and its peers as bars.
 
-use std::fmt::Write;
-
+use crate::backlog;
 use crate::report::Report;
 
-/// Each reader with its label and colour.
-const BARS: [(&str, &str, &str); 5] = [
-    ("original", "Kafka 0.8.2.2", "#e69f00"),
-    ("kcat", "librdkafka (kcat)", "#cc79a7"),
-    ("ours", "this crate", "#0072b2"),
-    ("two fetchers", "with two fetchers", "#56b4e9"),
-    ("limit", "limit", "#999999"),
+const TITLE: &str =
+    "Messages per second, relative to the JVM consumer of the broker's version (4.4, or 0.8.2.2)";
+
+/// The label, figure and colour of each bar. The JVM is the unit.
+const BARS: [(&str, Option<&str>, &str); 3] = [
+    ("this crate, for loop", Some("speed, loop / JVM"), "#0072b2"),
+    ("JVM consumer, tuned", None, "#e69f00"),
+    (
+        "librdkafka, tuned",
+        Some("speed, librdkafka / JVM"),
+        "#999999",
+    ),
 ];
 
-/// The start of the bars, and the length of the limit's bar, in pixels.
+/// The start of the bars, and the length of the longest, in pixels.
 const LEFT: f64 = 190.0;
-const UNIT: f64 = 260.0;
+const LONGEST: f64 = 500.0;
 
 pub(crate) fn svg(report: &Report) -> String {
-    let mut body = text(10.0, 22, "Messages per second, relative to the limit");
-    for (index, (_, label, colour)) in (0..).zip(BARS) {
-        let x = 10.0 + 160.0 * f64::from(index);
-        body += &bar(x, 46, 12.0, colour, label);
+    let bars = |name| {
+        BARS.iter().filter_map(move |(_, figure, colour)| {
+            Some((
+                figure.map_or(Some(1.0), |it| report.median(name, it))?,
+                colour,
+            ))
+        })
+    };
+    let all = backlog::rows(report).flat_map(|(_, name)| bars(name));
+    let unit = LONGEST / all.map(|(ratio, _)| ratio).fold(1.0, f64::max);
+    let mut body = text(10.0, 22, TITLE);
+    for (index, (label, _, colour)) in (0..).zip(BARS) {
+        body += &bar(LEFT + 180.0 * f64::from(index), 48, 12.0, colour, label);
     }
-    let mut y = 76;
-    for (workload, _) in report.medians("speed, kcat / limit") {
-        body += &text(10.0, y + 28, workload);
-        for (reader, _, colour) in BARS {
-            let name = format!("speed, {reader} / limit");
-            let ratio = report.medians(&name).find(|(of, _)| *of == workload);
-            let ratio = ratio.map_or(1.0, |(_, ratio)| ratio);
-            body += &bar(LEFT, y, ratio * UNIT, colour, &format!("{ratio:.2}"));
+    let mut y = 80;
+    for (label, name) in backlog::rows(report) {
+        body += &text(10.0, y, label);
+        for (ratio, colour) in bars(name) {
+            body += &bar(LEFT, y, ratio * unit, colour, &format!("{ratio:.1}"));
             y += 14;
         }
         y += 12;
     }
-    let mut svg = String::from(r#"<svg xmlns="http://www.w3.org/2000/svg" "#);
-    writeln!(
-        svg,
-        r#"width="800" height="{y}" font-family="sans-serif" font-size="12">"#
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"740\" height=\"{y}\" \
+         font-family=\"sans-serif\" font-size=\"12\">\n\
+         <rect width=\"100%\" height=\"100%\" fill=\"white\"/>\n{body}</svg>\n"
     )
-    .unwrap();
-    svg + "<rect width=\"100%\" height=\"100%\" fill=\"white\"/>\n" + &body + "</svg>\n"
 }
 
 fn bar(x: f64, y: i32, width: f64, colour: &str, label: &str) -> String {

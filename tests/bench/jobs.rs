@@ -3,13 +3,11 @@
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-use kafka_zk_consumer::protocol::MessageFormat;
-
 use crate::KZC;
 use crate::arguments::Arguments;
-use crate::report::{Goal, Report};
+use crate::report::Report;
 use crate::support::{Cluster, KafkaVersion, RealCluster};
-use crate::workload::Workload;
+use crate::topic::SMALL;
 
 pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
     let settings = [
@@ -18,19 +16,18 @@ pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
         ("group.initial.rebalance.delay.ms", "3000"),
     ];
     let cluster = RealCluster::start_at_full_speed(KafkaVersion::V2_8_2, 1, &settings);
-    let workload = Workload::all(MessageFormat::V2, arguments).next().unwrap();
-    workload.fill(&cluster);
-    let of = |option, address| format!("{option} {address} --topic {}", workload.topic);
+    let messages = SMALL.fill(&cluster.broker_list(), arguments);
+    let of = |option, address| format!("{option} {address} --topic {}", SMALL.name());
     let zookeeper = of("--zookeeper", cluster.connect_string());
     let brokers = of("--bootstrap-server", cluster.broker_list());
 
     for (name, group, of) in [("with", "a", &zookeeper), ("without", "b", &brokers)] {
         let job = format!("{of} --group {group} --from-beginning --exit-at-end");
-        seconds(&job, 1, workload.messages);
+        seconds(&job, 1, messages);
         for _ in 0..arguments.rounds {
             for (workers, count) in [("one worker", 1), ("four workers", 4)] {
                 let figure = format!("s with nothing to do, {name} ZooKeeper, {workers}");
-                report.add("jobs", &figure, Goal::AtMost(0.5), seconds(&job, count, 0));
+                report.add("jobs", &figure, seconds(&job, count, 0));
             }
         }
     }
@@ -39,12 +36,12 @@ pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
     for round in 0..arguments.rounds {
         let time = |group, end: &str| {
             let words = format!("{zookeeper} --group {group}-{round} --from-beginning {end}");
-            seconds(&words, 1, workload.messages)
+            seconds(&words, 1, messages)
         };
-        let endless = time("endless", &format!("--max-messages {}", workload.messages));
+        let endless = time("endless", &format!("--max-messages {messages}"));
         let job = time("job", "--exit-at-end");
         let figure = "speed, job / run without an end";
-        report.add("jobs", figure, Goal::AtLeast(0.95), endless / job);
+        report.add("jobs", figure, endless / job);
     }
 }
 

@@ -1,17 +1,26 @@
-//! Benchmarks of speed, latency, rebalances, jobs and large groups. See docs/benchmarks.md.
+//! Measures this crate beside other clients. See docs/benchmarks.md.
 //!
-//! - `arguments`: the command line
-//! - `workload`: the topics, and the goals for each
-//! - `readers`: `kzc perf`, Kafka's consumer and kcat
-//! - `limit`: one thread that only reads a socket and checks messages
-//! - `calls`: the CPU time of `next`, `next_batch` and `visit_batch`
-//! - `tls`: speed and CPU time over TLS
+//! The default run:
+//!
+//! - `backlog`: speed, CPU time and memory while a member catches up
+//! - `quiet`: CPU time of a member with many partitions and few messages, or none
+//! - `start`: CPU time and memory to start with very many partitions
+//! - `produce`: `kzc produce` beside kcat
+//!
+//! Only by name:
+//!
+//! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `latency`: the time from a producer to the application
 //! - `rebalance`: the time until two members share a topic
-//! - `jobs`: the time of a job with nothing to do, and the speed of a job
-//! - `scale`: time to join, memory and idle CPU with many partitions
-//! - `process_usage`: CPU time and memory of a process
-//! - `report`, `chart`: the results as a table and as a picture
+//! - `tls`: speed and CPU time over TLS
+//!
+//! Their parts:
+//!
+//! - `arguments`: the command line
+//! - `topic`: the messages to read
+//! - `reader`: a consumer in its own process
+//! - `ours`, `peers`: the programs of those processes
+//! - `report`, `chart`: the results as tables and as a picture
 
 // Clippy does not treat a benchmark as test code.
 #![allow(
@@ -27,81 +36,101 @@
 mod support;
 
 mod arguments;
-mod calls;
+mod backlog;
 mod chart;
 mod jobs;
 mod latency;
-mod limit;
-mod process_usage;
-mod readers;
+mod ours;
+mod peers;
+mod produce;
+mod quiet;
+mod reader;
 mod rebalance;
 mod report;
-mod scale;
+mod start;
 mod tls;
-mod workload;
+mod topic;
 
+use std::cell::LazyCell;
 use std::fs;
+use std::time::Instant;
 
 use clap::Parser;
-use kafka_zk_consumer::protocol::MessageFormat;
 
 use arguments::Arguments;
 use report::Report;
-use support::{KafkaVersion, RealCluster};
-use workload::Workload;
-
-/// Fetch size per partition, with which all readers begin.
-pub(crate) const FETCH_SIZE: usize = 1024 * 1024;
+use support::{KRaftNode, KafkaVersion, RealCluster};
 
 /// The `kzc` of this build.
 pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
 
 fn main() {
-    let arguments = Arguments::parse();
-    let mut report = Report::default();
-    for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
-        let mut cluster = None;
-        for workload in Workload::selected(format, &arguments) {
-            let cluster = cluster.get_or_insert_with(|| start_broker(format));
-            workload.run(cluster, &arguments, &mut report);
+    let arguments = &Arguments::parse();
+    if let Some(mode) = arguments.read {
+        return ours::read(mode);
+    }
+    let (report, begin) = (&mut Report::default(), Instant::now());
+    let starts = |name: &str, is_default| {
+        let is_selected = arguments.selects(name, is_default);
+        if is_selected {
+            eprintln!("{:3} s: {name}", begin.elapsed().as_secs());
+        }
+        is_selected
+    };
+
+    let node = LazyCell::new(start_kafka_4_4);
+    let mut readers = None;
+    for topic in &topic::BACKLOGS {
+        if starts(&backlog::name(topic), true) {
+            let readers = readers.get_or_insert_with(backlog::readers);
+            backlog::on_4_4(&node, topic, readers, arguments, report);
         }
     }
-    if arguments.selects("calls") {
-        for format in [MessageFormat::V0, MessageFormat::V2] {
-            calls::run(&start_broker(format), format, &arguments, &mut report);
-        }
+    drop(readers);
+    if starts("quiet", true) {
+        quiet::run(&node, arguments, report);
     }
-    if arguments.selects("tls") {
-        tls::run(&arguments, &mut report);
+    if starts("produce", true) {
+        produce::run(&node, arguments, report);
     }
-    if arguments.selects("latency") {
-        latency::run(&start_broker(MessageFormat::V0), &arguments, &mut report);
+    if starts("latency", false) {
+        latency::run(&node, arguments, report);
     }
-    if arguments.selects("rebalance") {
-        rebalance::run(&start_broker(MessageFormat::V0), &arguments, &mut report);
+    drop(node);
+
+    if starts(&backlog::name(&topic::ON_0_8), true) {
+        backlog::on_0_8(&start_kafka_0_8(), arguments, report);
     }
-    if arguments.selects("jobs") {
-        jobs::run(&arguments, &mut report);
+    if starts("start", true) {
+        start::run(arguments, report);
     }
-    if arguments.selects("scale") {
-        scale::run(&arguments, &mut report);
+    if starts("jobs", false) {
+        jobs::run(arguments, report);
     }
-    println!("{}", report.table());
+    if starts("rebalance", false) {
+        rebalance::run(&start_kafka_0_8(), arguments, report);
+    }
+    if starts("tls", false) {
+        tls::run(arguments, report);
+    }
+    assert!(!report.is_empty(), "no benchmark has such a name");
+    eprintln!("{:3} s: done", begin.elapsed().as_secs());
+    print!("{}\n{}", report.table(), backlog::table(report));
     if let Some(path) = &arguments.chart {
-        fs::write(path, chart::svg(&report)).expect("write the chart");
+        fs::write(path, chart::svg(report)).expect("write the chart");
     }
 }
 
-/// Starts a broker that stores messages in `format`.
-fn start_broker(format: MessageFormat) -> RealCluster {
-    let (version, stored) = match format {
-        MessageFormat::V0 => (KafkaVersion::V0_8_2_2, "0.8.2"),
-        MessageFormat::V1 => (KafkaVersion::V2_8_2, "0.10.2"),
-        _ => (KafkaVersion::V2_8_2, "2.8"),
-    };
-    let settings = [
-        ("log.message.format.version", stored),
-        ("zookeeper.session.timeout.ms", "30000"),
-    ];
-    RealCluster::start_at_full_speed(version, 1, &settings)
+fn start_kafka_4_4() -> KRaftNode {
+    // Creating many partitions can delay the broker's heartbeats. The heartbeats of members have Kafka's defaults.
+    let settings = "auto.create.topics.enable=false\n\
+                    broker.session.timeout.ms=120000\n\
+                    group.consumer.min.heartbeat.interval.ms=5000\n\
+                    group.consumer.heartbeat.interval.ms=5000\n";
+    KRaftNode::start_at_full_speed(peers::KAFKA, settings)
+}
+
+fn start_kafka_0_8() -> RealCluster {
+    let settings = [("zookeeper.session.timeout.ms", "30000")];
+    RealCluster::start_at_full_speed(KafkaVersion::V0_8_2_2, 1, &settings)
 }

@@ -1,6 +1,5 @@
 //! Duration of a rebalance after a second member has joined.
 
-use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,12 +8,12 @@ use tempfile::TempDir;
 
 use crate::KZC;
 use crate::arguments::Arguments;
-use crate::report::{Goal, Report};
+use crate::report::Report;
 use crate::support::{
     Cluster, JavaCommand, JavaProcess, KafkaVersion, RealCluster, ZooKeeperShell,
 };
 
-pub(crate) const TOPIC: &str = "rebalance";
+const TOPIC: &str = "rebalance";
 const LIMIT: Duration = Duration::from_secs(120);
 
 pub(crate) fn run(cluster: &RealCluster, arguments: &Arguments, report: &mut Report) {
@@ -25,9 +24,8 @@ pub(crate) fn run(cluster: &RealCluster, arguments: &Arguments, report: &mut Rep
         let original = measure(cluster, partitions, &group, OriginalMember::start);
         let group = format!("ours-{round}");
         let ours = measure(cluster, partitions, &group, OurMember::start);
-        let mut add = |figure, goal, value| report.add("rebalance", figure, goal, value);
-        add("s, ours", Goal::Any, ours);
-        add("time, ours / original", Goal::AtMost(0.1), ours / original);
+        report.add("rebalance", "s, ours", ours);
+        report.add("rebalance", "time, ours / original", ours / original);
     }
 }
 
@@ -133,30 +131,20 @@ impl OriginalMember {
 }
 
 /// A `kzc consume` with default settings.
-pub(crate) struct OurMember {
+struct OurMember {
     process: Child,
 }
 
 impl OurMember {
-    pub(crate) fn start(zookeeper: &str, group: &str) -> Self {
+    fn start(zookeeper: &str, group: &str) -> Self {
         let process = Command::new(KZC)
             .args(["consume", "--zookeeper", zookeeper, "--topic", TOPIC])
             .args(["--group", group, "--from-beginning"])
             .stdin(Stdio::null())
-            .stdout(Stdio::piped())
+            .stdout(Stdio::null())
             .spawn()
             .expect("run kzc");
         Self { process }
-    }
-
-    pub(crate) fn id(&self) -> u32 {
-        self.process.id()
-    }
-
-    /// Waits until the member has printed `count` messages.
-    pub(crate) fn read_lines(&mut self, count: usize) {
-        let output = BufReader::new(self.process.stdout.as_mut().unwrap());
-        assert_eq!(output.lines().take(count).count(), count);
     }
 }
 

@@ -33,6 +33,7 @@ pub struct KRaftNode {
     version: &'static str,
     port: u16,
     controller: u16,
+    full_speed: bool,
     process: JavaProcess,
     folder: TempDir,
 }
@@ -80,6 +81,11 @@ impl KRaftNode {
         Self::start_in(temporary_folder(), version, None, UNCLEAN)
     }
 
+    /// Starts a node with all JIT compilers and more lines for `server.properties`, for benchmarks.
+    pub fn start_at_full_speed(version: &'static str, settings: &str) -> Self {
+        Self::launch(temporary_folder(), version, None, settings, true)
+    }
+
     /// Starts another broker of this node's cluster. This node has the id 1.
     pub fn add_broker(&self, id: i32) -> Self {
         let (folder, port, controller) = (temporary_folder(), free_port(), self.controller);
@@ -98,7 +104,8 @@ impl KRaftNode {
             version: self.version,
             port,
             controller,
-            process: serve(self.version, port, &folder),
+            full_speed: self.full_speed,
+            process: serve(self.version, port, &folder, self.full_speed),
             folder,
         }
     }
@@ -108,6 +115,16 @@ impl KRaftNode {
         version: &'static str,
         secure: Option<&SecureListeners>,
         settings: &str,
+    ) -> Self {
+        Self::launch(folder, version, secure, settings, false)
+    }
+
+    fn launch(
+        folder: TempDir,
+        version: &'static str,
+        secure: Option<&SecureListeners>,
+        settings: &str,
+        full_speed: bool,
     ) -> Self {
         let (port, controller) = (free_port(), free_port());
         let logs = folder.path().join("logs");
@@ -148,7 +165,8 @@ impl KRaftNode {
             version,
             port,
             controller,
-            process: serve(version, port, &folder),
+            full_speed,
+            process: serve(version, port, &folder, full_speed),
             folder,
         }
     }
@@ -160,7 +178,7 @@ impl KRaftNode {
 
     /// Starts a stopped node with the same ports and data.
     pub fn restart(&mut self) {
-        self.process = serve(self.version, self.port, &self.folder);
+        self.process = serve(self.version, self.port, &self.folder, self.full_speed);
     }
 
     /// `127.0.0.1:<port>`
@@ -196,11 +214,14 @@ fn format_storage(version: &str, folder: &TempDir, properties: &str, users: &[St
         .run(folder.path(), START_LIMIT);
 }
 
-fn serve(version: &str, port: u16, folder: &TempDir) -> JavaProcess {
-    let mut process = java(version, "kafka", "kafka.Kafka")
+fn serve(version: &str, port: u16, folder: &TempDir, full_speed: bool) -> JavaProcess {
+    let mut command = java(version, "kafka", "kafka.Kafka")
         .arguments(["server.properties"])
-        .jaas_of(&folder.path().join("server.properties"))
-        .start(folder.path());
+        .jaas_of(&folder.path().join("server.properties"));
+    if full_speed {
+        command = command.full_speed().heap("1g");
+    }
+    let mut process = command.start(folder.path());
     wait_until(START_LIMIT, "a node to serve", || {
         assert!(process.is_running(), "ended:\n{}", process.log_tail());
         TcpStream::connect(("127.0.0.1", port)).is_ok()

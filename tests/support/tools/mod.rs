@@ -4,12 +4,10 @@ mod console_consumer;
 mod console_producer;
 mod consumer_group_command;
 mod consumer_offset_checker;
-mod consumer_performance;
 mod mirror_maker;
 
 pub use console_consumer::{ConsoleConsumer, ConsoleConsumerOptions};
 pub use console_producer::ConsoleProducer;
 pub use consumer_group_command::ConsumerGroupCommand;
 pub use consumer_offset_checker::{ConsumerOffsetChecker, OffsetLine};
-pub use consumer_performance::{ConsumerPerformance, ConsumerPerformanceOptions, PerformanceRow};
 pub use mirror_maker::MirrorMaker;

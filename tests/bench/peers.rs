@@ -1,0 +1,90 @@
+//! Compiles the programs in the folder `peers`, and tunes the other clients.
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::LazyLock;
+
+use crate::reader::Reader;
+use crate::support::{Components, KafkaVersion};
+
+/// The version of today's broker and Java client.
+pub(crate) const KAFKA: &str = "4.4.0";
+
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/bench/peers");
+const LIBRDKAFKA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/librdkafka");
+const BUILDS: &str = env!("CARGO_TARGET_TMPDIR");
+
+/// The class path of the programs that use today's Java client.
+pub(crate) static CLASS_PATH: LazyLock<String> = LazyLock::new(|| {
+    let jars = Components::kafka(KAFKA, &format!("kafka-clients-{KAFKA}.jar"));
+    compile(&jars, &["Reader.java", "JavaReader.java", "Writer.java"])
+});
+
+pub(crate) fn java() -> Reader {
+    let tuning = &[
+        "max.poll.records=5000",
+        "receive.buffer.bytes=-1",
+        "max.partition.fetch.bytes=4194304",
+        "fetch.max.bytes=16777216",
+    ];
+    jvm(&CLASS_PATH, "JavaReader", tuning)
+}
+
+/// The consumer of Kafka 0.8.2.2, with the receive buffer of `ConsumerPerformance`.
+pub(crate) fn scala() -> Reader {
+    let jars = KafkaVersion::V0_8_2_2.class_path();
+    let class_path = compile(&jars, &["Reader.java", "ScalaReader.java"]);
+    let tuning = &["socket.receive.buffer.bytes=2097152"];
+    jvm(&class_path, "ScalaReader", tuning)
+}
+
+/// Batches are the fastest way to read a backlog, but they delay the messages of a slow topic until they are full.
+pub(crate) fn librdkafka(in_batches: bool) -> Reader {
+    let is_installed = Path::new(LIBRDKAFKA).exists();
+    assert!(
+        is_installed,
+        "librdkafka is missing: run tests/bench/setup.sh"
+    );
+    let program = format!("{BUILDS}/librdkafka");
+    run(Command::new("cc")
+        .args(["-O2", "-pthread", "librdkafka.c", "-o", &program])
+        .arg(format!("-I{LIBRDKAFKA}/include"))
+        .arg(format!("-L{LIBRDKAFKA}/lib"))
+        .args([&format!("-Wl,-rpath,{LIBRDKAFKA}/lib"), "-lrdkafka"]));
+    let tuning = &[
+        // All other readers verify checksums by default.
+        "check.crcs=true",
+        "fetch.queue.backoff.ms=1",
+        "fetch.max.bytes=4194304",
+    ];
+    let mut command = Command::new(program);
+    command.args(in_batches.then_some("batches"));
+    Reader::new("librdkafka", command, tuning)
+}
+
+fn jvm(class_path: &str, main_class: &str, tuning: &'static [&'static str]) -> Reader {
+    let mut java = Command::new("java");
+    java.args([
+        "-Xmx1g",
+        "-XX:+UseParallelGC",
+        "-cp",
+        class_path,
+        main_class,
+    ]);
+    Reader::new("JVM", java, tuning).kept_warm()
+}
+
+/// Returns the class path of the compiled files.
+fn compile(jars: &str, files: &[&str]) -> String {
+    // Debian's runtime has the module of the compiler, but not the program `javac`.
+    run(Command::new("java")
+        .args(["-cp", jars, "com.sun.tools.javac.Main"])
+        .args(["-proc:none", "-d", BUILDS])
+        .args(files));
+    format!("{BUILDS}:{jars}")
+}
+
+fn run(compiler: &mut Command) {
+    let status = compiler.current_dir(SOURCES).status();
+    assert!(status.is_ok_and(|it| it.success()), "{compiler:?} failed");
+}
