@@ -178,8 +178,8 @@ mod tests {
         let mut command = Arguments::command();
         let command = command.find_subcommand_mut("dev-cluster").unwrap();
         let help = command.render_long_help().to_string();
-        let versions = BrokerVersion::ALL.map(|version| version.to_string());
-        let versions = versions.join(", ");
+        let versions = BrokerVersion::VARIANTS.iter().map(ToString::to_string);
+        let versions = versions.collect::<Vec<_>>().join(", ");
         assert!(help.contains(&versions), "no {versions} in {help}");
     }
 

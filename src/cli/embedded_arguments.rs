@@ -54,7 +54,8 @@ pub(crate) struct DevClusterArguments {
 
     /// Kafka version of the brokers
     ///
-    /// One of 0.8.2, 0.9.0, 0.10.2, 2.3, 4.4, or a release of one, such as 0.8.2.2. Version 4.4 has no ZooKeeper.
+    /// One of 0.8.2, 0.9.0, 0.10.0, 0.10.2, 0.11.0, 1.1, 2.3, 4.4, or a release of one, such as 0.8.2.2. Version 4.4
+    /// has no ZooKeeper.
     #[arg(long, value_name = "VERSION", default_value = "0.8.2", value_parser = kafka_version)]
     #[cfg_attr(
         feature = "security",
@@ -136,7 +137,7 @@ impl FromStr for TopicArgument {
 
 /// Parses a supported version of Kafka, or a release of it, such as 0.8.2.2.
 fn kafka_version(text: &str) -> Result<BrokerVersion, String> {
-    let known = BrokerVersion::ALL;
+    let known = BrokerVersion::VARIANTS;
     let found = known.iter().find(|version| {
         let rest = text.strip_prefix(&version.to_string());
         rest.is_some_and(|rest| rest.is_empty() || is_last_number(rest))
@@ -198,18 +199,22 @@ mod tests {
         for (release, version) in [
             ("0.8.2.2", BrokerVersion::V0_8_2),
             ("0.9.0.1", BrokerVersion::V0_9_0),
+            ("0.10.0.1", BrokerVersion::V0_10_0),
             ("0.10.2.2", BrokerVersion::V0_10_2),
+            ("0.11.0.3", BrokerVersion::V0_11_0),
+            ("1.1.1", BrokerVersion::V1_1),
             ("2.3.1", BrokerVersion::V2_3),
         ] {
             assert_eq!(kafka_version(release), Ok(version));
         }
         for text in [
-            "", "0.9", "0.9.1", "0.10.1.1", "0.8.2.", "0.8.2.x", "0.8.22", "1.1.1", "2.3.1.1",
+            "", "0.9", "0.9.1", "0.10.1.1", "0.8.2.", "0.8.2.x", "0.8.22", "1.0.1", "2.3.1.1",
             "2.4", "2.31",
         ] {
             let error = kafka_version(text).unwrap_err();
             assert!(
-                error.ends_with("choose one of 0.8.2, 0.9.0, 0.10.2, 2.3, 4.4"),
+                error
+                    .ends_with("choose one of 0.8.2, 0.9.0, 0.10.0, 0.10.2, 0.11.0, 1.1, 2.3, 4.4"),
                 "{text}: {error}"
             );
         }

@@ -1,5 +1,6 @@
 //! The differences between the emulated Kafka versions.
 
+use std::cmp::Ordering;
 use std::fmt;
 
 use crate::embedded::faults::Api;
@@ -22,7 +23,7 @@ use crate::protocol::{
 /// A Kafka version that the brokers emulate. Later versions compare greater.
 ///
 /// Real brokers from 0.10.2 on also support higher versions of some requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum BrokerVersion {
     /// 0.8.2: closes the connection after an unknown request, and responds to newer versions in its own layout.
@@ -36,17 +37,28 @@ pub enum BrokerVersion {
     V2_3,
     /// 4.4: coordinates groups, has no ZooKeeper, and rejects the oldest versions of requests (KIP-896).
     V4_4,
+    // New variants go last, because programs can cast a version to an integer.
+    /// 0.10.0: like 0.10.2, but without limits of whole responses and offsets by message time.
+    V0_10_0,
+    /// 0.11.0: like 2.3, but without fetch sessions and zstd.
+    V0_11_0,
+    /// 1.1: like 2.3, but without zstd.
+    V1_1,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Behaviour {
+    /// The version whose requests are supported, except for those in `caps`.
     version: BrokerVersion,
+    caps: &'static [(Api, Versions)],
     /// Version of the registration in ZooKeeper: 2 adds endpoints, 4 adds their security protocols.
     pub(crate) registration: i32,
     /// The reaction to an unreadable request.
     pub(crate) unreadable: Unreadable,
     /// The newest format in which messages are stored.
     pub(crate) message_format: MessageFormat,
+    /// Whether producers may compress with zstd (KIP-110).
+    pub(crate) has_zstd: bool,
     /// Whether a produced set is compressed again with its new offsets, as before KIP-31.
     pub(crate) flattens_produced_sets: bool,
     /// Whether `acks` may be any number of replicas.
@@ -95,9 +107,11 @@ enum Versions {
 
 const V0_8_2: Behaviour = Behaviour {
     version: BrokerVersion::V0_8_2,
+    caps: &[],
     registration: 1,
     unreadable: Unreadable::Close,
     message_format: MessageFormat::V0,
+    has_zstd: false,
     flattens_produced_sets: true,
     counts_acks: true,
     fails_above_high_watermark: true,
@@ -140,6 +154,7 @@ const V0_10_2: Behaviour = Behaviour {
 const V2_3: Behaviour = Behaviour {
     version: BrokerVersion::V2_3,
     message_format: MessageFormat::V2,
+    has_zstd: true,
     mutes_over_quota: true,
     ..V0_10_2
 };
@@ -149,8 +164,58 @@ const V4_4: Behaviour = Behaviour {
     ..V2_3
 };
 
+const V0_10_0: Behaviour = Behaviour {
+    caps: &[
+        (Api::Fetch, Versions::UpTo(2)),
+        (Api::ListOffsets, Versions::UpTo(0)),
+        (Api::OffsetFetch, Versions::UpTo(1)),
+    ],
+    registration: 3,
+    returns_all_without_partitions: true,
+    ..V0_10_2
+};
+
+const V0_11_0: Behaviour = Behaviour {
+    caps: &[
+        (Api::Produce, Versions::UpTo(3)),
+        (Api::Fetch, Versions::UpTo(5)),
+        (Api::OffsetCommit, Versions::UpTo(3)),
+        (Api::OffsetFetch, Versions::UpTo(3)),
+        (Api::SaslHandshake, Versions::UpTo(0)),
+        (Api::SaslAuthenticate, Versions::None),
+        (Api::OffsetForLeaderEpoch, Versions::UpTo(0)),
+    ],
+    ..V1_1
+};
+
+const V1_1: Behaviour = Behaviour {
+    caps: &[
+        (Api::Produce, Versions::UpTo(5)),
+        (Api::Fetch, Versions::UpTo(7)),
+        (Api::OffsetCommit, Versions::UpTo(3)),
+        (Api::OffsetFetch, Versions::UpTo(3)),
+        (Api::SaslAuthenticate, Versions::UpTo(0)),
+        (Api::OffsetForLeaderEpoch, Versions::UpTo(0)),
+    ],
+    has_zstd: false,
+    mutes_over_quota: false,
+    ..V2_3
+};
+
 impl BrokerVersion {
-    /// All versions, oldest first.
+    /// Every version, oldest first. Later releases can add more.
+    pub const VARIANTS: &[Self] = &[
+        Self::V0_8_2,
+        Self::V0_9_0,
+        Self::V0_10_0,
+        Self::V0_10_2,
+        Self::V0_11_0,
+        Self::V1_1,
+        Self::V2_3,
+        Self::V4_4,
+    ];
+
+    /// The five main versions, oldest first. The other [`VARIANTS`](Self::VARIANTS) are subsets of them.
     pub const ALL: [Self; 5] = [
         Self::V0_8_2,
         Self::V0_9_0,
@@ -163,10 +228,26 @@ impl BrokerVersion {
         match self {
             Self::V0_8_2 => &V0_8_2,
             Self::V0_9_0 => &V0_9_0,
+            Self::V0_10_0 => &V0_10_0,
             Self::V0_10_2 => &V0_10_2,
+            Self::V0_11_0 => &V0_11_0,
+            Self::V1_1 => &V1_1,
             Self::V2_3 => &V2_3,
             Self::V4_4 => &V4_4,
         }
+    }
+}
+
+impl Ord for BrokerVersion {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let position = |version| Self::VARIANTS.iter().position(|it| it == version);
+        position(self).cmp(&position(other))
+    }
+}
+
+impl PartialOrd for BrokerVersion {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -175,7 +256,10 @@ impl fmt::Display for BrokerVersion {
         f.write_str(match self {
             Self::V0_8_2 => "0.8.2",
             Self::V0_9_0 => "0.9.0",
+            Self::V0_10_0 => "0.10.0",
             Self::V0_10_2 => "0.10.2",
+            Self::V0_11_0 => "0.11.0",
+            Self::V1_1 => "1.1",
             Self::V2_3 => "2.3",
             Self::V4_4 => "4.4",
         })
@@ -262,13 +346,15 @@ impl Behaviour {
                 [None, None, None, None, Between(3, 3)]
             }
         };
-        match self.version {
+        let uncapped = match self.version {
             BrokerVersion::V0_8_2 => v0_8_2,
             BrokerVersion::V0_9_0 => v0_9_0,
-            BrokerVersion::V0_10_2 => v0_10_2,
-            BrokerVersion::V2_3 => v2_3,
+            BrokerVersion::V0_10_0 | BrokerVersion::V0_10_2 => v0_10_2,
+            BrokerVersion::V0_11_0 | BrokerVersion::V1_1 | BrokerVersion::V2_3 => v2_3,
             BrokerVersion::V4_4 => v4_4,
-        }
+        };
+        let cap = self.caps.iter().find(|(capped, _)| *capped == api);
+        cap.map_or(uncapped, |(_, versions)| *versions)
     }
 }
 
@@ -279,7 +365,7 @@ mod tests {
 
     #[test]
     fn later_versions_support_all_earlier_requests() {
-        let pairs = BrokerVersion::ALL.windows(2);
+        let pairs = BrokerVersion::VARIANTS.windows(2);
         for pair in pairs {
             assert!(pair[0] < pair[1]);
             let [before, after] = [pair[0].behaviour(), pair[1].behaviour()];
@@ -292,6 +378,11 @@ mod tests {
                 assert!(api.max_version <= later.max_version, "{pair:?} {api:?}");
             }
         }
+    }
+
+    #[test]
+    fn released_versions_keep_their_discriminants() {
+        assert_eq!(BrokerVersion::ALL.map(|it| it as u8), [0, 1, 2, 3, 4]);
     }
 
     #[test]

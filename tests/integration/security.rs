@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use kafka_zk_consumer::SecurityProtocol::{SaslPlaintext, SaslSsl, Ssl};
-use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V0_9_0, V0_10_2, V2_3, V4_4};
+use kafka_zk_consumer::embedded::BrokerVersion::{
+    V0_8_2, V0_9_0, V0_10_2, V0_11_0, V1_1, V2_3, V4_4,
+};
 use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ClusterBuilder, EmbeddedCluster, ResponseFault,
 };
@@ -42,6 +44,11 @@ fn a_login_sends_api_versions_once_and_tokens_by_version() {
     use Api::{ApiVersions, Produce, SaslAuthenticate, SaslHandshake};
     for (version, expected) in [
         (V0_10_2, &[ApiVersions, SaslHandshake, Produce][..]),
+        (V0_11_0, &[ApiVersions, SaslHandshake, Produce]),
+        (
+            V1_1,
+            &[ApiVersions, SaslHandshake, SaslAuthenticate, Produce],
+        ),
         (
             V2_3,
             &[ApiVersions, SaslHandshake, SaslAuthenticate, Produce],

@@ -17,20 +17,35 @@ const MESSAGES: [&str; 4] = [
     "1\t1\tc\torder 4",
 ];
 
+/// Versions that write the same formats share a folder.
 #[test]
-fn data_folder_keeps_messages_and_offsets() {
-    let folder = data_folder();
-    let cluster = start(&folder);
-    assert_eq!(unread(&cluster, "--group new"), MESSAGES);
-    assert_eq!(unread(&cluster, "--group in-zookeeper"), MESSAGES[2..]);
-    let in_kafka = "--group in-kafka --property offsets.storage=kafka";
-    assert_eq!(unread(&cluster, in_kafka), MESSAGES[3..]);
+fn data_folders_keep_messages_and_offsets() {
+    for (version, name) in [
+        (BrokerVersion::V0_8_2, "data-dir-0.8.2"),
+        (BrokerVersion::V0_9_0, "data-dir-0.9.0"),
+        (BrokerVersion::V0_10_0, "data-dir"),
+        (BrokerVersion::V0_10_2, "data-dir"),
+        (BrokerVersion::V0_11_0, "data-dir-1.1"),
+        (BrokerVersion::V1_1, "data-dir-1.1"),
+        (BrokerVersion::V2_3, "data-dir-1.1"),
+    ] {
+        let folder = data_folder(name);
+        let cluster = start(version, &folder);
+        for (group, first) in [
+            ("--group new", 0),
+            ("--group in-zookeeper", 2),
+            ("--group in-kafka --property offsets.storage=kafka", 3),
+        ] {
+            let expected = &MESSAGES[first..];
+            assert_eq!(unread(&cluster, group), expected, "{version} {group}");
+        }
+    }
 }
 
 #[test]
 fn exported_offsets_can_be_imported() {
-    let folder = data_folder();
-    let cluster = start(&folder);
+    let folder = data_folder("data-dir");
+    let cluster = start(BrokerVersion::V0_10_2, &folder);
     let import = "groups reset-offsets copy --from-file exported-offsets.txt --execute";
     kzc(&cluster, import);
     assert_eq!(unread(&cluster, "--group copy"), MESSAGES[2..]);
@@ -40,7 +55,7 @@ fn exported_offsets_can_be_imported() {
 }
 
 /// Restores the folder as the release left it.
-fn data_folder() -> TempDir {
+fn data_folder(name: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     for partition in 0..50 {
         let log = folder
@@ -49,7 +64,7 @@ fn data_folder() -> TempDir {
         fs::create_dir_all(&log).unwrap();
         fs::write(log.join("00000000000000000000.log"), "").unwrap();
     }
-    copy(&Path::new(FIXTURES).join("data-dir"), folder.path());
+    copy(&Path::new(FIXTURES).join(name), folder.path());
     folder
 }
 
@@ -68,8 +83,8 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-fn start(folder: &TempDir) -> EmbeddedCluster {
-    let builder = EmbeddedCluster::builder().version(BrokerVersion::V0_10_2);
+fn start(version: BrokerVersion, folder: &TempDir) -> EmbeddedCluster {
+    let builder = EmbeddedCluster::builder().version(version);
     builder.data_dir(folder.path()).start().unwrap()
 }
 

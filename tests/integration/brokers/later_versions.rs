@@ -85,8 +85,9 @@ fn start_by_time_uses_file_times_without_timestamps() {
 fn only_old_brokers_need_a_fetch_size_for_large_messages() {
     // KAFKA-994: the same bad message was queued again and again.
     let large = "x".repeat(5_000);
-    for version in BrokerVersion::ALL
-        .into_iter()
+    for version in BrokerVersion::VARIANTS
+        .iter()
+        .copied()
         .filter(|it| *it < BrokerVersion::V4_4)
     {
         let cluster = quick_cluster().version(version).topic("orders", 1, 1);
@@ -99,13 +100,11 @@ fn only_old_brokers_need_a_fetch_size_for_large_messages() {
         assert_eq!(next(&mut stream).unwrap().offset(), 0);
         if version < BrokerVersion::V0_10_2 {
             let error = next(&mut stream).unwrap_err();
+            let timestamp = 8 * u64::from(version == BrokerVersion::V0_10_0);
             let is_too_large = matches!(
                 error,
-                StreamError::TooLarge {
-                    offset: 1,
-                    needed: Some(5_026),
-                    ..
-                }
+                StreamError::TooLarge { offset: 1, needed: Some(needed), .. }
+                    if needed == 5_026 + timestamp
             );
             assert!(is_too_large, "{version}: {error}");
             connector.skip_bad_message(&orders(0)).unwrap();

@@ -39,6 +39,8 @@ pub(crate) fn embedded_version(version: KafkaVersion) -> BrokerVersion {
         KafkaVersion::V0_8_2_2 => BrokerVersion::V0_8_2,
         KafkaVersion::V0_9_0_1 => BrokerVersion::V0_9_0,
         KafkaVersion::V0_10_2_2 => BrokerVersion::V0_10_2,
+        KafkaVersion::V0_11_0_3 => BrokerVersion::V0_11_0,
+        KafkaVersion::V1_1_1 => BrokerVersion::V1_1,
         _ => BrokerVersion::V2_3,
     }
 }

@@ -123,6 +123,7 @@ impl ClusterState {
             max_bytes: self.settings.message_max_bytes,
             format,
             known: behaviour.message_format,
+            has_zstd: behaviour.has_zstd,
             flattens: behaviour.flattens_produced_sets,
             log_append_time: stamps.then_some(now),
         }

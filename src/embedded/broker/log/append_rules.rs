@@ -18,6 +18,8 @@ pub(crate) struct AppendRules {
     pub(crate) format: MessageFormat,
     /// The newest format that the broker can read.
     pub(crate) known: MessageFormat,
+    /// Whether the broker knows the codec zstd.
+    pub(crate) has_zstd: bool,
     /// Whether sets are stored as by Kafka 0.8 and 0.9.
     pub(crate) flattens: bool,
     /// The new timestamp of the messages, in milliseconds since 1970. `None` keeps those of the producer.
@@ -131,7 +133,7 @@ impl AppendRules {
             let relative = count_from(&mut EntryCursor::outer(), entry, offset)?;
             return found(None, relative, format, entry);
         };
-        if wrapper.codec == Codec::Zstd && format < MessageFormat::V2 {
+        if wrapper.codec == Codec::Zstd && (format < MessageFormat::V2 || !self.has_zstd) {
             return Err(ErrorCode::UnsupportedCompressionType);
         }
         let mut inner = Vec::new();
@@ -261,6 +263,7 @@ mod tests {
             max_bytes,
             format: MessageFormat::V0,
             known: MessageFormat::V0,
+            has_zstd: true,
             flattens: true,
             log_append_time: None,
         };

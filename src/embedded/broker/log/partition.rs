@@ -362,6 +362,7 @@ mod tests {
         max_bytes: 100,
         format: MessageFormat::V0,
         known: MessageFormat::V0,
+        has_zstd: false,
         flattens: true,
         log_append_time: None,
     };

@@ -13,7 +13,7 @@ use crate::protocol::{
 /// The response to an unsupported version is an error in version 0.
 #[test]
 fn api_versions_responses_list_the_supported_requests() {
-    for version in &BrokerVersion::ALL[2..] {
+    for version in &BrokerVersion::VARIANTS[2..] {
         let cluster = start(*version);
         let mut client = Client::of(&cluster, 0);
         let response = client.call(&ApiVersionsRequest, 0);
@@ -105,7 +105,7 @@ fn an_offset_fetch_can_return_all_offsets_of_a_group() {
 fn an_unreadable_request_closes_the_connection() {
     let too_new = FetchRequest::default().fetch(orders(0), 0, 100);
     let unknown = [0, 0, 0, 10, 0, 99, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
-    for version in &BrokerVersion::ALL[2..] {
+    for version in &BrokerVersion::VARIANTS[2..] {
         let cluster = start(*version);
         let mut client = Client::of(&cluster, 0);
         client.send_bytes(&unknown);
@@ -472,6 +472,17 @@ fn zstd_is_sent_only_to_fetches_that_support_it() {
     let request = FetchRequest::default().fetch(orders(0), 0, 1_000);
     let refused = client.call(&request, 3).partitions[0].header.error;
     assert_eq!(refused, Some(ErrorCode::UnsupportedCompressionType));
+}
+
+#[cfg(feature = "zstd")]
+#[test]
+fn brokers_before_2_3_reject_zstd() {
+    let set = new_set(MessageFormat::V2, Some(Codec::Zstd), &["a"]);
+    for version in [BrokerVersion::V0_11_0, BrokerVersion::V1_1] {
+        let cluster = start(version);
+        let error = Client::of(&cluster, 0).produce(0, &set, 3).error;
+        assert_eq!(error, Some(ErrorCode::UnsupportedCompressionType));
+    }
 }
 
 #[test]
