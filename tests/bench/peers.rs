@@ -16,7 +16,7 @@ const BUILDS: &str = env!("CARGO_TARGET_TMPDIR");
 
 /// The class path of the programs that use today's Java client.
 pub(crate) static CLASS_PATH: LazyLock<String> = LazyLock::new(|| {
-    let jars = Components::kafka(KAFKA, &format!("kafka-clients-{KAFKA}.jar"));
+    let jars = Components::kafka(KAFKA);
     compile(&jars, &["Reader.java", "JavaReader.java", "Writer.java"])
 });
 

@@ -71,7 +71,7 @@ mod on_4_4_0 {
     const CONSUMER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
     fn tool(class: &str, line: &str, input: &str) -> String {
-        let tools = Components::kafka("tools-4.4.0", "kafka-tools-4.4.0.jar");
+        let tools = Components::kafka("tools-4.4.0");
         java(
             &format!("{tools}:{}", Components::logger()),
             class,

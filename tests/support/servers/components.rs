@@ -8,10 +8,9 @@ pub struct Components;
 
 impl Components {
     /// Class path of Kafka's broker and tools, and of the ZooKeeper released with them.
-    /// `main_jar` is the jar of the broker.
-    pub fn kafka(number: &str, main_jar: &str) -> String {
+    pub fn kafka(number: &str) -> String {
         let folder = root().join(format!("kafka-{number}"));
-        assert_present(&folder.join(main_jar));
+        assert_present(&folder);
         format!("{}/*", folder.display())
     }
 

@@ -22,8 +22,7 @@ impl KafkaVersion {
     pub const BY_DEFAULT: [Self; 2] = [Self::V0_8_2_2, Self::V0_9_0_1];
 
     pub fn class_path(self) -> String {
-        let (number, main_jar) = self.number_and_main_jar();
-        let kafka = Components::kafka(number, main_jar);
+        let kafka = Components::kafka(self.number());
         if self.has_logger() {
             kafka
         } else {
@@ -42,16 +41,16 @@ impl KafkaVersion {
         }
     }
 
-    fn number_and_main_jar(self) -> (&'static str, &'static str) {
+    fn number(self) -> &'static str {
         match self {
-            Self::V0_8_2_2 => ("0.8.2.2", "kafka_2.9.2-0.8.2.2.jar"),
-            Self::V0_9_0_1 => ("0.9.0.1", "kafka_2.11-0.9.0.1.jar"),
-            Self::V0_10_2_2 => ("0.10.2.2", "kafka_2.11-0.10.2.2.jar"),
-            Self::V0_11_0_3 => ("0.11.0.3", "kafka_2.11-0.11.0.3.jar"),
-            Self::V1_1_1 => ("1.1.1", "kafka_2.12-1.1.1.jar"),
-            Self::V2_3_1 => ("2.3.1", "kafka_2.12-2.3.1.jar"),
-            Self::V2_8_2 => ("2.8.2", "kafka_2.13-2.8.2.jar"),
-            Self::V3_9_2 => ("3.9.2", "kafka_2.13-3.9.2.jar"),
+            Self::V0_8_2_2 => "0.8.2.2",
+            Self::V0_9_0_1 => "0.9.0.1",
+            Self::V0_10_2_2 => "0.10.2.2",
+            Self::V0_11_0_3 => "0.11.0.3",
+            Self::V1_1_1 => "1.1.1",
+            Self::V2_3_1 => "2.3.1",
+            Self::V2_8_2 => "2.8.2",
+            Self::V3_9_2 => "3.9.2",
         }
     }
 

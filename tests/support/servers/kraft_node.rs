@@ -230,7 +230,7 @@ fn serve(version: &str, port: u16, folder: &TempDir, full_speed: bool) -> JavaPr
 }
 
 fn java(version: &str, name: &str, main_class: &str) -> JavaCommand {
-    let kafka = Components::kafka(version, &format!("kafka_2.13-{version}.jar"));
+    let kafka = Components::kafka(version);
     let class_path = format!("{kafka}:{}:classes", Components::logger());
     JavaCommand::new(name, &class_path, main_class).heap("400m")
 }

@@ -60,7 +60,7 @@ impl ConsoleConsumer {
         topic: &str,
         properties: &[(&str, &str)],
     ) -> Self {
-        let tools = Components::kafka("tools-4.4.0", "kafka-tools-4.4.0.jar");
+        let tools = Components::kafka("tools-4.4.0");
         let class_path = format!("{tools}:{}", Components::logger());
         let main_class = "org.apache.kafka.tools.consumer.ConsoleConsumer";
         let command = JavaCommand::new("console-consumer", &class_path, main_class)

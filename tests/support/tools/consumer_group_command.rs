@@ -15,7 +15,7 @@ impl ConsumerGroupCommand {
     pub fn run(servers: &str, words: &str, csv: &str) -> String {
         let folder = tempfile::tempdir().expect("temporary folder");
         fs::write(folder.path().join("offsets.csv"), csv).expect("write offsets.csv");
-        let tools = Components::kafka("tools-4.4.0", "kafka-tools-4.4.0.jar");
+        let tools = Components::kafka("tools-4.4.0");
         let class_path = format!("{tools}:{}", Components::logger());
         let class = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
         JavaCommand::new("consumer-groups", &class_path, class)
