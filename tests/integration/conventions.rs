@@ -152,6 +152,8 @@ fn top_level_has_only_known_files() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let allowed = [
         "Cargo.toml",
+        // In an unpacked package.
+        "Cargo.toml.orig",
         "Cargo.lock",
         "README.md",
         "LICENSE-APACHE",
