@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 export KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60}
 
 main() {
-    local quick= all_brokers=
+    local quick='' all_brokers=''
     case "${1:-}" in
     --quick) quick=yes ;;
     --all-brokers) all_brokers=--all-brokers ;;
@@ -25,23 +25,26 @@ main() {
     step cargo fmt --check
     step without_security
     step without_kerberos
-    step examples
+    step complete_package
     if [ -n "$quick" ]; then
+        step examples
         lints
         released
         step cargo test
         return
     fi
-    # More threads than processors, because most tests wait most of the time.
-    step cargo test --features real-brokers --lib --bins -- --test-threads=4
-    step cargo test --features real-brokers --test integration -- --test-threads=4
+    # One build of all targets keeps every processor busy.
+    step cargo test --features real-brokers --no-run
+    step examples
+    # Most tests wait most of the time, so they get more threads than processors, and the lints run beside them.
+    # The delay lets the tests start before the lints lock the build folder.
+    trap wait EXIT
+    (sleep 5 && lints nice -n 19) &
+    local linting=$!
+    step cargo test --features real-brokers --lib --bins --test integration -- --test-threads=8
     step cargo test --features real-brokers --doc
     step tests/readme.sh
-    # The real tests wait most of the time, so the lints run beside them, at the lowest priority.
-    trap wait EXIT
-    lints nice -n 19 &
-    local linting=$!
-    real_brokers
+    real_brokers --test-threads=3
     wait "$linting"
     released
     [ -z "$all_brokers" ] || later_brokers
@@ -72,6 +75,15 @@ without_kerberos() {
     ! grep -E '^(bindgen|libgssapi)' <<<"$crates"
 }
 
+# The tests read files from all three folders, so they run from the package only if it omits none.
+complete_package() {
+    local packaged
+    # Cargo cannot package an unpacked package.
+    [ ! -e Cargo.toml.orig ] || return 0
+    packaged=$(cargo package --list --allow-dirty)
+    ! find docs src tests -type f ! -name '.*' ! -name '*.log' | grep -vxFf <(echo "$packaged")
+}
+
 # Each example must print the values "order 1" to "order 20" once. The features of the tests save a build.
 examples() {
     local file name
@@ -83,12 +95,12 @@ examples() {
     done
 }
 
+# Runs all ignored tests but that of tests/readme.sh. Only two at a time, because these JVMs are larger.
 later_brokers() {
-    real_brokers --ignored broker_groups:: console_tools:: every_broker:: mixed_filters:: mixed_groups:: mixed_round_robin:: \
-        operations:: producing:: security:: upgrades::
+    real_brokers --test-threads=2 --ignored --skip readme::
 }
 
-# Runs tests on the versions that setup.sh has installed. Two at a time, because each runs several JVMs.
+# Runs tests on the versions that setup.sh has installed.
 real_brokers() {
     local name version skipped=() not_there=${KZC_COMPONENTS:-target/real-components}/brokers-not-there
     while read -r version; do
@@ -97,7 +109,7 @@ real_brokers() {
         skipped+=(--skip "::filters_of_${name}_" --skip brokers_upgraded)
         [[ $version != tools-* ]] || skipped+=(--skip shares_groups_with_java --skip console_tools::on_4_4_0)
     done <"$not_there"
-    step cargo test --features real-brokers --test real -- --test-threads=2 "${skipped[@]}" "$@"
+    step cargo test --features real-brokers --test real -- "${skipped[@]}" "$@"
     while read -r version; do
         echo "=== not run: the tests on Kafka $version, which tests/setup.sh could not fetch"
     done <"$not_there"

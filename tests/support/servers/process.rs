@@ -199,6 +199,9 @@ impl JavaCommand {
                     "-XX:+UseSerialGC",
                     "-XX:TieredStopAtLevel=1",
                     "-Xshare:auto",
+                    // Verifying the classes costs a sixth of a broker's start.
+                    "-XX:+UnlockDiagnosticVMOptions",
+                    "-XX:-BytecodeVerificationRemote",
                 ]
                 .map(str::to_owned),
             );
