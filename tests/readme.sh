@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the marked examples of README.md and docs/kzc.md, or of the given files, on a real cluster.
+# Runs the marked examples of the manual, or of the given files, on a real cluster.
 #
 # An example is a block fenced as ```sh directly after a line <!-- smoke -->.
 # All examples run in order in one shell in the top folder, which stops at the first failure or after 5 minutes.
@@ -11,7 +11,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-[ $# -gt 0 ] || set -- README.md docs/kzc.md
+[ $# -gt 0 ] || set -- README.md docs/*.md
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

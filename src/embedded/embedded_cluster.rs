@@ -323,7 +323,8 @@ impl EmbeddedCluster {
     /// Cuts a broker off from its cluster but not from clients, or connects it again.
     ///
     /// The other brokers elect new leaders at once. The isolated broker keeps its old metadata and logs, and still
-    /// acts as leader and coordinator. Its high watermarks stop, so commits and requests with `acks=all` time out.
+    /// acts as leader and coordinator, also for heartbeats. Its high watermarks stop, so commits and requests with
+    /// `acks=all` time out, and SyncGroup fails.
     /// When the isolation ends, it loses the messages that it has appended during it.
     ///
     /// Fails if the broker is not running.

@@ -1,4 +1,4 @@
-//! Runs the marked examples of README.md and docs/kzc.md on a real cluster. See tests/readme.sh.
+//! Runs the marked examples of the manual on a real cluster. See tests/readme.sh.
 
 use std::env;
 use std::process::Command;
