@@ -4,14 +4,14 @@
 
 #[cfg(test)]
 pub(crate) use crate::tests::simulation::{
-    AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, now, receive,
-    receive_or_stop, thread_id,
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, now,
+    receive, receive_or_stop, thread_id,
 };
 #[cfg(not(test))]
 pub(crate) use {
     parking_lot::{Condvar, Mutex, MutexGuard},
     real::{now, receive, receive_or_stop, thread_id},
-    std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64},
+    std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize},
 };
 
 /// Identifies a thread. Unlike the id of the standard library, it is cheap enough for each message.

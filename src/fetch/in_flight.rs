@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use crossbeam_channel::Sender;
 
-use crate::sync::{AtomicBool, Mutex, ThreadId};
+use crate::sync::{AtomicBool, AtomicUsize, Mutex, ThreadId};
 
 /// The messages of one stream for which a rebalance or a shutdown waits.
 #[derive(Debug)]
@@ -13,6 +13,9 @@ pub(crate) struct InFlight {
     max_unacknowledged: Option<usize>,
     /// Whether the stream must call [`enter`](Self::enter) before it returns a message. Read for each message.
     is_gated: AtomicBool,
+    unacknowledged: AtomicUsize,
+    /// Whether a thread may wait for the last acknowledgement. Waking one for each message would be slow.
+    is_awaited: AtomicBool,
     state: Mutex<InFlightState>,
 }
 
@@ -20,7 +23,6 @@ pub(crate) struct InFlight {
 struct InFlightState {
     /// The thread that has a message, or may be about to receive one. `None` once all of them are consumed.
     reader: Option<ThreadId>,
-    unacknowledged: usize,
     /// Receives a token when less is in flight.
     waiter: Option<Sender<()>>,
     /// The application acknowledged a message, but `consumed.on` is not `ack`.
@@ -51,6 +53,8 @@ impl InFlight {
         Self {
             max_unacknowledged,
             is_gated: AtomicBool::new(true),
+            unacknowledged: AtomicUsize::new(0),
+            is_awaited: AtomicBool::new(false),
             state: Mutex::default(),
         }
     }
@@ -69,7 +73,7 @@ impl InFlight {
         if std::mem::take(&mut state.is_misused) {
             return Gate::AckDisabled;
         }
-        if self.is_full(&state) {
+        if self.is_full() {
             return Gate::Full;
         }
         state.reader = reader;
@@ -91,41 +95,47 @@ impl InFlight {
     }
 
     /// Whether anything is in flight, except for messages of `ignored` readers.
+    ///
+    /// If so, the last acknowledgement wakes the stream and the waiter.
     pub(crate) fn is_any(&self, ignored: &[ThreadId]) -> bool {
         let state = self.state.lock();
+        // Before the count is read: either this thread sees the last acknowledgement, or `remove` sees the flag.
+        self.is_awaited.store(true, Ordering::SeqCst);
         let is_read = state
             .reader
             .is_some_and(|reader| !ignored.contains(&reader));
-        is_read || state.unacknowledged > 0
+        is_read || self.unacknowledged.load(Ordering::SeqCst) > 0
     }
 
-    fn is_full(&self, state: &InFlightState) -> bool {
+    /// Whether the stream has reached `ack.max.pending`.
+    #[inline]
+    pub(crate) fn is_full(&self) -> bool {
         let max = self.max_unacknowledged;
-        max.is_some_and(|max| state.unacknowledged >= max)
+        max.is_some_and(|max| self.unacknowledged.load(Ordering::SeqCst) >= max)
     }
 
-    /// Adds unacknowledged messages, and closes the gate at the limit.
+    /// Adds unacknowledged messages.
+    #[inline]
     pub(super) fn add(&self, messages: usize) {
-        let mut state = self.state.lock();
-        state.unacknowledged = state.unacknowledged.saturating_add(messages);
-        if self.is_full(&state) {
-            self.is_gated.store(true, Ordering::Relaxed);
-        }
+        self.unacknowledged.fetch_add(messages, Ordering::SeqCst);
     }
 
     /// Removes acknowledged or forgotten messages. Returns whether the stream may wait for that, at its limit or its
     /// end.
+    #[inline]
     pub(super) fn remove(&self, messages: usize) -> bool {
-        let mut state = self.state.lock();
-        let was_full = self.is_full(&state);
-        state.unacknowledged = state.unacknowledged.saturating_sub(messages);
-        if state.unacknowledged == 0 {
+        let before = self.unacknowledged.fetch_sub(messages, Ordering::SeqCst);
+        let is_awaited = before == messages && self.is_awaited.load(Ordering::SeqCst);
+        if is_awaited {
+            let state = self.state.lock();
+            self.is_awaited.store(false, Ordering::SeqCst);
             state.notify();
         }
-        was_full || state.unacknowledged == 0
+        is_awaited || self.max_unacknowledged.is_some_and(|max| before >= max)
     }
 
     /// Whether `consumed.on` is `ack`. If not, the stream reports the misuse.
+    #[inline]
     pub(crate) fn accept_ack(&self) -> bool {
         let is_accepted = self.max_unacknowledged.is_some();
         if !is_accepted {

@@ -178,8 +178,8 @@ impl PartitionTopicInfo {
 
     /// See [`PartitionState::on_unacknowledged`].
     #[inline]
-    pub(crate) fn add_unacknowledged(&self, message: MessageId, epoch: u64, now: Instant) {
-        self.update_acks(|state| state.on_unacknowledged(message, epoch, now));
+    pub(crate) fn add_unacknowledged(&self, message: MessageId, now: Instant) -> bool {
+        self.update_acks(|state| state.on_unacknowledged(message, now))
     }
 
     #[inline]
@@ -189,11 +189,12 @@ impl PartitionTopicInfo {
 
     /// As [`update`](Self::update), for a change that moves no offset. Faster, because each message needs two.
     #[inline]
-    fn update_acks(&self, change: impl FnOnce(&mut PartitionState)) {
+    fn update_acks(&self, change: impl FnOnce(&mut PartitionState) -> bool) -> bool {
         let mut state = self.locked();
         let before = state.acks.len();
-        change(&mut state);
+        let has_changed = change(&mut state);
         self.count_in_flight(before, state.acks.len());
+        has_changed
     }
 
     #[inline]

@@ -10,9 +10,9 @@ use crate::fetch::{BufferPool, Charge, Chunk, PartitionTopicInfo, PooledBuffer, 
 use crate::protocol::{
     CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
 };
+use crate::stream::cheap_clock::CheapClock;
 use crate::stream::lender::{Lender, Stop};
 use crate::stream::message::{Message, MessageBuffer};
-use crate::sync;
 
 /// A message that cannot be delivered, its position, and the cause.
 #[derive(Debug)]
@@ -54,6 +54,8 @@ pub(crate) enum Visit {
     /// Ends the visit without taking the message, to which the visitor has moved the lent one. The next visit
     /// begins with it.
     Leave,
+    /// Ends the visit without taking the message, because a rebalance or a seek has outdated the chunk.
+    Outdated,
 }
 
 /// The reason for the end of a visit.
@@ -109,7 +111,6 @@ impl ChunkReader {
         let buffer = MessageBuffer {
             info: Arc::clone(&chunk.info),
             epoch: chunk.ticket.epoch,
-            serial: MessageBuffer::next_serial(),
             high_watermark: chunk.high_watermark,
             bytes: Bytes::from_owner(chunk.message_set),
         };
@@ -210,21 +211,22 @@ impl ChunkReader {
     /// Ends the visit when too many messages are unacknowledged.
     pub(crate) fn visit_unacknowledged(
         &mut self,
+        clock: &mut CheapClock,
         visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
     ) -> (usize, Rest) {
-        let info = Arc::clone(&self.info);
-        let (epoch, now) = (self.epoch, sync::now());
         self.visit(&mut |lent, raw| {
             let id = lent.id_at(&raw);
             // Before the visit, because the visitor may acknowledge the message.
-            info.add_unacknowledged(id, epoch, now);
-            let may_continue = !info.queue().in_flight().is_gated();
+            if !lent.origin().0.add_unacknowledged(id, clock.now()) {
+                return Visit::Outdated;
+            }
+            let is_full = lent.origin().0.queue().in_flight().is_full();
             match visit(lent, raw) {
                 Visit::Leave => {
-                    info.acknowledge(id);
+                    lent.origin().0.acknowledge(id);
                     Visit::Leave
                 }
-                Visit::TakeAndContinue if !may_continue => Visit::TakeAndStop,
+                Visit::TakeAndContinue if is_full => Visit::TakeAndStop,
                 visited => visited,
             }
         })
@@ -244,9 +246,13 @@ impl ChunkReader {
         let raw = level.lent.raw().clone();
         let offset = raw.offset;
         let visited = visit(&mut level.lent, raw);
-        if visited == Visit::Leave {
-            self.is_left = true;
-            return (0, Some(Rest::Stopped));
+        match visited {
+            Visit::TakeAndContinue | Visit::TakeAndStop => {}
+            Visit::Leave => {
+                self.is_left = true;
+                return (0, Some(Rest::Stopped));
+            }
+            Visit::Outdated => return (0, Some(Rest::End)),
         }
         self.position = offset + level.step();
         (1, (visited == Visit::TakeAndStop).then_some(Rest::Stopped))
@@ -312,7 +318,6 @@ impl ChunkReader {
         let buffer = MessageBuffer {
             info: Arc::clone(&around.info),
             epoch: around.epoch,
-            serial: MessageBuffer::next_serial(),
             high_watermark: around.high_watermark,
             bytes: Bytes::from_owner(PooledBuffer::new(unpacked, 0..size, pool)),
         };

@@ -74,6 +74,7 @@ impl<V: FnMut(&mut Message, RawMessage) -> Visit> Visitor for Lender<'_, V> {
             Visit::TakeAndContinue => ControlFlow::Continue(()),
             Visit::TakeAndStop => ControlFlow::Break(Stop::Taken),
             Visit::Leave => return ControlFlow::Break(Stop::Left),
+            Visit::Outdated => return ControlFlow::Break(Stop::HeldBack),
         };
         self.position = offset + self.step;
         self.count += 1;

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
@@ -16,18 +15,9 @@ pub(crate) struct MessageBuffer {
     pub(crate) info: Arc<PartitionTopicInfo>,
     /// The epoch of the position at which it was fetched.
     pub(crate) epoch: u64,
-    /// Distinguishes its messages from earlier ones with the same offsets.
-    pub(crate) serial: u64,
     pub(crate) high_watermark: Option<i64>,
     /// A pooled buffer. Unlike `PooledBuffer`, `Bytes` needs no bounds check for each access.
     pub(crate) bytes: Bytes,
-}
-
-impl MessageBuffer {
-    pub(crate) fn next_serial() -> u64 {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        NEXT.fetch_add(1, Ordering::Relaxed)
-    }
 }
 
 /// A message of a partition.
@@ -134,6 +124,7 @@ impl Message {
     /// # Ok(())
     /// # }
     /// ```
+    #[inline]
     pub fn ack(&self) {
         acknowledge(&self.buffer.info, self.id_at(&self.raw));
     }
@@ -152,6 +143,7 @@ impl Message {
     }
 
     /// Returns the partition, and the epoch of the position at which the message was fetched.
+    #[inline]
     pub(crate) fn origin(&self) -> (&Arc<PartitionTopicInfo>, u64) {
         (&self.buffer.info, self.buffer.epoch)
     }
@@ -163,10 +155,14 @@ impl Message {
     }
 
     /// Identifies a message of the same buffer.
+    #[inline]
     pub(crate) fn id_at(&self, raw: &RawMessage) -> MessageId {
         let content = raw.value.range().or(raw.key.range());
-        let place = content.map_or(0, |range| range.end);
-        (raw.offset, self.buffer.serial, place)
+        MessageId {
+            epoch: self.buffer.epoch,
+            offset: raw.offset,
+            place: content.map_or(0, |range| range.end),
+        }
     }
 }
 
@@ -197,7 +193,7 @@ impl fmt::Debug for Acker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Acker")
             .field("topic_partition", self.info.topic_partition())
-            .field("offset", &self.id.0)
+            .field("offset", &self.id.offset)
             .finish()
     }
 }

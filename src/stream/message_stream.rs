@@ -40,7 +40,9 @@ pub struct MessageStream {
 impl Iterator for MessageStream {
     type Item = Result<Message, StreamError>;
 
-    /// Waits for the next message, at most `consumer.timeout.ms` if that is set. `None` after the shutdown.
+    /// Waits for the next message, at most `consumer.timeout.ms` if that is set.
+    ///
+    /// Returns `None` after the shutdown, and at the end of a job.
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         // The application is done with the previous message, so the consumed offset moves past it.
@@ -70,7 +72,7 @@ impl MessageStream {
     /// Borrows the next message without returning it, for ports of `hasNext()`.
     ///
     /// Waits as [`next`](Self::next) does, and marks earlier messages as consumed. A commit does not cover the
-    /// borrowed message. `None` after the shutdown.
+    /// borrowed message. Returns `None` after the shutdown, and at the end of a job.
     ///
     /// [`Message::ack`] has no effect until the stream has returned the message. Acknowledge the result of
     /// `next`, which can differ after a seek, a pause or a rebalance.
@@ -124,8 +126,9 @@ impl MessageStream {
         }
     }
 
-    /// Returns the messages that are buffered, up to `max.poll.records`. `None` after the shutdown.
+    /// Returns the messages that are buffered, up to `max.poll.records`.
     ///
+    /// Returns `None` after the shutdown, and at the end of a job.
     /// If there are none, waits for the first one, and returns an empty batch when the time is over.
     /// [`BatchLimits`] sets other limits, or waits for a full batch. The whole batch counts as consumed when the
     /// application requests more or calls [`commit`](Self::commit).

@@ -12,6 +12,7 @@
 //! - `chunk_reader`: reads the messages of one fetched message set
 //! - `lender`: checks the position and epoch before each message
 //! - `message`: a message, and the handle that acknowledges it
+//! - `cheap_clock`: the times at which unacknowledged messages were returned
 //! - `batch_limits`: limits of a batch
 //! - `demand`: how much a call still takes, and how long it waits
 //! - `deferred`: reports bad messages, after the messages before them
@@ -22,6 +23,7 @@
 //! - `stream_queues`: the queues of all streams of a member
 
 mod batch_limits;
+mod cheap_clock;
 mod chunk_reader;
 mod deferred;
 mod demand;

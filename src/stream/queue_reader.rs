@@ -9,6 +9,7 @@ use crate::config::ConsumedOn;
 use crate::error::StreamError;
 use crate::fetch::{ChunkQueue, Gate, QueueEntry, Taken};
 use crate::protocol::RawMessage;
+use crate::stream::cheap_clock::CheapClock;
 use crate::stream::chunk_reader::{ChunkReader, Rest, Visit};
 use crate::stream::deferred::Deferred;
 use crate::stream::demand::{Demand, Wait};
@@ -32,6 +33,7 @@ pub(super) struct QueueReader {
     pub(super) current: Option<ChunkReader>,
     handed_out: HandedOut,
     deferred: Option<Deferred>,
+    clock: CheapClock,
     /// The thread that has passed the gate last.
     thread: ThreadId,
     /// Whether the stream has taken an entry since it last checked for its end.
@@ -50,6 +52,7 @@ impl QueueReader {
             current: None,
             handed_out: HandedOut::default(),
             deferred: None,
+            clock: CheapClock::new(),
             thread: sync::thread_id(),
             has_read: false,
             unread: None,
@@ -184,10 +187,12 @@ impl QueueReader {
 
     /// Waits until the stream may return messages, or must report that acknowledgements are disabled.
     fn pass_gate(&mut self, wait: Wait) -> Opened {
-        while self.deferred.is_none() && self.queue.in_flight().is_gated() {
+        self.clock.expire();
+        let in_flight = self.queue.in_flight();
+        while self.deferred.is_none() && (in_flight.is_gated() || in_flight.is_full()) {
             self.thread = sync::thread_id();
             let reader = (self.consumed_on != ConsumedOn::Return).then_some(self.thread);
-            match self.queue.in_flight().enter(reader) {
+            match in_flight.enter(reader) {
                 Gate::Open => {}
                 Gate::AckDisabled => self.deferred = Some(Deferred::AckDisabled),
                 Gate::Full => match self.queue.await_nudge(wait.deadline()) {
@@ -210,12 +215,15 @@ impl QueueReader {
         let Some(reader) = &mut self.current else {
             return visited;
         };
-        if self.deferred.is_some() || self.queue.in_flight().is_gated() {
+        if self.deferred.is_some() {
             return visited;
         }
-        let before = reader.position();
+        let (in_flight, before) = (self.queue.in_flight(), reader.position());
         let (count, rest) = match self.consumed_on {
-            ConsumedOn::Ack => reader.visit_unacknowledged(visit),
+            // The gate is closed between two calls. `next` need not open it: its message is in flight until its ack.
+            ConsumedOn::Ack if in_flight.is_full() => return visited,
+            ConsumedOn::Ack => reader.visit_unacknowledged(&mut self.clock, visit),
+            _ if in_flight.is_gated() => return visited,
             ConsumedOn::Next | ConsumedOn::Return => reader.visit(visit),
         };
         // The position also passes entries without messages, such as control records. After a revocation, messages

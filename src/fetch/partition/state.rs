@@ -398,13 +398,16 @@ impl PartitionState {
         self.consumed = consumed.or(self.consumed);
     }
 
-    /// Records that the stream returns a message, with `consumed.on=ack`.
+    /// Records that the stream returns a message, with `consumed.on=ack`. Returns `false` if it must not.
+    ///
+    /// So a rebalance that has stopped the delivery finds all messages for which it must wait.
     #[inline]
-    pub(crate) fn on_unacknowledged(&mut self, message: MessageId, epoch: u64, now: Instant) {
-        // A message of an earlier epoch is fetched again, and may not be in the log any more.
-        if self.epoch == epoch {
+    pub(crate) fn on_unacknowledged(&mut self, message: MessageId, now: Instant) -> bool {
+        let is_current = self.epoch == message.epoch && self.ownership == Ownership::Owned;
+        if is_current {
             self.acks.add(message, now);
         }
+        is_current
     }
 
     /// Handles corruption that the stream has found after `position`. Returns whether to report it.

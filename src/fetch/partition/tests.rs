@@ -199,7 +199,7 @@ fn a_pause_does_not_hide_a_misplaced_entry() {
 fn a_skipped_message_does_not_take_back_a_commit() {
     // The application has committed more than it has acknowledged.
     let mut state = PartitionState::new(Some(5));
-    state.on_unacknowledged((5, 0, 0), 0, Instant::now());
+    state.on_unacknowledged(MessageId::new(0, 5, 0), Instant::now());
     state.on_marks(Some(6), Some(6));
     state.allow_commit(&partition(), 9).unwrap();
     while !state.on_corrupt_entry(StoppedAt::before(10), 10, state.ticket().epoch) {}

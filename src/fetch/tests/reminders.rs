@@ -19,7 +19,11 @@ fn reports_are_repeated_after_a_minute() {
     };
     let a_minute_ago = Instant::now() - REPORT_INTERVAL;
     stopped.stop_at(StoppedAt::before(7), &bad, a_minute_ago);
-    unacknowledged.update(|state| state.on_unacknowledged((5, 0, 0), 0, a_minute_ago));
+    unacknowledged.update(|state| {
+        // A message cannot be older than the last check before it.
+        state.reminders(unacknowledged.topic_partition(), a_minute_ago);
+        state.on_unacknowledged(crate::fetch::MessageId::new(0, 5, 0), a_minute_ago)
+    });
     unread.queue().set_dropped(a_minute_ago);
     let mut reports = Vec::new();
     while reports.len() < 3 {

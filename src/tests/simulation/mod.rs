@@ -10,7 +10,7 @@ mod primitives;
 mod scheduler;
 
 pub(crate) use primitives::{
-    AtomicBool, AtomicI64, AtomicU8, AtomicU64, Condvar, Mutex, MutexGuard, receive,
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, receive,
     receive_or_stop,
 };
 pub(crate) use scheduler::{

@@ -33,7 +33,7 @@ macro_rules! atomics {
         }
     )*};
 }
-atomics!(AtomicBool bool, AtomicI64 i64, AtomicU8 u8, AtomicU64 u64);
+atomics!(AtomicBool bool, AtomicI64 i64, AtomicU8 u8, AtomicU64 u64, AtomicUsize usize);
 
 pub(crate) use parking_lot::MutexGuard;
 

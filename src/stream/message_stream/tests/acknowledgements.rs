@@ -1,7 +1,7 @@
 //! Tests of `consumed.on=ack`.
 
 use super::*;
-use crate::fetch::due_reminders;
+use crate::fetch::{MessageId, Taken, due_reminders};
 
 const ACK: (&str, &str) = ("consumed.on", "ack");
 
@@ -140,12 +140,12 @@ fn a_visitor_may_acknowledge_a_borrowed_message() {
 #[test]
 fn messages_with_the_same_offset_are_acknowledged_one_by_one() {
     // Messages of a nested compressed message share their offset.
-    let [message, other] = [(7, 0, 20), (7, 0, 40)];
+    let [message, other] = [20, 40].map(|place| MessageId::new(0, 7, place));
     let harness = harness(0..1, &[]);
     for id in [message, other] {
         harness
             .info
-            .update(|state| state.on_unacknowledged(id, 0, Instant::now()));
+            .update(|state| state.on_unacknowledged(id, Instant::now()));
     }
     harness.info.update(|state| state.acks.acknowledge(message));
     assert_eq!(harness.info.stats().oldest_unacknowledged.unwrap().0, 7);
@@ -223,4 +223,33 @@ fn unacknowledged_messages_take_no_room_in_the_queue() {
     let _held = messages(&mut harness, 3);
     assert!(harness.try_next().unwrap().is_err());
     assert!(queue.reserve(queue.max_bytes(), &wake).is_ok());
+}
+
+#[test]
+fn a_drain_misses_no_message_that_next_returns() {
+    // `next` passes no gate for the second message of a chunk.
+    in_many_orders(|| {
+        let mut harness = harness(0..2, &[("consumer.timeout.ms", "10")]);
+        harness.stream.next().unwrap().unwrap().ack();
+        let info = Arc::clone(&harness.info);
+        let rebalance = spawn(move || {
+            info.stop_delivery();
+            info.queue().in_flight().is_any(&[])
+        });
+        let has_returned = harness.stream.next().unwrap().is_ok();
+        assert!(rebalance.join().unwrap() || !has_returned);
+    });
+}
+
+#[test]
+fn an_acknowledgement_wakes_only_a_waiting_stream() {
+    let mut harness = harness(0..2, &[]);
+    let queue = Arc::clone(harness.info.queue());
+    let is_woken = || matches!(queue.await_nudge(Some(Instant::now())), Taken::Nudged);
+    messages(&mut harness, 1)[0].ack();
+    assert!(!is_woken());
+    let second = messages(&mut harness, 1);
+    assert!(queue.in_flight().is_any(&[]));
+    second[0].ack();
+    assert!(is_woken());
 }

@@ -1,0 +1,73 @@
+//! A clock that is cheap enough for each message.
+
+use std::time::{Duration, Instant};
+
+use crate::sync;
+
+/// The most calls that share one reading.
+const MOST_SHARED: u32 = 64;
+
+/// Calls share a reading only while that many take less than this.
+const PRECISION: Duration = Duration::from_millis(1);
+
+/// Reads the system's clock less often while it is called very often.
+///
+/// If the calls slow down at once, the next few still return the old time.
+#[derive(Debug)]
+pub(super) struct CheapClock {
+    time: Instant,
+    /// The number of calls that share `time`, and how many of them are left.
+    shared: u32,
+    left: u32,
+}
+
+impl CheapClock {
+    pub(super) fn new() -> Self {
+        Self {
+            time: sync::now(),
+            shared: 1,
+            left: 0,
+        }
+    }
+
+    #[inline]
+    pub(super) fn now(&mut self) -> Instant {
+        if self.left == 0 {
+            self.set(sync::now());
+        }
+        self.left -= 1;
+        self.time
+    }
+
+    /// Makes the next call read the system's clock. Called after a wait.
+    pub(super) fn expire(&mut self) {
+        self.left = 0;
+    }
+
+    fn set(&mut self, now: Instant) {
+        let is_fast = now.saturating_duration_since(self.time) < PRECISION;
+        self.shared = if is_fast {
+            MOST_SHARED.min(2 * self.shared)
+        } else {
+            1
+        };
+        (self.time, self.left) = (now, self.shared);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_fast_calls_share_a_reading() {
+        let mut clock = CheapClock::new();
+        let mut shared_after = |gap| {
+            clock.set(clock.time + gap);
+            clock.left
+        };
+        let fast = [0; 7].map(|_| shared_after(PRECISION / 2));
+        assert_eq!(fast, [2, 4, 8, 16, 32, 64, 64]);
+        assert_eq!(shared_after(PRECISION), 1);
+    }
+}
