@@ -37,7 +37,7 @@ pub(crate) mod real {
         from.recv_deadline(deadline)
     }
 
-    /// As [`receive`], but also times out when any of `stops` disconnects.
+    /// As [`receive`], but also times out when any of `stops` disconnects or has a message.
     pub(crate) fn receive_or_stop<T, S>(
         from: &Receiver<T>,
         stops: &[&Receiver<S>],

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::coordination::{TopicCount, member_id};
 use crate::error::Error;
 use crate::events::{Event, Events, event_channel};
-use crate::fetch::{BufferPool, FetchContext, FetcherManager, LeaderlessPartitions};
+use crate::fetch::{BufferPool, FetchContext, FetcherManager, LeaderlessPartitions, Offers};
 use crate::group::{
     Delivery, FixedAssignment, Job, JobLogs, JobWatcher, Listener, Proof, Rebalancer,
 };
@@ -84,6 +84,7 @@ impl ConnectorCore {
         let fetchers = Arc::new(FetcherManager::new(FetchContext {
             connector: context.clone(),
             pool: BufferPool::new(idle_bytes),
+            offers: Offers::new(),
             metadata: Arc::clone(&metadata),
             leaderless: LeaderlessPartitions::new(),
             positions_found: found,

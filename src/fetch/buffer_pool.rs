@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::protocol::{Checked, Hints};
+use crate::protocol::{Checked, CorruptMessage, EntryCursor, Hints, RawWrapper};
 
 /// The time after which an idle buffer is freed.
 const LONGEST_IDLE: Duration = Duration::from_secs(1);
@@ -69,6 +69,20 @@ impl BufferPool {
         let mut buffer = self.idle.lock().remove_nearest(size).unwrap_or_default();
         buffer.reserve_exact(size.saturating_sub(buffer.len()));
         buffer
+    }
+
+    /// Decompresses a wrapper of `set` into a buffer of the pool. See [`EntryCursor::open`].
+    pub(crate) fn unpack(
+        self: &Arc<Self>,
+        cursor: &EntryCursor,
+        wrapper: &RawWrapper,
+        set: &[u8],
+        limit: usize,
+    ) -> Result<(EntryCursor, PooledBuffer), CorruptMessage> {
+        // The unpacked size is larger, but a size that the message claims cannot be trusted.
+        let mut unpacked = self.take(wrapper.payload.len());
+        let (inner, size) = cursor.open(wrapper, set, limit, &mut unpacked)?;
+        Ok((inner, PooledBuffer::new(unpacked, 0..size, self)))
     }
 
     /// Returns idle memory for hints. Empty if there is none.

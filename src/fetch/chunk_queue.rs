@@ -376,6 +376,10 @@ pub(crate) struct Charge {
 }
 
 impl Charge {
+    pub(super) fn queue(&self) -> &ChunkQueue {
+        &self.queue
+    }
+
     /// Moves up to `bytes` of this charge to a new one.
     pub(super) fn split_off(&mut self, bytes: usize) -> Self {
         let bytes = bytes.min(self.used.bytes);

@@ -10,6 +10,7 @@ use crate::error::ErrorCode;
 use crate::events::Event;
 use crate::fetch::buffer_pool::BufferPool;
 use crate::fetch::leaderless_partitions::{ELECTION_TIME, FetchFailure, LeaderlessPartitions};
+use crate::fetch::unpack_ahead::Offers;
 use crate::net::{ClusterMetadata, means_stale};
 use crate::stats::Stats;
 
@@ -18,6 +19,7 @@ use crate::stats::Stats;
 pub(crate) struct FetchContext {
     pub(crate) connector: Context,
     pub(crate) pool: Arc<BufferPool>,
+    pub(crate) offers: Arc<Offers>,
     pub(crate) metadata: Arc<ClusterMetadata>,
     pub(crate) leaderless: Arc<LeaderlessPartitions>,
     /// Receives a message whenever start offsets were found, or a log was truncated.

@@ -9,6 +9,7 @@ use crate::error::Error;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::leader_finder::LeaderFinder;
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
+use crate::fetch::unpack_ahead::Offers;
 use crate::thread::ShutdownableThread;
 
 /// Fetches the partitions of one generation at a time.
@@ -18,6 +19,11 @@ pub(crate) trait Fetchers: Send + Sync {
 
     /// Stops all fetching. Afterwards no messages reach a queue.
     fn stop(&self);
+
+    /// Returns where streams offer batches to decompress. By default, no fetcher takes them.
+    fn offers(&self) -> Arc<Offers> {
+        Offers::new()
+    }
 }
 
 /// Owns the thread `leader-finder`, which owns the fetcher threads.
@@ -52,5 +58,9 @@ impl Fetchers for FetcherManager {
         // Joins the leader finder, which stops its fetchers last. So it starts none afterwards (KAFKA-914).
         drop(finder);
         self.context.leaderless.clear();
+    }
+
+    fn offers(&self) -> Arc<Offers> {
+        Arc::clone(&self.context.offers)
     }
 }

@@ -57,7 +57,7 @@ impl Fetcher {
         while !stop.is_stopped() {
             match self.step(stop) {
                 Pause::None => {}
-                Pause::Idle(time) => _ = sync::receive(&self.woken, sync::now() + time),
+                Pause::Idle(time) => self.context.offers.serve(&self.woken, sync::now() + time),
                 Pause::Backoff(time) => _ = stop.pause(time),
             }
         }

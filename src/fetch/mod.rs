@@ -40,6 +40,7 @@
 //! - `reminders`: repeats reports
 //! - `room`: the limits of a queue, and the turns of its partitions
 //! - `silent_brokers`: moves partitions away from brokers that do not respond, and reports quotas
+//! - `unpack_ahead`: a fetcher without room decompresses for the streams
 //!
 //! This layer does not know ZooKeeper, groups or streams, and parses only the outer entries of message sets.
 
@@ -62,11 +63,12 @@ mod reminders;
 mod response_sink;
 mod room;
 mod silent_brokers;
+mod unpack_ahead;
 
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub(crate) use buffer_pool::{BufferPool, PooledBuffer};
+pub(crate) use buffer_pool::BufferPool;
 pub(crate) use chunk_queue::{Charge, Chunk, ChunkQueue, Halt, QueueEntry, Taken};
 pub(crate) use fetch_context::FetchContext;
 pub(crate) use fetcher_manager::{FetcherManager, Fetchers};
@@ -76,8 +78,10 @@ pub(crate) use partition::{
     MessageId, OffsetRanges, PartitionState, Progress, StoppedAt, Successor,
 };
 pub(crate) use partition_topic_info::PartitionTopicInfo;
+pub(crate) use unpack_ahead::{Offer, Offers};
 #[cfg(test)]
 pub(crate) use {
+    buffer_pool::PooledBuffer,
     fetch_round::FetchRound,
     fetcher_thread::Fetcher,
     leader_connection::{LeaderConnection, TopicIds},

@@ -161,7 +161,9 @@ impl<'a> ResponseSink<'a> {
             _ => EmptyResponse::Complete,
         });
         self.adapt_sizes(took);
-        self.context.pool.shrink(Instant::now());
+        let now = Instant::now();
+        self.context.pool.shrink(now);
+        self.context.offers.pool.shrink(now);
         let has_data = self.has_data;
         ResponseSummary {
             has_data,

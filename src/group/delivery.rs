@@ -227,6 +227,7 @@ impl Delivery {
             end: self.job().map(|job| job as _),
             context: self.context.clone(),
             committer: Arc::clone(&self.committer),
+            offers: self.fetchers.offers(),
             is_leased: Arc::new(move |id| session.is_leased(id)),
             closing: self.stop.clone(),
             closed: self.closed.signal(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::error::StreamError;
-use crate::fetch::{BufferPool, Charge, Chunk, PartitionTopicInfo, PooledBuffer, StoppedAt};
+use crate::fetch::{BufferPool, Charge, Chunk, Offer, Offers, PartitionTopicInfo, StoppedAt};
 use crate::protocol::{
     CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
 };
@@ -42,6 +42,8 @@ pub(crate) struct ChunkReader {
     charge: Charge,
     fetched_bytes: usize,
     pool: Arc<BufferPool>,
+    offers: Arc<Offers>,
+    offer: Option<Arc<Offer>>,
 }
 
 /// The reaction of a visitor to a message.
@@ -101,7 +103,7 @@ impl Level {
 }
 
 impl ChunkReader {
-    pub(crate) fn new(mut chunk: Chunk, limit: usize) -> Self {
+    pub(crate) fn new(mut chunk: Chunk, limit: usize, offers: Arc<Offers>) -> Self {
         // The consumed position would be wrong, because it is older than the returned messages.
         let position = chunk.ticket.offset;
         let fetched_bytes = chunk.bytes();
@@ -127,6 +129,8 @@ impl ChunkReader {
             charge: chunk.charge,
             fetched_bytes,
             pool,
+            offers,
+            offer: None,
         }
     }
 
@@ -305,23 +309,27 @@ impl ChunkReader {
     }
 
     fn open(&mut self, wrapper: &RawWrapper) -> Result<(), CorruptMessage> {
+        let is_nested = !self.inner.is_empty();
+        if self.offer.is_none() {
+            let Level { buffer, cursor, .. } = &self.outer;
+            self.offer = self.offers.add(&buffer.bytes, cursor, &mut self.charge);
+        }
         let level = self.level();
         let around = &level.buffer;
-        let pool = &self.pool;
-        // The unpacked size is larger, but a size that the message claims cannot be trusted.
-        let mut unpacked = pool.take(wrapper.payload.len());
         let limit = self.limit.saturating_sub(self.unpacked());
-        let opened = level
-            .cursor
-            .open(wrapper, &around.bytes, limit, &mut unpacked);
-        let (cursor, size) = opened?;
+        let offer = self.offer.as_ref().filter(|_| !is_nested);
+        let (cursor, unpacked) = match offer.and_then(|it| it.take(wrapper)) {
+            Some(ready) => ready,
+            None => self
+                .pool
+                .unpack(&level.cursor, wrapper, &around.bytes, limit)?,
+        };
         let buffer = MessageBuffer {
             info: Arc::clone(&around.info),
             epoch: around.epoch,
             high_watermark: around.high_watermark,
-            bytes: Bytes::from_owner(PooledBuffer::new(unpacked, 0..size, pool)),
+            bytes: Bytes::from_owner(unpacked),
         };
-        let is_nested = !self.inner.is_empty();
         let shared_offset = is_nested.then_some(wrapper.offset);
         self.inner.push(Level::new(buffer, cursor, shared_offset));
         self.charge_for_levels();

@@ -291,7 +291,8 @@ impl QueueReader {
         match taken {
             Taken::Nudged => {}
             Taken::Entry(QueueEntry::Messages(chunk)) => {
-                self.current = Some(ChunkReader::new(chunk, self.unpacked_limit()));
+                let offers = Arc::clone(&self.parts.offers);
+                self.current = Some(ChunkReader::new(chunk, self.unpacked_limit(), offers));
                 // In a resumed process, the stream can run before the thread that revokes the partitions.
                 let session = self.parts.committer.owned().session;
                 if !session.is_none_or(&*self.parts.is_leased) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::context::Context;
+use crate::fetch::Offers;
 use crate::offsets::Committer;
 use crate::stream::stream_end::StreamEnd;
 use crate::thread::StopSignal;
@@ -21,6 +22,7 @@ pub(crate) struct StreamParts {
     /// `None` unless the streams belong to a job.
     pub(crate) end: Option<Arc<dyn StreamEnd>>,
     pub(crate) committer: Arc<Committer>,
+    pub(crate) offers: Arc<Offers>,
     /// Returns whether no other member can own the partitions of a session.
     pub(crate) is_leased: Arc<dyn Fn(i64) -> bool + Send + Sync>,
     /// Stopped when a shutdown begins.

@@ -101,6 +101,7 @@ pub(crate) fn unconnected_context(connector: Context) -> FetchContext {
     FetchContext {
         connector,
         pool: BufferPool::new(1_000_000),
+        offers: crate::fetch::Offers::new(),
         metadata: Arc::new(ClusterMetadata::new(directory, options)),
         leaderless: LeaderlessPartitions::new(),
         positions_found: bounded(1).0,

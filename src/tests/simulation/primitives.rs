@@ -122,7 +122,7 @@ pub(crate) fn receive<T>(from: &Receiver<T>, deadline: Instant) -> Result<T, Rec
     }
 }
 
-/// As [`receive`], but also times out when any of `stops` disconnects.
+/// As [`receive`], but also times out when any of `stops` disconnects or has a message.
 pub(crate) fn receive_or_stop<T, S>(
     from: &Receiver<T>,
     stops: &[&Receiver<S>],
@@ -131,8 +131,7 @@ pub(crate) fn receive_or_stop<T, S>(
     if !is_simulated() {
         return real::receive_or_stop(from, stops, deadline);
     }
-    let is_stopped =
-        |stop: &&Receiver<S>| matches!(stop.try_recv(), Err(TryRecvError::Disconnected));
+    let is_stopped = |stop: &&Receiver<S>| !matches!(stop.try_recv(), Err(TryRecvError::Empty));
     let mut received = Err(RecvTimeoutError::Timeout);
     wait_for(Some(deadline), || {
         received = match from.try_recv() {

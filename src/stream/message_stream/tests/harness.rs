@@ -50,7 +50,13 @@ impl StreamHarness {
     pub(super) fn with_end(fetched: i64, end: Option<i64>, properties: &[(&str, &str)]) -> Self {
         let properties = [properties, &[("offsets.channel.backoff.ms", "1")]].concat();
         let (context, events) = Context::with(&properties);
-        let queue = ChunkQueue::new(10, 1_000_000, max_unacknowledged(&context.config));
+        let is_set = properties.iter().any(|(key, _)| *key == "queued.max.bytes");
+        let bytes = is_set.then(|| usize::try_from(context.config.queued_max_bytes()).unwrap());
+        let queue = ChunkQueue::new(
+            10,
+            bytes.unwrap_or(1_000_000),
+            max_unacknowledged(&context.config),
+        );
         let partition = TopicPartition::new("orders", 0);
         let job = end.map(|end| {
             let mut range = OffsetRanges::default();
@@ -84,6 +90,7 @@ impl StreamHarness {
             member: None,
             end: job.map(|job| job as _),
             committer: Arc::new(committer),
+            offers: crate::fetch::Offers::new(),
             is_leased: Arc::new(|_| true),
             closing: closing.signal(),
             closed: closed.signal(),

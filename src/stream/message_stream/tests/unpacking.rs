@@ -1,4 +1,4 @@
-//! Tests with chunks that take long to unpack and have nothing to deliver.
+//! Tests with chunks that take long to unpack.
 
 use super::*;
 
@@ -49,4 +49,76 @@ fn a_revocation_ends_the_unpacking_of_a_chunk() {
     harness.info.revoke();
     assert!(harness.drain().is_empty());
     assert!(harness.stream.reader.current.is_none());
+}
+
+const LARGE_QUEUE: (&str, &str) = ("queued.max.bytes", "67108864");
+
+/// Returns 100 batches with one message each, of 2 KiB and `zeros` more bytes. Only those can be compressed.
+fn large_batches(format: MessageFormat, zeros: usize) -> Vec<Vec<u8>> {
+    let batch = |offset| {
+        let noise = (0..512).flat_map(|it| crc32c::crc32c(value(it).as_bytes()).to_be_bytes());
+        let key: Vec<u8> = noise.chain(vec![0; zeros]).collect();
+        let mut set = MessageSetBuilder::compressed(Codec::Lz4).in_format(format);
+        set.message(offset, Some(&key), Some(value(offset).as_bytes()))
+            .unwrap();
+        set.build().unwrap().as_bytes().to_vec()
+    };
+    (0..100).map(batch).collect()
+}
+
+/// Reads up to an error, while a fetcher unpacks `pace` batches for each message. Also returns how many it unpacked.
+fn read_with_help(harness: &mut StreamHarness, pace: usize) -> (Vec<i64>, usize) {
+    let offers = Arc::clone(&harness.stream.reader.parts.offers);
+    let (mut offsets, mut helped) = (Vec::new(), 0);
+    while let Some(Ok(offset)) = harness.next() {
+        offsets.push(offset);
+        helped += (0..pace).filter(|_| offers.unpack_some()).count();
+    }
+    (offsets, helped)
+}
+
+#[test]
+fn a_fetcher_unpacks_ahead_at_any_pace() {
+    for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
+        for (pace, expected) in [(0, 0..1), (1, 50..100), (100, 90..100)] {
+            let mut harness = StreamHarness::with(0, &[LARGE_QUEUE]);
+            harness.fetch(large_batches(format, 0).concat(), 100);
+            let (offsets, helped) = read_with_help(&mut harness, pace);
+            assert_eq!(offsets, Vec::from_iter(0..100));
+            assert!(expected.contains(&helped), "{format} {pace}: {helped}");
+            assert_eq!(harness.info.queue().bytes(), 0);
+        }
+    }
+}
+
+#[test]
+fn unpacking_ahead_stays_within_its_room() {
+    let mut harness = StreamHarness::with(0, &[LARGE_QUEUE]);
+    harness.fetch(large_batches(MessageFormat::V2, 400_000).concat(), 100);
+    assert_eq!(harness.next(), Some(Ok(0)));
+    let offers = &harness.stream.reader.parts.offers;
+    let ready = (0..100).filter(|_| offers.unpack_some()).count();
+    assert_eq!(ready, 3);
+    assert!(harness.info.queue().bytes() > (1 + ready) * 400_000);
+}
+
+#[test]
+fn a_small_queue_gets_no_help() {
+    let mut harness = StreamHarness::new(0);
+    harness.fetch(large_batches(MessageFormat::V2, 0).concat(), 100);
+    assert_eq!(read_with_help(&mut harness, 5), (Vec::from_iter(0..100), 0));
+}
+
+#[test]
+fn damage_that_a_fetcher_meets_stops_the_stream_there() {
+    let mut batches = large_batches(MessageFormat::V2, 0);
+    let damaged = &mut batches[40];
+    // The magic number of the LZ4 frame.
+    damaged[61] ^= 1;
+    let checksum = crc32c::crc32c(&damaged[21..]);
+    damaged[17..21].copy_from_slice(&checksum.to_be_bytes());
+    let mut harness = StreamHarness::with(0, &[LARGE_QUEUE]);
+    harness.fetch(batches.concat(), 100);
+    assert_eq!(read_with_help(&mut harness, 100).0, Vec::from_iter(0..40));
+    assert_eq!(harness.position().offset, 40, "it is fetched again");
 }
