@@ -61,7 +61,7 @@ impl Unacknowledged {
         self.len += 1;
     }
 
-    /// Adds a message out of order, such as one that was peeked before.
+    /// Adds a message out of order, for example after a peek.
     #[cold]
     fn insert(&mut self, new: Returned) {
         let index = self.ring.partition_point(|it| it.id < new.id);
