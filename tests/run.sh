@@ -80,7 +80,7 @@ complete_package() {
     local packaged
     # Cargo cannot package an unpacked package.
     [ ! -e Cargo.toml.orig ] || return 0
-    packaged=$(cargo package --list --allow-dirty)
+    packaged=$(cargo package --quiet --list --allow-dirty)
     ! find docs src tests -type f ! -name '.*' ! -name '*.log' | grep -vxFf <(echo "$packaged")
 }
 
