@@ -20,6 +20,20 @@ fn invented_keys_and_values_are_unknown() {
     }
 }
 
+#[test]
+fn empty_bootstrap_servers_count_as_not_set() {
+    let builder = ConsumerConfig::builder()
+        .group_id("readers")
+        .bootstrap_servers(" ");
+    let config = builder
+        .clone()
+        .zookeeper_connect("localhost:2181")
+        .build()
+        .unwrap();
+    assert_eq!(config.bootstrap_servers(), None);
+    assert!(builder.build().is_err());
+}
+
 /// Checks `KEY` or `KEY=VALUE`.
 fn is_known(line: &str) -> bool {
     let (key, value) = line.split_once('=').unwrap_or((line, "1"));

@@ -9,8 +9,15 @@
 )]
 
 mod api;
+mod deprecated;
 mod examples;
+mod features;
+mod first_examples;
+mod glob_imports;
 mod keys;
 mod listing;
 mod signature;
 mod stored_data;
+#[allow(dead_code, unreachable_pub)]
+#[path = "../support/wait.rs"]
+mod wait;
