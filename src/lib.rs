@@ -116,10 +116,22 @@ pub use config::{
 pub use consumer::{ConsumerConnector, RebalanceListener, Topics};
 pub use coordination::TopicFilter;
 #[doc(hidden)]
-pub use deprecated::root::*;
+#[allow(deprecated)]
+pub use deprecated::{
+    Batches, BoundedOutcome, BoundedPartition, BoundedStream, BytesDecoder, DecodedStream, Decoder,
+    DecoderError, IntegerDecoder, LongDecoder, MessageAndMetadata, MessageRef, OffsetCall,
+    OffsetStore, OffsetStoreError, Poller, ShortDecoder, StringDecoder, delete_group,
+};
 pub use error::{Error, ErrorCode, IncompleteReason, StreamError};
 pub use events::{Event, Events};
 pub use group::{ConnectorState, ListenerResult};
+// Former paths. A deprecated alias would be a second item, and ambiguous in a program that also imports `net::*`.
+// So `registered_brokers` has its present signature, and `BrokerVersion` is only in `embedded`.
+#[doc(hidden)]
+pub use net::{
+    Broker, BrokerAddress, SimpleConsumer, SimpleConsumerOptions, SyncProducer,
+    SyncProducerOptions, java_hash, registered_brokers,
+};
 pub use offsets::Offsets;
 pub use protocol::{Header, Headers, OffsetTime, Timestamp, TimestampType};
 #[cfg(feature = "security")]

@@ -69,7 +69,8 @@ pub use zookeeper::{
 };
 
 #[doc(hidden)]
-pub use crate::deprecated::embedded::*;
+#[allow(deprecated)]
+pub use crate::deprecated::AnswerFault;
 pub use broker_version::BrokerVersion;
 pub use cluster_builder::ClusterBuilder;
 pub use cluster_description::{BrokerDescription, ClusterDescription, PartitionDescription};

@@ -99,7 +99,8 @@ mod transport;
 pub use crate::cluster::{Broker, BrokerAddress, java_hash};
 pub use crate::coordination::registered_brokers;
 #[doc(hidden)]
-pub use crate::deprecated::cluster_view::*;
+#[allow(deprecated)]
+pub use crate::deprecated::{ClusterView, PartitionView, TopicView};
 pub(crate) use bootstrap_directory::BootstrapDirectory;
 pub(crate) use broker_directory::{BrokerDirectory, RegisteredBrokers};
 pub(crate) use canceller::CallEnd;
