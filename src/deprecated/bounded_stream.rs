@@ -19,7 +19,8 @@ use crate::thread::StopSignal;
 
 /// A stream that ends when it has consumed its partitions up to the ends that the logs had at its creation.
 ///
-/// It does not wait for other members, and [`report`](Self::report) shows the partitions that are short. It returns
+/// The streams of a connector end together, so each one needs a thread, or all need one `Poller`.
+/// A stream does not wait for other members, and [`report`](Self::report) shows the partitions that are short. It returns
 /// [`StreamError::Incomplete`] only after `stop.wait.ms` without progress.
 #[deprecated = "set `stop.at.end`, and use `MessageStream`"]
 pub struct BoundedStream {
@@ -130,6 +131,7 @@ struct BoundedEnd {
 impl BoundedEnd {
     fn of(connector: &ConsumerConnector) -> Result<Arc<Self>, Error> {
         let job = connector.core.delivery.job().ok_or(Error::Closed)?;
+        job.set_bounded();
         let missing = Mutex::default();
         Ok(Arc::new(Self { job, missing }))
     }

@@ -122,7 +122,9 @@ impl StreamEnd for Job {
     }
 
     fn on_drop(&self, stream: usize) {
-        self.shared.lock().state.close(stream);
+        let mut shared = self.shared.lock();
+        shared.state.close(stream);
+        self.wake_streams_after(&shared, shared.state.is_bounded);
     }
 
     fn commit(
@@ -199,6 +201,11 @@ impl Job {
         job
     }
 
+    /// Makes the streams end together, and each later assignment start at the stored offsets.
+    pub(crate) fn set_bounded(&self) {
+        self.shared.lock().state.is_bounded = true;
+    }
+
     /// Whether the job ignores the offsets of the group.
     pub(crate) fn has_ranges(&self) -> bool {
         self.ranges.is_some()
@@ -268,7 +275,8 @@ impl Job {
         // Before the progress is copied, because the application can finish these messages at any moment.
         let in_flight: BTreeMap<_, _> = owned.infos().filter_map(in_flight_until).collect();
         self.adopt(&mut shared, owned);
-        let commits = shared.state.proof() != Proof::OwnConsumed;
+        // A bounded job repeats its uncommitted messages, so they are neither lost nor skipped.
+        let commits = shared.state.proof() != Proof::OwnConsumed || shared.state.is_bounded;
         for info in owned.infos() {
             if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {
                 let read = info.update(|state| state.ranges_read());

@@ -31,6 +31,8 @@ pub(super) struct JobState {
     /// The error of the last commit.
     pub(super) commit_failure: Option<String>,
     pub(super) phase: JobPhase,
+    /// Whether the streams end together, and each assignment starts at the stored offsets.
+    pub(super) is_bounded: bool,
     proof: Proof,
     streams: Vec<JobStream>,
     timer: StallTimer,
@@ -88,6 +90,7 @@ impl JobState {
             JobPhase::Joining => false,
             JobPhase::Idle | JobPhase::Released => self.is_shared() && self.is_group_done(stream),
             JobPhase::Assigned if !has_all || !self.has_finished_own(stream) => false,
+            JobPhase::Assigned if self.is_bounded => self.have_all_finished(),
             JobPhase::Assigned if !self.is_shared() || !self.is_last(stream) => true,
             // After a failure, the wait for other members could not lead to a success.
             JobPhase::Assigned => self.is_group_done(stream) || self.has_failed(stream),
@@ -119,6 +122,7 @@ impl JobState {
             lookup_failure: Some(String::from("no leader has responded")),
             commit_failure: None,
             phase: JobPhase::Joining,
+            is_bounded: false,
             proof,
             streams: topics.map(stream).collect(),
             timer,
@@ -350,6 +354,12 @@ impl JobState {
             .map(|(_, it)| it)
             .filter(|it| it.stream == Some(stream));
         own.all(|it| self.is_finished(it) || it.failure().is_some())
+    }
+
+    /// Whether no open stream has anything left to read.
+    fn have_all_finished(&self) -> bool {
+        let mut streams = self.streams.iter().enumerate();
+        streams.all(|(number, it)| !it.is_open || self.has_finished_own(number))
     }
 
     fn is_group_done(&self, stream: usize) -> bool {

@@ -169,6 +169,39 @@ fn truncated_log_is_an_outcome() {
     });
 }
 
+#[test]
+fn streams_of_a_connector_end_together() {
+    let cluster = cluster(&[("orders", 2)]);
+    let connector = connect(config(&cluster));
+    let streams = connector.create_bounded_streams([("orders", 2)]).unwrap();
+    let mut streams = streams.into_values().flatten();
+    let (mut first, mut second) = (streams.next().unwrap(), streams.next().unwrap());
+    assert_eq!(first.by_ref().take(3).count(), 3);
+    let waited = first.next_batch(std::time::Duration::from_millis(50));
+    assert!(waited.unwrap().is_some_and(|batch| batch.is_empty()));
+    assert_eq!(read(&mut second), [Ok(0), Ok(1), Ok(2)]);
+    assert_eq!(read(&mut first), []);
+    assert_eq!(outcomes(&first), [BoundedOutcome::Reached; 2]);
+}
+
+#[test]
+fn rebalance_repeats_uncommitted_messages() {
+    // The listener of such a program may have discarded their results.
+    let cluster = cluster(&[("orders", 2)]);
+    let manual = config(&cluster).auto_commit_enable(false);
+    let connector = connect(manual.consumer_id("a"));
+    let mut stream = bounded(&connector);
+    assert_eq!(stream.by_ref().take(5).count(), 5);
+    stream.mark_consumed();
+    let other = connect(config(&cluster).consumer_id("b"));
+    let _idle = other.create_message_stream("orders").unwrap();
+    wait_until(LIMIT, "the rebalance", || {
+        connector.owned_partitions() == [orders(0)]
+    });
+    assert_eq!(read(&mut stream), [Ok(0), Ok(1), Ok(2)]);
+    assert_eq!(connector.commit_offsets().unwrap(), [(orders(0), 3)]);
+}
+
 fn bounded(connector: &ConsumerConnector) -> BoundedStream {
     let streams = connector.create_bounded_streams([("orders", 1)]).unwrap();
     streams.into_values().flatten().next().unwrap()
