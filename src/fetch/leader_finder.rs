@@ -3,6 +3,8 @@
 //! Only one broker, the leader, serves a partition, and the cluster can choose another one at any time.
 //! Any broker can name the leaders.
 
+mod silent_brokers;
+
 use std::collections::{BTreeMap, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -14,11 +16,11 @@ use crate::error::{Error, ErrorCode};
 use crate::events::{Event, ReportedReasons};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetcher_thread::FetcherThread;
+use crate::fetch::leader_finder::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
 use crate::fetch::leaderless_partitions::ELECTION_TIME;
 use crate::fetch::log_checks::{has_moved, known_epochs, topics_of};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
 use crate::fetch::reminders::due_reminders;
-use crate::fetch::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
 use crate::net::cluster_view::ClusterView;
 use crate::thread::StopSignal;
 

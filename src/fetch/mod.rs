@@ -39,7 +39,7 @@
 //! - `in_flight`: messages that were returned but not consumed
 //! - `reminders`: repeats reports
 //! - `room`: the limits of a queue, and the turns of its partitions
-//! - `silent_brokers`: moves partitions away from brokers that do not respond, and reports quotas
+//! - `leader_finder/silent_brokers`: moves partitions away from brokers that do not respond, and reports quotas
 //! - `unpack_ahead`: a fetcher without room decompresses for the streams
 //!
 //! This layer does not know ZooKeeper, groups or streams, and parses only the outer entries of message sets.
@@ -62,7 +62,6 @@ mod partition_topic_info;
 mod reminders;
 mod response_sink;
 mod room;
-mod silent_brokers;
 mod unpack_ahead;
 
 #[cfg(test)]
