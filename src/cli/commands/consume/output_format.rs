@@ -8,6 +8,7 @@ use clap::ValueEnum;
 use kafka_zk_consumer::{Headers, Message, Timestamp, TimestampType};
 
 use crate::cli::commands::consume::deserializer::Deserializer;
+use crate::cli::commands::consume::json_string::append_string;
 
 /// A part of a message that can be printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -167,31 +168,29 @@ fn type_name(timestamp: Timestamp) -> &'static str {
 
 fn append_json(record: &Record<'_>, line: &mut Vec<u8>) -> io::Result<()> {
     line.extend_from_slice(b"{\"topic\":");
-    serde_json::to_writer(&mut *line, record.topic)?;
-    let place = format!(
-        ",\"partition\":{},\"offset\":{}",
-        record.partition, record.offset
-    );
-    line.extend_from_slice(place.as_bytes());
+    append_string(record.topic.as_bytes(), line);
+    line.extend_from_slice(b",\"partition\":");
+    serde_json::to_writer(&mut *line, &record.partition)?;
+    line.extend_from_slice(b",\"offset\":");
+    serde_json::to_writer(&mut *line, &record.offset)?;
     if let Some(timestamp) = record.timestamp {
-        let kind = type_name(timestamp);
-        let time = format!(
-            ",\"timestamp\":{},\"timestamp_type\":\"{kind}\"",
-            timestamp.millis
-        );
-        line.extend_from_slice(time.as_bytes());
+        line.extend_from_slice(b",\"timestamp\":");
+        serde_json::to_writer(&mut *line, &timestamp.millis)?;
+        line.extend_from_slice(b",\"timestamp_type\":\"");
+        line.extend_from_slice(type_name(timestamp).as_bytes());
+        line.push(b'"');
     }
-    append_json_headers(record.headers.clone(), line)?;
-    append_bytes("key", record.key, line)?;
-    append_bytes("value", record.value, line)?;
+    append_json_headers(record.headers.clone(), line);
+    append_bytes("key", record.key, line);
+    append_bytes("value", record.value, line);
     line.extend_from_slice(b"}\n");
     Ok(())
 }
 
 /// Appends the headers. Omits the field if there are none, which keeps lines short.
-fn append_json_headers(headers: Headers<'_>, line: &mut Vec<u8>) -> io::Result<()> {
+fn append_json_headers(headers: Headers<'_>, line: &mut Vec<u8>) {
     if headers.len() == 0 {
-        return Ok(());
+        return;
     }
     line.extend_from_slice(b",\"headers\":[");
     for (index, header) in headers.enumerate() {
@@ -201,31 +200,30 @@ fn append_json_headers(headers: Headers<'_>, line: &mut Vec<u8>) -> io::Result<(
             b"{\"name\":"
         };
         line.extend_from_slice(begin);
-        serde_json::to_writer(&mut *line, &header.name)?;
-        append_bytes("value", header.value, line)?;
+        append_string(header.name.as_bytes(), line);
+        append_bytes("value", header.value, line);
         line.push(b'}');
     }
     line.push(b']');
-    Ok(())
 }
 
 /// Appends UTF-8 as a string, and other bytes as base64 with the name `<name>_base64`.
-fn append_bytes(name: &str, bytes: Option<&[u8]>, line: &mut Vec<u8>) -> io::Result<()> {
+#[inline(always)]
+fn append_bytes(name: &str, bytes: Option<&[u8]>, line: &mut Vec<u8>) {
     line.extend_from_slice(b",\"");
     line.extend_from_slice(name.as_bytes());
-    match bytes.map(|bytes| str::from_utf8(bytes).map_err(|_| bytes)) {
+    match bytes {
         None => line.extend_from_slice(b"\":null"),
-        Some(Ok(text)) => {
+        Some(text) if text.is_ascii() || str::from_utf8(text).is_ok() => {
             line.extend_from_slice(b"\":");
-            serde_json::to_writer(&mut *line, text)?;
+            append_string(text, line);
         }
-        Some(Err(bytes)) => {
+        Some(bytes) => {
             line.extend_from_slice(b"_base64\":\"");
             line.extend_from_slice(BASE64_STANDARD.encode(bytes).as_bytes());
             line.push(b'"');
         }
     }
-    Ok(())
 }
 
 #[cfg(test)]
