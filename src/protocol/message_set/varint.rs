@@ -55,11 +55,24 @@ fn longer(mut bytes: &[u8], most: u32) -> Option<(u64, &[u8])> {
 }
 
 /// Appends an integer.
+#[inline]
 pub(super) fn write(value: i64, bytes: &mut Vec<u8>) {
-    write_unsigned(((value << 1) ^ (value >> 63)).cast_unsigned(), bytes);
+    write_unsigned(zigzag(value), bytes);
+}
+
+/// Returns the number of bytes that [`write`] appends.
+#[inline]
+pub(super) fn size(value: i64) -> usize {
+    (zigzag(value) | 1).ilog2() as usize / 7 + 1
+}
+
+#[inline]
+fn zigzag(value: i64) -> u64 {
+    ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
 /// Appends an integer without zigzag encoding.
+#[inline]
 pub(in crate::protocol) fn write_unsigned(mut bits: u64, bytes: &mut Vec<u8>) {
     loop {
         let [low, ..] = bits.to_le_bytes();
@@ -110,6 +123,7 @@ mod tests {
             let value = value >> shift;
             let mut bytes = Vec::new();
             write(value, &mut bytes);
+            prop_assert_eq!(size(value), bytes.len());
             bytes.push(7);
             let mut rest = &bytes[..];
             prop_assert_eq!(varlong(&mut rest), Some(value));

@@ -3,6 +3,7 @@
 use crate::error::Error;
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::format::MessageFormat;
+use crate::protocol::message_set::framing::FRAMING;
 use crate::protocol::message_set::outline::Outline;
 use crate::protocol::message_set::set::MessageSet;
 use crate::protocol::message_set::timestamp::NO_TIMESTAMP;
@@ -203,19 +204,27 @@ impl MessageSetBuilder {
 
     fn write_record(&mut self, delta: i64, message: &NewMessage<'_>) -> Result<(), Error> {
         let timestamp = message.timestamp.unwrap_or(NO_TIMESTAMP);
-        let mut record = vec![0];
-        varint::write(timestamp.wrapping_sub(self.first_timestamp), &mut record);
-        varint::write(delta, &mut record);
-        write_field(&mut record, message.key)?;
-        write_field(&mut record, message.value)?;
-        let headers = length(message.headers.len())?;
-        varint::write(i64::from(headers), &mut record);
+        let millis = timestamp.wrapping_sub(self.first_timestamp);
+        let headers = i64::from(length(message.headers.len())?);
+        let mut size = 1 + varint::size(millis) + varint::size(delta) + varint::size(headers);
+        size = size.saturating_add(field_size(message.key));
+        size = size.saturating_add(field_size(message.value));
         for (name, value) in message.headers {
-            write_field(&mut record, Some(name.as_bytes()))?;
-            write_field(&mut record, *value)?;
+            size = size.saturating_add(field_size(Some(name.as_bytes())));
+            size = size.saturating_add(field_size(*value));
         }
-        varint::write(i64::from(length(record.len())?), &mut self.entries);
-        self.entries.append(&mut record);
+        let record = &mut self.entries;
+        varint::write(i64::from(length(size)?), record);
+        record.push(0);
+        varint::write(millis, record);
+        varint::write(delta, record);
+        write_field(record, message.key);
+        write_field(record, message.value);
+        varint::write(headers, record);
+        for (name, value) in message.headers {
+            write_field(record, Some(name.as_bytes()));
+            write_field(record, *value);
+        }
         Ok(())
     }
 
@@ -249,22 +258,34 @@ impl MessageSetBuilder {
             }
         }
         checked.extend_from_slice(&self.messages.to_be_bytes());
-        checked.extend_from_slice(&records);
-        let size = length(checked.len().saturating_add(9))?;
-        let mut batch = self.first_offset.to_be_bytes().to_vec();
+        let checksum = crc32c::crc32c_append(crc32c::crc32c(&checked), &records);
+        let size = length(records.len().saturating_add(record_batch::HEADER))?;
+        let mut batch = Vec::with_capacity(FRAMING + record_batch::HEADER + records.len());
+        batch.extend_from_slice(&self.first_offset.to_be_bytes());
         batch.extend_from_slice(&size.to_be_bytes());
         batch.extend_from_slice(&[0xff, 0xff, 0xff, 0xff, self.format.magic()]);
-        batch.extend_from_slice(&crc32c::crc32c(&checked).to_be_bytes());
-        batch.append(&mut checked);
+        batch.extend_from_slice(&checksum.to_be_bytes());
+        batch.extend_from_slice(&checked);
+        batch.extend_from_slice(&records);
         Ok(MessageSet::from(batch))
     }
 }
 
-fn write_field(record: &mut Vec<u8>, bytes: Option<&[u8]>) -> Result<(), Error> {
-    let size = bytes.map_or(Ok(-1), |bytes| length(bytes.len()))?;
-    varint::write(i64::from(size), record);
+#[inline]
+fn write_field(record: &mut Vec<u8>, bytes: Option<&[u8]>) {
+    varint::write(field_length(bytes), record);
     record.extend_from_slice(bytes.unwrap_or_default());
-    Ok(())
+}
+
+/// Returns the number of bytes that [`write_field`] appends.
+#[inline]
+fn field_size(bytes: Option<&[u8]>) -> usize {
+    varint::size(field_length(bytes)) + bytes.map_or(0, <[u8]>::len)
+}
+
+#[inline]
+fn field_length(bytes: Option<&[u8]>) -> i64 {
+    bytes.map_or(-1, |bytes| i64::try_from(bytes.len()).unwrap_or(i64::MAX))
 }
 
 /// Writes an entry of format 1, or of format 0 without a `timestamp`.
