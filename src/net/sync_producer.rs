@@ -13,8 +13,8 @@ use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{
-    Codec, ConversionError, MessageFormat, ProduceRequest, ProduceResponse, Request, codec_of,
-    convert,
+    Codec, ConversionError, MessageFormat, MetadataRequest, MetadataResponse, ProduceRequest,
+    ProduceResponse, Request, codec_of, convert,
 };
 use crate::security::Security;
 
@@ -55,7 +55,7 @@ impl Default for SyncProducerOptions {
 /// Each request uses the highest version of Produce, up to 7, that the broker supports. The messages are converted to
 /// the format of that version; brokers before 0.10 do not store timestamps.
 ///
-/// Never repeats a request: after an error, the broker may have appended the messages, and a retry would duplicate
+/// Never repeats a Produce request: after an error, the broker may have appended the messages, and a retry would duplicate
 /// them.
 ///
 /// After a response with a throttle time, the next request waits for that time in addition to the socket timeout
@@ -103,6 +103,24 @@ impl SyncProducer {
     /// headers and the broker is older than 0.11, or zstd and it is older than 2.1. The response contains the errors
     /// of single partitions.
     pub fn send(&self, request: &ProduceRequest) -> Result<Option<ProduceResponse>, Error> {
+        self.send_within(request, self.options.socket_timeout)
+    }
+
+    /// Like [`send`](Self::send), with another socket timeout for a request that has a response.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`send`](Self::send), and [`Error::InvalidArgument`] for a timeout that [`new`](Self::new) rejects.
+    pub fn send_within(
+        &self,
+        request: &ProduceRequest,
+        socket_timeout: Duration,
+    ) -> Result<Option<ProduceResponse>, Error> {
+        let options = SimpleConsumerOptions {
+            socket_timeout,
+            ..self.options.clone()
+        };
+        options.check()?;
         let mut channel = self.channel.lock();
         // The broker can close the connection during the wait.
         channel.await_quota();
@@ -111,7 +129,7 @@ impl SyncProducer {
             channel.disconnect();
         }
         if request.has_response() {
-            self.options.check_wait("timeout", request.timeout)?;
+            options.check_wait("timeout", request.timeout)?;
         }
         let version = channel.common_version::<ProduceRequest>(ProduceRequest::VERSIONS)?;
         let request = converted(request, version)?;
@@ -119,7 +137,32 @@ impl SyncProducer {
             channel.send(&request, version)?;
             return Ok(None);
         }
-        channel.call(&request, version).map(Some)
+        channel
+            .call_within(&request, version, socket_timeout)
+            .map(Some)
+    }
+
+    /// Requests the metadata of `topic`, over the connection that also sends messages.
+    ///
+    /// A broker with `auto.create.topics.enable` creates a missing topic.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Broker`] if the broker cannot be reached, after one retry. The response contains the topic's error.
+    pub fn topic_metadata(&self, topic: &str) -> Result<MetadataResponse, Error> {
+        let request = MetadataRequest {
+            topics: Some(vec![topic.to_owned()]),
+            allow_auto_topic_creation: true,
+        };
+        let mut channel = self.channel.lock();
+        let mut attempt = || {
+            let version = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS)?;
+            channel.call(&request, version)
+        };
+        match attempt() {
+            Err(Error::Broker { .. } | Error::Response { .. }) => attempt(),
+            result => result,
+        }
     }
 
     /// Returns the newest message format that the broker accepts. Connects if necessary.
@@ -403,6 +446,29 @@ mod tests {
         let producer = producer_of(closed_port(), SHORT / 2);
         let error = producer.send(&request(RequiredAcks::All)).unwrap_err();
         assert!(error.to_string().contains("200 ms"), "{error}");
+    }
+
+    #[test]
+    fn send_within_replaces_the_socket_timeout() {
+        let broker = FakeBroker::responding(appended);
+        let producer = producer_of(broker.address(), LONG);
+        let mut request = request(RequiredAcks::All);
+        request.timeout = 2 * LONG;
+        assert!(producer.send_within(&request, 3 * LONG).is_ok());
+        let error = producer.send_within(&request, Duration::MAX).unwrap_err();
+        assert!(matches!(error, Error::InvalidArgument { .. }), "{error:?}");
+    }
+
+    #[test]
+    fn metadata_and_messages_share_one_connection() {
+        let broker = FakeBrokerBuilder::default()
+            .respond(|_: MetadataRequest| MetadataResponse::default())
+            .respond(appended)
+            .start();
+        let producer = producer_of(broker.address(), LONG);
+        producer.topic_metadata("topic").unwrap();
+        producer.send(&request(RequiredAcks::All)).unwrap();
+        assert_eq!((broker.received().len(), broker.connections()), (2, 1));
     }
 
     /// A request larger than the socket's buffers.
