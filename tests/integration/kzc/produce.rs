@@ -1,12 +1,14 @@
 //! What `kzc produce` writes, and how it reports failures.
 
+use std::io::Write;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::ErrorCode;
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
 
-use super::running::{cluster, consume, produce, run};
-use crate::support::free_port;
+use super::running::{Running, cluster, consume, produce, run};
+use crate::support::{LIMIT, free_port, wait_until};
 
 fn broker(cluster: &EmbeddedCluster) -> String {
     cluster.bootstrap()[0].to_string()
@@ -129,11 +131,11 @@ fn produce_finds_the_new_leader() {
 
 #[test]
 fn produce_over_a_quota_writes_each_line_once() {
-    // The first line fills a batch. Its throttle time of 12 s exceeds the socket timeout.
+    // The first line fills a batch, so the second one waits for the throttle time.
     let cluster = EmbeddedCluster::builder().version(BrokerVersion::V2_3);
     let cluster = cluster.topic("orders", 1, 1).start().unwrap();
-    cluster.set_quota(0, NonZeroU32::new(25_000)).unwrap();
-    let input = "x".repeat(300_000) + "\nlast\n";
+    cluster.set_quota(0, NonZeroU32::new(2_000_000)).unwrap();
+    let input = "x".repeat(995_000) + "\nlast\n";
     let (status, stderr) = produce(["--broker", &broker(&cluster)], "orders", &[], &input);
     assert_eq!(status, 0, "{stderr}");
     assert_eq!(stderr.matches("raise its quota").count(), 1, "{stderr}");
@@ -228,4 +230,100 @@ fn produce_splits_a_batch_larger_than_a_segment() {
     assert_eq!(status, 0, "{stderr}");
     let (read, stderr) = consume(&cluster, &["--from-beginning", "--exit-at-end"]);
     assert!(read == lines, "{stderr}");
+}
+
+/// Returns lines of 100 bytes that contain these numbers.
+fn numbered(numbers: std::ops::Range<usize>) -> String {
+    numbers.map(|number| format!("{number:099}\n")).collect()
+}
+
+fn log_ends(cluster: &EmbeddedCluster, partitions: i32) -> Vec<i64> {
+    let description = cluster.describe();
+    let end = |number| description.partition("orders", number).unwrap().log_end;
+    (0..partitions).map(end).collect()
+}
+
+/// Starts two brokers, each of which leads the partition with its number.
+fn two_leaders() -> EmbeddedCluster {
+    let cluster = EmbeddedCluster::builder().version(BrokerVersion::V2_3);
+    let cluster = cluster
+        .brokers(2)
+        .message_max_bytes(50_000)
+        .start()
+        .unwrap();
+    let replicas = [vec![0, 1], vec![1, 0]];
+    cluster.create_assigned_topic("orders", &replicas).unwrap();
+    cluster
+}
+
+#[test]
+fn lines_stay_in_order_over_retries_and_leader_changes() {
+    let cluster = two_leaders();
+    let mut running = Running::on(&cluster, "produce", &[]);
+    let mut input = running.child().stdin.take().unwrap();
+    input.write_all(numbered(0..5_000).as_bytes()).unwrap();
+    wait_until(LIMIT, "the lines", || log_ends(&cluster, 2) == [2_500; 2]);
+    // This line shows that partition 1 has no request in flight, which a move could duplicate.
+    input.write_all(numbered(5_000..5_001).as_bytes()).unwrap();
+    wait_until(LIMIT, "a line", || log_ends(&cluster, 2) == [2_501, 2_500]);
+    let refusal = ResponseFault::Error(ErrorCode::NotEnoughReplicas);
+    cluster.spoil_response(0, Api::Produce, refusal).unwrap();
+    cluster.move_leader("orders", 1, 0).unwrap();
+    input.write_all(numbered(5_001..20_000).as_bytes()).unwrap();
+    drop(input);
+    let (status, stderr) = (running.end(), running.stderr());
+    assert!(status == 0 && stderr.contains("retrying"), "{stderr}");
+    assert!(stderr.ends_with("total of 20000 messages\n"), "{stderr}");
+    assert_eq!(log_ends(&cluster, 2), [10_000; 2]);
+
+    let all = [
+        "--from-beginning",
+        "--exit-at-end",
+        "--print",
+        "partition,value",
+    ];
+    let (_, stdout, _) = run(&cluster, "consume", &all);
+    let of = |prefix| Vec::from_iter(stdout.lines().filter_map(|it| it.strip_prefix(prefix)));
+    let partitions = [of("0\t"), of("1\t")];
+    assert!(partitions.iter().all(|lines| lines.is_sorted()));
+    let mut lines = partitions.concat();
+    lines.sort_unstable();
+    assert!(lines.into_iter().eq(numbered(0..20_000).lines()));
+}
+
+#[test]
+fn sends_to_all_leaders_before_the_first_response() {
+    let cluster = two_leaders();
+    let replicate = |is_on| (0..2).try_for_each(|id| cluster.set_replicating(id, is_on));
+    replicate(false).unwrap();
+    let mut running = Running::on(&cluster, "produce", &[]);
+    let mut input = running.child().stdin.take().unwrap();
+    input.write_all(b"a\nb\n").unwrap();
+    wait_until(LIMIT, "both lines", || log_ends(&cluster, 2) == [1, 1]);
+    replicate(true).unwrap();
+    drop(input);
+    let (status, stderr) = (running.end(), running.stderr());
+    assert!(status == 0 && !stderr.contains("retrying"), "{stderr}");
+}
+
+#[test]
+fn warns_when_a_lost_response_repeats_a_line() {
+    let cluster = cluster(1);
+    let lost = ResponseFault::NoResponse;
+    cluster.spoil_response(0, Api::Produce, lost).unwrap();
+    let (status, stderr) = produce(["--broker", &broker(&cluster)], "orders", &[], "a\n");
+    assert!(status == 0 && stderr.contains("retrying"), "{stderr}");
+    assert!(stderr.ends_with("total of 1 messages\n"), "{stderr}");
+    assert_eq!(log_ends(&cluster, 1), [2]);
+}
+
+#[test]
+fn finds_the_line_that_makes_a_batch_too_large() {
+    let cluster = two_leaders();
+    let input = numbered(0..3_000) + &"x".repeat(60_000) + "\n" + &numbered(0..3_000);
+    let to = ["--broker", &broker(&cluster)];
+    let (status, stderr) = produce(to, "orders", &["--partition", "1"], &input);
+    assert!(status == 1 && stderr.contains("line 3001: "), "{stderr}");
+    assert!(stderr.contains("total of 3000 messages"), "{stderr}");
+    assert_eq!(log_ends(&cluster, 2), [0, 3_000]);
 }

@@ -27,6 +27,19 @@ pub(crate) fn kzc_produces_what_the_broker_can_store(version: KafkaVersion) {
     let has_headers = version >= KafkaVersion::V0_11_0_3;
     let has_time = version >= KafkaVersion::V0_10_2_2;
     check(&cluster.broker_list(), fallback, has_time, has_headers);
+    cluster.create_topic("large", 1, 1);
+    check_large_input(&cluster.broker_list(), fallback);
+}
+
+/// Writes more lines than one message set holds.
+fn check_large_input(brokers: &str, fallback: Option<&str>) {
+    let lines: String = (0..150_000).map(|number| format!("{number}\n")).collect();
+    let line = format!("produce --broker {brokers} --topic large --compression lz4");
+    let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let kzc = kzc.args(line.split(' ')).write_stdin(lines.clone());
+    kzc.timeout(LIMIT).assert().success();
+    let arguments = ["-C", "-t", "large", "-o", "beginning", "-eq"];
+    assert!(run_kcat(brokers, fallback, &arguments, "") == lines);
 }
 
 mod on_4_4_0 {

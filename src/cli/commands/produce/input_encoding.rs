@@ -42,6 +42,10 @@ impl InputDecoder {
     /// Appends the text of `piece` to `text`, up to the first error. An empty piece is the end of the input.
     pub(super) fn decode(&mut self, piece: &[u8], text: &mut Vec<u8>) -> Result<(), String> {
         let is_end = piece.is_empty();
+        if matches!(self.encoding, InputEncoding::Bytes) && self.sample.len() == SAMPLE {
+            text.extend_from_slice(piece);
+            return Ok(());
+        }
         self.held.extend_from_slice(piece);
         if let InputEncoding::Unknown = self.encoding {
             self.encoding = self.detect(is_end);

@@ -1,16 +1,22 @@
 //! A message that was read from a line.
 
+use std::borrow::Cow;
+
 /// Maximum number of headers in a line. Each needs much more memory than its text.
 pub(super) const MOST_HEADERS: usize = 10_000;
 
 /// The name and the value of a header.
 pub(super) type InputHeader = (String, Option<Vec<u8>>);
 
+/// A message whose key and value can borrow from its line.
+pub(super) type ParsedMessage<'a> = InputMessage<Cow<'a, [u8]>>;
+
+/// `B` contains or locates the bytes of a key or value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct InputMessage {
-    pub(super) key: Option<Vec<u8>>,
+pub(super) struct InputMessage<B> {
+    pub(super) key: Option<B>,
     /// `None` for a tombstone.
-    pub(super) value: Option<Vec<u8>>,
+    pub(super) value: Option<B>,
     pub(super) headers: Vec<InputHeader>,
     /// Milliseconds since 1970. `None` uses the time of sending.
     pub(super) timestamp: Option<i64>,

@@ -1,11 +1,13 @@
 //! Parses the lines that `kzc consume --json` writes.
 
+use std::borrow::Cow;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value};
 
 use crate::cli::commands::produce::input_message::{
-    InputHeader, InputMessage, MOST_HEADERS, too_many_headers,
+    InputHeader, InputMessage, MOST_HEADERS, ParsedMessage, too_many_headers,
 };
 use crate::cli::printable::printable;
 
@@ -15,7 +17,7 @@ const ORIGIN: [&str; 4] = ["topic", "partition", "offset", "timestamp_type"];
 type Object = Map<String, Value>;
 
 /// Parses one object. An unknown field is an error, because its data would be lost.
-pub(super) fn parse_json(line: &[u8]) -> Result<InputMessage, String> {
+pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> {
     // A header has three such marks. A tree of millions of small values would need gigabytes.
     if count_marks(line) > 3 * MOST_HEADERS + 20 {
         return Err(too_many_headers());
@@ -37,9 +39,10 @@ pub(super) fn parse_json(line: &[u8]) -> Result<InputMessage, String> {
     };
     let timestamp = timestamp(&object.remove("timestamp").unwrap_or_default())?;
     check_empty(&object)?;
+    let value = value.ok_or("`value` is missing; a tombstone has \"value\":null")?;
     Ok(InputMessage {
-        key,
-        value: value.ok_or("`value` is missing; a tombstone has \"value\":null")?,
+        key: key.map(Cow::Owned),
+        value: value.map(Cow::Owned),
         headers,
         timestamp,
         ..InputMessage::default()

@@ -1,9 +1,11 @@
 //! Turns a line into a message.
 
+use std::borrow::Cow;
+
 use regex::bytes::Regex;
 
 use crate::cli::commands::produce::input_message::{
-    InputHeader, InputMessage, MOST_HEADERS, too_many_headers,
+    InputHeader, InputMessage, MOST_HEADERS, ParsedMessage, too_many_headers,
 };
 use crate::cli::commands::produce::json_line::parse_json;
 use crate::cli::printable::printable;
@@ -39,7 +41,7 @@ pub(super) struct HeaderFormat {
 
 impl LineFormat {
     /// Parses a line without its line end. Returns `None` for a blank line that cannot be a message.
-    pub(super) fn parse(&self, line: &[u8]) -> Result<Option<InputMessage>, String> {
+    pub(super) fn parse<'a>(&self, line: &'a [u8]) -> Result<Option<ParsedMessage<'a>>, String> {
         let parsed = match self {
             Self::Text(format) => format.parse(line),
             Self::Json => parse_json(line),
@@ -52,7 +54,7 @@ impl LineFormat {
 }
 
 impl TextFormat {
-    fn parse(&self, mut line: &[u8]) -> Result<InputMessage, String> {
+    fn parse<'a>(&self, mut line: &'a [u8]) -> Result<ParsedMessage<'a>, String> {
         let mut message = InputMessage::default();
         if let Some(format) = &self.headers
             && let Some(headers) = self.take(&mut line, &format.delimiter, "headers delimiter")?
@@ -90,7 +92,8 @@ impl TextFormat {
             }
             let text = str::from_utf8(name.unwrap_or(pair));
             let text = text.map_err(|_| "the name of a header is not UTF-8")?;
-            Ok((text.to_owned(), name.and_then(|_| self.field(pair))))
+            let value = name.and_then(|_| self.field(pair));
+            Ok((text.to_owned(), value.map(Cow::into_owned)))
         };
         pairs.into_iter().map(header).collect()
     }
@@ -123,8 +126,8 @@ impl TextFormat {
             .is_some_and(|it| it.as_bytes() == field)
     }
 
-    fn field(&self, field: &[u8]) -> Option<Vec<u8>> {
-        (!self.is_null(field)).then(|| field.to_vec())
+    fn field<'a>(&self, field: &'a [u8]) -> Option<Cow<'a, [u8]>> {
+        (!self.is_null(field)).then_some(Cow::Borrowed(field))
     }
 }
 
@@ -162,6 +165,7 @@ mod tests {
         assert_eq!(keyed(false).parse(b" "), Ok(None));
         assert_eq!(LineFormat::Json.parse(b""), Ok(None));
         let plain = LineFormat::Text(TextFormat::default());
-        assert_eq!(plain.parse(b"").unwrap().unwrap().value, Some(Vec::new()));
+        let message = plain.parse(b"").unwrap().unwrap();
+        assert_eq!(message.value.as_deref(), Some(&b""[..]));
     }
 }

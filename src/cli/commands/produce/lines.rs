@@ -1,20 +1,16 @@
-//! Reads the lines of standard input in batches.
+//! Reads the lines of standard input.
 
-use std::io::{BufRead, Read};
+use std::io::Read;
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
-use std::{io, thread};
+use std::{io, mem, thread};
 
 use crate::cli::commands::produce::input_encoding::{InputDecoder, MARK};
 use crate::cli::commands::produce::input_message::InputMessage;
+use crate::cli::commands::produce::line_batch::LineBatch;
 use crate::cli::commands::produce::line_format::LineFormat;
 use crate::cli::exit_error::ExitError;
-
-const LINES: usize = 1_000;
-
-/// Maximum bytes in a batch of several lines, well below the limit of brokers.
-const BYTES: usize = 256 * 1024;
 
 /// Maximum size of a line, in MiB. Sending it needs several copies.
 const LONGEST: usize = 16;
@@ -22,18 +18,15 @@ const LONGEST: usize = 16;
 /// Size of a read.
 const PIECE: usize = 64 * 1024;
 
-/// Number of pieces that are read ahead, enough for the next batch.
+/// Number of pieces that are read ahead.
 const PIECES: usize = 64;
-
-/// Longest wait for a line before the caller checks whether the run has ended.
-const SLICE: Duration = Duration::from_millis(100);
 
 /// The bytes of one read. Empty at the end of the input.
 type Piece = Result<Vec<u8>, String>;
 
-/// Returns the messages of the lines that were read so far, without waiting for a full batch.
+/// Parses the lines that another thread reads, and adds their messages to batches.
 #[derive(Debug)]
-pub(super) struct LineBatches {
+pub(super) struct LineReader {
     pieces: Receiver<Piece>,
     format: LineFormat,
     decoder: InputDecoder,
@@ -44,13 +37,13 @@ pub(super) struct LineBatches {
     invalid: Option<String>,
     /// The run has ended, so only the lines in `text` remain.
     is_stopped: bool,
-    /// The error after the last batch.
-    failure: Option<NoLine>,
+    /// How the input has ended. `None` until then.
+    end: Option<Result<(), ExitError>>,
 }
 
 /// The reason why there is no line.
 #[derive(Debug)]
-pub(super) enum NoLine {
+enum NoLine {
     Timeout,
     End,
     /// A line could not be read or parsed.
@@ -70,7 +63,7 @@ struct LineBuffer {
     is_complete: bool,
 }
 
-impl LineBatches {
+impl LineReader {
     /// Reads standard input in a new thread, which ends with the process. Nothing can interrupt the read.
     pub(super) fn of_standard_input(format: LineFormat) -> Result<Self, ExitError> {
         let (sender, pieces) = sync_channel(PIECES);
@@ -90,42 +83,39 @@ impl LineBatches {
             number: 1,
             invalid: None,
             is_stopped: false,
-            failure: None,
+            end: None,
         }
     }
 
-    /// Returns the next batch, which is empty if all its lines were skipped.
-    pub(super) fn next(&mut self) -> Result<Vec<InputMessage>, NoLine> {
-        if let Some(failure) = self.failure.take() {
-            return Err(failure);
-        }
-        let first = self.await_line(SLICE)?;
-        let mut bytes = first.len();
-        let mut batch = Vec::from_iter(self.parse(first)?);
-        for _ in 1..LINES {
-            let parsed = match self.await_line(Duration::ZERO) {
-                Ok(line) if bytes + line.len() > BYTES => break,
-                Ok(line) => {
-                    bytes += line.len();
-                    self.parse(line)
-                }
+    /// Adds the lines that were read so far, as far as they fit. Waits up to `timeout` for the first one.
+    pub(super) fn fill(&mut self, batch: &mut LineBatch<'_>, mut timeout: Duration) {
+        while self.end.is_none() {
+            let added = match self.await_line(mem::take(&mut timeout)) {
+                Ok(line) if batch.admits(line.len()) => self.parse(line, batch),
+                Ok(_) => return,
                 Err(reason) => Err(reason),
             };
-            match parsed {
-                Ok(message) => batch.extend(message),
-                Err(NoLine::Timeout | NoLine::End) => break,
-                Err(failure) => {
-                    self.failure = Some(failure);
-                    break;
-                }
+            match added {
+                Ok(()) => {}
+                Err(NoLine::Timeout) => return,
+                Err(NoLine::End) => self.end = Some(Ok(())),
+                Err(NoLine::Failed(failure)) => self.end = Some(Err(failure)),
             }
         }
-        Ok(batch)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.end.is_some()
+    }
+
+    /// Returns how the input has ended. An error concerns the line after the last message.
+    pub(super) fn take_end(&mut self) -> Option<Result<(), ExitError>> {
+        self.end.take()
     }
 
     /// Stops reading. Returns whether lines may have waited for the detection of the encoding or the line end.
     ///
-    /// [`next`](Self::next) then returns them, without an incomplete last line.
+    /// [`fill`](Self::fill) then adds them, without an incomplete last line.
     pub(super) fn release_held_lines(&mut self) -> bool {
         self.is_stopped = true;
         if self.text.line_end.is_some() {
@@ -168,20 +158,25 @@ impl LineBatches {
         }
     }
 
-    fn parse(&mut self, line: Range<usize>) -> Result<Option<InputMessage>, NoLine> {
+    fn parse(&mut self, line: Range<usize>, batch: &mut LineBatch<'_>) -> Result<(), NoLine> {
         let whole = self.text.consume(line);
         let line = whole.strip_prefix(MARK).filter(|_| self.number == 1);
         // An editor saves an empty file as only the mark.
         if line.is_some_and(<[u8]>::is_empty) {
-            return Ok(None);
+            return Ok(());
         }
         let line = line.unwrap_or(whole);
         let line = line.strip_suffix(b"\n").unwrap_or(line);
-        let parsed = self.format.parse(line.strip_suffix(b"\r").unwrap_or(line));
-        let message = parsed.map_err(|reason| self.failed(&reason))?;
-        let line = self.number;
+        match self.format.parse(line.strip_suffix(b"\r").unwrap_or(line)) {
+            Ok(Some(message)) => batch.push(InputMessage {
+                line: self.number,
+                ..message
+            }),
+            Ok(None) => batch.skip(),
+            Err(reason) => return Err(self.failed(&reason)),
+        }
         self.number += 1;
-        Ok(message.map(|message| InputMessage { line, ..message }))
+        Ok(())
     }
 
     fn failed(&self, reason: &str) -> NoLine {
@@ -202,12 +197,10 @@ impl LineBuffer {
     /// Returns the position of the next line with its line end. `None` if it is not complete.
     fn find_line(&mut self) -> Result<Option<Range<usize>>, String> {
         let line_end = self.line_end.unwrap_or(b'\n');
-        let mut rest = self.bytes.get(self.searched..).unwrap_or_default();
-        let skipped = rest
-            .skip_until(line_end)
-            .map_err(|error| error.to_string())?;
-        let end = self.searched + skipped;
-        let is_ended = skipped > 0 && self.bytes.get(end - 1) == Some(&line_end);
+        let rest = self.bytes.get(self.searched..).unwrap_or_default();
+        let found = memchr::memchr(line_end, rest);
+        let end = self.searched + found.map_or(rest.len(), |position| position + 1);
+        let is_ended = found.is_some();
         self.searched = end - usize::from(is_ended);
         let is_too_long = self.searched - self.start > LONGEST << 20;
         if self.line_end.is_none() && (is_ended || is_too_long || self.is_complete) {
@@ -273,9 +266,10 @@ fn read_pieces(mut input: impl Read, sender: &SyncSender<Piece>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::commands::produce::line_batch::tests::LIMITS;
     use crate::cli::commands::produce::line_format::TextFormat;
 
-    fn batches(input: &[u8], piece: usize, separator: Option<&str>) -> LineBatches {
+    fn lines_of(input: &[u8], piece: usize, separator: Option<&str>) -> LineReader {
         let (sender, receiver) = sync_channel(input.len().div_ceil(piece));
         for piece in input.chunks(piece) {
             sender.send(Ok(piece.to_vec())).unwrap();
@@ -284,21 +278,19 @@ mod tests {
             key_separator: separator.map(str::to_owned),
             ..TextFormat::default()
         };
-        LineBatches::new(receiver, LineFormat::Text(format))
+        LineReader::new(receiver, LineFormat::Text(format))
+    }
+
+    /// Returns the values of the next batch.
+    fn values(lines: &mut LineReader) -> Vec<String> {
+        let mut batch = LineBatch::of(1, LIMITS, 0);
+        lines.fill(&mut batch, Duration::from_millis(1));
+        batch.values(LIMITS).remove(0)
     }
 
     #[track_caller]
-    fn values(batches: &mut LineBatches) -> Vec<String> {
-        let text = |it: InputMessage| String::from_utf8(it.value.unwrap()).unwrap();
-        batches.next().unwrap().into_iter().map(text).collect()
-    }
-
-    #[track_caller]
-    fn failure(batches: &mut LineBatches) -> String {
-        match batches.next() {
-            Err(NoLine::Failed(failure)) => failure.text().to_owned(),
-            other => panic!("{other:?}"),
-        }
+    fn failure(lines: &mut LineReader) -> String {
+        lines.take_end().unwrap().unwrap_err().text().to_owned()
     }
 
     #[test]
@@ -313,9 +305,9 @@ mod tests {
             ("a\r\0", &["a\r\0"]),
         ] {
             for piece in 1..=input.len() {
-                let mut batches = batches(input.as_bytes(), piece, None);
-                assert_eq!(values(&mut batches), expected, "{input:?}");
-                assert!(matches!(batches.next(), Err(NoLine::End)));
+                let mut lines = lines_of(input.as_bytes(), piece, None);
+                assert_eq!(values(&mut lines), expected, "{input:?}");
+                assert!(matches!(lines.take_end(), Some(Ok(()))));
             }
         }
     }
@@ -329,69 +321,59 @@ mod tests {
         ] {
             let (sender, receiver) = sync_channel(1);
             sender.send(Ok(input.to_vec())).unwrap();
-            let mut batches = LineBatches::new(receiver, LineFormat::Text(TextFormat::default()));
-            assert!(matches!(batches.next(), Err(NoLine::Timeout)));
-            assert!(batches.release_held_lines());
-            let lines = batches.next().unwrap();
-            assert_eq!(Vec::from_iter(lines.iter().map(|it| it.line)), [1, 2]);
-            assert!(matches!(batches.next(), Err(NoLine::End)));
+            let mut lines = LineReader::new(receiver, LineFormat::Text(TextFormat::default()));
+            assert!(values(&mut lines).is_empty() && !lines.has_ended());
+            assert!(lines.release_held_lines());
+            assert_eq!(values(&mut lines).len(), 2);
+            assert!(matches!(lines.take_end(), Some(Ok(()))));
         }
     }
 
     #[test]
     fn reports_invalid_utf16_after_the_lines_before_it() {
-        let mut batches = batches(b"\xff\xfea\0\n\0\0\xdc\n\0", PIECE, None);
-        assert_eq!(values(&mut batches), ["a"]);
-        assert!(failure(&mut batches).starts_with("line 2: the input is invalid UTF-16"));
+        let mut lines = lines_of(b"\xff\xfea\0\n\0\0\xdc\n\0", PIECE, None);
+        assert_eq!(values(&mut lines), ["a"]);
+        assert!(failure(&mut lines).starts_with("line 2: the input is invalid UTF-16"));
     }
 
     #[test]
-    fn a_line_that_does_not_fit_starts_the_next_batch() {
-        let lines = [BYTES / 2, BYTES * 3, BYTES / 2].map(|size| "x".repeat(size));
-        let mut batches = batches(lines.join("\n").as_bytes(), PIECE, None);
-        for line in lines {
-            assert!(values(&mut batches) == [line]);
+    fn a_line_that_exceeds_a_set_has_its_own_batch() {
+        let texts = [1, LIMITS.set + 1, 1].map(|size| "x".repeat(size));
+        let mut lines = lines_of(texts.join("\n").as_bytes(), PIECE, None);
+        for line in texts {
+            assert!(values(&mut lines) == [line]);
         }
     }
 
     #[test]
-    fn a_batch_has_at_most_1000_lines() {
-        let mut batches = batches(&b"x\n".repeat(LINES + 1), PIECE, None);
-        assert_eq!(values(&mut batches).len(), LINES);
-        assert_eq!(values(&mut batches), ["x"]);
-    }
-
-    #[test]
     fn reports_an_invalid_line_after_the_lines_before_it() {
-        let mut batches = batches(b"a:1\n\nb:2\nc3\nd:4\n", PIECE, Some(":"));
-        assert_eq!(values(&mut batches), ["1", "2"]);
-        assert!(failure(&mut batches).starts_with("line 4: "));
+        let mut lines = lines_of(b"a:1\n\nb:2\nc3\nd:4\n", PIECE, Some(":"));
+        assert_eq!(values(&mut lines), ["1", "2"]);
+        assert!(failure(&mut lines).starts_with("line 4: "));
     }
 
     #[test]
     fn an_endless_line_fails_at_the_limit() {
         let (sender, receiver) = sync_channel(1);
         let reader = thread::spawn(move || read_pieces(io::repeat(0), &sender));
-        let mut batches = LineBatches::new(receiver, LineFormat::Json);
-        let text = loop {
-            if let Err(NoLine::Failed(failure)) = batches.next() {
-                break failure.text().to_owned();
-            }
-        };
+        let mut lines = LineReader::new(receiver, LineFormat::Json);
+        while !lines.has_ended() {
+            assert!(values(&mut lines).is_empty());
+        }
+        let text = failure(&mut lines);
         assert_eq!(text, "line 1: the line is longer than the limit of 16 MiB");
-        assert!(batches.text.bytes.len() <= (LONGEST << 20) + PIECE);
-        drop(batches);
+        assert!(lines.text.bytes.len() <= (LONGEST << 20) + PIECE);
+        drop(lines);
         reader.join().unwrap();
     }
 
     #[test]
     fn a_timeout_is_not_the_end_of_the_input() {
         let (sender, receiver) = sync_channel(1);
-        let mut batches = LineBatches::new(receiver, LineFormat::Json);
-        assert!(matches!(batches.next(), Err(NoLine::Timeout)));
+        let mut lines = LineReader::new(receiver, LineFormat::Json);
+        assert!(values(&mut lines).is_empty() && !lines.has_ended());
         sender.send(Err("torn".into())).unwrap();
-        assert_eq!(failure(&mut batches), "line 1: torn");
-        drop(sender);
-        assert!(matches!(batches.next(), Err(NoLine::End)));
+        assert!(values(&mut lines).is_empty());
+        assert_eq!(failure(&mut lines), "line 1: torn");
     }
 }

@@ -1,21 +1,25 @@
 //! `kzc produce` writes the lines of standard input to a topic.
 //!
-//! - `production`: sends batches until the input ends
+//! - `production`: collects one batch while it sends another, until the input ends
 //! - `produce_settings`, `console_options`: the configuration, with the options of `kafka-console-producer`
 //! - `input_encoding`, `lines`: split the input into lines
 //! - `line_format`, `json_line`, `input_message`: turn a line into a message
-//! - `partitioner`: selects the partition of a key
+//! - `line_batch`, `partitioner`: collect and encode the messages of each partition
+//! - `batch_sender`, `send_window`: send a batch in requests of a suitable size, with retries
 //! - `producer`: sends messages to the leaders
 
+mod batch_sender;
 pub(crate) mod console_options;
 mod input_encoding;
 mod input_message;
 mod json_line;
+mod line_batch;
 mod line_format;
 mod lines;
 pub(crate) mod partitioner;
 mod produce_settings;
 pub(crate) mod producer;
 mod production;
+mod send_window;
 
 pub(crate) use production::produce;

@@ -2,13 +2,14 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+use std::{panic, thread};
 
-use kafka_zk_consumer::net::{
-    BrokerAddress, SimpleConsumer, SimpleConsumerOptions, SyncProducer, SyncProducerOptions,
-};
+use kafka_zk_consumer::net::{BrokerAddress, SyncProducer, SyncProducerOptions};
 use kafka_zk_consumer::protocol::{
-    MessageFormat, MessageSet, MetadataResponse, ProducePartition, ProduceRequest, RequiredAcks,
+    MessageFormat, MessageSet, MetadataResponse, ProducePartition, ProduceRequest, ProduceResponse,
+    RequiredAcks,
 };
 use kafka_zk_consumer::{BrokerAddressMap, Error, ErrorCode, Security, TopicPartition};
 
@@ -17,6 +18,11 @@ const APPEND: Duration = Duration::from_secs(5);
 
 /// Time limit for connecting to a broker, and for each of its responses.
 const SOCKET: Duration = Duration::from_secs(10);
+
+/// Time limit for a request above [`SMALL`] bytes, which can take longer to transmit.
+const LARGE_SOCKET: Duration = Duration::from_secs(30);
+
+const SMALL: usize = 256 * 1024;
 
 const CLIENT_ID: &str = "kzc-produce";
 
@@ -28,7 +34,7 @@ pub(crate) struct Producer {
     brokers: Vec<BrokerAddress>,
     /// Leader of each partition. `None` while there is none.
     leaders: BTreeMap<i32, Option<BrokerAddress>>,
-    connections: HashMap<BrokerAddress, SyncProducer>,
+    connections: HashMap<BrokerAddress, Arc<SyncProducer>>,
     /// When the throttle times of all leaders end. `None` before the first.
     throttled_until: Option<Instant>,
     /// The oldest message format of the leaders that have responded.
@@ -44,10 +50,35 @@ pub(crate) struct Producer {
 pub(crate) struct SendFailure {
     pub(crate) partition: i32,
     pub(crate) reason: String,
-    /// A retry after [`refresh`](Producer::refresh) can succeed.
-    pub(crate) is_retriable: bool,
-    /// A smaller request can succeed.
-    pub(crate) is_too_large: bool,
+    pub(crate) kind: FailureKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FailureKind {
+    Temporary,
+    /// The request got no response, possibly because of its size.
+    Lost,
+    /// A smaller message set can succeed.
+    TooLarge,
+    Permanent,
+}
+
+/// The message format of a leader, and its response.
+type LeaderReply = Result<(MessageFormat, Option<ProduceResponse>), (FailureKind, Error)>;
+
+impl FailureKind {
+    /// Returns whether a retry after [`Producer::refresh`] can succeed.
+    pub(crate) fn is_retriable(self) -> bool {
+        matches!(self, Self::Temporary | Self::Lost)
+    }
+
+    fn of(error: &Error) -> Self {
+        if error.is_retriable() {
+            Self::Temporary
+        } else {
+            Self::Permanent
+        }
+    }
 }
 
 impl Producer {
@@ -86,7 +117,7 @@ impl Producer {
     pub(crate) fn refresh(&mut self) -> Result<Option<ErrorCode>, Error> {
         let mut failures = Vec::new();
         for broker in self.brokers.clone() {
-            match self.request_metadata(broker) {
+            match self.request_metadata(&broker) {
                 Ok(response) => return Ok(self.update_leaders(response)),
                 Err(error) => failures.push(error),
             }
@@ -94,7 +125,7 @@ impl Producer {
         Err(Error::Bootstrap { failures })
     }
 
-    /// Sends each set to its leader once, and returns the failures.
+    /// Sends each set once, to all leaders at the same time, and returns the failures.
     ///
     /// If the connection broke, the broker may have appended the messages.
     pub(crate) fn send(&mut self, sets: BTreeMap<i32, MessageSet>) -> Vec<SendFailure> {
@@ -109,26 +140,30 @@ impl Producer {
                 None => failures.push(SendFailure {
                     partition,
                     reason: format!("{}/{partition} has no leader", self.topic),
-                    is_retriable: true,
-                    is_too_large: false,
+                    kind: FailureKind::Temporary,
                 }),
             }
         }
-        for (leader, partitions) in requests {
-            failures.extend(self.send_to(&leader, partitions));
+        let requests = Vec::from_iter(requests.into_iter().map(|(leader, partitions)| {
+            let request = ProduceRequest {
+                acks: RequiredAcks::All,
+                timeout: APPEND,
+                partitions,
+                ..ProduceRequest::default()
+            };
+            (leader, request)
+        }));
+        let connections = Vec::from_iter(requests.iter().map(|(to, _)| self.connection(to)));
+        let calls = connections.into_iter().zip(&requests);
+        let replies = call_all(calls.map(|(to, (_, request))| (to, request)));
+        for ((leader, request), reply) in requests.iter().zip(replies) {
+            failures.extend(self.failures(leader, request, reply));
         }
         failures
     }
 
-    fn request_metadata(&self, broker: BrokerAddress) -> Result<MetadataResponse, Error> {
-        let options = SimpleConsumerOptions {
-            socket_timeout: SOCKET,
-            client_id: CLIENT_ID.to_owned(),
-            address_map: self.address_map.clone(),
-            security: self.security.clone(),
-            ..SimpleConsumerOptions::default()
-        };
-        SimpleConsumer::new(broker, options)?.topic_metadata(&[&self.topic])
+    fn request_metadata(&mut self, broker: &BrokerAddress) -> Result<MetadataResponse, Error> {
+        self.connection(broker)?.topic_metadata(&self.topic)
     }
 
     fn update_leaders(&mut self, response: MetadataResponse) -> Option<ErrorCode> {
@@ -153,19 +188,16 @@ impl Producer {
         topic.error
     }
 
-    fn send_to(&mut self, leader: &BrokerAddress, sent: Vec<ProducePartition>) -> Vec<SendFailure> {
-        let partitions: Vec<i32> = sent
-            .iter()
-            .map(|part| part.topic_partition.partition())
-            .collect();
-        let request = ProduceRequest {
-            acks: RequiredAcks::All,
-            timeout: APPEND,
-            partitions: sent,
-            ..ProduceRequest::default()
-        };
-        let send = |to: &SyncProducer| Ok((to.message_format()?, to.send(&request)?));
-        match self.connection(leader).and_then(send) {
+    /// Records the reply of a leader, and returns the failures in it.
+    fn failures(
+        &mut self,
+        leader: &BrokerAddress,
+        request: &ProduceRequest,
+        reply: LeaderReply,
+    ) -> Vec<SendFailure> {
+        let partitions = request.partitions.iter();
+        let partitions = partitions.map(|part| part.topic_partition.partition());
+        match reply {
             Ok((format, response)) => {
                 self.format = Some(self.format.map_or(format, |oldest| oldest.min(format)));
                 if let Some(time) = response.as_ref().and_then(|it| it.throttle_time) {
@@ -176,20 +208,19 @@ impl Producer {
                     .flat_map(|response| response.partitions)
                     .map(|part| (part.topic_partition.partition(), part.error))
                     .collect();
-                let failed = partitions.into_iter().filter_map(|partition| {
+                let failed = partitions.filter_map(|partition| {
                     let result = results.remove(&partition);
                     let is_appended = result == Some(None);
                     (!is_appended).then(|| self.failure(leader, partition, result.flatten()))
                 });
                 failed.collect()
             }
-            Err(error) => {
+            Err((kind, error)) => {
                 self.connections.remove(leader);
-                let refused = partitions.into_iter().map(|partition| SendFailure {
+                let refused = partitions.map(|partition| SendFailure {
                     partition,
                     reason: chain(&error),
-                    is_retriable: error.is_retriable(),
-                    is_too_large: false,
+                    kind,
                 });
                 refused.collect()
             }
@@ -232,17 +263,19 @@ impl Producer {
                 Some(code) => format!("broker {leader} refused messages for {of}: {code}"),
                 None => format!("broker {leader} did not respond for {of}"),
             },
-            is_retriable: !is_invalid && code.is_none_or(ErrorCode::is_retriable),
-            is_too_large: matches!(
-                code,
-                Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)
-            ),
+            kind: match code {
+                Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge) => {
+                    FailureKind::TooLarge
+                }
+                Some(code) if is_invalid || !code.is_retriable() => FailureKind::Permanent,
+                _ => FailureKind::Temporary,
+            },
         }
     }
 
-    fn connection(&mut self, to: &BrokerAddress) -> Result<&SyncProducer, Error> {
+    fn connection(&mut self, to: &BrokerAddress) -> Result<Arc<SyncProducer>, Error> {
         match self.connections.entry(to.clone()) {
-            Entry::Occupied(connection) => Ok(connection.into_mut()),
+            Entry::Occupied(connection) => Ok(Arc::clone(connection.get())),
             Entry::Vacant(place) => {
                 let options = SyncProducerOptions {
                     socket_timeout: SOCKET,
@@ -251,9 +284,45 @@ impl Producer {
                     security: self.security.clone(),
                     ..SyncProducerOptions::default()
                 };
-                Ok(place.insert(SyncProducer::new(to.clone(), options)?))
+                let connection = SyncProducer::new(to.clone(), options)?;
+                Ok(Arc::clone(place.insert(Arc::new(connection))))
             }
         }
+    }
+}
+
+/// Sends each request in a separate thread, and returns the replies in the same order.
+fn call_all<'a>(
+    calls: impl Iterator<Item = (Result<Arc<SyncProducer>, Error>, &'a ProduceRequest)>,
+) -> Vec<LeaderReply> {
+    thread::scope(|scope| {
+        let threads = Vec::from_iter(calls.map(|(connection, request)| {
+            let connection = connection.map_err(|error| (FailureKind::of(&error), error))?;
+            let shared = Arc::clone(&connection);
+            let thread = thread::Builder::new().name(String::from("leader"));
+            let thread = thread.spawn_scoped(scope, move || call(&shared, request));
+            // Without a thread, the request is only slower.
+            Ok(thread.map_err(|_| call(&connection, request)))
+        }));
+        let replies = threads.into_iter().map(|thread| match thread? {
+            Ok(thread) => thread.join().unwrap_or_else(|it| panic::resume_unwind(it)),
+            Err(reply) => reply,
+        });
+        replies.collect()
+    })
+}
+
+fn call(leader: &SyncProducer, request: &ProduceRequest) -> LeaderReply {
+    let format = leader.message_format();
+    let format = format.map_err(|error| (FailureKind::of(&error), error))?;
+    let sets = request.partitions.iter().map(|it| it.message_set.len());
+    let is_small = sets.sum::<usize>() <= SMALL;
+    match leader.send_within(request, if is_small { SOCKET } else { LARGE_SOCKET }) {
+        Ok(response) => Ok((format, response)),
+        Err(error @ Error::Broker { .. }) if error.is_retriable() => {
+            Err((FailureKind::Lost, error))
+        }
+        Err(error) => Err((FailureKind::of(&error), error)),
     }
 }
 
@@ -274,7 +343,7 @@ mod tests {
             let producer = Producer::new("t", Vec::new());
             let leader = "localhost:9092".parse().unwrap();
             let failure = producer.failure(&leader, 0, Some(code));
-            assert!(!failure.is_retriable);
+            assert_eq!(failure.kind, FailureKind::Permanent);
             assert!(failure.reason.contains("--key-separator"), "{failure:?}");
         }
     }

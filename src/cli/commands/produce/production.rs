@@ -1,50 +1,45 @@
 //! Sends batches of lines until the input or the run ends.
 
-use std::collections::{BTreeMap, HashSet};
 use std::io::IsTerminal;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use std::{io, iter};
+use std::time::{Duration, Instant};
+use std::{io, panic, thread};
 
 use kafka_zk_consumer::net::{BrokerAddress, registered_brokers};
-use kafka_zk_consumer::protocol::{MessageFormat, MessageSet, MessageSetBuilder, NewMessage};
 use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode, GroupCoordination};
 
-use crate::cli::commands::produce::input_message::InputMessage;
-use crate::cli::commands::produce::lines::{LineBatches, NoLine};
+use crate::cli::commands::produce::batch_sender::{ATTEMPTS, BACKOFF, BatchSender};
+use crate::cli::commands::produce::line_batch::{BatchFormat, LineBatch};
+use crate::cli::commands::produce::lines::LineReader;
 use crate::cli::commands::produce::produce_settings::ProduceSettings;
-use crate::cli::commands::produce::producer::{Producer, SendFailure, chain};
+use crate::cli::commands::produce::producer::{Producer, chain};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::produce_arguments::ProduceArguments;
 use crate::cli::status_line::print_status;
 
-/// Maximum number of attempts to send a batch. They outlast the session of a killed broker.
-const ATTEMPTS: usize = 60;
-
 /// Maximum number of lookups of an unknown topic. Brokers since 2.8 report it as unknown while they create it.
 const CREATION_ATTEMPTS: usize = 12;
-
-const BACKOFF: Duration = Duration::from_millis(250);
 
 /// Time limit for connecting to a broker that refuses the connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Sends lines to the brokers.
+/// Longest wait for a line before checking whether the run has ended.
+const SLICE: Duration = Duration::from_millis(100);
+
+/// Time in which more lines can join the first one of a batch.
+const LINGER: Duration = Duration::from_millis(2);
+
+/// Longest wait for a line before checking whether the batch is due.
+const POLL: Duration = Duration::from_millis(1);
+
+/// Collects the next batch while another thread sends the current one.
 struct Production<'a> {
-    producer: Producer,
-    arguments: &'a ProduceArguments,
-    settings: &'a ProduceSettings,
-    /// Number of messages without a key so far. It selects the partition of the next one.
-    keyless: usize,
-    /// The default partitioner has selected a partition.
-    has_hashed: bool,
-    /// A line has contained a timestamp.
-    has_timestamps: bool,
-    /// The warning about the version of the brokers was logged.
-    has_warned: bool,
-    produced: u64,
-    progress: MessageProgress,
+    lines: LineReader,
+    sender: BatchSender<'a>,
+    format: BatchFormat<'a>,
+    /// The partition of all messages. `None` uses all partitions.
+    partition: Option<i32>,
     ending: &'a Ending,
 }
 
@@ -57,32 +52,101 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
     let mut producer = Producer::new(&arguments.topic, brokers(config)?);
     producer.address_map = config.broker_address_map().clone();
     producer.security = config.security().clone();
-    let mut production = Production {
-        producer,
-        arguments,
-        settings: &settings,
-        keyless: 0,
-        has_hashed: false,
-        has_timestamps: false,
-        has_warned: false,
-        produced: 0,
-        // A bar would disturb the typing of lines.
-        progress: MessageProgress::new(!io::stdin().is_terminal(), None),
-        ending,
-    };
-    production.await_partitions(&arguments.topic)?;
-    production.check_partition()?;
+    await_partitions(&mut producer, &arguments.topic, ending)?;
+    check_partition(arguments, &producer.partitions())?;
     if io::stdin().is_terminal() {
         print_status("kzc: type one message per line; Ctrl-D ends the input");
     }
-    let mut batches = LineBatches::of_standard_input(format)?;
+    // A bar would disturb the typing of lines.
+    let progress = MessageProgress::new(!io::stdin().is_terminal(), None);
+    let mut sender = BatchSender::new(producer, progress, ending);
+    sender.retries = settings.retries;
+    sender.has_default_partitioner =
+        settings.partitioner.is_none() && arguments.partition.is_none();
+    let mut production = Production {
+        lines: LineReader::of_standard_input(format)?,
+        sender,
+        format: BatchFormat {
+            codec: settings.codec,
+            partitioner: settings.partitioner.unwrap_or_default(),
+            headers: &arguments.headers,
+        },
+        partition: arguments.partition,
+        ending,
+    };
     ending.defer_signals();
-    let result = production.run(&mut batches);
-    print_status(&format!(
-        "Produced a total of {} messages",
-        production.produced
-    ));
+    let result = production.run();
+    let produced = production.sender.produced();
+    print_status(&format!("Produced a total of {produced} messages"));
     result
+}
+
+impl<'a> Production<'a> {
+    fn run(&mut self) -> Result<(), ExitError> {
+        let mut batch = self.batch_after(0, 0);
+        let mut is_last = false;
+        loop {
+            if !is_last && self.ending.is_due() {
+                is_last = true;
+                if !self.lines.release_held_lines() {
+                    return Ok(());
+                }
+            }
+            if batch.is_empty() {
+                if let Some(result) = self.lines.take_end() {
+                    return result;
+                }
+                batch = self.batch_after(0, batch.next_turn());
+                self.lines.fill(&mut batch, SLICE);
+                let due = Instant::now() + LINGER;
+                if !batch.is_empty() {
+                    fill_until(&mut self.lines, &mut batch, || Instant::now() >= due);
+                }
+            }
+            if !batch.is_empty() {
+                batch = self.send(batch)?;
+            }
+        }
+    }
+
+    /// Sends a batch, and returns the next one with the lines that have arrived in that time.
+    fn send(&mut self, batch: LineBatch<'a>) -> Result<LineBatch<'a>, ExitError> {
+        let mut next = self.batch_after(batch.bytes(), batch.next_turn());
+        thread::scope(|scope| {
+            let sending = thread::Builder::new()
+                .name(String::from("sender"))
+                .spawn_scoped(scope, || self.sender.send(batch))
+                .map_err(|error| ExitError::runtime("starting a thread", &error))?;
+            fill_until(&mut self.lines, &mut next, || sending.is_finished());
+            if next.is_full() || self.lines.has_ended() {
+                // The sender gets the same error, and reports it after the earlier lines.
+                let _ = next.prepare();
+            }
+            sending.join().unwrap_or_else(|it| panic::resume_unwind(it))
+        })?;
+        Ok(next)
+    }
+
+    /// Starts the batch that follows `bytes` unsent ones.
+    fn batch_after(&self, bytes: usize, turn: usize) -> LineBatch<'a> {
+        let partitions = self
+            .partition
+            .map_or_else(|| self.sender.partitions(), |it| vec![it]);
+        LineBatch::new(
+            self.format,
+            self.sender.limits_after(bytes),
+            partitions,
+            turn,
+        )
+    }
+}
+
+/// Adds lines until the batch is full, the input ends, or the batch is due and no line is waiting.
+fn fill_until(lines: &mut LineReader, batch: &mut LineBatch<'_>, is_due: impl Fn() -> bool) {
+    lines.fill(batch, Duration::ZERO);
+    while !batch.is_full() && !lines.has_ended() && !is_due() {
+        lines.fill(batch, POLL);
+    }
 }
 
 fn brokers(config: &ConsumerConfig) -> Result<Vec<BrokerAddress>, ExitError> {
@@ -125,223 +189,59 @@ fn is_refused(error: &Error) -> bool {
     }
 }
 
-impl Production<'_> {
-    /// Waits until the topic has partitions, because brokers need time to create it.
-    fn await_partitions(&mut self, topic: &str) -> Result<(), ExitError> {
-        for attempt in 1..=ATTEMPTS {
-            match self.request_leaders()? {
-                None if !self.producer.partitions().is_empty() => return Ok(()),
-                None | Some(ErrorCode::LeaderNotAvailable) => {}
-                Some(ErrorCode::UnknownTopicOrPartition) if attempt < CREATION_ATTEMPTS => {}
-                Some(ErrorCode::UnknownTopicOrPartition) => return Err(no_such(topic)),
-                Some(code) => return Err(ExitError::Runtime(format!("topic {topic}: {code}"))),
-            }
-            if !self.ending.pause(BACKOFF) {
-                break;
-            }
+/// Waits until the topic has partitions, because brokers need time to create it.
+fn await_partitions(
+    producer: &mut Producer,
+    topic: &str,
+    ending: &Ending,
+) -> Result<(), ExitError> {
+    for attempt in 1..=ATTEMPTS {
+        match request_leaders(producer, ending)? {
+            None if !producer.partitions().is_empty() => return Ok(()),
+            None | Some(ErrorCode::LeaderNotAvailable) => {}
+            Some(ErrorCode::UnknownTopicOrPartition) if attempt < CREATION_ATTEMPTS => {}
+            Some(ErrorCode::UnknownTopicOrPartition) => return Err(no_such(topic)),
+            Some(code) => return Err(ExitError::Runtime(format!("topic {topic}: {code}"))),
         }
-        Err(ExitError::Runtime(format!(
-            "topic {topic} has no partitions"
-        )))
-    }
-
-    /// Fails if the partition of `--partition` does not exist.
-    fn check_partition(&self) -> Result<(), ExitError> {
-        let (topic, partitions) = (&self.arguments.topic, self.producer.partitions());
-        match (self.arguments.partition, partitions.last()) {
-            (Some(number), Some(last)) if !partitions.contains(&number) => Err(ExitError::Usage(
-                format!("{topic}/{number} does not exist; the last --partition is {last}"),
-            )),
-            _ => Ok(()),
+        if !ending.pause(BACKOFF) {
+            break;
         }
     }
+    Err(ExitError::Runtime(format!(
+        "topic {topic} has no partitions"
+    )))
+}
 
-    /// Requests the leaders. Retries a refused connection, because the broker can be about to start.
-    fn request_leaders(&mut self) -> Result<Option<ErrorCode>, ExitError> {
-        let deadline = Instant::now() + CONNECTION_TIMEOUT;
-        let mut is_reported = false;
-        loop {
-            let error = match self.producer.refresh() {
-                Ok(code) => return Ok(code),
-                Err(error) => error,
-            };
-            let reason = format!("cannot find the leaders: {}", chain(&error));
-            if !is_refused(&error) || Instant::now() > deadline {
-                return Err(ExitError::Runtime(reason));
-            }
-            if !std::mem::replace(&mut is_reported, true) {
-                log::warn!("{reason}; retrying");
-            }
-            self.ending.pause(BACKOFF);
-        }
+/// Fails if the partition of `--partition` does not exist.
+fn check_partition(arguments: &ProduceArguments, partitions: &[i32]) -> Result<(), ExitError> {
+    let topic = &arguments.topic;
+    match (arguments.partition, partitions.last()) {
+        (Some(number), Some(last)) if !partitions.contains(&number) => Err(ExitError::Usage(
+            format!("{topic}/{number} does not exist; the last --partition is {last}"),
+        )),
+        _ => Ok(()),
     }
+}
 
-    fn run(&mut self, batches: &mut LineBatches) -> Result<(), ExitError> {
-        let mut is_last = false;
-        loop {
-            if !is_last && self.ending.is_due() {
-                is_last = true;
-                if !batches.release_held_lines() {
-                    break;
-                }
-            }
-            match batches.next() {
-                Ok(batch) if !self.await_quota() => {
-                    let text = format!(
-                        "{} messages not appended: interrupted during the wait for a quota",
-                        batch.len()
-                    );
-                    return Err(ExitError::Runtime(text));
-                }
-                Ok(batch) => self.send(batch)?,
-                Err(NoLine::Timeout) => {}
-                Err(NoLine::End) => break,
-                Err(NoLine::Failed(failure)) => return Err(failure),
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits for the throttle time. Returns `false` after a signal, which would not end the wait of a request.
-    fn await_quota(&self) -> bool {
-        let time = self.producer.throttle_time();
-        time.is_none_or(|time| self.ending.pause(time))
-    }
-
-    /// Sends a batch until all messages are acknowledged. Fails after a permanent error or too many attempts.
-    fn send(&mut self, batch: Vec<InputMessage>) -> Result<(), ExitError> {
-        let mut left = self.distribute(batch);
-        // Maximum number of messages for each partition in one request.
-        let mut most = usize::MAX;
-        let mut attempt = 1;
-        let mut reported = HashSet::new();
-        while !left.is_empty() {
-            let failures = self.send_once(&mut left, most)?;
-            // Permanent errors have priority over retriable ones.
-            let Some(failure) = failures.into_iter().min_by_key(|it| it.is_retriable) else {
-                continue;
-            };
-            let sent = left.get(&failure.partition).map_or(0, Vec::len).min(most);
-            if failure.is_too_large && sent > 1 {
-                most = sent / 2;
-                continue;
-            }
-            let is_last = attempt == ATTEMPTS || self.settings.retries == Some(attempt - 1);
-            let is_hopeless = !failure.is_retriable || is_last;
-            if is_hopeless || !self.ending.pause(BACKOFF) {
-                let lost: usize = left.values().map(Vec::len).sum();
-                let first = left.get(&failure.partition).and_then(|it| it.first());
-                let line = first.filter(|_| failure.is_too_large);
-                let line = line.map_or_else(String::new, |it| format!("line {}: ", it.line));
-                let text = format!("{lost} messages not appended: {line}{}", failure.reason);
-                return Err(ExitError::Runtime(text));
-            }
-            let refreshed = self.producer.refresh().err();
-            let refreshed = refreshed.map(|it| format!("cannot find the leaders: {}", chain(&it)));
-            let refused = format!("retrying: {}", failure.reason);
-            for warning in iter::once(refused).chain(refreshed) {
-                if !reported.contains(&warning) {
-                    log::warn!("{warning}");
-                    reported.insert(warning);
-                }
-            }
-            attempt += 1;
-        }
-        Ok(())
-    }
-
-    /// Sends up to `most` messages of each partition, and removes acknowledged ones.
-    fn send_once(
-        &mut self,
-        left: &mut BTreeMap<i32, Vec<InputMessage>>,
-        most: usize,
-    ) -> Result<Vec<SendFailure>, ExitError> {
-        let sets = left
-            .iter()
-            .map(|(partition, lines)| {
-                let lines = lines.get(..most).unwrap_or(lines);
-                Ok((*partition, self.message_set(lines)?))
-            })
-            .collect::<Result<_, Error>>()
-            .map_err(|error| ExitError::runtime("making messages", &error))?;
-        let failures = self.producer.send(sets);
-        self.warn_of_version();
-        for (partition, lines) in left.iter_mut() {
-            if failures.iter().all(|it| it.partition != *partition) {
-                let appended = lines.drain(..most.min(lines.len())).len();
-                let appended = u64::try_from(appended).unwrap_or(u64::MAX);
-                self.produced += appended;
-                self.progress.add(appended);
-            }
-        }
-        left.retain(|_, lines| !lines.is_empty());
-        Ok(failures)
-    }
-
-    fn distribute(&mut self, batch: Vec<InputMessage>) -> BTreeMap<i32, Vec<InputMessage>> {
-        let partitions = self.producer.partitions();
-        let partitioner = self.settings.partitioner;
-        let mut distributed: BTreeMap<i32, Vec<InputMessage>> = BTreeMap::new();
-        for message in batch {
-            self.has_timestamps |= message.timestamp.is_some();
-            let partition = match (self.arguments.partition, &message.key) {
-                (Some(partition), _) => Some(partition),
-                (None, Some(key)) => {
-                    self.has_hashed |= partitioner.is_none();
-                    partitioner.unwrap_or_default().select(key, &partitions)
-                }
-                (None, None) => {
-                    let turn = self.keyless.checked_rem(partitions.len()).unwrap_or(0);
-                    self.keyless = self.keyless.wrapping_add(1);
-                    partitions.get(turn).copied()
-                }
-            };
-            let partition = partition.unwrap_or(0);
-            distributed.entry(partition).or_default().push(message);
-        }
-        distributed
-    }
-
-    /// Warns once if the version of the brokers does not suit the messages so far.
-    fn warn_of_version(&mut self) {
-        let warning = match self.producer.message_format() {
-            Some(MessageFormat::V0) if self.has_timestamps => {
-                "brokers before Kafka 0.10 cannot store timestamps; the messages are written without them"
-            }
-            Some(format) if format > MessageFormat::V0 && self.has_hashed => {
-                "keys select their partitions as in Kafka 0.8; pass --partitioner murmur2 to match \
-                 Java's producer, crc32 to match librdkafka, or hash-code to keep this"
-            }
-            _ => return,
+/// Requests the leaders. Retries a refused connection, because the broker can be about to start.
+fn request_leaders(
+    producer: &mut Producer,
+    ending: &Ending,
+) -> Result<Option<ErrorCode>, ExitError> {
+    let deadline = Instant::now() + CONNECTION_TIMEOUT;
+    let mut is_reported = false;
+    loop {
+        let error = match producer.refresh() {
+            Ok(code) => return Ok(code),
+            Err(error) => error,
         };
-        if !std::mem::replace(&mut self.has_warned, true) {
-            log::warn!("{warning}");
+        let reason = format!("cannot find the leaders: {}", chain(&error));
+        if !is_refused(&error) || Instant::now() > deadline {
+            return Err(ExitError::Runtime(reason));
         }
-    }
-
-    /// Builds a message set in the latest format, which [`Producer`] converts for older brokers.
-    fn message_set(&self, messages: &[InputMessage]) -> Result<MessageSet, Error> {
-        let builder = match self.settings.codec {
-            None => MessageSetBuilder::new(),
-            Some(codec) => MessageSetBuilder::compressed(codec),
-        };
-        let mut builder = builder.in_format(MessageFormat::V2);
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).ok();
-        let now = now.and_then(|time| i64::try_from(time.as_millis()).ok());
-        let mut headers = Vec::new();
-        for (offset, message) in (0..).zip(messages) {
-            let (own, common) = (message.headers.iter(), self.arguments.headers.iter());
-            headers.clear();
-            headers.extend(own.map(|(name, value)| (name.as_str(), value.as_deref())));
-            headers.extend(common.map(|(name, value)| (name.as_str(), Some(value.as_bytes()))));
-            let message = NewMessage {
-                key: message.key.as_deref(),
-                value: message.value.as_deref(),
-                timestamp: message.timestamp.or(now),
-                headers: &headers,
-            };
-            builder.add(offset, &message)?;
+        if !std::mem::replace(&mut is_reported, true) {
+            log::warn!("{reason}; retrying");
         }
-        builder.build()
+        ending.pause(BACKOFF);
     }
 }
