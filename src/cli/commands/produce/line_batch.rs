@@ -19,6 +19,9 @@ const MOST_ITEMS: usize = 128 * 1024;
 /// Maximum number of messages without a key that rotate one by one. Consecutive lines compress better.
 const MOST_ROTATED: usize = 1_000;
 
+/// Maximum size of a line that shares its batch. The limit of the topic is unknown, and can be below that of a set.
+const LARGEST_SHARED: usize = 256 * 1024;
+
 /// Usual bytes of a record in addition to its data.
 const RECORD_OVERHEAD: usize = 12;
 
@@ -143,7 +146,7 @@ impl<'a> LineBatch<'a> {
 
     /// Returns whether a line of this length fits. Otherwise the batch is full from now on.
     ///
-    /// A line that exceeds a set stays alone, so that the broker's refusal affects no other line.
+    /// A large line stays alone, so that the broker's refusal affects no other line.
     pub(super) fn admits(&mut self, length: usize) -> bool {
         // The margin saves an extra request when the lengths of lines vary.
         let target = |limit: usize| limit - limit / 32;
@@ -151,7 +154,7 @@ impl<'a> LineBatch<'a> {
         let room = room.map(|room| room.saturating_mul(self.partitions.len()));
         let fits = room.is_some_and(|room| self.keyless.bytes + length <= room)
             && self.bytes + length <= target(self.limits.total)
-            && length <= self.limits.set;
+            && length <= self.limits.set.min(LARGEST_SHARED);
         self.is_full |= self.items >= MOST_ITEMS || !(fits || self.is_empty());
         !self.is_full
     }
@@ -170,7 +173,7 @@ impl<'a> LineBatch<'a> {
         self.items += 1 + message.headers.len();
         let (position, bytes) = self.store.push(message);
         self.bytes += bytes;
-        self.is_full |= bytes > self.limits.set;
+        self.is_full |= bytes > self.limits.set.min(LARGEST_SHARED);
         let queue = match partition {
             Some(partition) => self.queues.entry(partition).or_default(),
             None => &mut self.keyless,

@@ -337,8 +337,8 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_exceeds_a_set_has_its_own_batch() {
-        let texts = [1, LIMITS.set + 1, 1].map(|size| "x".repeat(size));
+    fn a_large_line_has_its_own_batch() {
+        let texts = [1, 300_000, 1].map(|size| "x".repeat(size));
         let mut lines = lines_of(texts.join("\n").as_bytes(), PIECE, None);
         for line in texts {
             assert!(values(&mut lines) == [line]);

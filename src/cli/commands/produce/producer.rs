@@ -56,7 +56,7 @@ pub(crate) struct SendFailure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailureKind {
     Temporary,
-    /// The request got no response, possibly because of its size.
+    /// The request got no response or timed out, possibly because of its size.
     Lost,
     /// A smaller message set can succeed.
     TooLarge,
@@ -267,6 +267,8 @@ impl Producer {
                 Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge) => {
                     FailureKind::TooLarge
                 }
+                // The leader has appended the set, and a smaller one may replicate in time.
+                Some(ErrorCode::RequestTimedOut) => FailureKind::Lost,
                 Some(code) if is_invalid || !code.is_retriable() => FailureKind::Permanent,
                 _ => FailureKind::Temporary,
             },
@@ -335,6 +337,15 @@ pub(crate) fn chain(error: &Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn slow_replication_counts_as_a_lost_request() {
+        // Otherwise each retry would append the same large request again.
+        let leader = "localhost:9092".parse().unwrap();
+        let code = Some(ErrorCode::RequestTimedOut);
+        let failure = Producer::new("t", Vec::new()).failure(&leader, 0, code);
+        assert_eq!(failure.kind, FailureKind::Lost);
+    }
 
     #[test]
     fn a_refused_message_without_key_is_not_retried() {
