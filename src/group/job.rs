@@ -68,6 +68,8 @@ struct SharedJob {
     unfinished: Vec<Arc<PartitionTopicInfo>>,
     /// Whether an assignment is being started. Its listener may commit, and must not wait for it.
     is_starting: bool,
+    /// By stream, the partition that was last found unfetched.
+    unfetched: HashMap<usize, TopicPartition>,
 }
 
 /// A partition that a worker owns or has owned.
@@ -85,8 +87,8 @@ impl StreamEnd for Job {
         let mut shared = self.shared.lock();
         let now = sync::now();
         let is_busy = |queue: &Arc<ChunkQueue>| queue.in_flight().is_any(&[]);
-        let has_all =
-            self.has_taken_all(&shared, stream) && !self.queues.get(stream).is_some_and(is_busy);
+        let has_all = self.has_taken_all(&mut shared, stream)
+            && !self.queues.get(stream).is_some_and(is_busy);
         let is_waiting = has_all || shared.state.phase != JobPhase::Assigned;
         // Entries can have arrived while the application did not call the stream.
         let has_read = has_read || self.queues.get(stream).is_some_and(|it| it.entries() > 0);
@@ -111,7 +113,7 @@ impl StreamEnd for Job {
     }
 
     fn has_all(&self, stream: usize) -> bool {
-        self.has_taken_all(&self.shared.lock(), stream)
+        self.has_taken_all(&mut self.shared.lock(), stream)
     }
 
     fn at_shutdown(&self, stream: usize) -> Vec<StreamError> {
@@ -178,6 +180,7 @@ impl Job {
                 changes: 0,
                 unfinished: Vec::new(),
                 is_starting: false,
+                unfetched: HashMap::new(),
             }),
             numbers: queues.all().map(address).zip(0..).collect(),
             queues: queues.all().cloned().collect(),
@@ -367,19 +370,18 @@ impl Job {
         shared.copy_progress();
     }
 
-    fn has_taken_all(&self, shared: &SharedJob, stream: usize) -> bool {
+    fn has_taken_all(&self, shared: &mut SharedJob, stream: usize) -> bool {
         let Some(queue) = self.queues.get(stream) else {
             return false;
         };
-        let infos = || shared.owned.infos_of(queue);
         let interruptions = queue.interruptions();
         // The order matters: a fetcher fills the queue before it marks the partition as fetched, and a rebalance
         // stops the delivery before it clears the queue.
         shared.state.phase == JobPhase::Assigned
             && queue.entries() == 0
-            && infos().all(|info| info.update(|state| state.is_fetched()))
+            && shared.is_fetched(stream, queue)
             && queue.entries() == 0
-            && !infos().any(|info| info.is_revoking())
+            && !shared.owned.infos_of(queue).any(|info| info.is_revoking())
             && queue.interruptions() == interruptions
     }
 
@@ -405,6 +407,21 @@ impl Job {
 }
 
 impl SharedJob {
+    /// Whether no partition of a stream has more to fetch.
+    ///
+    /// The search begins where the last one ended. Otherwise each wait would pass all finished partitions.
+    fn is_fetched(&mut self, stream: usize, queue: &Arc<ChunkQueue>) -> bool {
+        let all = &self.owned.partitions;
+        let from_last = self.unfetched.get(&stream).map(|of| all.range(of..));
+        let mut candidates = from_last.into_iter().flatten().chain(all);
+        let found = candidates.find(|(_, it)| {
+            Arc::ptr_eq(it.info.queue(), queue) && !it.info.update(|state| state.is_fetched())
+        });
+        self.unfetched
+            .extend(found.map(|(of, _)| (stream, of.clone())));
+        found.is_none()
+    }
+
     /// Copies the progress of the owned partitions into the state.
     fn refresh(&mut self) {
         if self.state.phase == JobPhase::Assigned {
