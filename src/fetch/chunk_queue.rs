@@ -20,7 +20,7 @@ use crate::sync::{self, AtomicU64, Condvar, Mutex};
 /// A bounded first-in, first-out queue of fetched message sets ("chunks"), from any number of fetchers to one stream.
 ///
 /// A fetcher reserves room before it sends a request, and leaves out partitions whose queue is full. So a slow stream
-/// holds back only its own partitions. One response can exceed the chunk limit by one chunk for each partition.
+/// holds back only its own partitions. The chunk limit can be exceeded by one chunk for each partition.
 #[derive(Debug)]
 pub(crate) struct ChunkQueue {
     state: Mutex<QueueState>,
@@ -30,6 +30,10 @@ pub(crate) struct ChunkQueue {
     in_flight: InFlight,
     interruptions: AtomicU64,
 }
+
+/// Identifies a queue by its address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct QueueId(usize);
 
 #[derive(Debug, Default)]
 struct QueueState {
@@ -129,21 +133,25 @@ impl ChunkQueue {
         let mut state = self.state.lock();
         let reserved = state.change_room(reserve);
         reserved.inspect_err(|_| state.add_waiting(waiter))?;
+        Ok(self.reservation(bytes))
+    }
+
+    /// Returns the charge for a message set that was requested without room.
+    pub(super) fn empty_reservation(self: &Arc<Self>) -> Charge {
+        self.reservation(0)
+    }
+
+    fn reservation(self: &Arc<Self>, bytes: usize) -> Charge {
         let (queue, is_reservation) = (Arc::clone(self), true);
         let used = UsedBytes {
             bytes,
             is_reservation,
         };
-        Ok(Charge { queue, used })
+        Charge { queue, used }
     }
 
-    /// Sends `waiter` a token when the queue or one of its partitions changes.
-    pub(super) fn notify_when_woken(&self, waiter: &Sender<()>) {
-        self.state.lock().add_waiting(waiter);
-    }
-
-    pub(super) fn wake_fetchers(&self) {
-        self.state.lock().wake_waiting();
+    pub(super) fn id(&self) -> QueueId {
+        QueueId(std::ptr::from_ref(self).addr())
     }
 
     /// Waits like [`take`](Self::take), but leaves the entries in the queue.

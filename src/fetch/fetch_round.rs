@@ -1,33 +1,51 @@
 //! The partitions of a fetcher, from one request to its response.
+//!
+//! ```text
+//!            +------------- the response ---------------+
+//!            v                                          |
+//!  new ---> due ---> line of its queue --- room ---> requested
+//!           ^ |              |
+//!           | v              v
+//!           | paused        idle
+//!           | or ended       |
+//!           +-+-- a change --+
+//! ```
+//!
+//! A round visits only the due partitions and the front of each line. So its cost depends on the partitions that have
+//! changed, not on the number of all partitions.
+//!
+//! - `changes`: how other threads make a partition due
+//! - `idle_partitions`: the partitions at the end of their logs
+//! - `lines`: the order in which partitions get room
+//! - `request_builder`: reserves the room, and chooses the wait
 
-use std::collections::HashMap;
+pub(super) mod changes;
+mod idle_partitions;
+mod lines;
+mod request_builder;
+
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
-use indexmap::{Equivalent, IndexMap};
+use indexmap::{IndexMap, IndexSet};
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
-use crate::fetch::chunk_queue::{Charge, ChunkQueue};
+use crate::fetch::fetch_round::changes::Changes;
+use crate::fetch::fetch_round::idle_partitions::{IdlePartition, IdlePartitions, PartitionKey};
+use crate::fetch::fetch_round::lines::Lines;
+use crate::fetch::fetch_round::request_builder::{FetchNeeds, RequestBuilder};
 use crate::fetch::leaderless_partitions::{Failures, FetchFailure};
 use crate::fetch::lookups::{Lookup, Wanted};
-use crate::fetch::partition::{FetchSize, LookupTicket, Next, Ticket};
+use crate::fetch::partition::{LookupTicket, Next, Ticket, UnverifiedPosition};
 use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::fetch::room::{Full, TURN_RENEWAL};
 use crate::net::FetchSession;
-use crate::protocol::{FetchPartition, FetchRequest};
+use crate::protocol::FetchRequest;
 use crate::sync;
 
-/// Minimum wait of a request that shares `fetch.wait.max.ms` with others. Less would be sent as 0.
-const SHORTEST_SHARE: Duration = Duration::from_millis(1);
-
-/// Pause after an empty response that the broker does not delay. Prevents a busy loop on both sides.
-const IDLE_PAUSE: Duration = Duration::from_millis(10);
-
-/// Maximum wait of a request while another partition has a backlog and no room.
-const WAIT_BEFORE_BACKLOG: Duration = Duration::from_millis(2);
+pub(super) use request_builder::RequestedPartition;
 
 /// The time without a request after which a topic may have been created again without an error.
 const UNSEEN: Duration = Duration::from_millis(200);
@@ -35,20 +53,33 @@ const UNSEEN: Duration = Duration::from_millis(200);
 /// The time without a request that makes a check of topic ids cheap, in multiples of the duration of a check.
 const UNSEEN_PER_CHECK: u32 = 100;
 
+/// The number of partitions without room after which a round skips the rest of a line.
+///
+/// More than one, because a later partition can need less room, or have the next turn.
+const MOST_REFUSALS: usize = 64;
+
 /// One slot for each partition of a fetcher, with its part of the current request and its result.
 ///
 /// The leader finder can remove a partition during a request. That releases its room, which a silent broker would keep
 /// until the request times out.
 pub(crate) struct FetchRound {
-    /// In the order of the next request.
     slots: IndexMap<TopicPartition, Slot>,
-    wake: Sender<()>,
+    /// The partitions whose next step is unknown.
+    due: IndexSet<TopicPartition>,
+    lines: Lines,
+    idle: IdlePartitions,
+    /// The partitions of the current request. Has an idle one only if the response has changed it.
+    requested: Vec<TopicPartition>,
+    failed: Vec<TopicPartition>,
+    changes: Arc<Changes>,
     /// How long the last check of topic ids took.
     check_time: Duration,
 }
 
 struct Slot {
     info: Arc<PartitionTopicInfo>,
+    /// Its place in its line and in a request. The lowest is first.
+    place: u64,
     /// Whether the partition has not been requested since it was added.
     is_new: bool,
     /// When it was last requested, or its topic id was checked. `None` if it has no id.
@@ -56,15 +87,6 @@ struct Slot {
     /// Until the response has reached the partition.
     request: Option<RequestedPartition>,
     result: PartitionResult,
-}
-
-/// A partition of the current request.
-pub(super) struct RequestedPartition {
-    pub(super) info: Arc<PartitionTopicInfo>,
-    pub(super) ticket: Ticket,
-    pub(super) fetch_size: i32,
-    /// The room for the response.
-    pub(super) charge: Charge,
 }
 
 /// What the last request has done for a partition.
@@ -86,55 +108,181 @@ pub(super) enum Plan {
     Wait,
 }
 
+/// The parts of a plan, while a round visits its partitions.
+struct Draft<'a> {
+    request: RequestBuilder<'a>,
+    session: &'a mut FetchSession,
+    starts: Wanted<LookupTicket>,
+    unverified: Wanted<UnverifiedPosition>,
+    needs_ids: bool,
+    /// The time without a request after which a partition needs its topic id.
+    unseen: Duration,
+}
+
 impl FetchRound {
     /// `wake` receives a token when there may be more to request.
     pub(super) fn new(wake: Sender<()>) -> Self {
-        let slots = IndexMap::new();
         Self {
-            slots,
-            wake,
+            slots: IndexMap::new(),
+            due: IndexSet::new(),
+            lines: Lines::default(),
+            idle: IdlePartitions::new(sync::now()),
+            requested: Vec::new(),
+            failed: Vec::new(),
+            changes: Changes::new(wake),
             check_time: Duration::ZERO,
         }
     }
 
     /// Plans the next request: missing offsets first, then a fetch of each partition with room in its queue.
+    ///
+    /// The request lacks the idle partitions, which `session` keeps.
     pub(super) fn plan(&mut self, config: &ConsumerConfig, session: &mut FetchSession) -> Plan {
-        let (mut starts, mut unverified) = (Vec::new(), Vec::new());
-        let mut request = RequestBuilder::new(config, &self.wake);
-        let unseen = config.fetch_wait_max() + UNSEEN.max(self.check_time * UNSEEN_PER_CHECK);
-        let mut needs_ids = false;
-        self.slots.retain(|partition, slot| {
-            slot.result = PartitionResult::Omitted;
-            let info = &slot.info;
-            let (next, needs) = next_step(info, &self.wake);
-            match next {
-                Next::Fetch(ticket) => slot.request = request.add(info, ticket, needs),
-                Next::Identify => needs_ids = true,
-                Next::FindStart(ticket) => starts.push((Arc::clone(info), ticket)),
-                Next::Verify(position) => unverified.push((Arc::clone(info), position)),
-                // This may have been the last partition for which the stream waits.
-                Next::AtEnd => info.queue().nudge(),
-                Next::Wait => {}
-                Next::Leave => return false,
-            }
-            if slot.request.is_some() {
-                slot.result = PartitionResult::Requested;
-                if let Some(seen) = &mut slot.seen {
-                    needs_ids |=
-                        request.now.duration_since(mem::replace(seen, request.now)) > unseen;
-                }
-                if mem::take(&mut slot.is_new) {
-                    session.restart_for(partition);
-                }
-            }
-            true
-        });
-        let ids = needs_ids.then(|| Lookup::Ids(self.positions()));
-        let Some(lookup) = ids.or_else(|| Lookup::first_of(starts, unverified)) else {
-            return request.build();
+        let wake = self.changes.wake.clone();
+        let mut draft = Draft {
+            request: RequestBuilder::new(config, &wake),
+            session,
+            starts: Vec::new(),
+            unverified: Vec::new(),
+            needs_ids: false,
+            unseen: config.fetch_wait_max() + UNSEEN.max(self.check_time * UNSEEN_PER_CHECK),
         };
-        self.slots.values_mut().for_each(|slot| slot.request = None);
+        self.requested.clear();
+        self.line_up(&mut draft);
+        self.idle.release_removed(draft.session);
+        let idle = self.serve_lines(&mut draft);
+        let now = draft.request.now;
+        let fetch = draft.request.build(idle);
+        if fetch.is_some() && self.idle.record_request(now) > draft.unseen {
+            let has_id = |of| self.slots.get(of).is_some_and(|slot| slot.seen.is_some());
+            draft.needs_ids |= self.idle.names().any(has_id);
+        }
+        let ids = draft.needs_ids.then(|| Lookup::Ids(self.positions()));
+        let Some(lookup) = ids.or_else(|| Lookup::first_of(draft.starts, draft.unverified)) else {
+            return fetch.map_or(Plan::Wait, |(request, pause)| Plan::Fetch(request, pause));
+        };
+        drop(self.take_missing());
         Plan::LookUp(lookup)
+    }
+
+    /// Puts the due partitions that can be fetched into the lines of their queues.
+    fn line_up(&mut self, draft: &mut Draft) {
+        self.due.extend(self.changes.take());
+        for of in mem::take(&mut self.due) {
+            self.end_idleness(&of);
+            if let Some(slot) = self.slots.get(&of) {
+                self.lines.leave(&slot.info, slot.place);
+            }
+            if self.next_fetch(&of, draft).is_some()
+                && let Some(slot) = self.slots.get(&of)
+            {
+                self.lines.join(&slot.info, slot.place);
+            }
+        }
+    }
+
+    /// Adds the front of each line to the request. Returns the number of idle partitions that need a request.
+    ///
+    /// Those of a full queue need none. The fetcher waits for room instead, which a long poll would not notice.
+    fn serve_lines(&mut self, draft: &mut Draft) -> usize {
+        let mut blocked = 0;
+        for (queue, mut line) in self.lines.take() {
+            let mut refused = Vec::new();
+            while refused.len() < MOST_REFUSALS
+                && let Some((place, of)) = line.pop_first()
+            {
+                if !self.serve(&of, draft) {
+                    refused.push((place, of));
+                }
+            }
+            if !refused.is_empty() {
+                blocked += self.idle.count_of(queue);
+                draft.request.skip(line.len());
+                line.extend(refused);
+                self.lines.put_back(queue, line);
+            }
+        }
+        self.idle.count() - blocked
+    }
+
+    /// Takes the next step for a partition of a line. Returns `false` if it must wait for room.
+    fn serve(&mut self, of: &TopicPartition, draft: &mut Draft) -> bool {
+        let (Some(needs), Some(slot)) = (self.next_fetch(of, draft), self.slots.get_mut(of)) else {
+            return true;
+        };
+        if needs.is_idle && !slot.is_new {
+            let partition = draft.request.partition(of, needs);
+            self.idle
+                .insert(&slot.info, needs.ticket, partition.max_bytes);
+            draft.session.keep(partition);
+        } else {
+            slot.request = draft.request.add(&slot.info, slot.place, needs);
+            if slot.request.is_none() {
+                return false;
+            }
+            slot.result = PartitionResult::Requested;
+            self.requested.push(of.clone());
+            self.due.insert(of.clone());
+        }
+        if let Some(seen) = &mut slot.seen {
+            let now = draft.request.now;
+            draft.needs_ids |= now.duration_since(mem::replace(seen, now)) > draft.unseen;
+        }
+        if mem::take(&mut slot.is_new) {
+            draft.session.restart_for(of);
+        }
+        true
+    }
+
+    /// Returns what a fetch of the partition needs. If its next step is no fetch, takes that step instead.
+    fn next_fetch(&mut self, of: &TopicPartition, draft: &mut Draft) -> Option<FetchNeeds> {
+        let info = &self.slots.get(of)?.info;
+        let (next, needs) = info.update(|state| {
+            let next = state.next();
+            let needs = FetchNeeds::of(next, state);
+            if matches!(next, Next::Wait | Next::AtEnd) || needs.is_some_and(|it| it.is_idle) {
+                // Under the lock, so that no resume or seek can come in between.
+                info.watcher.set(Some(Arc::clone(&self.changes)));
+            }
+            (next, needs)
+        });
+        match next {
+            Next::Fetch(_) | Next::Wait => {}
+            Next::Identify => draft.needs_ids = true,
+            Next::FindStart(ticket) => draft.starts.push((Arc::clone(info), ticket)),
+            Next::Verify(position) => draft.unverified.push((Arc::clone(info), position)),
+            // This may have been the last partition for which the stream waits.
+            Next::AtEnd => info.queue().nudge(),
+            Next::Leave => self.remove(of),
+        }
+        if matches!(next, Next::Identify | Next::FindStart(_) | Next::Verify(_)) {
+            self.due.insert(of.clone());
+        }
+        needs
+    }
+
+    /// Removes a partition from the idle ones. Returns its slot and its request, if it was idle.
+    fn end_idleness(&mut self, of: &TopicPartition) -> Option<(&mut Slot, IdlePartition)> {
+        let idle = self.idle.remove(of)?;
+        let slot = self.slots.get_mut(of)?;
+        slot.seen = slot.seen.and(Some(self.idle.seen()));
+        slot.info.watcher.set(None);
+        Some((slot, idle))
+    }
+
+    /// Makes an idle partition an ordinary one of the current request, with an empty reservation.
+    fn activate(&mut self, of: TopicPartition) {
+        if let Some((slot, idle)) = self.end_idleness(&of) {
+            slot.result = PartitionResult::Requested;
+            slot.request = Some(RequestedPartition {
+                info: Arc::clone(&slot.info),
+                ticket: idle.ticket,
+                fetch_size: idle.fetch_size,
+                charge: slot.info.queue().empty_reservation(),
+            });
+            self.requested.push(of.clone());
+            self.due.insert(of);
+        }
     }
 
     /// Records that a check of all topic ids has ended, which `took` this long.
@@ -142,6 +290,7 @@ impl FetchRound {
         // A check that has waited for a connection or a quota must not suspend the next ones for long.
         self.check_time = took.min(Duration::from_millis(100));
         let now = sync::now();
+        self.idle.record_request(now);
         self.slots
             .values_mut()
             .for_each(|slot| slot.seen = slot.seen.and(Some(now)));
@@ -152,16 +301,18 @@ impl FetchRound {
         self.slots.values().map(position).collect()
     }
 
+    /// Records that a log still ends at `end`. Returns whether its partition is idle there, and so needs nothing.
+    pub(super) fn confirm_idle(&mut self, topic: &str, partition: i32, end: i64) -> bool {
+        self.idle.confirm(&PartitionKey(topic, partition), end)
+    }
+
     /// Returns the request of a partition that has no response yet. `None` also if the partition has moved.
     pub(super) fn request(
         &mut self,
         topic: &str,
         partition: i32,
     ) -> Option<&mut RequestedPartition> {
-        self.slots
-            .get_mut(&SlotKey(topic, partition))?
-            .request
-            .as_mut()
+        self.slot_in_response(topic, partition)?.request.as_mut()
     }
 
     pub(super) fn take_request(
@@ -169,33 +320,47 @@ impl FetchRound {
         topic: &str,
         partition: i32,
     ) -> Option<RequestedPartition> {
-        self.slots
-            .get_mut(&SlotKey(topic, partition))?
-            .request
-            .take()
+        self.slot_in_response(topic, partition)?.request.take()
+    }
+
+    fn slot_in_response(&mut self, topic: &str, partition: i32) -> Option<&mut Slot> {
+        let key = PartitionKey(topic, partition);
+        if let Some(of) = self.idle.name(&key) {
+            self.activate(of);
+        }
+        self.slots.get_mut(&key)
+    }
+
+    /// Adds the idle partitions that the response lacks to the missing ones. Only a session may omit them.
+    pub(super) fn require_idle(&mut self) {
+        for of in self.idle.unconfirmed() {
+            self.activate(of);
+        }
     }
 
     /// Returns the partitions that the response lacks, and releases their room.
     pub(super) fn take_missing(&mut self) -> Wanted<Ticket> {
-        let missing = self
-            .slots
-            .values_mut()
-            .filter_map(|slot| slot.request.take());
+        let requested = self.requested.iter();
+        let missing = requested.filter_map(|of| self.slots.get_mut(of)?.request.take());
         missing.map(|it| (it.info, it.ticket)).collect()
     }
 
     /// Records the result of a partition, unless it has moved since the request.
     pub(super) fn set_result(&mut self, partition: &TopicPartition, result: PartitionResult) {
         if let Some(slot) = self.slots.get_mut(partition).filter(|slot| !slot.is_new) {
+            if matches!(result, PartitionResult::Failed(_)) {
+                self.failed.push(partition.clone());
+            }
             slot.result = result;
         }
     }
 
-    /// Returns the partitions that the broker has served in the last response.
+    /// Returns the partitions that the broker has served in the last response, except for idle ones.
     pub(super) fn fetched(&self) -> impl Iterator<Item = &TopicPartition> {
         use PartitionResult::{Delivered, Requested};
-        let slots = self.slots.iter();
-        slots.filter_map(|(of, slot)| matches!(slot.result, Requested | Delivered).then_some(of))
+        let is_fetched = |slot: &Slot| matches!(slot.result, Requested | Delivered);
+        let requested = self.requested.iter();
+        requested.filter(move |of| self.slots.get(*of).is_some_and(is_fetched))
     }
 
     /// Orders the next request, after a response. Returns the partitions whose offset is outside their log.
@@ -203,47 +368,51 @@ impl FetchRound {
     /// Omitted partitions come first, and those with messages last. Both the room of a queue and `fetch.max.bytes` go
     /// to the first partitions of a request, and only this order can share the latter.
     pub(super) fn finish(&mut self) -> Wanted<LookupTicket> {
-        let rank = |slot: &Slot| match slot.result {
-            PartitionResult::Omitted => 0,
-            PartitionResult::Delivered => 2,
-            _ => 1,
-        };
-        if !self.slots.values().is_sorted_by_key(rank) {
-            // Sorts the ranks instead of the slots, which would need a copy of all slots.
-            self.slots.sort_by_cached_key(|_, slot| rank(slot));
-        }
-        let out_of_range = |slot: &Slot| match slot.result {
-            PartitionResult::OutOfRange(it) => {
-                Some((Arc::clone(&slot.info), it.at(Some(it.offset))))
+        let (mut order, mut out_of_range) = (Vec::new(), Vec::new());
+        for of in &self.requested {
+            let Some((index, _, slot)) = self.slots.get_full(of) else {
+                continue;
+            };
+            let is_delivered = matches!(slot.result, PartitionResult::Delivered);
+            order.push((is_delivered, slot.place, index));
+            if let PartitionResult::OutOfRange(it) = slot.result {
+                out_of_range.push((Arc::clone(&slot.info), it.at(Some(it.offset))));
             }
-            _ => None,
-        };
-        self.slots.values().filter_map(out_of_range).collect()
+        }
+        order.sort_unstable();
+        for (_, _, index) in order {
+            if let Some((_, slot)) = self.slots.get_index_mut(index) {
+                slot.place = self.lines.last_place();
+            }
+        }
+        out_of_range
     }
 
     pub(super) fn fail(&mut self, failed: Failures) {
         for (info, failure) in failed {
             if let Some(slot) = self.slots.get_mut(info.topic_partition()) {
                 slot.result = PartitionResult::Failed(failure);
+                self.failed.push(info.topic_partition().clone());
             }
         }
     }
 
     pub(super) fn fail_all(&mut self, reason: &str) {
-        let slots = self.slots.values_mut();
-        slots.for_each(|slot| slot.result = PartitionResult::Failed(reason.into()));
+        let all = self.partitions().into_iter();
+        self.fail(all.map(|info| (info, reason.into())).collect());
     }
 
     /// Removes the partitions that have failed.
     pub(super) fn take_failed(&mut self) -> Failures {
         let mut failed = Vec::new();
-        self.slots.retain(|_, slot| {
-            let PartitionResult::Failed(failure) = &slot.result else {
-                return true;
-            };
-            failed.push((Arc::clone(&slot.info), failure.clone()));
-            false
-        });
+        for of in mem::take(&mut self.failed) {
+            if let Some(slot) = self.slots.get(&of)
+                && let PartitionResult::Failed(failure) = &slot.result
+            {
+                failed.push((Arc::clone(&slot.info), failure.clone()));
+                self.remove(&of);
+            }
+        }
         failed
     }
 
@@ -255,14 +424,17 @@ impl FetchRound {
 
     pub(super) fn insert(&mut self, info: Arc<PartitionTopicInfo>) {
         let partition = info.topic_partition().clone();
+        self.remove(&partition);
         let slot = Slot {
             seen: info.update(|state| state.topic_id()).map(|_| sync::now()),
             info,
+            place: self.lines.last_place(),
             is_new: true,
             request: None,
             result: PartitionResult::Omitted,
         };
-        self.slots.insert(partition, slot);
+        self.slots.insert(partition.clone(), slot);
+        self.due.insert(partition);
         self.wake();
     }
 
@@ -273,12 +445,14 @@ impl FetchRound {
     }
 
     pub(crate) fn remove(&mut self, partition: &TopicPartition) {
-        self.slots.swap_remove(partition);
+        if let Some(slot) = self.slots.swap_remove(partition) {
+            self.lines.leave(&slot.info, slot.place);
+            self.idle.remove(partition);
+        }
     }
 
     pub(crate) fn wake(&self) {
-        // A token that is already there wakes the fetcher, too.
-        let _ = self.wake.try_send(());
+        self.changes.wake();
     }
 
     pub(super) fn partitions(&self) -> Vec<Arc<PartitionTopicInfo>> {
@@ -287,171 +461,14 @@ impl FetchRound {
     }
 
     pub(crate) fn take_partitions(&mut self) -> Vec<Arc<PartitionTopicInfo>> {
-        self.slots.drain(..).map(|(_, slot)| slot.info).collect()
+        let all = self.partitions();
+        for info in &all {
+            self.remove(info.topic_partition());
+        }
+        all
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.slots.is_empty()
-    }
-}
-
-/// The part of a partition's state that a fetch needs.
-#[derive(Clone, Copy)]
-struct FetchNeeds {
-    size: FetchSize,
-    has_backlog: bool,
-    /// The wait that reads of tiered storage need.
-    least_wait: Duration,
-    leader_epoch: Option<i32>,
-}
-
-/// Returns the next step for a partition.
-///
-/// If the fetcher must wait, `wake` receives a token after a change.
-fn next_step(info: &Arc<PartitionTopicInfo>, wake: &Sender<()>) -> (Next, FetchNeeds) {
-    info.update(|state| {
-        let next = state.next();
-        if matches!(next, Next::Wait | Next::AtEnd) {
-            // Under the lock, so that no resume or seek can come in between.
-            info.queue().notify_when_woken(wake);
-        }
-        let needs = FetchNeeds {
-            size: state.size,
-            has_backlog: state.has_backlog(),
-            least_wait: state.least_wait(),
-            leader_epoch: state.leaders.epoch(),
-        };
-        (next, needs)
-    })
-}
-
-/// Finds a slot without an allocation. Has the same hash as a [`TopicPartition`].
-#[derive(Hash)]
-struct SlotKey<'a>(&'a str, i32);
-
-impl Equivalent<TopicPartition> for SlotKey<'_> {
-    fn equivalent(&self, key: &TopicPartition) -> bool {
-        (self.0, self.1) == (key.topic(), key.partition())
-    }
-}
-
-/// Reserves room for the partitions of a fetch request, and chooses its wait.
-struct RequestBuilder<'a> {
-    config: &'a ConsumerConfig,
-    wake: &'a Sender<()>,
-    now: Instant,
-    request: FetchRequest,
-    /// The wait that reads of tiered storage need.
-    least_wait: Duration,
-    /// Number of partitions left out because others have the room.
-    omitted: usize,
-    /// The room reserved for partitions whose fetch size has grown, by the address of their queue.
-    enlarged: HashMap<*const ChunkQueue, usize>,
-}
-
-impl<'a> RequestBuilder<'a> {
-    fn new(config: &'a ConsumerConfig, wake: &'a Sender<()>) -> Self {
-        Self {
-            config,
-            wake,
-            now: sync::now(),
-            request: FetchRequest {
-                max_wait: config.fetch_wait_max(),
-                min_bytes: config.fetch_min_bytes(),
-                max_bytes: config.fetch_max_bytes(),
-                isolation: config.isolation_level(),
-                ..FetchRequest::default()
-            },
-            least_wait: Duration::ZERO,
-            omitted: 0,
-            enlarged: HashMap::new(),
-        }
-    }
-
-    /// Adds a partition if its stream's queue has room.
-    ///
-    /// Otherwise the request waits no longer than the queue has been full. So a stream that continues soon is served
-    /// soon, and one that never reads does not cause a busy loop.
-    fn add(
-        &mut self,
-        info: &Arc<PartitionTopicInfo>,
-        ticket: Ticket,
-        needs: FetchNeeds,
-    ) -> Option<RequestedPartition> {
-        let FetchNeeds {
-            size, has_backlog, ..
-        } = needs;
-        let longest_wait = match self.reserve(info, size, has_backlog) {
-            Ok(charge) => {
-                let fetch_size = size.bytes(self.config.fetch_message_max_bytes());
-                self.least_wait = self.least_wait.max(needs.least_wait);
-                self.request.partitions.push(FetchPartition {
-                    topic_partition: info.topic_partition().clone(),
-                    // Without it, a former leader would serve the fetch as a follower.
-                    current_leader_epoch: needs.leader_epoch,
-                    fetch_offset: ticket.offset,
-                    log_start_offset: None,
-                    max_bytes: fetch_size,
-                });
-                let info = Arc::clone(info);
-                return Some(RequestedPartition {
-                    info,
-                    ticket,
-                    fetch_size,
-                    charge,
-                });
-            }
-            Err(Full::Since(since)) => self.now.duration_since(since).min(TURN_RENEWAL),
-            Err(Full::Reserved) => {
-                self.omitted += 1;
-                if has_backlog {
-                    WAIT_BEFORE_BACKLOG
-                } else {
-                    Duration::MAX
-                }
-            }
-        };
-        self.request.max_wait = self.request.max_wait.min(longest_wait);
-        None
-    }
-
-    fn reserve(
-        &mut self,
-        info: &PartitionTopicInfo,
-        size: FetchSize,
-        has_backlog: bool,
-    ) -> Result<Charge, Full> {
-        let (partition, queue) = (info.topic_partition(), info.queue());
-        let configured = self.config.fetch_message_max_bytes();
-        let bytes = size.expected_bytes(configured);
-        let reserve = || queue.reserve_in_turn(partition, has_backlog, bytes, self.wake, self.now);
-        if size.bytes(configured) <= configured {
-            return reserve();
-        }
-        let enlarged = self.enlarged.entry(Arc::as_ptr(queue)).or_default();
-        // If the broker falls silent, the partitions of other brokers still need room.
-        if *enlarged >= queue.max_bytes() / 2 {
-            return Err(Full::Reserved);
-        }
-        reserve().inspect(|_| *enlarged += bytes)
-    }
-
-    fn build(mut self) -> Plan {
-        let requested = self.request.partitions.len();
-        if requested == 0 {
-            return Plan::Wait;
-        }
-        // It takes this many requests to include every partition once. They share `fetch.wait.max.ms`.
-        let requests = u32::try_from(self.omitted.div_ceil(requested) + 1).unwrap_or(u32::MAX);
-        let wait = self.request.max_wait;
-        let share = (wait / requests).max(SHORTEST_SHARE.min(wait));
-        // The other half of the timeout is for the transfer.
-        let least_wait = self.least_wait.min(self.config.socket_timeout() / 2);
-        self.request.max_wait = share.max(least_wait);
-        let responds_at_once = self.config.fetch_wait_max().is_zero() || self.request.min_bytes < 1;
-        Plan::Fetch(
-            self.request,
-            responds_at_once.then(|| IDLE_PAUSE / requests),
-        )
     }
 }

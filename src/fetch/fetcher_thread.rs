@@ -73,7 +73,7 @@ impl Fetcher {
             .lock()
             .plan(self.context.config(), &mut self.session);
         match plan {
-            Plan::Fetch(request, idle_pause) => self.fetch(request, idle_pause, stop),
+            Plan::Fetch(request, idle_pause) => self.fetch(&request, idle_pause, stop),
             Plan::LookUp(lookup) => self.look_up(&lookup, stop),
             Plan::Wait => Pause::Idle(self.backoff().clamp(Duration::from_millis(1), TURN_RENEWAL)),
         }
@@ -82,14 +82,14 @@ impl Fetcher {
     /// Sends the request. The sink queues each message set of the response, and moves its fetch offset.
     fn fetch(
         &mut self,
-        mut request: FetchRequest,
+        request: &FetchRequest,
         idle_pause: Option<Duration>,
         stop: &StopSignal,
     ) -> Pause {
         let mut sink = ResponseSink::new(&self.round, &self.context);
         let result = self
             .consumer
-            .fetch_into(&mut self.session, &mut request, &mut sink);
+            .fetch_into(&mut self.session, request, &mut sink);
         let response = sink.finish(result.as_ref().ok().copied());
         if let Err(error) = result {
             return self.release_all(&error, stop);

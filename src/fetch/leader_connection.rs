@@ -15,11 +15,11 @@ pub(crate) type TopicIds = BTreeMap<String, Result<Option<TopicId>, ErrorCode>>;
 
 /// A blocking connection to the leader of some partitions. This is a [`SimpleConsumer`], except in tests.
 pub(crate) trait LeaderConnection: Send + Sync {
-    /// Requests messages, and passes each partition of the response to `sink`.
+    /// Requests messages, also for the partitions that `session` keeps. Passes each one of the response to `sink`.
     fn fetch_into(
         &self,
         session: &mut FetchSession,
-        request: &mut FetchRequest,
+        request: &FetchRequest,
         sink: &mut dyn FetchSink,
     ) -> Result<Absence, Error>;
 
@@ -60,7 +60,7 @@ impl LeaderConnection for SimpleConsumer {
     fn fetch_into(
         &self,
         session: &mut FetchSession,
-        request: &mut FetchRequest,
+        request: &FetchRequest,
         sink: &mut dyn FetchSink,
     ) -> Result<Absence, Error> {
         self.fetch_into(session, request, sink)

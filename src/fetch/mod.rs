@@ -42,7 +42,8 @@
 //! - `leader_finder/silent_brokers`: moves partitions away from brokers that do not respond, and reports quotas
 //! - `unpack_ahead`: a fetcher without room decompresses for the streams
 //!
-//! This layer does not know ZooKeeper, groups or streams, and parses only the outer entries of message sets.
+//! This layer sends no request to ZooKeeper or to a group's coordinator, and reaches a stream only through its queue.
+//! It verifies the offsets and checksums of message sets, and records where their uncompressed messages begin.
 
 mod buffer_pool;
 mod chunk_queue;

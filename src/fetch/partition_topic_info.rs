@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::fetch::chunk_queue::{Chunk, ChunkQueue, Halt, QueueEntry};
+use crate::fetch::fetch_round::changes::Watcher;
 use crate::fetch::partition::{Marker, MessageId, Ownership, PartitionState, StreamView};
 use crate::stats::PartitionStats;
 use crate::sync::{self, AtomicI64, AtomicU8, AtomicU64, Mutex, MutexGuard};
@@ -14,6 +15,12 @@ use crate::sync::{self, AtomicI64, AtomicU8, AtomicU64, Mutex, MutexGuard};
 const PAUSED: u8 = 1;
 const REVOKING: u8 = 2;
 const REVOKED: u8 = 4;
+
+#[cfg(test)]
+thread_local! {
+    /// Counts the calls of [`PartitionTopicInfo::update`] in this thread.
+    pub(super) static UPDATES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
 
 /// A partition that the member owns: its [`PartitionState`] under a lock, and the queue of its stream.
 ///
@@ -29,16 +36,20 @@ pub(crate) struct PartitionTopicInfo {
     epoch: AtomicU64,
     /// [`PAUSED`], [`REVOKING`] and [`REVOKED`]. One number, because it is read for each message.
     hold: AtomicU8,
+    /// Is notified when the [`fetcher_view`](PartitionState::fetcher_view) changes.
+    pub(super) watcher: Watcher,
 }
 
 impl PartitionTopicInfo {
     /// Reads or changes the state, and passes the effects on to the stream and the fetcher.
     #[inline]
     pub(crate) fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut PartitionState) -> T) -> T {
+        #[cfg(test)]
+        UPDATES.set(UPDATES.get() + 1);
         let mut state = self.locked();
         let epoch = state.ticket().epoch;
         state.on_marks(self.returned.in_epoch(epoch), self.consumed.in_epoch(epoch));
-        let before = state.stream_view();
+        let (before, of_fetcher) = (state.stream_view(), state.fetcher_view());
         let result = change(&mut state);
         let after = state.stream_view();
         self.publish(&before, &after);
@@ -46,9 +57,10 @@ impl PartitionTopicInfo {
             self.push_marker(marker, after.epoch);
         }
         self.count_in_flight(before.unacknowledged, after.unacknowledged);
+        let concerns_fetcher = state.fetcher_view() != of_fetcher;
         drop(state);
-        if after.epoch != before.epoch || (before.is_paused && !after.is_paused) {
-            self.queue.wake_fetchers();
+        if concerns_fetcher {
+            self.watcher.notify(&self.topic_partition);
         }
         result
     }
@@ -81,6 +93,7 @@ impl PartitionTopicInfo {
             returned: StreamMark::new(),
             epoch: AtomicU64::new(view.epoch),
             hold: AtomicU8::new(hold(&view)),
+            watcher: Watcher::default(),
         })
     }
 
@@ -116,7 +129,6 @@ impl PartitionTopicInfo {
     /// See [`PartitionState::set_limit`].
     pub(crate) fn set_limit(self: &Arc<Self>, limit: Option<i64>) {
         self.update(|state| state.set_limit(limit));
-        self.queue.wake_fetchers();
     }
 
     /// See [`PartitionState::set_paused`].

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::{ErrorCode, StreamError};
 use crate::fetch::buffer_pool::PooledBuffer;
-use crate::fetch::chunk_queue::{Chunk, ChunkQueue};
+use crate::fetch::chunk_queue::{Chunk, ChunkQueue, QueueId};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_round::{FetchRound, PartitionResult, RequestedPartition};
 use crate::fetch::lookups::Wanted;
@@ -37,8 +37,8 @@ pub(super) struct ResponseSink<'a> {
     empty: Vec<(Arc<PartitionTopicInfo>, Ticket)>,
     /// Partitions whose message set has about the requested size.
     full: Vec<Arc<PartitionTopicInfo>>,
-    /// How well the streams have kept up, by the address of their queue.
-    streams: HashMap<*const ChunkQueue, StreamProgress>,
+    /// How well the streams have kept up.
+    streams: HashMap<QueueId, StreamProgress>,
     /// The time of the request.
     sent: Instant,
     /// The time from then to the first partition of the response.
@@ -133,7 +133,12 @@ impl<'a> ResponseSink<'a> {
     pub(super) fn finish(mut self, absence: Option<Absence>) -> ResponseSummary {
         let took = sync::now() - self.sent;
         self.context.stats().fetch_micros.add_micros(took);
-        let mut missing = self.round.lock().take_missing();
+        let mut round = self.round.lock();
+        if absence == Some(Absence::Failed) {
+            round.require_idle();
+        }
+        let mut missing = round.take_missing();
+        drop(round);
         match absence {
             Some(Absence::Failed) => {
                 for (info, _) in &missing {
@@ -144,11 +149,7 @@ impl<'a> ResponseSink<'a> {
                     );
                 }
             }
-            Some(Absence::Unchanged) => {
-                // In a fetch session, this is the longer list.
-                missing.append(&mut self.empty);
-                self.empty = missing;
-            }
+            Some(Absence::Unchanged) => self.empty.append(&mut missing),
             Some(Absence::Throttled) | None => {
                 missing
                     .iter()
@@ -213,6 +214,13 @@ impl<'a> ResponseSink<'a> {
             }
         }
         None
+    }
+
+    /// Returns the end of the log, if the response has no messages, no error and no open transaction.
+    fn end_without_messages(&self, header: &PartitionHeader, set: &ArrivingSet) -> Option<i64> {
+        let readable = header.readable_end(self.context.config().isolation_level());
+        let is_plain = header.error.is_none() && readable == header.high_watermark;
+        readable.filter(|_| is_plain && set.range.is_empty())
     }
 
     /// Returns the transactions to skip.
@@ -307,21 +315,21 @@ impl<'a> ResponseSink<'a> {
     }
 
     /// Records the pace of a stream, before a chunk is added to its queue.
-    fn record_pace(&mut self, queue: &Arc<ChunkQueue>) {
+    fn record_pace(&mut self, queue: &ChunkQueue) {
         let pace = queue.stream_pace();
         // Later chunks often find the stream busy with the first ones, which is no reason to shrink.
         let first = StreamProgress {
             is_lagging: pace == StreamPace::Lagging,
             waits: 0,
         };
-        let stream = self.streams.entry(Arc::as_ptr(queue)).or_insert(first);
+        let stream = self.streams.entry(queue.id()).or_insert(first);
         stream.waits += u32::from(pace == StreamPace::Waiting);
     }
 
     /// Adapts the fetch size of each partition with a full message set, after a response that took `total`.
     fn adapt_sizes(&self, total: Duration) {
         for info in &self.full {
-            if let Some(&stream) = self.streams.get(&Arc::as_ptr(info.queue())) {
+            if let Some(&stream) = self.streams.get(&info.queue().id()) {
                 let (wait, room) = (self.wait.unwrap_or_default(), info.queue().max_bytes());
                 self.record_size(
                     info,
@@ -347,12 +355,12 @@ impl FetchSink for ResponseSink<'_> {
     ) -> ArrivingSet {
         self.wait.get_or_insert_with(|| sync::now() - self.sent);
         self.parts = SetParts::new(size);
-        let mut round = self.round.lock();
         // An empty set never returns its buffer to the pool.
-        let Some(requested) = (size > 0)
-            .then(|| round.request(topic, partition))
-            .flatten()
-        else {
+        if size == 0 {
+            return ArrivingSet::default();
+        }
+        let mut round = self.round.lock();
+        let Some(requested) = round.request(topic, partition) else {
             return ArrivingSet::default();
         };
         let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
@@ -424,7 +432,14 @@ impl FetchSink for ResponseSink<'_> {
         header: PartitionHeader,
         set: ArrivingSet,
     ) {
-        let Some(requested) = self.round.lock().take_request(topic, partition) else {
+        let mut round = self.round.lock();
+        let end = self.end_without_messages(&header, &set);
+        if end.is_some_and(|end| round.confirm_idle(topic, partition, end)) {
+            return;
+        }
+        let requested = round.take_request(topic, partition);
+        drop(round);
+        let Some(requested) = requested else {
             log::debug!("dropped a response for {topic}/{partition}: moved or not requested");
             return;
         };

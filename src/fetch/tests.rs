@@ -36,6 +36,7 @@ mod ends;
 mod hand_overs;
 mod harness;
 mod hostile;
+mod idle;
 mod lookups;
 mod parts;
 mod reminders;

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::ops::RangeInclusive;
 
+use indexmap::{IndexMap, IndexSet};
+
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
 use crate::protocol::{FetchMetadata, FetchPartition, FetchRequest, FetchResponseHeader, Request};
@@ -16,18 +18,21 @@ pub(super) const FROM_LEADERS: RangeInclusive<i16> = 0..=10;
 
 /// One incremental fetch session, like Kafka's `FetchSessionHandler`.
 ///
-/// The fetcher passes all wanted partitions each time. The request contains only the changes since the previous one. A
-/// partition whose stream has no room is removed from the session and added again later. Sessions are not closed: the
-/// broker evicts old ones.
-///
-/// Reuses its memory, so that steady fetching does not allocate.
+/// The fetcher passes the wanted partitions each time, except for the [kept](Self::keep) ones. The request contains
+/// only the changes since the previous one, or all partitions if the broker has no session. A partition whose stream
+/// has no room is removed from the session and added again later. Sessions are not closed: the broker evicts old ones.
 #[derive(Debug)]
 pub(crate) struct FetchSession {
     /// The session id and epoch of the next request.
     next: FetchMetadata,
     /// The partitions that the broker has in the session.
     sent: HashMap<TopicPartition, SentPartition>,
-    /// The last incremental request, kept for its memory.
+    /// The partitions that each request wants.
+    kept: IndexMap<TopicPartition, FetchPartition>,
+    kept_sizes: RequestedSizes,
+    /// The partitions that the last request wanted, and those kept or released since. No other one can have changed.
+    unsettled: IndexSet<TopicPartition>,
+    /// The last request.
     request: FetchRequest,
     /// Counts the requests, to find partitions that are no longer wanted.
     round: u64,
@@ -48,11 +53,35 @@ impl FetchSession {
         Self {
             next: FetchMetadata::Full { closing: None },
             sent: HashMap::new(),
+            kept: IndexMap::new(),
+            kept_sizes: RequestedSizes::default(),
+            unsettled: IndexSet::new(),
             request: FetchRequest::default(),
             round: 0,
             connection: 0,
             versions: FetchRequest::VERSIONS,
         }
+    }
+
+    /// Adds a partition to all requests until its [`release`](Self::release). No request may also name it as wanted.
+    pub(crate) fn keep(&mut self, partition: FetchPartition) {
+        let of = partition.topic_partition.clone();
+        self.release(of.clone());
+        self.kept_sizes.add(&partition);
+        self.kept.insert(of, partition);
+    }
+
+    /// Ends [`keep`](Self::keep). The partition leaves the session unless the next request wants it.
+    pub(crate) fn release(&mut self, of: TopicPartition) {
+        if let Some(partition) = self.kept.swap_remove(&of) {
+            self.kept_sizes.remove(&partition);
+        }
+        self.unsettled.insert(of);
+    }
+
+    /// Returns the sizes of the kept partitions together with `wanted`.
+    pub(super) fn sizes_with(&self, wanted: &[FetchPartition]) -> RequestedSizes {
+        self.kept_sizes.with(wanted)
     }
 
     /// The versions of Fetch to use.
@@ -92,42 +121,9 @@ impl FetchSession {
         self.next.is_incremental()
     }
 
-    /// Returns the request to send in `version`. Overwrites the session fields of `wanted`.
-    pub(super) fn request<'a>(
-        &'a mut self,
-        version: i16,
-        wanted: &'a mut FetchRequest,
-    ) -> &'a FetchRequest {
-        wanted.forgotten.clear();
-        if version < FIRST_VERSION {
-            self.next = FetchMetadata::Full { closing: None };
-            wanted.metadata = FetchMetadata::default();
-            return wanted;
-        }
-        self.round = self.round.wrapping_add(1);
-        if !self.is_incremental() {
-            self.sent.clear();
-        }
+    /// Returns the request to send in `version`. Ignores the session fields of `wanted`.
+    pub(crate) fn request(&mut self, version: i16, wanted: &FetchRequest) -> &FetchRequest {
         let request = &mut self.request;
-        request.partitions.clear();
-        request.forgotten.clear();
-        for partition in &wanted.partitions {
-            if update(&mut self.sent, partition, self.round) && self.next.is_incremental() {
-                request.partitions.push(partition.clone());
-            }
-        }
-        if !self.next.is_incremental() {
-            wanted.metadata = self.next;
-            return wanted;
-        }
-        let round = self.round;
-        self.sent.retain(|topic_partition, sent| {
-            let is_wanted = sent.round == round;
-            if !is_wanted {
-                request.forgotten.push(topic_partition.clone());
-            }
-            is_wanted
-        });
         request.replica = wanted.replica;
         request.max_wait = wanted.max_wait;
         request.min_bytes = wanted.min_bytes;
@@ -135,11 +131,43 @@ impl FetchSession {
         request.isolation = wanted.isolation;
         request.rack.clone_from(&wanted.rack);
         request.metadata = self.next;
-        request
+        request.partitions.clear();
+        request.forgotten.clear();
+        if version < FIRST_VERSION {
+            self.next = FetchMetadata::Full { closing: None };
+            request.metadata = FetchMetadata::default();
+        }
+        if self.next.is_incremental() {
+            self.add_changes(&wanted.partitions);
+        } else {
+            // The kept ones come last. Otherwise their messages could always precede one that only fits as the first.
+            let all = wanted.partitions.iter().chain(self.kept.values());
+            request.partitions.extend(all.cloned());
+        }
+        let names = wanted.partitions.iter().map(|it| &it.topic_partition);
+        self.unsettled = names.cloned().collect();
+        &self.request
+    }
+
+    /// Adds the differences from the broker's session to the request.
+    fn add_changes(&mut self, wanted: &[FetchPartition]) {
+        self.round = self.round.wrapping_add(1);
+        let kept = self.unsettled.iter().filter_map(|of| self.kept.get(of));
+        for partition in wanted.iter().chain(kept) {
+            if update(&mut self.sent, partition, self.round) {
+                self.request.partitions.push(partition.clone());
+            }
+        }
+        for of in &self.unsettled {
+            if self.sent.get(of).is_some_and(|it| it.round != self.round) {
+                self.sent.remove(of);
+                self.request.forgotten.push(of.clone());
+            }
+        }
     }
 
     /// Updates the session after the response to the last [`request`](Self::request).
-    pub(super) fn handle_response(&mut self, response: &FetchResponseHeader) {
+    pub(crate) fn handle_response(&mut self, response: &FetchResponseHeader) {
         let sent = self.next;
         self.next = match (response.error, response.session_id) {
             (None, Some(session_id)) => next_metadata(sent, session_id),
@@ -148,6 +176,48 @@ impl FetchSession {
             },
             (_, _) => FetchMetadata::Full { closing: None },
         };
+        if self.next.is_incremental() && !sent.is_incremental() {
+            self.sent.clear();
+            for partition in &self.request.partitions {
+                update(&mut self.sent, partition, self.round);
+            }
+        }
+    }
+}
+
+/// The sums over the partitions of a request that limit its response.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RequestedSizes {
+    pub(super) partitions: usize,
+    /// The bytes of their topic names.
+    pub(super) names: usize,
+    /// The bytes of their message sets.
+    pub(super) sets: u64,
+    /// The largest message set. A removal does not lower it.
+    pub(super) largest_set: i32,
+}
+
+impl RequestedSizes {
+    pub(super) fn of(partitions: &[FetchPartition]) -> Self {
+        Self::default().with(partitions)
+    }
+
+    fn with(mut self, partitions: &[FetchPartition]) -> Self {
+        partitions.iter().for_each(|it| self.add(it));
+        self
+    }
+
+    fn add(&mut self, partition: &FetchPartition) {
+        self.partitions += 1;
+        self.names += partition.topic_partition.topic().len();
+        self.sets += u64::try_from(partition.max_bytes).unwrap_or(0);
+        self.largest_set = self.largest_set.max(partition.max_bytes);
+    }
+
+    fn remove(&mut self, partition: &FetchPartition) {
+        self.partitions -= 1;
+        self.names -= partition.topic_partition.topic().len();
+        self.sets -= u64::try_from(partition.max_bytes).unwrap_or(0);
     }
 }
 

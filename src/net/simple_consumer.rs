@@ -12,7 +12,7 @@ use crate::config::{IsolationLevel, OffsetsStorage};
 use crate::error::Error;
 use crate::net::canceller::Canceller;
 use crate::net::fetch_session;
-use crate::net::fetch_session::FetchSession;
+use crate::net::fetch_session::{FetchSession, RequestedSizes};
 use crate::net::request_channel::RequestChannel;
 use crate::net::silence_timer::SilenceTimer;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
@@ -159,8 +159,9 @@ impl SimpleConsumer {
             request.max_wait,
             |channel| {
                 let version = channel.common_version::<FetchRequest>(ours.clone())?;
-                let most = largest_set(version, request);
-                let most_in_all = largest_response(version, request);
+                let sizes = RequestedSizes::of(&request.partitions);
+                let most = largest_set(version, sizes);
+                let most_in_all = largest_response(version, request, sizes);
                 channel.exchange(request, version, most_in_all, |body| {
                     FetchResponse::decode_within(version, most, body)
                 })
@@ -171,8 +172,8 @@ impl SimpleConsumer {
 
     /// Fetches messages and passes each partition to `sink` while the response arrives.
     ///
-    /// Returns why partitions can be absent from the response. `wanted` contains all partitions each time; `session`
-    /// leaves out the unchanged ones.
+    /// Returns why partitions can be absent from the response. `session` adds the partitions that it keeps to `wanted`,
+    /// and leaves out the unchanged ones.
     ///
     /// Does not repeat a failed request if the sink has received a partition, because the offsets are out of date then,
     /// nor after a second, because the broker may have restarted and lost the end of its logs.
@@ -184,7 +185,7 @@ impl SimpleConsumer {
     pub(crate) fn fetch_into(
         &self,
         session: &mut FetchSession,
-        wanted: &mut FetchRequest,
+        wanted: &FetchRequest,
         sink: &mut dyn FetchSink,
     ) -> Result<Absence, Error> {
         self.options.check_wait("max_wait", wanted.max_wait)?;
@@ -416,11 +417,12 @@ fn fetch_once(
     channel: &mut RequestChannel,
     version: i16,
     session: &mut FetchSession,
-    wanted: &mut FetchRequest,
+    wanted: &FetchRequest,
     sink: &mut ObservedSink<'_>,
 ) -> Result<Absence, Error> {
-    let max_response_bytes = largest_response(version, wanted);
-    let most = largest_set(version, wanted);
+    let sizes = session.sizes_with(&wanted.partitions);
+    let max_response_bytes = largest_response(version, wanted, sizes);
+    let most = largest_set(version, sizes);
     let is_incremental = session.is_incremental();
     let request = session.request(version, wanted);
     let header = channel.exchange(request, version, max_response_bytes, |body| {
@@ -448,14 +450,9 @@ fn is_emptied_by_quota(header: &FetchResponseHeader, sink: &ObservedSink<'_>) ->
 }
 
 /// The size of the largest valid response.
-fn largest_response(version: i16, request: &FetchRequest) -> usize {
-    let mut data = 0_usize;
-    let mut overhead = FETCH_OVERHEAD;
-    for partition in &request.partitions {
-        let topic = partition.topic_partition.topic().len();
-        data = data.saturating_add(usize::try_from(partition.max_bytes).unwrap_or(0));
-        overhead = overhead.saturating_add(topic + PARTITION_OVERHEAD);
-    }
+fn largest_response(version: i16, request: &FetchRequest, sizes: RequestedSizes) -> usize {
+    let mut data = usize::try_from(sizes.sets).unwrap_or(usize::MAX);
+    let overhead = FETCH_OVERHEAD + sizes.names + sizes.partitions * PARTITION_OVERHEAD;
     if version >= FIRST_WITH_ONE_MESSAGE {
         let most = usize::try_from(request.max_bytes).unwrap_or(0);
         data = data.min(most).saturating_add(ONE_MESSAGE);
@@ -464,9 +461,8 @@ fn largest_response(version: i16, request: &FetchRequest) -> usize {
 }
 
 /// The size of the largest valid message set with more than one message.
-fn largest_set(version: i16, request: &FetchRequest) -> usize {
-    let sizes = request.partitions.iter().map(|it| it.max_bytes);
-    let most = usize::try_from(sizes.max().unwrap_or(0)).unwrap_or(0);
+fn largest_set(version: i16, sizes: RequestedSizes) -> usize {
+    let most = usize::try_from(sizes.largest_set).unwrap_or(0);
     match version {
         FIRST_WITHOUT_CONVERSION.. => most,
         _ => most.saturating_add(FETCH_OVERHEAD),

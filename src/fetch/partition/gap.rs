@@ -158,6 +158,15 @@ impl Gap {
         })
     }
 
+    /// Whether the last response at `position` was empty, and consumers can read the log exactly up to there.
+    pub(super) fn is_at_end(&self, position: LookupTicket) -> bool {
+        self.run.as_ref().is_some_and(|run| {
+            let is_current = run.ticket.at(Some(run.ticket.offset)) == position;
+            let is_end = !run.is_behind && self.readable == position.offset;
+            is_current && is_end && self.remote_at(run.ticket).is_none()
+        })
+    }
+
     /// Whether consumers cannot read the leader's log up to `limit`. That can be temporary after an election.
     pub(super) fn is_truncated(&self, limit: i64) -> bool {
         limit < i64::MAX && self.readable.is_some_and(|end| end < limit)

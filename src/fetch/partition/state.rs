@@ -592,6 +592,14 @@ impl PartitionState {
         self.high_watermark <= Some(offset)
     }
 
+    /// Whether the last response was empty because the log ends at the fetch offset. Another one changes nothing.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.high_watermark == self.fetched
+            && self.gap.is_at_end(self.ticket())
+            && !self.is_truncated()
+            && !self.has_known_damage()
+    }
+
     /// Whether the last responses at the fetch offset were empty although the log has later offsets.
     pub(crate) fn is_withheld(&self) -> bool {
         self.gap.is_withheld(self.ticket())
@@ -691,6 +699,18 @@ impl PartitionState {
             is_paused: self.is_paused,
             unacknowledged: self.acks.len(),
         }
+    }
+
+    /// Returns everything that other threads than the fetcher can change in the result of [`next`](Self::next).
+    #[inline]
+    pub(crate) fn fetcher_view(&self) -> impl PartialEq + use<> {
+        let holds = [
+            self.is_paused,
+            self.stopped.is_some(),
+            self.identity.is_doubted(),
+        ];
+        let end = [self.end.is_unknown(), self.end.is_fetched(self.fetched)];
+        (self.ticket(), self.ownership, holds, end)
     }
 
     /// Returns the marker that the last change has left for the stream.

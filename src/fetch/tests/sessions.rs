@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::fetch::partition::SetSize;
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchMetadata, Request,
 };
@@ -26,33 +25,6 @@ fn within_a_session_a_partition_without_data_has_not_failed() {
     assert_eq!(harness.context.stats().snapshot().partition_errors, 0);
     harness.cluster.silent.lock().clear();
     assert_eq!(harness.next_chunk(1), 0);
-}
-
-#[test]
-fn a_quiet_partition_of_a_session_keeps_no_room_from_the_others() {
-    // Responses within a session omit the partition. It must not keep reserving room for a full fetch.
-    let script = vec![Ok(messages(998..1000))];
-    let properties = [("fetch.message.max.bytes", "100000")];
-    let harness = start_with(
-        11,
-        &[Some(0), Some(998)],
-        [(1, script)],
-        &Later::silent_in(1),
-        &properties,
-    );
-    let quiet = &harness.infos[1];
-    assert_eq!(quiet.update(|it| it.size.expected_bytes(100_000)), 100_000);
-    assert_eq!(harness.next_chunk(1), 998);
-    quiet.update(|it| {
-        it.size
-            .on_response(SetSize::Memory(40_000), harness.context.config())
-    });
-    let mut offset = 0;
-    while quiet.update(|it| it.size.expected_bytes(100_000)) > 10_000 {
-        assert!(offset < 1000, "500 responses had no effect");
-        assert_eq!(harness.next_chunk(0), offset);
-        offset += 2;
-    }
 }
 
 #[test]

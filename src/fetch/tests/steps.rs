@@ -84,11 +84,11 @@ impl<'a> PlannedFetch<'a> {
 
     /// Sends the request through `exchange`. Returns the number of failed partitions, or the error.
     pub(crate) fn send(
-        mut self,
-        exchange: impl FnOnce(&mut FetchRequest, &mut dyn FetchSink) -> Result<Absence, Error>,
+        self,
+        exchange: impl FnOnce(&FetchRequest, &mut dyn FetchSink) -> Result<Absence, Error>,
     ) -> Result<usize, Error> {
         let mut sink = ResponseSink::new(&self.round, self.context);
-        let result = exchange(&mut self.request, &mut sink);
+        let result = exchange(&self.request, &mut sink);
         sink.finish(result.as_ref().ok().copied());
         result.map(|_| self.round.lock().take_failed().len())
     }

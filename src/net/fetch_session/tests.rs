@@ -46,6 +46,32 @@ fn sends_only_changes_within_a_session() {
 }
 
 #[test]
+fn a_kept_partition_stays_until_its_release() {
+    let mut harness = SessionHarness::new(11);
+    let at = |partition, offset| FetchRequest::default().fetch(orders(partition), offset, 1 << 20);
+    harness.fetch(&[(0, 10), (1, 20)]).unwrap();
+    harness.take_requests();
+    for mut kept in [at(1, 20), at(2, 30)] {
+        harness.session.keep(kept.partitions.remove(0));
+    }
+    harness.fetch(&[(0, 10)]).unwrap();
+    harness.fetch(&[]).unwrap();
+    harness.session.release(orders(1));
+    harness.fetch(&[]).unwrap();
+    harness.broker.hang_up();
+    harness.fetch(&[(3, 40)]).unwrap();
+    assert_eq!(
+        harness.take_requests(),
+        [
+            (incremental(1), vec![(2, 30)], vec![]),
+            (incremental(2), vec![], vec![0]),
+            (incremental(3), vec![], vec![1]),
+            (full(), vec![(3, 40), (2, 30)], vec![]),
+        ]
+    );
+}
+
+#[test]
 fn restarts_session_if_fetcher_regains_a_partition() {
     // An incremental response would omit the high watermark, which the fetcher no longer has.
     let mut harness = SessionHarness::new(11);
@@ -72,7 +98,7 @@ fn restarts_session_if_fetcher_regains_a_partition() {
 fn incremental_request_keeps_all_other_fields() {
     let mut harness = SessionHarness::new(11);
     harness.fetch(&[(0, 10)]).unwrap();
-    let mut request = FetchRequest {
+    let request = FetchRequest {
         max_wait: Duration::from_millis(123),
         min_bytes: 5,
         max_bytes: 6,
@@ -80,10 +106,9 @@ fn incremental_request_keeps_all_other_fields() {
         ..FetchRequest::default()
     }
     .fetch(orders(0), 10, 1 << 20);
-    let response =
-        harness
-            .consumer
-            .fetch_into(&mut harness.session, &mut request, &mut SessionSink);
+    let response = harness
+        .consumer
+        .fetch_into(&mut harness.session, &request, &mut SessionSink);
     response.unwrap();
     let sent = harness.requests.lock().pop().unwrap();
     let expected = FetchRequest {

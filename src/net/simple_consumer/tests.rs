@@ -551,10 +551,10 @@ fn two_partitions() -> FetchRequest {
 
 fn fetch_into(
     consumer: &SimpleConsumer,
-    mut wanted: FetchRequest,
+    wanted: FetchRequest,
     sink: &mut Sink,
 ) -> Result<Absence, Error> {
-    consumer.fetch_into(&mut FetchSession::new(), &mut wanted, sink)
+    consumer.fetch_into(&mut FetchSession::new(), &wanted, sink)
 }
 
 fn two_responses() -> FetchResponse {

@@ -247,6 +247,7 @@ impl Fetchers for ModelFetchers {
             let connection = Arc::new(ModelBroker {
                 id,
                 servers: Arc::clone(&self.servers),
+                session: Mutex::default(),
             });
             Fetcher::new(
                 Broker {

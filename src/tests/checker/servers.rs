@@ -16,8 +16,9 @@ use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredO
 use crate::offsets::{GroupSession, ListedTopic, start_offsets};
 use crate::protocol::{
     ArrivingSet, EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchResponse,
-    FetchSink, IsolationLevel, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-    OffsetTime, PartitionHeader, Reader, Response, read_fetch_response,
+    FetchResponseHeader, FetchSink, IsolationLevel, MessageFormat, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, OffsetTime, PartitionHeader, Reader, Response,
+    read_fetch_response,
 };
 use crate::tests::checker::book::{Book, Checked};
 use crate::tests::checker::log::PRODUCER;
@@ -247,25 +248,53 @@ impl GroupSession for Servers {
 }
 
 /// One of two brokers. It computes each response at once, and the response can then be late.
+///
+/// It has a fetch session if its logs have message format 2.
 pub(super) struct ModelBroker {
     pub(super) id: usize,
     pub(super) servers: Arc<Servers>,
+    pub(super) session: Mutex<Vec<SessionPartition>>,
 }
+
+/// A requested partition, and the end of its log in the last response.
+type SessionPartition = (FetchPartition, Option<i64>);
 
 impl ModelBroker {
     /// Returns the body of a response in version 4, and whether it has an error or messages.
-    fn response(&self, request: &FetchRequest, reply: Reply) -> (Vec<u8>, bool) {
-        // The throttle time, and the topic `t`.
-        let mut body = [
-            &b"\0\0\0\0\0\0\0\x01\0\x01t"[..],
-            &length(&request.partitions),
-        ]
-        .concat();
-        let mut has_data = false;
+    ///
+    /// `session` gets the changes of the request. The response omits the partitions that have not changed since.
+    fn response(
+        &self,
+        request: &FetchRequest,
+        session: &mut Vec<SessionPartition>,
+        reply: Reply,
+    ) -> (Vec<u8>, bool) {
+        let is_incremental = request.metadata.is_incremental();
+        session
+            .retain(|(it, _)| is_incremental && !request.forgotten.contains(&it.topic_partition));
         for wanted in &request.partitions {
-            has_data |= self.respond(wanted, reply, &mut body);
+            let mut known = session.iter_mut().map(|(it, _)| it);
+            match known.find(|it| it.topic_partition == wanted.topic_partition) {
+                Some(known) => known.clone_from(wanted),
+                None => session.push((wanted.clone(), None)),
+            }
         }
-        (body, has_data)
+        let (mut partitions, mut has_data) = (Vec::new(), false);
+        for (wanted, reported) in session {
+            let mut partition = Vec::new();
+            let is_data = self.respond(wanted, reply, &mut partition);
+            let end = self.servers.book(&wanted.topic_partition).log.end;
+            // The error code follows the number of the partition. A response with an error reports no end.
+            let end = (partition[4..6] == [0, 0]).then_some(end);
+            if std::mem::replace(reported, end) != end || is_data {
+                partitions.push(partition);
+            }
+            has_data |= is_data;
+        }
+        // The throttle time, and the topic `t`.
+        let front = b"\0\0\0\0\0\0\0\x01\0\x01t";
+        let body = [&front[..], &length(&partitions), &partitions.concat()];
+        (body.concat(), has_data)
     }
 
     /// Appends a partition of a response in version 4 to `body`. Returns whether it has an error or messages.
@@ -306,12 +335,19 @@ impl ModelBroker {
 impl LeaderConnection for ModelBroker {
     fn fetch_into(
         &self,
-        _: &mut FetchSession,
-        request: &mut FetchRequest,
+        session: &mut FetchSession,
+        wanted: &FetchRequest,
         sink: &mut dyn FetchSink,
     ) -> Result<Absence, Error> {
         let reply = self.servers.faults.lock().reply;
-        let (body, has_data) = self.response(request, reply);
+        let has_session = self.servers.setup.format == MessageFormat::V2;
+        let request = session.request(if has_session { 7 } else { 4 }, wanted);
+        let (body, has_data) = self.response(request, &mut self.session.lock(), reply);
+        let absence = if request.metadata.is_incremental() {
+            Absence::Unchanged
+        } else {
+            Absence::Failed
+        };
         if !has_data {
             // Without a round trip, a request that does not wait would stop the clock.
             simulation::sleep(request.max_wait + Duration::from_micros(100));
@@ -329,11 +365,16 @@ impl LeaderConnection for ModelBroker {
             &mut Reader::of_frame(arrived, size),
             &mut sink,
         );
-        read.map(|_| Absence::Failed).map_err(|_| Error::Closed)
+        session.handle_response(&FetchResponseHeader {
+            throttle_time: None,
+            error: None,
+            session_id: (has_session && read.is_ok()).then_some(1),
+        });
+        read.map(|_| absence).map_err(|_| Error::Closed)
     }
 
     fn fetch_alone(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
-        let (body, _) = self.response(request, Reply::Withheld);
+        let (body, _) = self.response(request, &mut Vec::new(), Reply::Withheld);
         reach(Point::Lookup);
         Ok(FetchResponse::decode(4, &mut Reader::new(&body)).unwrap())
     }

@@ -70,7 +70,7 @@ impl SessionHarness {
             request = request.fetch(orders(*partition), *offset, 1 << 20);
         }
         self.consumer
-            .fetch_into(&mut self.session, &mut request, &mut SessionSink)
+            .fetch_into(&mut self.session, &request, &mut SessionSink)
     }
 
     pub(super) fn absence(&mut self, wanted: &[(i32, i64)]) -> Absence {

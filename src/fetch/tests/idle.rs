@@ -1,0 +1,249 @@
+//! Counts the work of rounds with many partitions.
+
+use super::*;
+use crate::fetch::fetch_round::Plan;
+use crate::fetch::partition_topic_info::UPDATES;
+use crate::fetch::response_sink::ResponseSink;
+use crate::fetch::{Chunk, FetchRound};
+use crate::net::{Absence, FetchSession};
+use crate::protocol::{ArrivingSet, FetchResponseHeader, FetchSink};
+use crate::sync;
+
+const ROOM: usize = 64 << 20;
+
+/// The last version of Fetch without sessions, and the first with them.
+const VERSIONS: [i16; 2] = [6, 7];
+
+#[test]
+fn a_round_touches_no_idle_partition() {
+    for version in VERSIONS {
+        let mut rounds = Rounds::idle(version, 200, ROOM);
+        assert_eq!(updates(|| rounds.fetch()), 0);
+        assert_eq!(rounds.session_of_broker.len(), 200);
+        assert_eq!(rounds.infos[0].queue().bytes(), 0);
+        assert_eq!(rounds.named, if version == 7 { 0 } else { 200 });
+    }
+}
+
+#[test]
+fn a_message_costs_the_same_beside_more_partitions() {
+    let cost = |count| {
+        let mut rounds = Rounds::idle(7, count, ROOM);
+        rounds.ends[1] = 2;
+        let cost = updates(|| (0..4).for_each(|_| rounds.fetch()));
+        assert_eq!(rounds.take(), [(1, 0)]);
+        assert_eq!(updates(|| rounds.fetch()), 0, "it is idle again");
+        cost
+    };
+    assert_eq!(cost(2), cost(200));
+}
+
+#[test]
+fn a_round_touches_no_paused_partition() {
+    let mut rounds = Rounds::idle(7, 100, ROOM);
+    rounds.infos[1..].iter().for_each(|info| info.pause());
+    rounds.fetch();
+    assert_eq!(updates(|| rounds.fetch()), 0);
+    assert_eq!(rounds.session_of_broker.len(), 1);
+    rounds.ends[7] = 2;
+    rounds.infos[7].resume();
+    rounds.fetch();
+    assert_eq!(rounds.take(), [(7, 0)]);
+}
+
+#[test]
+fn the_next_request_follows_a_seek_of_an_idle_partition() {
+    for version in VERSIONS {
+        let mut rounds = Rounds::idle(version, 3, ROOM);
+        rounds.ends[2] = 10;
+        rounds.infos[2].seek(4);
+        rounds.fetch();
+        assert_eq!(rounds.take(), [(2, 4)]);
+    }
+}
+
+#[test]
+fn the_work_of_a_start_grows_linearly() {
+    // The larger number exceeds what the queue could hold with the smallest reservation for each partition.
+    let cost = |count| {
+        let mut rounds = Rounds::new(7, count, 4 << 20);
+        let mut read_by_broker = 0;
+        let updates = updates(|| {
+            while rounds.session_of_broker.len() < count {
+                rounds.fetch();
+                read_by_broker += rounds.session_of_broker.len();
+            }
+        });
+        [updates, read_by_broker]
+    };
+    let (small, large) = (cost(400), cost(1600));
+    for (small, large) in small.into_iter().zip(large) {
+        assert!(large < 5 * small, "{small} and {large}");
+    }
+}
+
+#[test]
+fn a_burst_of_idle_partitions_stays_within_the_queue() {
+    let mut rounds = Rounds::idle(7, 100, 10_000);
+    rounds.ends.fill(100);
+    let mut delivered = Vec::new();
+    while delivered.len() < 100 {
+        rounds.fetch();
+        assert!(rounds.infos[0].queue().bytes() <= 10_000);
+        delivered.extend(rounds.take());
+    }
+    delivered.sort_unstable();
+    assert_eq!(delivered, Vec::from_iter((0..100).map(|it| (it, 0))));
+}
+
+#[test]
+fn idle_partitions_of_a_full_queue_cause_no_request() {
+    // During a long poll, the fetcher would not notice that the stream has made room.
+    let mut rounds = Rounds::idle(7, 5, ROOM);
+    rounds.ends[..2].fill(2);
+    rounds.fetch();
+    assert!(matches!(rounds.plan(), Plan::Wait));
+    assert_eq!(rounds.take().len(), 2);
+    assert!(matches!(rounds.plan(), Plan::Fetch(..)));
+}
+
+#[test]
+fn an_idle_partition_fails_if_a_full_response_lacks_it() {
+    let mut rounds = Rounds::idle(6, 3, ROOM);
+    rounds.ends.pop();
+    rounds.fetch();
+    let failed = rounds.round.lock().take_failed();
+    let failed = Vec::from_iter(failed.iter().map(|(it, _)| it.topic_partition()));
+    assert_eq!(failed, [&TopicPartition::new(TOPIC, 2)]);
+}
+
+#[test]
+fn a_removed_idle_partition_leaves_the_session() {
+    let mut rounds = Rounds::idle(7, 3, ROOM);
+    rounds.round.lock().remove(&TopicPartition::new(TOPIC, 1));
+    assert_eq!(updates(|| rounds.fetch()), 0);
+    assert_eq!(Vec::from_iter(rounds.session_of_broker.keys()), [&0, &2]);
+}
+
+/// Returns how often `work` has locked the state of a partition.
+fn updates(work: impl FnOnce()) -> usize {
+    UPDATES.set(0);
+    work();
+    UPDATES.get()
+}
+
+/// The rounds of a fetcher whose partitions share a queue, with a broker in the same thread.
+struct Rounds {
+    context: FetchContext,
+    infos: Vec<Arc<PartitionTopicInfo>>,
+    round: sync::Mutex<FetchRound>,
+    session: FetchSession,
+    version: i16,
+    /// The end of each log.
+    ends: Vec<i64>,
+    /// The fetch offset of each partition, and the end that the broker has reported.
+    session_of_broker: BTreeMap<i32, (i64, Option<i64>)>,
+    /// The number of partitions in the last request.
+    named: usize,
+}
+
+impl Rounds {
+    fn new(version: i16, count: usize, room: usize) -> Self {
+        let queue = ChunkQueue::without_acks(2, room);
+        let info =
+            |it| PartitionTopicInfo::at(TopicPartition::new(TOPIC, it), queue.clone(), Some(0));
+        let infos: Vec<_> = (0..).take(count).map(info).collect();
+        let mut round = FetchRound::new(bounded(1).0);
+        infos.iter().for_each(|info| round.add(Arc::clone(info)));
+        Self {
+            context: unconnected_context(Context::with(&[]).0),
+            infos,
+            round: sync::Mutex::new(round),
+            session: FetchSession::new(),
+            version,
+            ends: vec![0; count],
+            session_of_broker: BTreeMap::new(),
+            named: 0,
+        }
+    }
+
+    /// Fetches until all partitions are idle.
+    fn idle(version: i16, count: usize, room: usize) -> Self {
+        let mut rounds = Self::new(version, count, room);
+        while updates(|| rounds.fetch()) > 0 {}
+        rounds
+    }
+
+    fn plan(&mut self) -> Plan {
+        let config = self.context.config();
+        self.round.lock().plan(config, &mut self.session)
+    }
+
+    fn fetch(&mut self) {
+        let Plan::Fetch(wanted, _) = self.plan() else {
+            panic!("nothing to fetch");
+        };
+        let absence = self.receive(&wanted);
+        let mut sink = ResponseSink::new(&self.round, &self.context);
+        for (&partition, (offset, reported)) in &mut self.session_of_broker {
+            let Some(&end) = self.ends.get(usize::try_from(partition).unwrap()) else {
+                continue;
+            };
+            if reported.replace(end) != Some(end) || *offset < end {
+                let header = PartitionHeader {
+                    high_watermark: Some(end),
+                    ..PartitionHeader::default()
+                };
+                let bytes = messages(*offset..end).as_bytes().to_vec();
+                let set = ArrivingSet {
+                    range: 0..bytes.len(),
+                    bytes,
+                    ..ArrivingSet::default()
+                };
+                sink.partition(TOPIC, partition, header, set);
+            }
+        }
+        sink.finish(Some(absence));
+        self.round.lock().finish();
+    }
+
+    /// Applies the next request to the session of the broker.
+    fn receive(&mut self, wanted: &FetchRequest) -> Absence {
+        let request = self.session.request(self.version, wanted);
+        let (session, is_incremental) = (
+            &mut self.session_of_broker,
+            request.metadata.is_incremental(),
+        );
+        if !is_incremental {
+            session.clear();
+        }
+        for it in &request.partitions {
+            session.entry(it.topic_partition.partition()).or_default().0 = it.fetch_offset;
+        }
+        for of in &request.forgotten {
+            assert!(session.remove(&of.partition()).is_some());
+        }
+        self.named = request.partitions.len();
+        self.session.handle_response(&FetchResponseHeader {
+            throttle_time: None,
+            error: None,
+            session_id: (self.version >= 7).then_some(1),
+        });
+        if is_incremental {
+            Absence::Unchanged
+        } else {
+            Absence::Failed
+        }
+    }
+
+    /// Empties the queue. Returns the partition and the offset of each chunk.
+    fn take(&self) -> Vec<(i32, i64)> {
+        let (queue, mut taken) = (self.infos[0].queue(), Vec::new());
+        while let Taken::Entry(QueueEntry::Messages(Chunk { info, ticket, .. })) =
+            queue.take(Some(Instant::now()))
+        {
+            taken.push((info.topic_partition().partition(), ticket.offset));
+        }
+        taken
+    }
+}
