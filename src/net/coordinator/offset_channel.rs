@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::cluster::{Broker, BrokerAddress, LogOrigin, TopicPartition};
 use crate::error::{Error, ErrorCode};
@@ -21,6 +22,9 @@ const FETCH_VERSIONS: RangeInclusive<i16> = 1..=7;
 /// Version 0 writes to ZooKeeper. Version 2 uses the broker's retention time, and 6 adds leader epochs.
 const COMMIT_VERSIONS: RangeInclusive<i16> = 1..=6;
 
+/// A commit of this many offsets is not split. It fits the default limit of a broker even with the longest texts.
+const UNSPLIT_OFFSETS: usize = 200;
+
 /// A stored offset, with its origin.
 type KafkaOffset = (i64, LogOrigin);
 
@@ -35,6 +39,8 @@ pub(crate) struct Generation {
 pub(crate) struct OffsetChannel {
     group: String,
     channel: CoordinatorChannel,
+    /// The most offsets in one request. Lowered when the coordinator rejects a commit as too large.
+    most_offsets: AtomicUsize,
 }
 
 impl OffsetChannel {
@@ -42,6 +48,7 @@ impl OffsetChannel {
         Self {
             group: options.group.clone(),
             channel: CoordinatorChannel::new(directory, options),
+            most_offsets: AtomicUsize::new(usize::MAX),
         }
     }
 
@@ -49,11 +56,44 @@ impl OffsetChannel {
     ///
     /// A text in `metadata` takes the place of the origin's text.
     ///
+    /// The coordinator writes a request as one batch, which `message.max.bytes` limits to some thousand offsets.
+    /// A larger commit takes several requests.
+    ///
     /// # Errors
     ///
     /// [`Error::Coordinator`] if no coordinator was found, [`Error::Closed`] if `end` was reached. After
-    /// [`Error::Broker`] and [`Error::Response`], the offsets may have been stored.
+    /// [`Error::Broker`] and [`Error::Response`], the offsets may have been stored. Those of earlier requests stay.
     pub(crate) fn commit(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        origins: &HashMap<TopicPartition, LogOrigin>,
+        metadata: &HashMap<TopicPartition, String>,
+        generation: Option<Generation>,
+        end: &CallEnd,
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        let is_too_large = |result: &Result<(), Error>| {
+            let too_large = ErrorCode::InvalidCommitOffsetSize;
+            matches!(result, Err(Error::Partition { code, .. }) if *code == too_large)
+        };
+        let (mut rest, mut results) = (offsets, Vec::new());
+        loop {
+            let most = self.most_offsets.load(Ordering::Relaxed);
+            let (part, after) = rest.split_at(most.min(rest.len()));
+            let of_part = self.commit_once(part, origins, metadata, generation.clone(), end)?;
+            if part.len() > UNSPLIT_OFFSETS && of_part.iter().any(is_too_large) {
+                let half = part.len().div_ceil(2);
+                self.most_offsets.fetch_min(half, Ordering::Relaxed);
+                continue;
+            }
+            results.extend(of_part);
+            if after.is_empty() {
+                return Ok(results);
+            }
+            rest = after;
+        }
+    }
+
+    fn commit_once(
         &self,
         offsets: &[(TopicPartition, i64)],
         origins: &HashMap<TopicPartition, LogOrigin>,

@@ -42,6 +42,32 @@ fn finds_coordinator_once_and_keeps_its_connection() {
 }
 
 #[test]
+fn splits_a_commit_that_the_coordinator_finds_too_large() {
+    let sizes = Arc::new(Mutex::new(Vec::new()));
+    let received = Arc::clone(&sizes);
+    let keeper = FakeBrokerBuilder::default()
+        .respond(move |request: OffsetCommitRequest| {
+            let size = request.partitions.len();
+            received.lock().push(size);
+            let error = (size > 300).then_some(ErrorCode::InvalidCommitOffsetSize);
+            committed(&request, error)
+        })
+        .start();
+    let guide = guide(vec![named(keeper.as_broker(5))]);
+    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
+    let offsets = Vec::from_iter((0..1001).map(|it| (partition(it), 7)));
+    for rejected in [&[1001, 501][..], &[]] {
+        let (origins, texts) = (HashMap::new(), HashMap::new());
+        let results = bench
+            .channel
+            .commit(&offsets, &origins, &texts, None, &bench.end());
+        assert_eq!(results.unwrap().iter().flatten().count(), 1001);
+        let sizes = std::mem::take(&mut *sizes.lock());
+        assert_eq!(sizes, [rejected, &[251, 251, 251, 248]].concat());
+    }
+}
+
+#[test]
 fn search_and_commit_use_separate_connections() {
     // Kafka 0.8.2.2: commits used the shorter timeout of the search.
     let itself = Arc::new(Mutex::new(None));
