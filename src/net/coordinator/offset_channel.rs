@@ -22,7 +22,7 @@ const FETCH_VERSIONS: RangeInclusive<i16> = 1..=7;
 /// Version 0 writes to ZooKeeper. Version 2 uses the broker's retention time, and 6 adds leader epochs.
 const COMMIT_VERSIONS: RangeInclusive<i16> = 1..=6;
 
-/// A commit of this many offsets is not split. It fits the default limit of a broker even with the longest texts.
+/// A request of this many offsets is not split further. It fits a broker's default limit with the longest texts.
 const UNSPLIT_OFFSETS: usize = 200;
 
 /// A stored offset, with its origin.
@@ -72,17 +72,22 @@ impl OffsetChannel {
         end: &CallEnd,
     ) -> Result<Vec<Result<(), Error>>, Error> {
         let is_too_large = |result: &Result<(), Error>| {
-            let too_large = ErrorCode::InvalidCommitOffsetSize;
-            matches!(result, Err(Error::Partition { code, .. }) if *code == too_large)
+            // The coordinator of Kafka 4 responds with the second code.
+            let too_large = [
+                ErrorCode::InvalidCommitOffsetSize,
+                ErrorCode::UnknownServerError,
+            ];
+            matches!(result, Err(Error::Partition { code, .. }) if too_large.contains(code))
         };
         let (mut rest, mut results) = (offsets, Vec::new());
+        let mut most = self.most_offsets.load(Ordering::Relaxed);
         loop {
-            let most = self.most_offsets.load(Ordering::Relaxed);
             let (part, after) = rest.split_at(most.min(rest.len()));
             let of_part = self.commit_once(part, origins, metadata, generation.clone(), end)?;
-            if part.len() > UNSPLIT_OFFSETS && of_part.iter().any(is_too_large) {
-                let half = part.len().div_ceil(2);
-                self.most_offsets.fetch_min(half, Ordering::Relaxed);
+            if !of_part.iter().any(is_too_large) {
+                self.most_offsets.fetch_min(most, Ordering::Relaxed);
+            } else if part.len() > UNSPLIT_OFFSETS {
+                most = part.len().div_ceil(2);
                 continue;
             }
             results.extend(of_part);

@@ -49,7 +49,11 @@ fn splits_a_commit_that_the_coordinator_finds_too_large() {
         .respond(move |request: OffsetCommitRequest| {
             let size = request.partitions.len();
             received.lock().push(size);
-            let error = (size > 300).then_some(ErrorCode::InvalidCommitOffsetSize);
+            let error = match size {
+                ..=300 => None,
+                301..=600 => Some(ErrorCode::InvalidCommitOffsetSize),
+                _ => Some(ErrorCode::UnknownServerError),
+            };
             committed(&request, error)
         })
         .start();
