@@ -150,7 +150,13 @@ impl FetchRound {
         self.requested.clear();
         self.line_up(&mut draft);
         self.idle.release_removed(draft.session);
-        let idle = self.serve_lines(&mut draft);
+        // A reservation uses up the turn of a partition, even if a lookup then replaces the request.
+        let looks_up = draft.needs_ids || !draft.starts.is_empty() || !draft.unverified.is_empty();
+        let idle = if looks_up {
+            0
+        } else {
+            self.serve_lines(&mut draft)
+        };
         let now = draft.request.now;
         let fetch = draft.request.build(idle);
         if fetch.is_some() && self.idle.record_request(now) > draft.unseen {
@@ -438,9 +444,12 @@ impl FetchRound {
         self.wake();
     }
 
-    pub(super) fn record_new_leader(&self) {
-        for slot in self.slots.values() {
+    pub(super) fn record_new_leader(&mut self) {
+        for (of, slot) in &self.slots {
+            // A notification would wake this fetcher again, forever if it opens no connection.
+            slot.info.watcher.set(None);
             slot.info.update(|state| state.on_new_leader());
+            self.due.insert(of.clone());
         }
     }
 

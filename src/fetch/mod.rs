@@ -10,7 +10,7 @@
 //!                   PartitionState <--- PartitionTopicInfo::enqueue ---> ChunkQueue, one per stream
 //! ```
 //!
-//! A fetcher requests only partitions whose queue has room, and pushing never blocks. So a stream that is not read
+//! A fetcher omits partitions that have messages and no room, and pushing never blocks. So a stream that is not read
 //! delays its own partitions only.
 //!
 //! The classic design:

@@ -125,6 +125,36 @@ fn a_removed_idle_partition_leaves_the_session() {
     assert_eq!(Vec::from_iter(rounds.session_of_broker.keys()), [&0, &2]);
 }
 
+#[test]
+fn a_fetcher_without_a_connection_does_not_wake_itself() {
+    let mut rounds = Rounds::new(7, 1, ROOM);
+    let (wake, woken) = bounded(1);
+    *rounds.round.lock() = FetchRound::new(wake);
+    rounds.round.lock().add(Arc::clone(&rounds.infos[0]));
+    rounds.infos[0].pause();
+    woken.try_recv().unwrap();
+    for _ in 0..2 {
+        rounds.round.lock().record_new_leader();
+        assert!(matches!(rounds.plan(), Plan::Wait));
+    }
+    assert!(woken.is_empty());
+    rounds.infos[0].resume();
+    assert!(!woken.is_empty());
+}
+
+#[test]
+fn lookups_use_up_no_turns() {
+    let mut rounds = Rounds::new(7, 200, ROOM);
+    let (of, queue) = (TopicPartition::new(TOPIC, 200), rounds.infos[0].queue());
+    let without_start = PartitionTopicInfo::at(of.clone(), Arc::clone(queue), None);
+    rounds.round.lock().add(without_start);
+    for _ in 0..2 {
+        assert!(matches!(rounds.plan(), Plan::LookUp(_)));
+    }
+    rounds.round.lock().remove(&of);
+    assert!(matches!(rounds.plan(), Plan::Fetch(..)));
+}
+
 /// Returns how often `work` has locked the state of a partition.
 fn updates(work: impl FnOnce()) -> usize {
     UPDATES.set(0);
