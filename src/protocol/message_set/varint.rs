@@ -60,7 +60,7 @@ pub(super) fn write(value: i64, bytes: &mut Vec<u8>) {
     write_unsigned(zigzag(value), bytes);
 }
 
-/// Returns the number of bytes that [`write`] appends.
+/// Returns the number of bytes that [`write()`] appends.
 #[inline]
 pub(super) fn size(value: i64) -> usize {
     (zigzag(value) | 1).ilog2() as usize / 7 + 1
