@@ -113,12 +113,20 @@ fn play(connect_string: &str) -> (Vec<String>, Vec<String>) {
     let input = folder.path().join("input");
     fs::write(&input, SCRIPT).unwrap();
     let main_class = "org.apache.zookeeper.ZooKeeperMain";
-    let printed = JavaCommand::new("zkCli", &KafkaVersion::V0_8_2_2.class_path(), main_class)
+    let printed = JavaCommand::new("zkCli", &jars_without_jline(), main_class)
         .arguments(["-server", connect_string])
         .input(&input)
         .run(folder.path(), LIMIT);
     let complained = fs::read_to_string(folder.path().join("zkCli.log")).unwrap();
     (comparable(&printed), comparable(&complained))
+}
+
+/// With JLine, the shell prints prompts between the events of another thread.
+fn jars_without_jline() -> String {
+    let all = KafkaVersion::V0_8_2_2.class_path();
+    let jars = fs::read_dir(all.trim_end_matches('*')).unwrap();
+    let jars = jars.map(|jar| jar.unwrap().path().display().to_string());
+    Vec::from_iter(jars.filter(|jar| !jar.contains("/jline-"))).join(":")
 }
 
 fn comparable(text: &str) -> Vec<String> {
