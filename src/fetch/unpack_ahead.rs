@@ -16,7 +16,7 @@ use crate::fetch::chunk_queue::Charge;
 use crate::protocol::{Entry, EntryCursor, RawWrapper};
 use crate::sync;
 
-/// The room that an offer takes in its queue. The ready batches never exceed it.
+/// The room that an offer takes in its queue. The contents of the ready batches never exceed it.
 const ROOM: usize = 2 << 20;
 
 /// Smaller queues need their room for fetches.
@@ -25,7 +25,7 @@ const LEAST_QUEUE: usize = 8 * ROOM;
 /// For fewer compressed bytes, waking the fetcher costs more than it saves.
 const LEAST_OFFERED: usize = 64 << 10;
 
-/// The assumed compression ratio.
+/// The assumed compression ratio. A fetcher skips a batch whose content is unlikely to fit.
 const RATIO: usize = 8;
 
 /// The fetcher pauses at this many ready batches, until half of them are left.
@@ -40,7 +40,7 @@ pub(crate) struct Offers {
     open: Mutex<Vec<Weak<Offer>>>,
     /// Separate from the fetchers' pool, whose large buffers the ready batches would occupy.
     pub(super) pool: Arc<BufferPool>,
-    /// Wakes one idle fetcher.
+    /// Wakes one waiting fetcher.
     bell: Sender<()>,
     rung: Receiver<()>,
 }

@@ -278,7 +278,7 @@ impl Job {
         // Before the progress is copied, because the application can finish these messages at any moment.
         let in_flight: BTreeMap<_, _> = owned.infos().filter_map(in_flight_until).collect();
         self.adopt(&mut shared, owned);
-        // A bounded job repeats its uncommitted messages, so they are neither lost nor skipped.
+        // A bounded job continues at the stored offset, as if it had committed, and so repeats uncommitted messages.
         let commits = shared.state.proof() != Proof::OwnConsumed || shared.state.is_bounded;
         for info in owned.infos() {
             if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {

@@ -21,7 +21,7 @@ pub(crate) struct CorruptEntry {
     pub(crate) error: Box<StreamError>,
 }
 
-/// Checks and unpacks the messages of a chunk, in the application's thread.
+/// Checks and unpacks the messages of a chunk, in the application's thread. A fetcher may unpack some ahead.
 pub(crate) struct ChunkReader {
     info: Arc<PartitionTopicInfo>,
     epoch: u64,

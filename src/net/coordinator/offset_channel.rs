@@ -56,7 +56,7 @@ impl OffsetChannel {
     ///
     /// A text in `metadata` takes the place of the origin's text.
     ///
-    /// The coordinator writes a request in a single batch, which `message.max.bytes` limits to some thousand offsets.
+    /// The coordinator writes a request in a single batch, which `message.max.bytes` limits to a few thousand offsets.
     /// A larger commit takes several requests.
     ///
     /// # Errors
