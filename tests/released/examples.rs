@@ -16,6 +16,11 @@ macro_rules! println {
     }};
 }
 
+/// Appends a line to `OUTPUT` too, because the check ignores line ends.
+macro_rules! print {
+    ($($arguments:tt)*) => { println!($($arguments)*) };
+}
+
 /// Makes a module with one test of each example. One program links faster than one for each example.
 macro_rules! examples {
     ($release:ident: $($name:ident),+) => {
@@ -38,6 +43,8 @@ macro_rules! examples {
 }
 
 examples!(fc53fac: batch_job, database, exactly_once, metrics, rebalance_listener, thread_pool, threads, tokio_tasks);
+// The other examples of this release are identical to those of fc53fac.
+examples!(f04287a4: batch_job, classic);
 
 fn run(main: fn() -> ExitCode) {
     let (sender, status) = mpsc::channel();

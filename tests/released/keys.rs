@@ -15,7 +15,12 @@ fn released_keys_and_values_are_known() {
 
 #[test]
 fn invented_keys_and_values_are_unknown() {
-    for line in ["no.such.key", "ssl.no.such.key", "consumed.on=never"] {
+    for line in [
+        "no.such.key",
+        "ssl.no.such.key",
+        "consumed.on=never",
+        "group.coordination=kafka no.such.key",
+    ] {
         assert!(!is_known(line), "{line}");
     }
 }
@@ -34,19 +39,21 @@ fn empty_bootstrap_servers_count_as_not_set() {
     assert!(builder.build().is_err());
 }
 
-/// Checks `KEY` or `KEY=VALUE`.
+/// Checks `KEY` or `KEY=VALUE`. Earlier words of the line are settings that the key needs.
 fn is_known(line: &str) -> bool {
-    let (key, value) = line.split_once('=').unwrap_or((line, "1"));
+    let (needed, word) = line.rsplit_once(' ').unwrap_or(("", line));
+    let (key, value) = word.split_once('=').unwrap_or((word, "1"));
     let builder = ConsumerConfig::builder()
         .zookeeper_connect("localhost:2181")
         .bootstrap_servers("localhost:9092")
-        .group_id("readers");
+        .group_id("readers")
+        .properties(needed.split(' ').filter_map(|it| it.split_once('=')));
     match builder.set(key, value).build() {
         Ok(config) => config.unrecognised_keys().is_empty(),
         // Only a known key has a value that can be invalid, or needs other keys.
         Err(Error::InvalidConfig { key: named, reason }) => {
             let is_wrong_word =
-                line.contains('=') && named == key && reason.contains("is not supported");
+                word.contains('=') && named == key && reason.contains("is not supported");
             !is_wrong_word && !reason.contains("is not a known security key")
         }
         Err(error) => panic!("{line}: {error}"),

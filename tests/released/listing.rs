@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 /// The released commits. Each has a folder in `tests/released`.
-pub(crate) const RELEASES: [&str; 2] = ["07693a1", "fc53fac"];
+pub(crate) const RELEASES: [&str; 3] = ["07693a1", "fc53fac", "f04287a4"];
 
 /// Returns the text of a listing of a release.
 pub(crate) fn read(release: &str, file: &str) -> String {
