@@ -7,7 +7,7 @@ use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::coordination::{TopicCount, TopicRegistry, invalid_filter, unknown_topic};
 use crate::error::Error;
-use crate::group::JobLogs;
+use crate::job::JobLogs;
 use crate::net::{ClusterMetadata, OffsetMap, SimpleConsumerOptions};
 use crate::offsets::GroupSession;
 use crate::protocol::OffsetTime;

@@ -15,12 +15,12 @@ use crate::context::Context;
 use crate::coordination::{TopicCount, member_id};
 use crate::error::Error;
 use crate::events::{Event, Events, event_channel};
-use crate::fetch::{BufferPool, FetchContext, FetcherManager, LeaderlessPartitions, Offers};
-use crate::group::{
-    Delivery, FixedAssignment, Job, JobLogs, JobWatcher, Listener, Proof, Rebalancer,
-};
+use crate::fetch::{FetchContext, FetcherManager, LeaderlessPartitions};
+use crate::group::{Delivery, FixedAssignment, Listener, Rebalancer};
+use crate::job::{Job, JobLogs, JobWatcher, Proof};
 use crate::net::ClusterMetadata;
 use crate::offsets::AutoCommit;
+use crate::queue::{BufferPool, Offers};
 use crate::stream::StreamQueues;
 use crate::thread::ShutdownableThread;
 

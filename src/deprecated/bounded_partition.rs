@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::cluster::TopicPartition;
 use crate::error::Shortfall;
-use crate::group::WorkerPartition;
+use crate::job::WorkerPartition;
 
 /// How far a member has read a partition. An offset is `None` while it is unknown.
 #[deprecated = "use `PartitionStats` and `StreamError::Incomplete`"]

@@ -12,7 +12,7 @@ use crate::consumer::ConsumerConnector;
 use crate::coordination::TopicFilter;
 use crate::deprecated::bounded_partition::{BoundedOutcome, BoundedPartition};
 use crate::error::{Error, IncompleteReason, StreamError};
-use crate::group::Job;
+use crate::job::Job;
 use crate::offsets::Offsets;
 use crate::stream::{Message, MessageStream, StreamEnd, Verdict};
 use crate::thread::StopSignal;

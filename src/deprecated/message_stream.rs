@@ -7,7 +7,7 @@ use crate::cluster::TopicPartition;
 use crate::consumer::check_seek;
 use crate::deprecated::connector::not_owned;
 use crate::error::{Error, StreamError};
-use crate::fetch::PartitionTopicInfo;
+use crate::queue::PartitionTopicInfo;
 use crate::stream::{BatchLimits, Message, MessageStream};
 
 /// A message that `visit_batch` lends.

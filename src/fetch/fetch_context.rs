@@ -8,10 +8,9 @@ use crate::config::ConsumerConfig;
 use crate::context::Context;
 use crate::error::ErrorCode;
 use crate::events::Event;
-use crate::fetch::buffer_pool::BufferPool;
-use crate::fetch::leaderless_partitions::{ELECTION_TIME, FetchFailure, LeaderlessPartitions};
-use crate::fetch::unpack_ahead::Offers;
+use crate::fetch::leaders::{ELECTION_TIME, FetchFailure, LeaderlessPartitions};
 use crate::net::{ClusterMetadata, means_stale};
+use crate::queue::{BufferPool, Offers};
 use crate::stats::Stats;
 
 /// Shared by all fetchers of a connector.

@@ -7,9 +7,8 @@ use parking_lot::Mutex;
 
 use crate::error::Error;
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::leader_finder::LeaderFinder;
-use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::fetch::unpack_ahead::Offers;
+use crate::fetch::leaders::LeaderFinder;
+use crate::queue::{Offers, PartitionTopicInfo};
 use crate::thread::ShutdownableThread;
 
 /// Fetches the partitions of one generation at a time.

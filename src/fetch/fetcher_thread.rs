@@ -13,16 +13,14 @@ use crossbeam_channel::{Receiver, bounded};
 use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
 use crate::events::Event;
+use crate::fetch::checks::{GapChecks, Lookup, Lookups};
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::fetch_round::{FetchRound, Plan};
-use crate::fetch::gap_checks::GapChecks;
 use crate::fetch::leader_connection::LeaderConnection;
-use crate::fetch::lookups::{Lookup, Lookups};
-use crate::fetch::partition_topic_info::PartitionTopicInfo;
-use crate::fetch::response_sink::ResponseSink;
-use crate::fetch::room::TURN_RENEWAL;
+use crate::fetch::request::{FetchRound, Plan};
+use crate::fetch::response::ResponseSink;
 use crate::net::{FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
 use crate::protocol::FetchRequest;
+use crate::queue::{PartitionTopicInfo, TURN_RENEWAL};
 use crate::sync::{self, Mutex};
 use crate::thread::{ShutdownableThread, StopSignal};
 
@@ -320,9 +318,10 @@ impl Drop for FetcherThread {
 
 #[cfg(test)]
 mod tests {
+    use crate::fetch::leaders::LeaderlessPartitions;
     use crate::fetch::tests::FetchHarness;
-    use crate::fetch::{ChunkQueue, LeaderlessPartitions};
     use crate::net::fake_broker::closed_port;
+    use crate::queue::ChunkQueue;
 
     use super::*;
 

@@ -14,21 +14,20 @@ use crate::cluster::{Broker, TopicPartition};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode, StreamError};
 use crate::events::{Event, Events};
-use crate::fetch::leaderless_partitions::ELECTION_TIME;
-use crate::fetch::{
-    BufferPool, ChunkQueue, FetchContext, FetcherManager, Fetchers, LeaderlessPartitions,
-    PartitionState, PartitionTopicInfo, QueueEntry, Taken,
-};
+use crate::fetch::leaders::{ELECTION_TIME, LeaderlessPartitions};
+use crate::fetch::{FetchContext, FetcherManager, Fetchers};
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then, await_hang_up};
 use crate::net::{
     BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, RegisteredBrokers, means_stale,
 };
+use crate::partition::PartitionState;
 use crate::protocol::{
     Codec, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, ListOffsetsRequest,
     ListOffsetsResponse, MessageFormat, MessageSet, MessageSetBuilder, MetadataRequest,
     MetadataResponse, OffsetTime, Outline, PartitionHeader, PartitionMetadata, PartitionOffsets,
     TopicMetadata,
 };
+use crate::queue::{BufferPool, ChunkQueue, PartitionTopicInfo, QueueEntry, Taken};
 use crate::support::{repeat_after_stall, wait_until};
 use crate::thread::{StopSignal, Stopper};
 

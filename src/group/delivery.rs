@@ -14,15 +14,16 @@ use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::Event;
-use crate::fetch::{Fetchers, PartitionTopicInfo};
+use crate::fetch::Fetchers;
 use crate::group::connector_state::{ConnectorState, StateCell};
-use crate::group::job::Job;
 use crate::group::listener_calls::ListenerCalls;
 use crate::group::pauses::Pauses;
+use crate::job::Job;
 use crate::offsets::offset_store::{OffsetStore, StoredOffsets};
 use crate::offsets::{
     Committer, GroupSession, KnownTopics, OwnedPartitions, Share, StartingPositions,
 };
+use crate::queue::PartitionTopicInfo;
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
 use crate::thread::{StopSignal, Stopper};

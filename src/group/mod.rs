@@ -14,7 +14,6 @@
 //! - `rebalance_schedule`: when the next attempt is due, as a plain state; `attempts` reports the results
 //! - `member`: the steps of one attempt
 //! - `delivery`: starts and stops the delivery of partitions, and commits
-//! - `job`: decides when the streams of a batch job end
 //! - `pauses`: keeps partitions paused across rebalances
 //! - `listener_calls`: calls the application's listener
 //! - `application_code`: catches panics of the application
@@ -31,7 +30,6 @@ mod connector_state;
 mod delivery;
 mod fixed_assignment;
 mod idle_threads;
-mod job;
 mod listener_calls;
 mod member;
 mod pauses;
@@ -48,7 +46,6 @@ pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
 pub use connector_state::ConnectorState;
 pub(crate) use delivery::{Delivery, ThreadPartition};
 pub(crate) use fixed_assignment::FixedAssignment;
-pub(crate) use job::{Job, JobLogs, JobWatcher, Proof, WorkerPartition};
 pub use listener_calls::ListenerResult;
 pub(crate) use listener_calls::{Listener, ListenerMethod};
 pub(crate) use member::Member;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::error::Error;
-use crate::fetch::PartitionTopicInfo;
 use crate::offsets::{Committer, OwnedPartitions};
+use crate::queue::PartitionTopicInfo;
 use crate::sync::Mutex;
 
 /// The partitions that the application has paused.

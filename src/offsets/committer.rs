@@ -7,9 +7,9 @@ use crate::cluster::{LogOrigin, TopicPartition};
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::Event;
-use crate::fetch::ChunkQueue;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
+use crate::queue::ChunkQueue;
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
 

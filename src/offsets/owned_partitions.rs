@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::cluster::TopicPartition;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
-use crate::fetch::{ChunkQueue, PartitionTopicInfo};
+use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
 /// The partitions of one generation (the original's topic registry). Empty between two generations.
 #[derive(Debug, Default)]

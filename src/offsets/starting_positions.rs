@@ -8,9 +8,10 @@ use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::events::Event;
-use crate::fetch::{ChunkQueue, PartitionState, PartitionTopicInfo};
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
+use crate::partition::PartitionState;
+use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
 /// A partition, the thread that it is for, and that thread's queue.
 pub(crate) type Share = (TopicPartition, ConsumerThreadId, Arc<ChunkQueue>);

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::error::StreamError;
-use crate::fetch::{BufferPool, Charge, Chunk, Offer, Offers, PartitionTopicInfo, StoppedAt};
+use crate::partition::StoppedAt;
 use crate::protocol::{
     CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
 };
+use crate::queue::{BufferPool, Charge, Chunk, Offer, Offers, PartitionTopicInfo};
 use crate::stream::cheap_clock::CheapClock;
 use crate::stream::lender::{Lender, Stop};
 use crate::stream::message::{Message, MessageBuffer};

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use crate::context::Context;
 use crate::error::StreamError;
 use crate::events::Event;
-use crate::fetch::{Halt, PartitionState, PartitionTopicInfo};
+use crate::partition::PartitionState;
+use crate::queue::{Halt, PartitionTopicInfo};
 use crate::stream::chunk_reader::{ChunkReader, CorruptEntry};
 use crate::sync;
 

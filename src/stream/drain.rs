@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 
-use crate::fetch::ChunkQueue;
+use crate::queue::ChunkQueue;
 use crate::sync::{self, Mutex, ThreadId};
 
 /// Maximum time between two checks of `is_over`.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::fetch::PartitionTopicInfo;
+use crate::queue::PartitionTopicInfo;
 use crate::stream::chunk_reader::ChunkReader;
 
 /// The next offsets after returned messages that are not consumed yet.

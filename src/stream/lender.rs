@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use crate::fetch::PartitionTopicInfo;
 use crate::protocol::{CorruptMessage, Entry, EntryCursor, RawMessage, Visitor};
+use crate::queue::PartitionTopicInfo;
 use crate::stream::chunk_reader::Visit;
 use crate::stream::message::Message;
 

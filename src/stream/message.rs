@@ -6,8 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::cluster::TopicPartition;
-use crate::fetch::{MessageId, PartitionTopicInfo};
+use crate::partition::MessageId;
 use crate::protocol::{Headers, RawMessage, Timestamp};
+use crate::queue::PartitionTopicInfo;
 
 /// A fetched message set, or the unpacked content of a compressed message. Messages are slices of it.
 #[derive(Debug)]

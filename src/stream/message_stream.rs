@@ -7,9 +7,9 @@ use std::{fmt, iter, thread};
 
 use crate::error::{Error, StreamError};
 use crate::events::Event;
-use crate::fetch::ChunkQueue;
 use crate::offsets::Offsets;
 use crate::protocol::RawMessage;
+use crate::queue::ChunkQueue;
 use crate::stats::CounterShare;
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::chunk_reader::Visit;

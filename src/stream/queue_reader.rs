@@ -7,8 +7,8 @@ use std::{mem, vec};
 
 use crate::config::ConsumedOn;
 use crate::error::StreamError;
-use crate::fetch::{ChunkQueue, Gate, QueueEntry, Taken};
 use crate::protocol::RawMessage;
+use crate::queue::{ChunkQueue, Gate, QueueEntry, Taken};
 use crate::stream::cheap_clock::CheapClock;
 use crate::stream::chunk_reader::{ChunkReader, Rest, Visit};
 use crate::stream::deferred::Deferred;

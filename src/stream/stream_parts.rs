@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::context::Context;
-use crate::fetch::Offers;
 use crate::offsets::Committer;
+use crate::queue::Offers;
 use crate::stream::stream_end::StreamEnd;
 use crate::thread::StopSignal;
 

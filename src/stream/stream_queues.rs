@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::config::{ConsumedOn, ConsumerConfig};
 use crate::coordination::ConsumerThreadId;
-use crate::fetch::ChunkQueue;
+use crate::queue::ChunkQueue;
 use crate::stream::message_stream::MessageStream;
 use crate::stream::stream_parts::StreamParts;
 

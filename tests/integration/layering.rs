@@ -12,64 +12,30 @@ const LEAVES: [&str; 9] = [
 ];
 
 /// Each layer and the layers it may use.
-const LAYERS: [(&str, &[&str]); 12] = [
-    ("protocol", &[]),
-    ("embedded", &["protocol"]),
-    ("net", &["protocol"]),
-    ("fetch", &["protocol", "net"]),
-    ("zk", &[]),
-    ("coordination", &["zk"]),
-    (
-        "admin",
-        &["protocol", "net", "zk", "coordination", "offsets"],
-    ),
-    (
-        "offsets",
-        &["protocol", "net", "fetch", "zk", "coordination"],
-    ),
-    (
-        "stream",
-        &["protocol", "net", "fetch", "zk", "coordination", "offsets"],
-    ),
+const LAYERS: [(&str, &str); 15] = [
+    ("protocol", ""),
+    ("embedded", "protocol"),
+    ("net", "protocol"),
+    ("partition", "protocol"),
+    ("queue", "protocol partition"),
+    ("fetch", "protocol net partition queue"),
+    ("zk", ""),
+    ("coordination", "zk"),
+    ("offsets", "net partition queue zk coordination"),
+    ("admin", "protocol net zk coordination offsets"),
+    ("stream", "protocol partition queue coordination offsets"),
+    ("job", "protocol net partition queue offsets stream"),
     (
         "group",
-        &[
-            "protocol",
-            "net",
-            "fetch",
-            "zk",
-            "coordination",
-            "offsets",
-            "stream",
-        ],
+        "protocol net partition queue fetch zk coordination offsets stream job",
     ),
     (
         "consumer",
-        &[
-            "protocol",
-            "net",
-            "fetch",
-            "zk",
-            "coordination",
-            "offsets",
-            "stream",
-            "group",
-        ],
+        "protocol net partition queue fetch zk coordination offsets stream job group",
     ),
     (
         "deprecated",
-        &[
-            "protocol",
-            "embedded",
-            "net",
-            "fetch",
-            "coordination",
-            "admin",
-            "offsets",
-            "stream",
-            "group",
-            "consumer",
-        ],
+        "protocol embedded net queue coordination admin offsets stream job group consumer",
     ),
 ];
 
@@ -139,9 +105,9 @@ const NOT_PLAIN_STATE: [&str; 24] = [
 fn layers_use_only_layers_below_them() {
     let mut violations = Vec::new();
     for source in sources().iter().filter(|source| !source.is_test()) {
-        let below: &[&str] = match LAYERS.iter().find(|(layer, _)| *layer == source.layer) {
-            Some((_, below)) => below,
-            None if LEAVES.contains(&source.layer.as_str()) => &[],
+        let below: Vec<&str> = match LAYERS.iter().find(|(layer, _)| *layer == source.layer) {
+            Some((_, below)) => below.split(' ').collect(),
+            None if LEAVES.contains(&source.layer.as_str()) => Vec::new(),
             None if ["cli", "lib", "main"].contains(&source.layer.as_str()) => continue,
             None => panic!("add `{}` to LAYERS or LEAVES", source.layer),
         };
@@ -238,9 +204,9 @@ fn methods_of_a_type_are_in_its_file() {
 #[test]
 fn partition_rules_have_no_lock_queue_or_clock() {
     let sources = sources();
-    let is_rule = |it: &&Source| it.path.starts_with("fetch/partition") && !it.is_test();
+    let is_rule = |it: &&Source| it.layer == "partition" && !it.is_test();
     let rules: Vec<&Source> = sources.iter().filter(is_rule).collect();
-    assert!(!rules.is_empty(), "no files in src/fetch/partition");
+    assert!(!rules.is_empty(), "no files in src/partition");
     let mut violations = Vec::new();
     for source in rules {
         for line in source.statements() {
@@ -255,7 +221,7 @@ fn partition_rules_have_no_lock_queue_or_clock() {
 #[test]
 fn one_place_locks_a_partition() {
     let sources = sources();
-    let is_partition = |it: &&Source| it.path == Path::new("fetch/partition_topic_info.rs");
+    let is_partition = |it: &&Source| it.path == Path::new("queue/partition_topic_info.rs");
     let lines = sources.iter().find(is_partition).unwrap().statements();
     let locks: Vec<&str> = lines
         .flat_map(|line| line.matches(".lock()").map(move |_| line))

@@ -3,7 +3,7 @@
 use crossbeam_channel::bounded;
 
 use super::*;
-use crate::fetch::PooledBuffer;
+use crate::queue::PooledBuffer;
 
 /// Enough that some partitions fail while the leader finder still assigns others.
 const PARTITIONS: i32 = 40;

@@ -121,7 +121,7 @@ impl FetchHarness {
         );
         let context = FetchContext {
             pool: BufferPool::new(1_000_000),
-            offers: crate::fetch::Offers::new(),
+            offers: crate::queue::Offers::new(),
             metadata: Arc::new(metadata),
             leaderless: LeaderlessPartitions::new(),
             positions_found: bounded(1).0,

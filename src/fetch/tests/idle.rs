@@ -1,12 +1,11 @@
 //! Counts the work of rounds with many partitions.
 
 use super::*;
-use crate::fetch::fetch_round::Plan;
-use crate::fetch::partition_topic_info::UPDATES;
-use crate::fetch::response_sink::ResponseSink;
-use crate::fetch::{Chunk, FetchRound};
+use crate::fetch::request::{FetchRound, Plan};
+use crate::fetch::response::ResponseSink;
 use crate::net::{Absence, FetchSession};
 use crate::protocol::{ArrivingSet, FetchResponseHeader, FetchSink};
+use crate::queue::{Chunk, UPDATES};
 use crate::sync;
 
 const ROOM: usize = 64 << 20;

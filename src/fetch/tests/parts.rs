@@ -5,10 +5,10 @@ use std::io::Read;
 use std::ops::Range;
 
 use super::*;
-use crate::fetch::partition::SetSize;
-use crate::fetch::{Chunk, StoppedAt};
 use crate::net::Absence;
+use crate::partition::{SetSize, StoppedAt};
 use crate::protocol::{Reader, read_fetch_response};
+use crate::queue::Chunk;
 
 const MIB: usize = 1 << 20;
 

@@ -1,8 +1,7 @@
 //! Tests reports that are repeated while partitions wait for the application.
 
-use crate::fetch::StoppedAt;
-use crate::fetch::partition::REPORT_INTERVAL;
-use crate::fetch::reminders::due_reminders;
+use crate::fetch::leaders::due_reminders;
+use crate::partition::{REPORT_INTERVAL, StoppedAt};
 
 use super::*;
 
@@ -22,7 +21,7 @@ fn reports_are_repeated_after_a_minute() {
     unacknowledged.update(|state| {
         // A message cannot be older than the last check before it.
         state.reminders(unacknowledged.topic_partition(), a_minute_ago);
-        state.on_unacknowledged(crate::fetch::MessageId::new(0, 5, 0), a_minute_ago)
+        state.on_unacknowledged(crate::partition::MessageId::new(0, 5, 0), a_minute_ago)
     });
     unread.queue().set_dropped(a_minute_ago);
     let mut reports = Vec::new();

@@ -1,10 +1,10 @@
 //! Tests the size of fetches and their buffers, one request at a time.
 
 use super::*;
-use crate::fetch::PooledBuffer;
-use crate::fetch::partition::{FullSet, SetSize, StreamProgress};
 use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use crate::partition::{FullSet, SetSize, StreamProgress};
 use crate::protocol::{Reader, read_fetch_response};
+use crate::queue::PooledBuffer;
 
 const MIB: i32 = 1 << 20;
 const ROOM: usize = 64 << 20;

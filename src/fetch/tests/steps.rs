@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::config::OnBadMessage;
-use crate::fetch::fetch_round::Plan;
-use crate::fetch::response_sink::ResponseSink;
-use crate::fetch::{Chunk, FetchRound, Next, PooledBuffer, StoppedAt, Ticket};
+use crate::fetch::request::{FetchRound, Plan};
+use crate::fetch::response::ResponseSink;
 use crate::net::{Absence, FetchSession};
+use crate::partition::{Next, StoppedAt, Ticket};
 use crate::protocol::FetchSink;
+use crate::queue::{Chunk, PooledBuffer};
 use crate::sync;
 
 /// Changes of a partition at its present position.
@@ -101,7 +102,7 @@ pub(crate) fn unconnected_context(connector: Context) -> FetchContext {
     FetchContext {
         connector,
         pool: BufferPool::new(1_000_000),
-        offers: crate::fetch::Offers::new(),
+        offers: crate::queue::Offers::new(),
         metadata: Arc::new(ClusterMetadata::new(directory, options)),
         leaderless: LeaderlessPartitions::new(),
         positions_found: bounded(1).0,

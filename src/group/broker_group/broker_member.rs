@@ -12,7 +12,6 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::events::Event;
-use crate::fetch::Successor;
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
@@ -21,6 +20,7 @@ use crate::group::idle_threads::idle_threads;
 use crate::group::reported_problems::ReportedProblems;
 use crate::net::CallEnd;
 use crate::offsets::{GroupSession, KnownTopics};
+use crate::partition::Successor;
 
 /// A member with everything that a rebalance needs.
 pub(super) struct BrokerMember {

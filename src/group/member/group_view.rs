@@ -10,9 +10,9 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::events::Event;
-use crate::fetch::Successor;
 use crate::group::idle_threads::idle_threads;
 use crate::group::reported_problems::ReportedProblems;
+use crate::partition::Successor;
 use crate::thread::StopSignal;
 
 /// Maximum number of deleted topics to remember. Any number of them can pass a filter over time.

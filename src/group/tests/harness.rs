@@ -11,10 +11,11 @@ use crate::context::Context;
 use crate::coordination::{ConsumerThreadId, TopicPartitions};
 use crate::error::Error;
 use crate::events::{Event, Events};
-use crate::fetch::{Fetchers, PartitionTopicInfo};
+use crate::fetch::Fetchers;
 use crate::group::{Delivery, ThreadPartition};
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::{GroupSession, Offsets};
+use crate::queue::PartitionTopicInfo;
 use crate::stream::StreamQueues;
 use crate::thread::{StopSignal, Stopper};
 

@@ -8,9 +8,9 @@ use crossbeam_channel::{RecvTimeoutError, bounded};
 
 use crate::coordination::ConsumerThreadId;
 use crate::events::Events;
-use crate::fetch::{ChunkQueue, PartitionTopicInfo};
 use crate::offsets::auto_commit::AutoCommit;
 use crate::offsets::owned_partitions::OwnedPartition;
+use crate::queue::{ChunkQueue, PartitionTopicInfo};
 use crate::thread::Stopper;
 
 use super::*;

@@ -10,19 +10,17 @@ use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::tests::PartitionSteps;
-use crate::fetch::{
-    BufferPool, Chunk, ChunkQueue, Next, OffsetRanges, PartitionState, PartitionTopicInfo,
-    PooledBuffer, StoppedAt, Ticket,
-};
-use crate::group::Job;
+use crate::job::Job;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartition;
 use crate::offsets::{Committer, OwnedPartitions};
+use crate::partition::{Next, OffsetRanges, PartitionState, StoppedAt, Ticket};
 use crate::protocol::tests::recorded;
 use crate::protocol::{
     AbortedTransaction, AbortedTransactions, Codec, MessageFormat, MessageSet, MessageSetBuilder,
     NewMessage, Timestamp, TimestampType,
 };
+use crate::queue::{BufferPool, Chunk, ChunkQueue, PartitionTopicInfo, PooledBuffer};
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::stream_queues::{StreamQueues, max_unacknowledged};
 use crate::tests::simulation::{explore, now, sleep, spawn, wait_for};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::config::ConsumerConfig;
 use crate::context::Context;
-use crate::fetch::OffsetRanges;
+use crate::partition::OffsetRanges;
 use crate::protocol::MessageFormat;
 use crate::support::Random;
 

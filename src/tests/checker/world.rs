@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use crate::error::StreamError;
 use crate::events::Event;
-use crate::fetch::Next;
 use crate::fetch::tests::PartitionSteps;
+use crate::partition::Next;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::tests::checker::book::{Checked, LastCommit};
 use crate::tests::checker::log::Content;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::fetch::PartitionTopicInfo;
+use crate::queue::PartitionTopicInfo;
 use crate::tests::group_checker::job_rules::JobLedger;
 use crate::zk::tests::in_memory::Server;
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::group::{Delivery, Job, JobLogs, JobWatcher, Proof};
+use crate::group::Delivery;
+use crate::job::{Job, JobLogs, JobWatcher, Proof};
 use crate::stream::{MessageStream, StreamEnd, StreamQueues};
 use crate::sync;
 use crate::tests::group_checker::logs::ModelLogs;

@@ -1,7 +1,9 @@
 //! Tests of `consumed.on=ack`.
 
 use super::*;
-use crate::fetch::{MessageId, Taken, due_reminders};
+use crate::fetch::due_reminders;
+use crate::partition::MessageId;
+use crate::queue::Taken;
 
 const ACK: (&str, &str) = ("consumed.on", "ack");
 

@@ -90,7 +90,7 @@ impl StreamHarness {
             member: None,
             end: job.map(|job| job as _),
             committer: Arc::new(committer),
-            offers: crate::fetch::Offers::new(),
+            offers: crate::queue::Offers::new(),
             is_leased: Arc::new(|_| true),
             closing: closing.signal(),
             closed: closed.signal(),

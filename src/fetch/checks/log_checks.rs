@@ -1,0 +1,121 @@
+//! Checks that a fetcher reads the right log from the right leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::cluster::{TopicId, TopicPartition};
+use crate::error::Error;
+use crate::events::Event;
+use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::leader_connection::LeaderConnection;
+use crate::fetch::leaders::{ELECTION_TIME, Failures, FetchFailure};
+use crate::net::cluster_view::ClusterView;
+use crate::partition::LookupTicket;
+use crate::queue::PartitionTopicInfo;
+use crate::thread::StopSignal;
+
+type Positions = [(Arc<PartitionTopicInfo>, LookupTicket)];
+
+/// Requests the ids of the topics from their leader. Restarts the partitions of topics that were created again.
+pub(super) fn check_topic_ids(
+    wanted: &Positions,
+    leader: &dyn LeaderConnection,
+    context: &FetchContext,
+) -> Failures {
+    let has_id =
+        |(info, _): &&(Arc<PartitionTopicInfo>, _)| info.update(|it| it.topic_id().is_some());
+    let wanted: Vec<_> = wanted.iter().filter(has_id).collect();
+    if wanted.is_empty() {
+        return Failures::new();
+    }
+    let ids = leader.topic_ids(topics_of(wanted.iter().map(|(info, _)| info)));
+    let (mut failures, mut partitions) = (Failures::new(), Vec::new());
+    for (info, ticket) in wanted {
+        let id: Result<Option<TopicId>, FetchFailure> = match &ids {
+            Ok(ids) => match ids.get(info.topic_partition().topic()) {
+                Some(id) => {
+                    id.map_err(|code| context.refusal(code, format!("no topic id: {code}")))
+                }
+                None => Err("left out of the response with topic ids".into()),
+            },
+            Err(Error::UnsupportedVersion { .. }) => Ok(None),
+            Err(error) => {
+                context.metadata.request_refresh();
+                Err(error.chain().into())
+            }
+        };
+        match id.map(|id| info.update(|state| state.on_topic_id(*ticket, id))) {
+            Ok(true) => partitions.push(info.topic_partition().clone()),
+            Ok(false) => {}
+            Err(failure) => failures.push((Arc::clone(info), failure)),
+        }
+    }
+    if !partitions.is_empty() {
+        partitions.sort();
+        context.metadata.request_refresh();
+        context.request_commit();
+        context.report(Event::TopicRecreated { partitions });
+    }
+    failures
+}
+
+/// Requests the leaders from another broker than `leader`. Returns the partitions that it may have lost.
+///
+/// A leader that is cut off from its cluster has a short log, in which valid offsets are out of range.
+pub(super) fn check_leaders(
+    wanted: &Positions,
+    leader: i32,
+    context: &FetchContext,
+    stop: &StopSignal,
+) -> Failures {
+    let has_epoch =
+        |info: &&Arc<PartitionTopicInfo>| info.update(|it| it.leaders.epoch().is_some());
+    let infos: Vec<_> = wanted
+        .iter()
+        .map(|(info, _)| info)
+        .filter(has_epoch)
+        .collect();
+    if infos.is_empty() {
+        return Failures::new();
+    }
+    let topics = topics_of(infos.iter().copied());
+    let view = context
+        .metadata
+        .refresh_elsewhere(&topics, Some(leader), stop);
+    let failure = |info: &Arc<PartitionTopicInfo>| {
+        let mut failure = FetchFailure::from(match &view {
+            Ok(view) if !has_moved(info, view) => return None,
+            Ok(_) => String::from("the partition has a newer leader"),
+            Err(error) => error.chain(),
+        });
+        failure.report_delay = ELECTION_TIME;
+        Some((Arc::clone(info), failure))
+    };
+    infos.into_iter().filter_map(failure).collect()
+}
+
+/// Whether `view` has another leader epoch or topic than the partition is fetched from.
+pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, view: &ClusterView) -> bool {
+    let of = info.topic_partition();
+    let (epoch, id) = info.update(|it| (it.leaders.epoch(), it.topic_id()));
+    TopicId::differ(id, view.topic(of.topic()).and_then(|it| it.id))
+        || epoch
+            .zip(view.leader_epoch(of))
+            .is_some_and(|(ours, theirs)| ours != theirs)
+}
+
+/// Returns the leader epochs that the metadata must have reached.
+pub(crate) fn known_epochs(infos: &[Arc<PartitionTopicInfo>]) -> BTreeMap<TopicPartition, i32> {
+    let known = |info: &Arc<PartitionTopicInfo>| {
+        let epoch = info.update(|it| it.leaders.highest_epoch())?;
+        Some((info.topic_partition().clone(), epoch))
+    };
+    infos.iter().filter_map(known).collect()
+}
+
+pub(crate) fn topics_of<'a>(
+    infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
+) -> Vec<String> {
+    let topics: BTreeSet<_> = infos.map(|it| it.topic_partition().topic()).collect();
+    topics.into_iter().map(str::to_owned).collect()
+}

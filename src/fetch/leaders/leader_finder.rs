@@ -1,0 +1,306 @@
+//! Finds the leader of each partition, and gives the partition to the fetcher of that broker.
+//!
+//! Only one broker, the leader, serves a partition, and the cluster can choose another one at any time.
+//! Any broker can name the leaders.
+
+use std::collections::{BTreeMap, HashMap};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::cluster::{Broker, TopicPartition, java_hash};
+use crate::config::GroupCoordination;
+use crate::error::{Error, ErrorCode};
+use crate::events::{Event, ReportedReasons};
+use crate::fetch::checks::{has_moved, known_epochs, topics_of};
+use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::fetcher_thread::FetcherThread;
+use crate::fetch::leaders::leaderless_partitions::ELECTION_TIME;
+use crate::fetch::leaders::reminders::due_reminders;
+use crate::fetch::leaders::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
+use crate::net::cluster_view::ClusterView;
+use crate::queue::PartitionTopicInfo;
+use crate::thread::StopSignal;
+
+/// The fetcher of a partition: broker id, and number among the broker's fetchers.
+type FetcherKey = (i32, usize);
+
+/// The body of the thread `leader-finder`. It starts and stops the fetcher threads.
+pub(crate) struct LeaderFinder {
+    context: FetchContext,
+    /// All partitions that the member owns.
+    infos: Vec<Arc<PartitionTopicInfo>>,
+    fetchers: HashMap<FetcherKey, FetcherThread>,
+    /// The last fetcher of each partition. Prevents two fetchers for one partition.
+    places: HashMap<TopicPartition, FetcherKey>,
+    silent_brokers: SilentBrokers,
+    /// When the leaders were last confirmed.
+    confirmed: Instant,
+    reported: ReportedReasons,
+}
+
+impl LeaderFinder {
+    /// Waits for partitions without a known leader, and gives each one to the fetcher of its leader.
+    ///
+    /// At first, all partitions are leaderless. Later, a fetcher returns those whose request has failed, for example
+    /// because its broker responds that it is not the leader. Their offsets and queued messages stay.
+    pub(crate) fn run(mut self, stop: &StopSignal) {
+        self.context.leaderless.add(self.infos.iter().cloned());
+        while !stop.is_stopped() {
+            self.surviving_panics(stop, |finder| {
+                finder.check_partitions(stop);
+                if finder.context.leaderless.wait(CHECK_INTERVAL, stop) {
+                    let outcome = finder.assign_to_leaders(stop);
+                    finder.report(outcome, stop);
+                    finder.stop_idle_fetchers();
+                    stop.pause(finder.context.config().refresh_leader_backoff());
+                }
+            });
+        }
+        // All at once, so that none waits for the request of another (KAFKA-4319). The drop joins them.
+        self.fetchers.values().for_each(FetcherThread::signal_stop);
+    }
+
+    /// Requests the leaders from the cluster. A partition without one waits for the next round.
+    fn assign_to_leaders(&mut self, stop: &StopSignal) -> Result<(), Error> {
+        self.context.stats().leader_lookups.increment();
+        let leaderless = Arc::clone(&self.context.leaderless);
+        let wanted = leaderless.snapshot();
+        self.context.metadata.expect_epochs(known_epochs(&wanted));
+        let partitions = wanted.iter().map(|info| info.topic_partition().clone());
+        let view = self
+            .context
+            .metadata
+            .view_of(&partitions.collect::<Vec<_>>(), stop)?;
+        let mut placed: BTreeMap<Broker, Vec<TopicPartition>> = BTreeMap::new();
+        let mut missing: BTreeMap<String, Vec<TopicPartition>> = BTreeMap::new();
+        let mut outcome = Ok(());
+        for info in &wanted {
+            if stop.is_stopped() {
+                return Ok(());
+            }
+            let of = info.topic_partition();
+            let Some(leader) = view.leader(of) else {
+                self.forget_if_deleted(info, &view);
+                let reason = why_leaderless(&self.context, &view, of);
+                if leaderless.record_failure(of, &reason, ELECTION_TIME) {
+                    missing.entry(reason).or_default().push(of.clone());
+                }
+                continue;
+            };
+            if !leaderless.remove(info) {
+                continue;
+            }
+            match self.place(info, leader, &view) {
+                // The fetcher reports it once a request succeeds.
+                Ok(()) if leaderless.has_failed(of) => {}
+                Ok(()) => placed.entry(leader.clone()).or_default().push(of.clone()),
+                Err(error) => {
+                    leaderless.add([Arc::clone(info)]);
+                    outcome = Err(error);
+                }
+            }
+        }
+        for (broker, partitions) in placed {
+            self.context
+                .report(Event::FetchingFrom { broker, partitions });
+        }
+        for (reason, partitions) in missing {
+            self.context.report(Event::NoLeader { partitions, reason });
+        }
+        outcome
+    }
+
+    /// Moves `info` to the fetcher of `broker`, its leader in `view`. Starts that fetcher if necessary.
+    fn place(
+        &mut self,
+        info: &Arc<PartitionTopicInfo>,
+        broker: &Broker,
+        view: &ClusterView,
+    ) -> Result<(), Error> {
+        let (of, version) = (info.topic_partition(), view.broker_version(broker.id));
+        let number = fetcher_number(of, self.context.config().num_consumer_fetchers());
+        let key = (broker.id, number);
+        let former = self.places.insert(of.clone(), key);
+        if let Some(former) = former.and_then(|key| self.fetchers.get(&key)) {
+            former.remove(of);
+        }
+        info.update(|state| state.leaders.set_epoch(view.leader_epoch(of)));
+        if let Some(fetcher) = self
+            .fetchers
+            .get(&key)
+            .filter(|it| it.serves(broker, version))
+        {
+            fetcher.add(Arc::clone(info));
+            return Ok(());
+        }
+        let name = format!("fetcher-{}-{number}", broker.id);
+        let fetcher = FetcherThread::start(name, broker.clone(), version, self.context.clone())?;
+        fetcher.add(Arc::clone(info));
+        // Replace the old thread only once the new one runs, so its partitions always have an owner.
+        if let Some(outdated) = self.fetchers.insert(key, fetcher) {
+            self.context.leaderless.add(outdated.retire());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn new(context: FetchContext, infos: Vec<Arc<PartitionTopicInfo>>) -> Self {
+        Self {
+            context,
+            infos,
+            fetchers: HashMap::new(),
+            places: HashMap::new(),
+            silent_brokers: SilentBrokers::new(),
+            confirmed: Instant::now(),
+            reported: ReportedReasons::default(),
+        }
+    }
+
+    /// Runs a round. After a panic, reports it and looks up all partitions again, because one may have no fetcher.
+    fn surviving_panics(&mut self, stop: &StopSignal, round: impl FnOnce(&mut Self)) {
+        if catch_unwind(AssertUnwindSafe(|| round(self))).is_err() {
+            self.report_failure(String::from(
+                "the leader finder panicked; please report this bug",
+            ));
+            self.context.leaderless.add(self.infos.iter().cloned());
+            stop.pause(CHECK_INTERVAL);
+        }
+    }
+
+    /// Moves partitions away from silent brokers, and repeats the reports of waiting partitions.
+    fn check_partitions(&mut self, stop: &StopSignal) {
+        self.silent_brokers
+            .check(self.fetchers.values(), &self.context, stop);
+        self.confirm_leaders(stop);
+        for event in due_reminders(&self.infos, Instant::now()) {
+            self.context.report(event);
+        }
+    }
+
+    /// Without ZooKeeper and topic ids, the next topic of that name must not look like a truncated log.
+    fn forget_if_deleted(&self, info: &Arc<PartitionTopicInfo>, view: &ClusterView) {
+        let error = view
+            .topic(info.topic_partition().topic())
+            .and_then(|it| it.error);
+        if error == Some(ErrorCode::UnknownTopicOrPartition)
+            && self.context.config().group_coordination() == GroupCoordination::Kafka
+            && info.update(|state| state.topic_id().is_none())
+        {
+            info.update(|state| state.leaders.forget_batch());
+        }
+    }
+
+    /// Requests the leaders after each `metadata.max.age.ms`. A leader that is cut off does not know of its successor.
+    fn confirm_leaders(&mut self, stop: &StopSignal) {
+        if self.confirmed.elapsed() < self.context.config().metadata_max_age().max(CHECK_INTERVAL) {
+            return;
+        }
+        self.confirmed = Instant::now();
+        // Without leader epochs, nothing shows which of two responses is newer.
+        if !self
+            .infos
+            .iter()
+            .any(|it| it.update(|state| state.leaders.epoch().is_some()))
+        {
+            return;
+        }
+        match self
+            .context
+            .metadata
+            .refresh_elsewhere(&topics_of(self.infos.iter()), None, stop)
+        {
+            Ok(view) => {
+                let moved = self.infos.iter().filter(|info| has_moved(info, &view));
+                self.context.leaderless.add(moved.cloned());
+            }
+            Err(error) => log::debug!("leaders not confirmed: {}", error.chain()),
+        }
+    }
+
+    /// Stops fetchers that have no partitions or have died. The partitions of a dead one are leaderless again.
+    fn stop_idle_fetchers(&mut self) {
+        for (_, idle) in self.fetchers.extract_if(|_, it| !it.is_needed()) {
+            self.context.leaderless.add(idle.retire());
+        }
+    }
+
+    fn report(&mut self, outcome: Result<(), Error>, stop: &StopSignal) {
+        match outcome {
+            Ok(()) => self.reported = ReportedReasons::default(),
+            Err(_) if stop.is_stopped() => {}
+            Err(error) => self.report_failure(error.chain()),
+        }
+    }
+
+    fn report_failure(&mut self, reason: String) {
+        self.context.stats().leader_lookup_failures.increment();
+        if self.reported.is_new(&reason) {
+            self.context.report(Event::LeaderLookupFailed { reason });
+        }
+    }
+}
+
+/// Describes why a partition has no known leader.
+fn why_leaderless(
+    context: &FetchContext,
+    view: &ClusterView,
+    topic_partition: &TopicPartition,
+) -> String {
+    let Some(topic) = view.topic(topic_partition.topic()) else {
+        return String::from("the topic is deleted, or no broker lists it");
+    };
+    let is_listed = topic.partitions.contains_key(&topic_partition.partition());
+    match (is_listed, topic.error) {
+        (false, Some(code)) => {
+            let hint = context.authorization_hint(code, topic_partition.topic());
+            format!("the brokers report {code} for the topic{hint}")
+        }
+        (false, None) => String::from("the brokers do not know the partition"),
+        (true, _) => String::from("the brokers report no leader, or one without an address"),
+    }
+}
+
+/// As in Kafka 0.8.2.2: `abs(31 * hash(topic) + partition) % fetchers`, in 32 bits with overflow.
+fn fetcher_number(topic_partition: &TopicPartition, fetchers: usize) -> usize {
+    let hash = java_hash(topic_partition.topic());
+    let sum = hash
+        .wrapping_mul(31)
+        .wrapping_add(topic_partition.partition());
+    // Java's `abs` returns the smallest number unchanged. Kafka uses 0 instead.
+    let positive = sum.checked_abs().unwrap_or(0);
+    usize::try_from(positive)
+        .ok()
+        .and_then(|positive| positive.checked_rem(fetchers))
+        .unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_java_hash_agrees_with_the_jvm() {
+        assert_eq!(java_hash("topic1"), -868_034_334);
+        assert_eq!(java_hash("test"), 3_556_498);
+        assert_eq!(java_hash("__consumer_offsets"), -970_371_369);
+        assert_eq!(java_hash("polygenelubricants"), i32::MIN);
+        assert_eq!(java_hash("\u{1d11e}"), 0xd834 * 31 + 0xdd1e);
+    }
+
+    #[test]
+    fn fetcher_numbers_agree_with_the_original() {
+        let cases = [
+            ("topic1", 0, [0, 0, 2]),
+            ("topic1", 1, [1, 2, 1]),
+            ("topic1", 2, [0, 1, 0]),
+            ("topic1", 3, [1, 0, 3]),
+            ("test", 1, [1, 2, 3]),
+            ("__consumer_offsets", 0, [1, 2, 3]),
+        ];
+        for (topic, partition, expected) in cases {
+            let numbers =
+                [2, 3, 4].map(|n| fetcher_number(&TopicPartition::new(topic, partition), n));
+            assert_eq!(numbers, expected, "{topic}/{partition}");
+        }
+    }
+}

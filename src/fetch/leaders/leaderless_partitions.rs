@@ -1,0 +1,237 @@
+//! The partitions that wait for the leader finder.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Receiver, Sender, after, bounded, select};
+
+use crate::cluster::TopicPartition;
+use crate::events::ReportedReasons;
+use crate::queue::PartitionTopicInfo;
+use crate::sync::{self, Mutex};
+use crate::thread::StopSignal;
+
+/// How long an election or a new topic may prevent fetching before it is reported.
+pub(crate) const ELECTION_TIME: Duration = Duration::from_secs(2);
+
+/// Partitions that wait for a leader: all at the start of a generation, later the ones whose fetch failed.
+///
+/// Adding a partition does not lock the fetchers, so a fetcher can add its own while it is being stopped (KAFKA-916).
+#[derive(Debug)]
+pub(crate) struct LeaderlessPartitions {
+    state: Mutex<LeaderlessState>,
+    token: Sender<()>,
+    added: Receiver<()>,
+}
+
+#[derive(Debug, Default)]
+struct LeaderlessState {
+    partitions: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
+    /// Partitions that have not been fetched since they failed.
+    failures: BTreeMap<TopicPartition, Outage>,
+}
+
+/// Partitions that a fetcher releases, with the reasons.
+pub(crate) type Failures = Vec<(Arc<PartitionTopicInfo>, FetchFailure)>;
+
+/// Why a partition could not be fetched.
+#[derive(Clone, Debug)]
+pub(crate) struct FetchFailure {
+    pub(crate) reason: String,
+    /// How long the partition must have failed before this is reported.
+    pub(crate) report_delay: Duration,
+}
+
+impl<T: Into<String>> From<T> for FetchFailure {
+    fn from(reason: T) -> Self {
+        Self {
+            reason: reason.into(),
+            report_delay: Duration::ZERO,
+        }
+    }
+}
+
+/// The failures of a partition since it was last fetched.
+#[derive(Debug)]
+struct Outage {
+    since: Instant,
+    reported: ReportedReasons,
+}
+
+impl LeaderlessPartitions {
+    pub(crate) fn new() -> Arc<Self> {
+        let (token, added) = bounded(1);
+        Arc::new(Self {
+            state: Mutex::default(),
+            token,
+            added,
+        })
+    }
+
+    /// Adds partitions, except for revoked ones.
+    pub(crate) fn add(&self, infos: impl IntoIterator<Item = Arc<PartitionTopicInfo>>) {
+        let partitions = &mut self.state.lock().partitions;
+        for info in infos {
+            if !info.is_revoking() {
+                partitions.insert(info.topic_partition().clone(), info);
+            }
+        }
+        // A token that is already there wakes the leader finder, too.
+        let _ = self.token.try_send(());
+    }
+
+    /// Returns a copy, so that no lock is held during a lookup.
+    pub(crate) fn snapshot(&self) -> Vec<Arc<PartitionTopicInfo>> {
+        let partitions = &mut self.state.lock().partitions;
+        partitions.retain(|_, info| !info.is_revoking());
+        partitions.values().cloned().collect()
+    }
+
+    /// Removes a partition. Returns `false` if `info` is no longer in the set.
+    pub(crate) fn remove(&self, info: &Arc<PartitionTopicInfo>) -> bool {
+        let partitions = &mut self.state.lock().partitions;
+        let wanted = partitions
+            .get(info.topic_partition())
+            .is_some_and(|present| Arc::ptr_eq(present, info));
+        if wanted {
+            partitions.remove(info.topic_partition());
+        }
+        wanted
+    }
+
+    pub(crate) fn clear(&self) {
+        *self.state.lock() = LeaderlessState::default();
+    }
+
+    /// Records why a partition cannot be fetched. Returns whether to report it.
+    ///
+    /// Reports only new reasons, and only once the partition has not been fetched for `report_delay`.
+    pub(crate) fn record_failure(
+        &self,
+        of: &TopicPartition,
+        reason: &str,
+        report_delay: Duration,
+    ) -> bool {
+        let failures = &mut self.state.lock().failures;
+        let failure = failures.entry(of.clone()).or_insert_with(|| Outage {
+            since: sync::now(),
+            reported: ReportedReasons::default(),
+        });
+        sync::now() - failure.since >= report_delay && failure.reported.is_new(reason)
+    }
+
+    /// Whether a partition has not been fetched since it failed.
+    pub(crate) fn has_failed(&self, of: &TopicPartition) -> bool {
+        self.state.lock().failures.contains_key(of)
+    }
+
+    /// Records that these partitions are fetched. Returns the ones that have recovered from a failure.
+    pub(crate) fn record_fetched<'a>(
+        &self,
+        partitions: impl Iterator<Item = &'a TopicPartition>,
+    ) -> Vec<TopicPartition> {
+        let failures = &mut self.state.lock().failures;
+        if failures.is_empty() {
+            return Vec::new();
+        }
+        let recovered = partitions.filter(|of| failures.remove(*of).is_some());
+        recovered.cloned().collect()
+    }
+
+    /// Waits at most `most` until there are partitions. Returns `false` after a timeout or a stop.
+    pub(crate) fn wait(&self, most: Duration, stop: &StopSignal) -> bool {
+        let timer = after(most);
+        // A loop, not an `if`, because a request with an empty list returns all topics (KAFKA-1087).
+        loop {
+            if stop.is_stopped() {
+                return false;
+            }
+            if !self.state.lock().partitions.is_empty() {
+                return true;
+            }
+            select! {
+                recv(self.added) -> _ => {}
+                recv(stop.receiver()) -> _ => {}
+                recv(timer) -> _ => return false,
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use crate::queue::ChunkQueue;
+    use crate::thread::Stopper;
+
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(60);
+
+    fn info(partition: i32) -> Arc<PartitionTopicInfo> {
+        let topic_partition = TopicPartition::new("orders", partition);
+        PartitionTopicInfo::at(topic_partition, ChunkQueue::without_acks(1, 1), None)
+    }
+
+    #[test]
+    fn the_wait_ends_with_the_first_partition_and_at_the_stop() {
+        let set = LeaderlessPartitions::new();
+        let stopper = Stopper::new();
+        let waiting = {
+            let (set, stop) = (Arc::clone(&set), stopper.signal());
+            thread::spawn(move || (set.wait(LONG, &stop), set.snapshot().len()))
+        };
+        set.add([info(0)]);
+        assert_eq!(waiting.join().unwrap(), (true, 1));
+        set.clear();
+        stopper.stop();
+        assert!(!set.wait(LONG, &stopper.signal()));
+    }
+
+    #[test]
+    fn the_wait_continues_after_the_partitions_are_removed() {
+        // KAFKA-580: partitions were dropped, and old ones were fetched.
+        let set = LeaderlessPartitions::new();
+        let stopper = Stopper::new();
+        for _ in 0..100 {
+            set.add([info(0)]);
+            set.clear();
+            let waiting = {
+                let (set, stop) = (Arc::clone(&set), stopper.signal());
+                thread::spawn(move || (set.wait(LONG, &stop), set.snapshot().len()))
+            };
+            thread::yield_now();
+            set.add([info(1)]);
+            assert_eq!(waiting.join().unwrap(), (true, 1));
+            set.clear();
+        }
+    }
+
+    #[test]
+    fn reports_each_reason_once_until_the_partition_is_fetched() {
+        let set = LeaderlessPartitions::new();
+        let of = TopicPartition::new("orders", 0);
+        let is_reported = |reason| set.record_failure(&of, reason, Duration::ZERO);
+        assert!(!set.record_failure(&of, "no leader", Duration::from_secs(60)));
+        assert!(is_reported("no leader"));
+        assert!(is_reported("refused"));
+        assert!(!is_reported("no leader"));
+        let recovered = set.record_fetched(std::iter::once(&of));
+        assert_eq!(recovered, std::slice::from_ref(&of));
+        assert!(is_reported("refused"));
+    }
+
+    #[test]
+    fn ignores_partitions_of_an_older_generation() {
+        let set = LeaderlessPartitions::new();
+        let (old, new) = (info(0), info(0));
+        old.revoke();
+        set.add([Arc::clone(&old), Arc::clone(&new)]);
+        assert!(!set.remove(&old));
+        assert_eq!(set.snapshot().len(), 1);
+        assert!(set.remove(&new));
+        assert!(set.snapshot().is_empty());
+    }
+}

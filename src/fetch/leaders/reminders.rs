@@ -1,0 +1,26 @@
+//! Repeats the reports of partitions that wait for the application.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::events::Event;
+use crate::partition::REPORT_INTERVAL;
+use crate::queue::PartitionTopicInfo;
+
+/// Returns the events to send at `now`, each once a minute: stops, overdue acknowledgements and dropped streams.
+pub(crate) fn due_reminders(infos: &[Arc<PartitionTopicInfo>], now: Instant) -> Vec<Event> {
+    let of_partition = |info: &Arc<PartitionTopicInfo>| {
+        info.update(|it| it.reminders(info.topic_partition(), now))
+    };
+    let mut events: Vec<Event> = infos.iter().flat_map(of_partition).flatten().collect();
+    let is_due = |sent| now.duration_since(sent) >= REPORT_INTERVAL;
+    let is_unread = |info: &&Arc<PartitionTopicInfo>| info.queue().dropped().is_some_and(is_due);
+    let unread: Vec<_> = infos.iter().filter(is_unread).collect();
+    if !unread.is_empty() {
+        unread.iter().for_each(|info| info.queue().set_dropped(now));
+        let partitions = unread.iter().map(|info| info.topic_partition().clone());
+        let partitions = partitions.collect();
+        events.push(Event::StreamDropped { partitions });
+    }
+    events
+}

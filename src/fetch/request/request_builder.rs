@@ -1,0 +1,191 @@
+//! Reserves room for the partitions of a fetch request, and chooses its wait.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::Sender;
+
+use crate::cluster::TopicPartition;
+use crate::config::ConsumerConfig;
+use crate::partition::{FetchSize, Next, PartitionState, Ticket};
+use crate::protocol::{FetchPartition, FetchRequest};
+use crate::queue::{Charge, Full, PartitionTopicInfo, QueueId, TURN_RENEWAL};
+use crate::sync;
+
+/// Minimum wait of a request that shares `fetch.wait.max.ms` with others. Less would be sent as 0.
+const SHORTEST_SHARE: Duration = Duration::from_millis(1);
+
+/// Pause after an empty response that the broker does not delay. Prevents a busy loop on both sides.
+const IDLE_PAUSE: Duration = Duration::from_millis(10);
+
+/// Maximum wait of a request while another partition has a backlog and no room.
+const WAIT_BEFORE_BACKLOG: Duration = Duration::from_millis(2);
+
+/// A fetch request, while a round adds partitions to it.
+pub(super) struct RequestBuilder<'a> {
+    config: &'a ConsumerConfig,
+    wake: &'a Sender<()>,
+    pub(super) now: Instant,
+    /// Each with its place in the request.
+    partitions: Vec<(u64, FetchPartition)>,
+    max_wait: Duration,
+    /// The wait that reads of tiered storage need.
+    least_wait: Duration,
+    /// Number of partitions left out because others have the room.
+    omitted: usize,
+    /// Why the last partition was left out.
+    refusal: Option<Full>,
+    /// The room reserved for partitions whose fetch size has grown.
+    enlarged: HashMap<QueueId, usize>,
+}
+
+/// A partition of the current request.
+pub(crate) struct RequestedPartition {
+    pub(crate) info: Arc<PartitionTopicInfo>,
+    pub(crate) ticket: Ticket,
+    pub(crate) fetch_size: i32,
+    /// The room for the response.
+    pub(crate) charge: Charge,
+}
+
+/// The part of a partition's state that a fetch needs.
+#[derive(Clone, Copy)]
+pub(super) struct FetchNeeds {
+    pub(super) ticket: Ticket,
+    pub(super) is_idle: bool,
+    size: FetchSize,
+    has_backlog: bool,
+    /// The wait that reads of tiered storage need.
+    least_wait: Duration,
+    leader_epoch: Option<i32>,
+}
+
+impl FetchNeeds {
+    /// Returns `None` unless the `next` step is a fetch.
+    pub(super) fn of(next: Next, state: &PartitionState) -> Option<Self> {
+        let Next::Fetch(ticket) = next else {
+            return None;
+        };
+        Some(Self {
+            ticket,
+            is_idle: state.is_idle(),
+            size: state.size,
+            has_backlog: state.has_backlog(),
+            least_wait: state.least_wait(),
+            leader_epoch: state.leaders.epoch(),
+        })
+    }
+}
+
+impl<'a> RequestBuilder<'a> {
+    pub(super) fn new(config: &'a ConsumerConfig, wake: &'a Sender<()>) -> Self {
+        Self {
+            config,
+            wake,
+            now: sync::now(),
+            partitions: Vec::new(),
+            max_wait: config.fetch_wait_max(),
+            least_wait: Duration::ZERO,
+            omitted: 0,
+            refusal: None,
+            enlarged: HashMap::new(),
+        }
+    }
+
+    /// Adds a partition if its stream's queue has room.
+    ///
+    /// Otherwise the request waits no longer than the queue has been full. So a stream that continues soon is served
+    /// soon, and one that never reads does not cause a busy loop.
+    pub(super) fn add(
+        &mut self,
+        info: &Arc<PartitionTopicInfo>,
+        place: u64,
+        needs: FetchNeeds,
+    ) -> Option<RequestedPartition> {
+        let charge = self.reserve(info, needs);
+        let charge = charge.map_err(|full| self.refuse(full, needs)).ok()?;
+        let partition = self.partition(info.topic_partition(), needs);
+        let fetch_size = partition.max_bytes;
+        self.least_wait = self.least_wait.max(needs.least_wait);
+        self.partitions.push((place, partition));
+        Some(RequestedPartition {
+            info: Arc::clone(info),
+            ticket: needs.ticket,
+            fetch_size,
+            charge,
+        })
+    }
+
+    /// Leaves out `count` more partitions, for the same reason as the last one.
+    pub(super) fn skip(&mut self, count: usize) {
+        if self.refusal == Some(Full::Reserved) {
+            self.omitted += count;
+        }
+    }
+
+    pub(super) fn partition(&self, of: &TopicPartition, needs: FetchNeeds) -> FetchPartition {
+        FetchPartition {
+            topic_partition: of.clone(),
+            // Without it, a former leader would serve the fetch as a follower.
+            current_leader_epoch: needs.leader_epoch,
+            fetch_offset: needs.ticket.offset,
+            log_start_offset: None,
+            max_bytes: needs.size.bytes(self.config.fetch_message_max_bytes()),
+        }
+    }
+
+    /// Returns the request, which also serves `idle` partitions. `None` if it would serve no partition.
+    ///
+    /// Also returns the pause after an empty response, if the broker does not delay that itself.
+    pub(super) fn build(mut self, idle: usize) -> Option<(FetchRequest, Option<Duration>)> {
+        let requested = self.partitions.len() + idle;
+        if requested == 0 {
+            return None;
+        }
+        // It takes this many requests to include every partition once. They share `fetch.wait.max.ms`.
+        let requests = u32::try_from(self.omitted.div_ceil(requested) + 1).unwrap_or(u32::MAX);
+        let share = (self.max_wait / requests).max(SHORTEST_SHARE.min(self.max_wait));
+        // The other half of the timeout is for the transfer.
+        let least_wait = self.least_wait.min(self.config.socket_timeout() / 2);
+        self.partitions.sort_unstable_by_key(|(place, _)| *place);
+        let request = FetchRequest {
+            max_wait: share.max(least_wait),
+            min_bytes: self.config.fetch_min_bytes(),
+            max_bytes: self.config.fetch_max_bytes(),
+            isolation: self.config.isolation_level(),
+            partitions: self.partitions.into_iter().map(|(_, it)| it).collect(),
+            ..FetchRequest::default()
+        };
+        let responds_at_once = self.config.fetch_wait_max().is_zero() || request.min_bytes < 1;
+        Some((request, responds_at_once.then(|| IDLE_PAUSE / requests)))
+    }
+
+    fn reserve(&mut self, info: &PartitionTopicInfo, needs: FetchNeeds) -> Result<Charge, Full> {
+        let (of, queue) = (info.topic_partition(), info.queue());
+        let configured = self.config.fetch_message_max_bytes();
+        let bytes = needs.size.expected_bytes(configured);
+        let reserve = || queue.reserve_in_turn(of, needs.has_backlog, bytes, self.wake, self.now);
+        if needs.size.bytes(configured) <= configured {
+            return reserve();
+        }
+        let enlarged = self.enlarged.entry(queue.id()).or_default();
+        // If the broker falls silent, the partitions of other brokers still need room.
+        if *enlarged >= queue.max_bytes() / 2 {
+            return Err(Full::Reserved);
+        }
+        reserve().inspect(|_| *enlarged += bytes)
+    }
+
+    /// Shortens the wait for a partition that is left out.
+    fn refuse(&mut self, full: Full, needs: FetchNeeds) {
+        let longest_wait = match full {
+            Full::Since(since) => self.now.duration_since(since).min(TURN_RENEWAL),
+            Full::Reserved if needs.has_backlog => WAIT_BEFORE_BACKLOG,
+            Full::Reserved => Duration::MAX,
+        };
+        self.max_wait = self.max_wait.min(longest_wait);
+        self.omitted += usize::from(full == Full::Reserved);
+        self.refusal = Some(full);
+    }
+}

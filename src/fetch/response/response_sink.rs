@@ -1,0 +1,490 @@
+//! Processes a fetch response while it arrives.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::error::{ErrorCode, StreamError};
+use crate::fetch::checks::Wanted;
+use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::request::{FetchRound, PartitionResult, RequestedPartition};
+use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
+use crate::net::Absence;
+use crate::partition::{
+    EmptyResponse, FullSet, GapStep, SetSize, SetStart, StoppedAt, StreamProgress, Ticket,
+};
+use crate::protocol::{
+    AbortedTransaction, AbortedTransactions, Arrival, ArrivingSet, CorruptReason, FetchSink,
+    IsolationLevel, PartitionHeader, SetEnd,
+};
+use crate::queue::{Chunk, ChunkQueue, PartitionTopicInfo, PooledBuffer, QueueId, StreamPace};
+use crate::sync::{self, Mutex};
+
+/// Puts the messages of a response into the queues of their streams while they arrive.
+pub(crate) struct ResponseSink<'a> {
+    round: &'a Mutex<FetchRound>,
+    context: &'a FetchContext,
+    /// The current message set.
+    parts: SetParts,
+    /// Whether any partition had data.
+    has_data: bool,
+    /// Partitions without new messages.
+    empty: Vec<(Arc<PartitionTopicInfo>, Ticket)>,
+    /// Partitions whose message set has about the requested size.
+    full: Vec<Arc<PartitionTopicInfo>>,
+    /// How well the streams have kept up.
+    streams: HashMap<QueueId, StreamProgress>,
+    /// The time of the request.
+    sent: Instant,
+    /// The time from then to the first partition of the response.
+    wait: Option<Duration>,
+}
+
+/// What the fetcher needs to know of a whole response.
+pub(crate) struct ResponseSummary {
+    pub(crate) has_data: bool,
+    pub(crate) took: Duration,
+    /// What the partitions without messages require.
+    pub(crate) gap_steps: Wanted<(Ticket, GapStep)>,
+}
+
+impl<'a> ResponseSink<'a> {
+    /// Queues the valid entries of a message set, and moves the fetch offset after them.
+    fn fetched(
+        &mut self,
+        mut requested: RequestedPartition,
+        header: &PartitionHeader,
+        set: ArrivingSet,
+    ) {
+        let received = set.bytes.get(set.range.clone()).unwrap_or_default();
+        let Some((ticket, begin)) = self.usable_start(&requested, header, received) else {
+            return;
+        };
+        let entries = received.get(begin..).unwrap_or_default();
+        let unchecked = || {
+            Arrival::new(
+                requested.ticket.offset,
+                header.high_watermark,
+                entries.len(),
+            )
+        };
+        let mut arrival = set.arrival.unwrap_or_else(unchecked);
+        if begin > 0 {
+            arrival.restart(ticket.offset);
+        }
+        requested.ticket = ticket;
+        let (outline, checked) = arrival.finish(entries);
+        let aborted = AbortedTransactions::new(self.aborted(header).to_vec());
+        self.record_memory(&requested.info, checked.bytes() + aborted.bytes());
+        let Some(last) = outline.last_offset else {
+            return self.no_valid_entry(requested, outline.end, entries);
+        };
+        let next = last.saturating_add(1);
+        self.record_set(&requested, &outline.end, next);
+        // The next fetch begins with the entry that is cut off here.
+        let valid = set.range.start + begin..set.range.start + begin + outline.valid_bytes;
+        let entries = PooledBuffer::new(set.bytes, valid, &self.context.pool);
+        let chunk = chunk(requested, entries.with_checked(checked), header, next);
+        self.deliver(Chunk { aborted, ..chunk }, next);
+    }
+
+    fn deliver(&mut self, mut chunk: Chunk, next: i64) {
+        self.record_pace(chunk.info.queue());
+        if self.parts.has_room {
+            chunk.charge.resize(chunk.bytes());
+        } else if !chunk.charge.settle(chunk.bytes()) {
+            // There is no room for more than expected. The next request reserves enough.
+            return;
+        }
+        let bytes = u64::try_from(chunk.message_set.len()).unwrap_or(0);
+        let info = Arc::clone(&chunk.info);
+        if !info.enqueue(chunk, next) {
+            return;
+        }
+        self.context.stats().bytes.add(bytes);
+        if !std::mem::replace(&mut self.parts.is_delivered, true) {
+            self.context.stats().chunks.increment();
+            self.set_result(&info, PartitionResult::Delivered);
+        }
+    }
+
+    /// Creates the sink for the request that `round` has just planned.
+    pub(crate) fn new(round: &'a Mutex<FetchRound>, context: &'a FetchContext) -> Self {
+        context.stats().fetch_requests.increment();
+        Self {
+            round,
+            context,
+            parts: SetParts::default(),
+            has_data: false,
+            empty: Vec::new(),
+            full: Vec::new(),
+            streams: HashMap::new(),
+            sent: sync::now(),
+            wait: None,
+        }
+    }
+
+    /// Ends the response. `absence` explains missing partitions, and is `None` if the request failed.
+    pub(crate) fn finish(mut self, absence: Option<Absence>) -> ResponseSummary {
+        let took = sync::now() - self.sent;
+        self.context.stats().fetch_micros.add_micros(took);
+        let mut round = self.round.lock();
+        if absence == Some(Absence::Failed) {
+            round.require_idle();
+        }
+        let mut missing = round.take_missing();
+        drop(round);
+        match absence {
+            Some(Absence::Failed) => {
+                for (info, _) in &missing {
+                    self.context.metadata.request_refresh();
+                    self.set_result(
+                        info,
+                        PartitionResult::Failed("missing in the response".into()),
+                    );
+                }
+            }
+            Some(Absence::Unchanged) => self.empty.append(&mut missing),
+            Some(Absence::Throttled) | None => {
+                missing
+                    .iter()
+                    .for_each(|(info, _)| self.record_size(info, SetSize::Failed));
+            }
+        }
+        let gap_steps = self.apply_empty(match absence {
+            Some(Absence::Throttled) | None => EmptyResponse::Crowded,
+            _ if self.has_data => EmptyResponse::Crowded,
+            _ => EmptyResponse::Complete,
+        });
+        self.adapt_sizes(took);
+        let now = Instant::now();
+        self.context.pool.shrink(now);
+        self.context.offers.pool.shrink(now);
+        let has_data = self.has_data;
+        ResponseSummary {
+            has_data,
+            took,
+            gap_steps,
+        }
+    }
+
+    fn apply_empty(&self, response: EmptyResponse) -> Wanted<(Ticket, GapStep)> {
+        let steps = self.empty.iter().filter_map(|(info, ticket)| {
+            let step = info.update(|state| {
+                // Before the end of the log, other partitions have used up the response.
+                if state.is_caught_up(ticket.offset) {
+                    state
+                        .size
+                        .on_response(SetSize::Empty, self.context.config());
+                }
+                state.on_empty(*ticket, response)
+            })?;
+            Some((Arc::clone(info), (*ticket, step)))
+        });
+        steps.collect()
+    }
+
+    /// Records the end of the log. Returns the ticket and the first byte for the part of `set` after known damage.
+    fn usable_start(
+        &mut self,
+        requested: &RequestedPartition,
+        header: &PartitionHeader,
+        set: &[u8],
+    ) -> Option<(Ticket, usize)> {
+        let readable = header.readable_end(self.context.config().isolation_level());
+        let start = requested.info.update(|state| {
+            state.on_log_end(requested.ticket, header.high_watermark, readable);
+            state.pass_damage(requested.ticket, set, readable)
+        });
+        self.has_data |= self.parts.size() > 0;
+        match start {
+            SetStart::At(ticket, begin) => return Some((ticket, begin)),
+            SetStart::Searching if set.is_empty() => {
+                self.empty
+                    .push((Arc::clone(&requested.info), requested.ticket));
+            }
+            SetStart::Searching => {}
+            SetStart::Misplaced(ticket, reason) => {
+                stop_at_damage(&requested.info, ticket, &[], reason)
+            }
+        }
+        None
+    }
+
+    /// Returns the end of the log, if the response has no messages, no error and no open transaction.
+    fn end_without_messages(&self, header: &PartitionHeader, set: &ArrivingSet) -> Option<i64> {
+        let readable = header.readable_end(self.context.config().isolation_level());
+        let is_plain = header.error.is_none() && readable == header.high_watermark;
+        readable.filter(|_| is_plain && set.range.is_empty())
+    }
+
+    /// Returns the transactions to skip.
+    fn aborted<'h>(&self, header: &'h PartitionHeader) -> &'h [AbortedTransaction] {
+        match self.context.config().isolation_level() {
+            IsolationLevel::ReadCommitted => {
+                header.aborted_transactions.as_deref().unwrap_or_default()
+            }
+            IsolationLevel::ReadUncommitted => &[],
+        }
+    }
+
+    fn refused(&self, requested: &RequestedPartition, code: ErrorCode) {
+        let result = if code == ErrorCode::OffsetOutOfRange {
+            PartitionResult::OutOfRange(requested.ticket)
+        } else {
+            let topic = requested.info.topic_partition().topic();
+            let hint = self.context.authorization_hint(code, topic);
+            PartitionResult::Failed(self.context.refusal(code, reason(code) + &hint))
+        };
+        self.set_result(&requested.info, result);
+    }
+
+    /// Handles a message set that does not begin with a complete and valid entry.
+    fn no_valid_entry(&mut self, requested: RequestedPartition, end: SetEnd, set: &[u8]) {
+        let RequestedPartition { info, ticket, .. } = requested;
+        let fetch_size = self.context.config().fetch_message_max_bytes();
+        let needs = |bytes: Option<usize>| bytes.and_then(|it| i32::try_from(it).ok());
+        let reason = match end {
+            // After a part, the damage is not at the requested offset. The next fetch begins there.
+            _ if self.parts.is_split() => return,
+            SetEnd::Whole | SetEnd::Filler => return self.empty.push((info, ticket)),
+            SetEnd::TooShort { size, least, .. } => CorruptReason::EntrySize { size, least },
+            SetEnd::Corrupt(reason) => reason,
+            SetEnd::Cut { needed, .. } => match needs(needed).filter(|it| *it <= fetch_size) {
+                // Brokers cut a first entry only at the fetch size. At `fetch.max.bytes`, they send an empty set.
+                Some(length) => CorruptReason::Length {
+                    field: "header",
+                    length,
+                    left: set.len(),
+                },
+                None => {
+                    let error = StreamError::TooLarge {
+                        topic_partition: info.topic_partition().clone(),
+                        offset: ticket.offset,
+                        fetch_size,
+                        needed: needed.and_then(|bytes| u64::try_from(bytes).ok()),
+                    };
+                    self.record_size(&info, SetSize::Failed);
+                    return stop(&info, ticket, set, error);
+                }
+            },
+        };
+        if info.update(|state| state.on_corrupt_response(ticket)) {
+            stop_at_damage(&info, ticket, set, reason.to_string());
+        } else {
+            // The partition is fetched again after a pause.
+            self.set_result(&info, PartitionResult::Failed(reason.to_string().into()));
+        }
+    }
+
+    fn set_result(&self, info: &PartitionTopicInfo, result: PartitionResult) {
+        self.round.lock().set_result(info.topic_partition(), result);
+    }
+
+    /// Records what a set with messages before offset `next` shows about the next fetch.
+    fn record_set(&mut self, requested: &RequestedPartition, end: &SetEnd, next: i64) {
+        let RequestedPartition { info, ticket, .. } = requested;
+        // Some brokers send only complete entries, so a full set can be smaller than requested.
+        if self.parts.size() > usize::try_from(requested.fetch_size / 2).unwrap_or(0) {
+            self.full.push(Arc::clone(info));
+        } else {
+            self.record_size(info, SetSize::Short);
+        }
+        if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = end
+            && last < expected
+        {
+            info.update(|state| state.on_misplaced(*ticket, next, reason.to_string()));
+        }
+    }
+
+    /// Records the memory for the current message set, after adding `more` bytes for hints and transactions.
+    fn record_memory(&mut self, info: &Arc<PartitionTopicInfo>, more: usize) {
+        if self.parts.size() > 0 {
+            let memory = self.parts.add_memory(more);
+            self.record_size(info, SetSize::Memory(memory));
+        }
+    }
+
+    fn record_size(&self, info: &Arc<PartitionTopicInfo>, size: SetSize) {
+        info.update(|state| state.size.on_response(size, self.context.config()));
+    }
+
+    /// Records the pace of a stream, before a chunk is added to its queue.
+    fn record_pace(&mut self, queue: &ChunkQueue) {
+        let pace = queue.stream_pace();
+        // Later chunks often find the stream busy with the first ones, which is no reason to shrink.
+        let first = StreamProgress {
+            is_lagging: pace == StreamPace::Lagging,
+            waits: 0,
+        };
+        let stream = self.streams.entry(queue.id()).or_insert(first);
+        stream.waits += u32::from(pace == StreamPace::Waiting);
+    }
+
+    /// Adapts the fetch size of each partition with a full message set, after a response that took `total`.
+    fn adapt_sizes(&self, total: Duration) {
+        for info in &self.full {
+            if let Some(&stream) = self.streams.get(&info.queue().id()) {
+                let (wait, room) = (self.wait.unwrap_or_default(), info.queue().max_bytes());
+                self.record_size(
+                    info,
+                    SetSize::Full(FullSet {
+                        wait,
+                        total,
+                        stream,
+                        room,
+                    }),
+                );
+            }
+        }
+    }
+}
+
+impl FetchSink for ResponseSink<'_> {
+    fn buffer(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        size: usize,
+    ) -> ArrivingSet {
+        self.wait.get_or_insert_with(|| sync::now() - self.sent);
+        self.parts = SetParts::new(size);
+        // An empty set never returns its buffer to the pool.
+        if size == 0 {
+            return ArrivingSet::default();
+        }
+        let mut round = self.round.lock();
+        let Some(requested) = round.request(topic, partition) else {
+            return ArrivingSet::default();
+        };
+        let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
+        let has_damage = requested.info.update(|state| state.has_known_damage());
+        drop(round);
+        let configured = self.context.config().fetch_message_max_bytes();
+        let [fetch_size, configured] =
+            [fetch_size, configured].map(|it| usize::try_from(it).unwrap_or(0));
+        // A later part would not know that an aborted transaction has ended, and skip committed messages.
+        let is_ordinary = header.error.is_none() && self.aborted(header).is_empty() && !has_damage;
+        let part_size = is_ordinary.then_some(PART_SIZE);
+        let capacity = size.min(fetch_size).min(part_size.unwrap_or(usize::MAX));
+        let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
+        arrival.reuse(self.context.pool.take_hints());
+        if fetch_size > configured {
+            // Otherwise it would depend on timing whether a message is too large.
+            arrival.limit_entries(configured);
+        }
+        ArrivingSet {
+            bytes: self.context.pool.take(PADDING + capacity),
+            range: PADDING..PADDING,
+            arrival: Some(arrival),
+            part_size,
+        }
+    }
+
+    /// Queues the checked front of `set`. If that fails, so do the later parts, which are not at the fetch offset.
+    fn part(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        set: &mut ArrivingSet,
+    ) {
+        let is_first = !self.parts.is_split();
+        let Some((part, next)) = self.parts.split_front(set, &self.context.pool) else {
+            return;
+        };
+        let mut round = self.round.lock();
+        let Some(rest) = round.request(topic, partition) else {
+            return;
+        };
+        if is_first {
+            // Otherwise the first parts would take the room of the later ones, even in an empty queue.
+            self.parts.has_room = rest.charge.extend(self.parts.expected_memory(&part));
+        }
+        let requested = RequestedPartition {
+            info: Arc::clone(&rest.info),
+            charge: rest.charge.split_off(part.bytes_with_hints()),
+            ..*rest
+        };
+        rest.ticket.offset = next;
+        drop(round);
+        self.record_memory(&requested.info, part.bytes_with_hints() - part.len());
+        let (chunk, is_continued) = (chunk(requested, part, header, next), true);
+        self.deliver(
+            Chunk {
+                is_continued,
+                ..chunk
+            },
+            next,
+        );
+    }
+
+    fn partition(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: PartitionHeader,
+        set: ArrivingSet,
+    ) {
+        let mut round = self.round.lock();
+        let end = self.end_without_messages(&header, &set);
+        if end.is_some_and(|end| round.confirm_idle(topic, partition, end)) {
+            return;
+        }
+        let requested = round.take_request(topic, partition);
+        drop(round);
+        let Some(requested) = requested else {
+            log::debug!("dropped a response for {topic}/{partition}: moved or not requested");
+            return;
+        };
+        match header.error {
+            Some(code) => self.refused(&requested, code),
+            None => self.fetched(requested, &header, set),
+        }
+    }
+}
+
+/// Creates the chunk for `entries`, which end before offset `next`.
+fn chunk(
+    of: RequestedPartition,
+    entries: PooledBuffer,
+    header: &PartitionHeader,
+    next: i64,
+) -> Chunk {
+    Chunk {
+        // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
+        high_watermark: header.high_watermark.map(|end| end.max(next)),
+        ..Chunk::new(of.info, of.ticket, entries, of.charge)
+    }
+}
+
+/// Stops fetching before the first entry of `set`, and queues `error` for the stream.
+fn stop(info: &Arc<PartitionTopicInfo>, ticket: Ticket, set: &[u8], error: StreamError) {
+    let at = StoppedAt::before_damaged(ticket.offset, set);
+    info.update(|state| state.on_bad_message(ticket, at, error));
+}
+
+fn stop_at_damage(info: &Arc<PartitionTopicInfo>, ticket: Ticket, set: &[u8], reason: String) {
+    let error = StreamError::Corrupt {
+        topic_partition: info.topic_partition().clone(),
+        offset: ticket.offset,
+        reason,
+    };
+    stop(info, ticket, set, error);
+}
+
+/// Describes why the broker returned no messages, with the cause if a retry cannot help.
+fn reason(code: ErrorCode) -> String {
+    let remedy = match code {
+        ErrorCode::UnsupportedVersion => {
+            "its messages would have to be converted for this version of Fetch, and \
+             message.downconversion.enable is false"
+        }
+        ErrorCode::UnsupportedCompressionType => {
+            "its messages are compressed with zstd, which only Fetch 10 and later carry"
+        }
+        code => return code.to_string(),
+    };
+    format!("{code}: {remedy}")
+}

@@ -1,0 +1,446 @@
+//! Shares the state of a batch job between the streams, the rebalances and the watcher.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, Sender, bounded};
+
+use crate::cluster::TopicPartition;
+use crate::config::ConsumerConfig;
+use crate::error::{Error, StreamError, Truncated};
+use crate::job::job_partition::JobPartition;
+use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
+use crate::job::log_ends::LogEnds;
+use crate::offsets::{Offsets, OwnedPartitions};
+use crate::partition::{OffsetRanges, Progress};
+use crate::queue::{ChunkQueue, PartitionTopicInfo};
+use crate::stream::{StreamEnd, StreamQueues, Verdict};
+use crate::sync::{self, Mutex};
+use crate::thread::StopSignal;
+
+/// Pause between two checks of a commit that waits for the end of a rebalance.
+const COMMIT_PAUSE: Duration = Duration::from_millis(20);
+
+/// The [`JobState`] of a worker under a lock, with the partitions that the worker owns.
+pub(crate) struct Job {
+    pub(super) shared: Mutex<SharedJob>,
+    /// By the number of the stream.
+    queues: Vec<Arc<ChunkQueue>>,
+    /// The number of each stream, by the address of its queue.
+    numbers: HashMap<usize, usize>,
+    /// The ranges that the application has chosen. `None` if the job starts at the group's offsets.
+    ranges: Option<BTreeMap<TopicPartition, OffsetRanges>>,
+    /// Wakes the watcher.
+    pub(super) bell: (Sender<()>, Receiver<()>),
+}
+
+pub(super) struct SharedJob {
+    pub(super) state: JobState,
+    /// The last assignment, also after its release.
+    pub(super) owned: Arc<OwnedPartitions>,
+    /// Counts assignments and releases. A poll or a commit that spans one is outdated.
+    pub(super) changes: u64,
+    /// Released partitions with messages in flight, which count as read once the application has consumed them.
+    unfinished: Vec<Arc<PartitionTopicInfo>>,
+    /// Whether an assignment is being started. Its listener may commit, and must not wait for it.
+    is_starting: bool,
+    /// By stream, the partition that was last found unfetched.
+    unfetched: HashMap<usize, TopicPartition>,
+}
+
+/// A partition that a worker owns or has owned.
+pub(crate) struct WorkerPartition {
+    /// The offset where the worker stops reading. `None` while it is unknown.
+    pub(crate) limit: Option<i64>,
+    pub(crate) progress: Progress,
+    /// Whether the last assignment has it.
+    pub(crate) is_owned: bool,
+    pub(crate) is_deleted: bool,
+}
+
+impl StreamEnd for Job {
+    fn check(&self, stream: usize, has_read: bool) -> Verdict {
+        let mut shared = self.shared.lock();
+        let now = sync::now();
+        let is_busy = |queue: &Arc<ChunkQueue>| queue.in_flight().is_any(&[]);
+        let has_all = self.has_taken_all(&mut shared, stream)
+            && !self.queues.get(stream).is_some_and(is_busy);
+        let is_waiting = has_all || shared.state.phase != JobPhase::Assigned;
+        // Entries can have arrived while the application did not call the stream.
+        let has_read = has_read || self.queues.get(stream).is_some_and(|it| it.entries() > 0);
+        if shared.state.on_idle(stream, has_read, is_waiting, now) {
+            self.wake_watcher();
+        }
+        let deadline = shared.state.deadline(stream, now);
+        if !is_waiting && now < deadline {
+            return Verdict::Wait(deadline);
+        }
+        if let Some(queue) = self
+            .queues
+            .get(stream)
+            .filter(|_| shared.state.phase == JobPhase::Assigned)
+        {
+            let owned = Arc::clone(&shared.owned);
+            shared.copy_progress_of(owned.infos_of(queue));
+        }
+        let verdict = shared.state.decide(stream, has_all, now);
+        self.wake_streams_after(&shared, matches!(verdict, Verdict::End(_)));
+        verdict
+    }
+
+    fn has_all(&self, stream: usize) -> bool {
+        self.has_taken_all(&mut self.shared.lock(), stream)
+    }
+
+    fn at_shutdown(&self, stream: usize) -> Vec<StreamError> {
+        let mut shared = self.shared.lock();
+        // The application may have consumed its last message after the release.
+        shared.copy_progress();
+        shared.state.end(stream, EndCause::Shutdown)
+    }
+
+    fn on_drop(&self, stream: usize) {
+        let mut shared = self.shared.lock();
+        shared.state.close(stream);
+        self.wake_streams_after(&shared, shared.state.is_bounded);
+    }
+
+    fn commit(
+        &self,
+        stream: Option<usize>,
+        stop: &StopSignal,
+        commit: &dyn Fn() -> Result<Offsets, Error>,
+    ) -> Result<Offsets, Error> {
+        let is_meant = |it: &JobPartition| stream.is_none() || it.lost_by == stream;
+        let began = sync::now();
+        loop {
+            let shared = self.shared.lock();
+            let (changes, state) = (shared.changes, &shared.state);
+            let may_return = state.phase == JobPhase::Released
+                && !shared.is_starting
+                && sync::now() < began + state.wait()
+                && state
+                    .partitions
+                    .values()
+                    .any(|it| is_meant(it) && it.may_return());
+            drop(shared);
+            if may_return && stop.pause(COMMIT_PAUSE) {
+                continue;
+            }
+            let committed = commit()?;
+            let mut shared = self.shared.lock();
+            if shared.changes == changes {
+                return shared.state.check_commit(committed, is_meant);
+            }
+        }
+    }
+}
+
+impl Job {
+    /// Creates a job for `partitions`. Its [`JobWatcher`] finds their ends.
+    pub(crate) fn new(
+        proof: Proof,
+        partitions: Vec<TopicPartition>,
+        queues: &StreamQueues,
+        config: &ConsumerConfig,
+    ) -> Self {
+        let timer = StallTimer {
+            wait: config.stop_wait(),
+            limits_application: config.is_explicit("stop.wait.ms"),
+        };
+        let state = JobState::new(proof, partitions, queues.topics(), timer, sync::now());
+        Self {
+            shared: Mutex::new(SharedJob {
+                state,
+                owned: Arc::default(),
+                changes: 0,
+                unfinished: Vec::new(),
+                is_starting: false,
+                unfetched: HashMap::new(),
+            }),
+            numbers: queues.all().map(address).zip(0..).collect(),
+            queues: queues.all().cloned().collect(),
+            ranges: None,
+            bell: bounded(1),
+        }
+    }
+
+    /// Creates a job that reads exactly `ranges`.
+    pub(crate) fn of_ranges(
+        ranges: BTreeMap<TopicPartition, OffsetRanges>,
+        queues: &StreamQueues,
+        config: &ConsumerConfig,
+    ) -> Self {
+        let mut job = Self::new(Proof::OwnConsumed, Vec::new(), queues, config);
+        let ends = ranges
+            .iter()
+            .filter_map(|(of, ranges)| Some((of.clone(), LogEnds::of(ranges.span()?))));
+        job.shared.lock().state.on_ends(ends.collect());
+        job.ranges = Some(ranges);
+        job
+    }
+
+    /// Makes the streams end together, and each later assignment start at the stored offsets.
+    pub(crate) fn set_bounded(&self) {
+        self.shared.lock().state.is_bounded = true;
+    }
+
+    /// Whether the job ignores the offsets of the group.
+    pub(crate) fn has_ranges(&self) -> bool {
+        self.ranges.is_some()
+    }
+
+    /// Whether all streams have ended, and the application has nothing left to commit.
+    pub(crate) fn is_over(&self) -> bool {
+        let shared = self.shared.lock();
+        let is_committed =
+            |info: &Arc<PartitionTopicInfo>| info.update(|it| it.progress().is_committed);
+        !shared.state.has_open_stream()
+            && (shared.state.proof() == Proof::GroupCommitted
+                || shared.owned.infos().all(is_committed))
+    }
+
+    /// Returns `queue`, or that of another stream for `topic` if its own stream has ended.
+    pub(crate) fn open_queue(&self, topic: &str, queue: &Arc<ChunkQueue>) -> Arc<ChunkQueue> {
+        let open = |stream| self.shared.lock().state.open_stream(topic, stream);
+        let open = self
+            .number_of(queue)
+            .and_then(|it| self.queues.get(open(it)));
+        Arc::clone(open.unwrap_or(queue))
+    }
+
+    /// Sets the start and the end of each partition of a new assignment.
+    pub(crate) fn prepare(&self, owned: &OwnedPartitions, deleted_topics: &BTreeSet<String>) {
+        self.on_deleted(deleted_topics);
+        let mut shared = self.shared.lock();
+        shared.is_starting = true;
+        for info in owned.infos() {
+            let of = info.topic_partition();
+            let ranges = self.ranges.as_ref().and_then(|all| all.get(of));
+            let partition = shared.state.partitions.get_mut(of);
+            info.update(|state| {
+                let resume = partition.and_then(|it| it.take_resume(state.progress().stored));
+                state.begin_job(ranges.cloned().unwrap_or_default(), resume);
+            });
+        }
+        shared.set_limits(owned);
+    }
+
+    /// Records that the delivery of an assignment has started. From here on, its streams can end.
+    pub(crate) fn on_assign(&self, owned: &Arc<OwnedPartitions>) {
+        let mut shared = self.shared.lock();
+        self.adopt(&mut shared, owned);
+        // The watcher may have found the ends since `prepare`.
+        shared.set_limits(owned);
+        shared.state.on_assign();
+        let partitions = shared.state.unread_of_ended_streams();
+        if !partitions.is_empty() {
+            log::warn!(
+                "the streams of this worker have ended, so {} stay unread until it leaves",
+                Truncated(&partitions)
+            );
+        }
+        self.wake_streams();
+    }
+
+    /// Records that the worker releases its partitions, after its last automatic commit.
+    pub(crate) fn on_release(&self, owned: &Arc<OwnedPartitions>) {
+        let mut shared = self.shared.lock();
+        if shared.state.phase == JobPhase::Assigned {
+            shared.state.phase = JobPhase::Released;
+        } else if owned.partitions.is_empty() {
+            return;
+        }
+        // Before the progress is copied, because the application can finish these messages at any moment.
+        let in_flight: BTreeMap<_, _> = owned.infos().filter_map(in_flight_until).collect();
+        self.adopt(&mut shared, owned);
+        // A bounded job continues at the stored offset, as if it had committed, and so repeats uncommitted messages.
+        let commits = shared.state.proof() != Proof::OwnConsumed || shared.state.is_bounded;
+        for info in owned.infos() {
+            if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {
+                let read = info.update(|state| state.ranges_read());
+                let returned = in_flight.get(info.topic_partition()).copied();
+                let is_open = !partition.is_deleted && returned > partition.progress.position;
+                partition.on_release(&read, returned, commits);
+                shared.unfinished.extend(is_open.then(|| Arc::clone(info)));
+            }
+        }
+        self.wake_streams();
+    }
+
+    /// Delivers the uncommitted messages of released partitions again, after a listener may have discarded them.
+    pub(crate) fn repeat_uncommitted(&self) {
+        let mut shared = self.shared.lock();
+        let partitions = shared.state.partitions.values_mut();
+        partitions.for_each(JobPartition::repeat_uncommitted);
+    }
+
+    /// Records that `topics` were deleted. The worker must own none of their partitions.
+    pub(crate) fn on_deleted(&self, topics: &BTreeSet<String>) {
+        let mut shared = self.shared.lock();
+        for (of, partition) in &mut shared.state.partitions {
+            partition.is_deleted |= topics.contains(of.topic());
+        }
+        self.wake_streams_after(&shared, !topics.is_empty());
+    }
+
+    /// Returns whether a worker that had nothing to do must join after all. Its streams then wait for that.
+    pub(crate) fn end_idleness(&self) -> bool {
+        let state = &mut self.shared.lock().state;
+        let joins = state.phase == JobPhase::Idle && state.has_open_stream();
+        if joins {
+            state.phase = JobPhase::Joining;
+        }
+        joins
+    }
+
+    /// Returns the ranges that this worker has consumed, sorted.
+    pub(crate) fn ranges_read(&self) -> Vec<(TopicPartition, Range<i64>)> {
+        let shared = self.shared.lock();
+        let mut all = Vec::new();
+        for (of, partition) in &shared.state.partitions {
+            let mut read = partition.read.clone();
+            let owned = shared.owned.info(of).filter(|_| !partition.is_deleted);
+            let earlier = shared
+                .unfinished
+                .iter()
+                .filter(|it| it.topic_partition() == of);
+            for info in earlier.chain(owned) {
+                read.extend(info.update(|state| state.ranges_read()).iter());
+            }
+            all.extend(read.iter().map(|range| (of.clone(), range)));
+        }
+        all
+    }
+
+    /// Returns the partitions that this worker owns or has owned.
+    pub(crate) fn worker_partitions(&self) -> BTreeMap<TopicPartition, WorkerPartition> {
+        let mut shared = self.shared.lock();
+        shared.refresh();
+        let all = shared.state.partitions.iter();
+        let own = all.filter(|(_, it)| it.stream.is_some() || it.progress != Progress::default());
+        let copy = |it: &JobPartition| WorkerPartition {
+            limit: it.ends.map(|ends| ends.limit),
+            progress: it.progress.clone(),
+            is_owned: it.stream.is_some(),
+            is_deleted: it.is_deleted,
+        };
+        own.map(|(of, it)| (of.clone(), copy(it))).collect()
+    }
+
+    /// See [`JobState::remaining`].
+    pub(crate) fn remaining(&self) -> Option<u64> {
+        let mut shared = self.shared.lock();
+        shared.refresh();
+        shared.state.remaining()
+    }
+
+    /// Makes `owned` the last assignment.
+    fn adopt(&self, shared: &mut SharedJob, owned: &Arc<OwnedPartitions>) {
+        (shared.owned, shared.changes) = (Arc::clone(owned), shared.changes + 1);
+        shared.is_starting = false;
+        for (of, partition) in &mut shared.state.partitions {
+            let info = owned.info(of).filter(|_| !partition.is_deleted);
+            partition.set_stream(info.and_then(|it| self.number_of(it.queue())));
+        }
+        shared.copy_progress();
+    }
+
+    fn has_taken_all(&self, shared: &mut SharedJob, stream: usize) -> bool {
+        let Some(queue) = self.queues.get(stream) else {
+            return false;
+        };
+        let interruptions = queue.interruptions();
+        // The order matters: a fetcher fills the queue before it marks the partition as fetched, and a rebalance
+        // stops the delivery before it clears the queue.
+        shared.state.phase == JobPhase::Assigned
+            && queue.entries() == 0
+            && shared.is_fetched(stream, queue)
+            && queue.entries() == 0
+            && !shared.owned.infos_of(queue).any(|info| info.is_revoking())
+            && queue.interruptions() == interruptions
+    }
+
+    fn number_of(&self, queue: &Arc<ChunkQueue>) -> Option<usize> {
+        self.numbers.get(&address(queue)).copied()
+    }
+
+    fn wake_watcher(&self) {
+        // A full channel wakes it, too.
+        let _ = self.bell.0.try_send(());
+    }
+
+    pub(super) fn wake_streams(&self) {
+        self.queues.iter().for_each(|queue| queue.nudge());
+    }
+
+    /// Wakes the streams that wait for more than their fetchers, if the state `has_changed`.
+    pub(super) fn wake_streams_after(&self, shared: &SharedJob, has_changed: bool) {
+        let waiting = shared.state.waiting_streams().filter(|_| has_changed);
+        let queues = waiting.filter_map(|stream| self.queues.get(stream));
+        queues.for_each(|queue| queue.nudge());
+    }
+}
+
+impl SharedJob {
+    /// Whether no partition of a stream has more to fetch.
+    ///
+    /// The search begins where the last one ended. Otherwise each wait would pass all finished partitions.
+    fn is_fetched(&mut self, stream: usize, queue: &Arc<ChunkQueue>) -> bool {
+        let all = &self.owned.partitions;
+        let from_last = self.unfetched.get(&stream).map(|of| all.range(of..));
+        let mut candidates = from_last.into_iter().flatten().chain(all);
+        let found = candidates.find(|(_, it)| {
+            Arc::ptr_eq(it.info.queue(), queue) && !it.info.update(|state| state.is_fetched())
+        });
+        self.unfetched
+            .extend(found.map(|(of, _)| (stream, of.clone())));
+        found.is_none()
+    }
+
+    /// Copies the progress of the owned partitions into the state.
+    pub(super) fn refresh(&mut self) {
+        if self.state.phase == JobPhase::Assigned {
+            self.copy_progress();
+        }
+    }
+
+    fn copy_progress(&mut self) {
+        let owned = Arc::clone(&self.owned);
+        self.copy_progress_of(owned.infos());
+    }
+
+    fn copy_progress_of<'a>(&mut self, infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>) {
+        let now = sync::now();
+        for info in infos {
+            let progress = info.update(|state| state.progress());
+            self.state
+                .on_progress(info.topic_partition(), progress, now);
+        }
+    }
+
+    /// Passes the limits to the partitions, once they are known.
+    pub(super) fn set_limits(&self, owned: &OwnedPartitions) {
+        let set_limit = |info: &Arc<PartitionTopicInfo>| {
+            let partition = self.state.partitions.get(info.topic_partition());
+            let ends = partition.filter(|it| !it.is_deleted).and_then(|it| it.ends);
+            info.set_limit(ends.map(|it| it.limit));
+        };
+        if self.state.lookup_failure.is_none() {
+            owned.infos().for_each(set_limit);
+        }
+    }
+}
+
+/// Returns the offset after the returned messages of a partition, if the application still processes some.
+fn in_flight_until(info: &Arc<PartitionTopicInfo>) -> Option<(&TopicPartition, i64)> {
+    let is_busy = info.queue().in_flight().is_any(&[]);
+    let returned = info.update(|state| state.stream_view().returned);
+    Some((info.topic_partition(), returned.filter(|_| is_busy)?))
+}
+
+fn address(queue: &Arc<ChunkQueue>) -> usize {
+    Arc::as_ptr(queue).addr()
+}

@@ -1,0 +1,147 @@
+//! What a job knows of one partition, also if another member owns it.
+
+use crate::error::Shortfall;
+use crate::job::log_ends::LogEnds;
+use crate::partition::{OffsetRanges, Progress};
+
+/// A partition of a job. Unlike its `PartitionState`, it outlasts rebalances.
+#[derive(Debug, Default)]
+pub(super) struct JobPartition {
+    /// `None` until the leaders of all partitions have responded.
+    pub(super) ends: Option<LogEnds>,
+    /// The group's offset, from the last poll or commit.
+    pub(super) stored: Option<i64>,
+    /// The stream that reads it in the last assignment. `None` if that assignment lacks it.
+    pub(super) stream: Option<usize>,
+    /// How far this worker had come when it last owned the partition.
+    pub(super) progress: Progress,
+    /// What this worker has consumed in earlier assignments.
+    pub(super) read: OffsetRanges,
+    /// Whether a stream has returned an error for it.
+    pub(super) is_reported: bool,
+    /// The stream that had consumed uncommitted messages when the worker released the partition.
+    pub(super) lost_by: Option<usize>,
+    /// Set once the topic is deleted. Later offsets belong to another topic.
+    pub(super) is_deleted: bool,
+    /// The offset where this worker continues if it gets the partition back.
+    resume: Option<i64>,
+    /// Whether an assignment that has not started yet follows a seek back without a commit.
+    is_rewinding: bool,
+    /// The highest offset so far, up to the limit. Only a higher one restarts the timer.
+    reached: Option<i64>,
+}
+
+impl JobPartition {
+    /// Whether the group's offset has reached the goal.
+    pub(super) fn has_reached_goal(&self) -> bool {
+        let Some(ends) = self.ends else {
+            return false;
+        };
+        let offset = self.resume.filter(|_| self.is_rewound()).or(self.stored);
+        let offset = offset.filter(|_| !self.is_rewinding);
+        ends.start >= ends.goal
+            || offset.is_some_and(|it| (ends.goal..=ends.highest).contains(&it))
+            || (self.is_deleted && self.progress.is_read)
+    }
+
+    /// Whether the stored offset is after the known end of the log. The log has grown, or the offset is wrong.
+    pub(super) fn is_doubtful(&self) -> bool {
+        !self.is_deleted && self.ends.is_some_and(|it| self.stored > Some(it.highest))
+    }
+
+    /// Records the stream that reads the partition in a new assignment, whose commits cover it again.
+    pub(super) fn set_stream(&mut self, stream: Option<usize>) {
+        (self.stream, self.is_rewinding) = (stream, false);
+        self.lost_by = self.lost_by.filter(|_| stream.is_none());
+    }
+
+    /// Records the group's offset. Returns whether that is progress.
+    pub(super) fn on_stored(&mut self, offset: Option<i64>) -> bool {
+        if self.is_deleted {
+            return false;
+        }
+        self.stored = offset;
+        self.reach(offset)
+    }
+
+    /// Records that the log has the offsets up to `end`.
+    pub(super) fn on_log_end(&mut self, end: i64) {
+        if let Some(ends) = &mut self.ends {
+            ends.highest = ends.highest.max(end);
+        }
+    }
+
+    /// Records how far this worker has come. Returns whether that is progress.
+    pub(super) fn on_progress(&mut self, progress: Progress) -> bool {
+        if self.is_deleted {
+            return false;
+        }
+        let position = progress.position;
+        if let Some(position) = position.filter(|_| progress.is_read) {
+            self.on_log_end(position);
+        }
+        // The offset that a commit stores for a deleted topic belongs to its successor.
+        if !progress.is_deleted {
+            self.stored = progress.stored;
+        }
+        self.progress = progress;
+        self.reach(position)
+    }
+
+    /// Records the end of the ownership, after the last progress. `returned` is the end of the messages in flight.
+    pub(super) fn on_release(&mut self, read: &OffsetRanges, returned: Option<i64>, commits: bool) {
+        if self.is_deleted {
+            return;
+        }
+        let Progress {
+            position, stored, ..
+        } = self.progress;
+        self.read.extend(read.iter());
+        self.is_deleted = self.progress.is_deleted;
+        let is_open = !self.progress.is_committed && !self.is_deleted;
+        let has_consumed = is_open && position > stored && !self.read.is_empty();
+        let is_processing = returned > position.max(stored) && !self.is_deleted;
+        let is_lost = !commits && (has_consumed || is_processing);
+        self.lost_by = self.stream.filter(|_| is_lost);
+        self.resume = position.filter(|_| is_open && (!commits || position < stored));
+    }
+
+    /// Returns where to continue instead of the `stored` offset, in a new assignment.
+    pub(super) fn take_resume(&mut self, stored: Option<i64>) -> Option<i64> {
+        self.is_rewinding = self.is_rewound();
+        let is_unchanged = stored == self.progress.stored;
+        let resume = self.resume.take().filter(|_| !self.is_deleted);
+        resume.filter(|it| is_unchanged || Some(*it) > stored)
+    }
+
+    /// Whether the next commit covers the lost messages if the next assignment has this partition.
+    pub(super) fn may_return(&self) -> bool {
+        self.lost_by.is_some() && self.resume.is_some()
+    }
+
+    /// Delivers the uncommitted messages again, because the application may have discarded their results.
+    pub(super) fn repeat_uncommitted(&mut self) {
+        self.resume = self.resume.filter(|_| self.is_rewound());
+    }
+
+    /// Returns the obstacle that no wait removes.
+    pub(super) fn failure(&self) -> Option<Shortfall> {
+        if self.is_deleted {
+            return Some(Shortfall::Deleted);
+        }
+        let obstacle = self.stream.and(self.progress.obstacle.as_ref());
+        obstacle.filter(|it| it.is_final()).cloned()
+    }
+
+    /// Whether a seek went back, and no commit has followed. The stored offset then proves nothing.
+    fn is_rewound(&self) -> bool {
+        self.resume.is_some() && self.resume < self.stored && self.stored == self.progress.stored
+    }
+
+    fn reach(&mut self, offset: Option<i64>) -> bool {
+        let offset = offset.min(self.ends.map(|it| it.limit));
+        let is_further = offset > self.reached;
+        self.reached = self.reached.max(offset);
+        is_further
+    }
+}

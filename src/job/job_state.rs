@@ -1,0 +1,404 @@
+//! The rules of a job, as plain state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use crate::cluster::TopicPartition;
+use crate::error::{Error, Shortfall, StreamError};
+use crate::job::job_partition::JobPartition;
+use crate::job::log_ends::LogEnds;
+use crate::offsets::Offsets;
+use crate::partition::Progress;
+use crate::stream::Verdict;
+
+/// What must hold before the streams end without an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// The group has committed all partitions.
+    GroupCommitted,
+    /// This worker has committed its own partitions.
+    OwnCommitted,
+    /// This worker has consumed its own partitions. The application commits later, or never.
+    OwnConsumed,
+}
+
+/// The partitions and streams of a job, and its only timer.
+#[derive(Debug)]
+pub(super) struct JobState {
+    pub(super) partitions: BTreeMap<TopicPartition, JobPartition>,
+    /// Why the ends are unknown. `None` once they are known.
+    pub(super) lookup_failure: Option<String>,
+    /// The error of the last commit.
+    pub(super) commit_failure: Option<String>,
+    pub(super) phase: JobPhase,
+    /// Whether the streams end together, and each assignment starts at the stored offsets.
+    pub(super) is_bounded: bool,
+    proof: Proof,
+    streams: Vec<JobStream>,
+    timer: StallTimer,
+    /// When an offset has last come closer to its end.
+    moved: Instant,
+}
+
+/// The relation of a worker to its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum JobPhase {
+    /// Before the first assignment, in which the application may still seek.
+    Joining,
+    /// The worker has not joined, because there is nothing to do.
+    Idle,
+    Assigned,
+    /// Between two assignments.
+    Released,
+}
+
+/// The limit on the time without progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StallTimer {
+    /// `stop.wait.ms`.
+    pub(super) wait: Duration,
+    /// Whether it also runs while the application withholds an acknowledgement or pauses a partition.
+    pub(super) limits_application: bool,
+}
+
+#[derive(Debug)]
+struct JobStream {
+    /// `None` for a stream of all topics.
+    topic: Option<String>,
+    is_open: bool,
+    /// Whether it has no more messages, and waits for a commit, an assignment or the group.
+    is_waiting: bool,
+    /// Since when it has no message. `None` until the application reads it.
+    idle_since: Option<Instant>,
+}
+
+/// Why a stream ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum EndCause {
+    /// Nothing is left to wait for.
+    Settled,
+    Timer,
+    Shutdown,
+}
+
+impl JobState {
+    /// Decides whether a stream without a message ends. `has_all` is whether its partitions are fetched and consumed.
+    ///
+    /// Success needs a proof. The timer only ends the wait for it, and each partition without one is an error.
+    pub(super) fn decide(&mut self, stream: usize, has_all: bool, now: Instant) -> Verdict {
+        let is_settled = match self.phase {
+            JobPhase::Joining => false,
+            JobPhase::Idle | JobPhase::Released => self.is_shared() && self.is_group_done(stream),
+            JobPhase::Assigned if !has_all || !self.has_finished_own(stream) => false,
+            JobPhase::Assigned if self.is_bounded => self.have_all_finished(),
+            JobPhase::Assigned if !self.is_shared() || !self.is_last(stream) => true,
+            // After a failure, the wait for other members could not lead to a success.
+            JobPhase::Assigned => self.is_group_done(stream) || self.has_failed(stream),
+        };
+        match self.deadline(stream, now) {
+            _ if is_settled => Verdict::End(self.end(stream, EndCause::Settled)),
+            deadline if deadline <= now => Verdict::End(self.end(stream, EndCause::Timer)),
+            deadline => Verdict::Wait(deadline),
+        }
+    }
+
+    /// Creates a job whose ends are unknown. `topics` has the topic of each stream.
+    pub(super) fn new(
+        proof: Proof,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        topics: impl Iterator<Item = Option<String>>,
+        timer: StallTimer,
+        now: Instant,
+    ) -> Self {
+        let stream = |topic| JobStream {
+            topic,
+            is_open: true,
+            is_waiting: false,
+            idle_since: None,
+        };
+        let partitions = partitions.into_iter();
+        Self {
+            partitions: partitions.map(|it| (it, JobPartition::default())).collect(),
+            lookup_failure: Some(String::from("no leader has responded")),
+            commit_failure: None,
+            phase: JobPhase::Joining,
+            is_bounded: false,
+            proof,
+            streams: topics.map(stream).collect(),
+            timer,
+            moved: now,
+        }
+    }
+
+    /// Records the ends of the logs. A partition without ends was deleted.
+    pub(super) fn on_ends(&mut self, ends: BTreeMap<TopicPartition, LogEnds>) {
+        for (of, partition) in &mut self.partitions {
+            partition.is_deleted |= !ends.contains_key(of);
+        }
+        for (of, ends) in ends {
+            self.partitions.entry(of).or_default().ends = Some(ends);
+        }
+        self.lookup_failure = None;
+    }
+
+    /// Records that the delivery of an assignment has started.
+    pub(super) fn on_assign(&mut self) {
+        self.phase = JobPhase::Assigned;
+        // A stream can have read everything already. Its next wait is for a commit, and must wake the watcher.
+        for stream in &mut self.streams {
+            stream.is_waiting = false;
+        }
+    }
+
+    /// Records that a stream has no message. Returns whether it has just begun to wait for more than its fetchers.
+    pub(super) fn on_idle(
+        &mut self,
+        stream: usize,
+        has_read: bool,
+        is_waiting: bool,
+        now: Instant,
+    ) -> bool {
+        let Some(stream) = self.streams.get_mut(stream) else {
+            return false;
+        };
+        stream.idle_since = stream.idle_since.filter(|_| !has_read).or(Some(now));
+        let was_waiting = std::mem::replace(&mut stream.is_waiting, is_waiting);
+        is_waiting && (has_read || !was_waiting)
+    }
+
+    /// Records how far this worker has come in a partition of its assignment.
+    pub(super) fn on_progress(&mut self, of: &TopicPartition, progress: Progress, now: Instant) {
+        let Some(partition) = self.partitions.get_mut(of) else {
+            return;
+        };
+        if matches!(
+            progress.obstacle,
+            Some(Shortfall::Paused | Shortfall::Unacknowledged)
+        ) && !self.timer.limits_application
+            && let Some(stream) = partition.stream.and_then(|it| self.streams.get_mut(it))
+        {
+            stream.idle_since = stream.idle_since.and(Some(now));
+        }
+        if partition.on_progress(progress) {
+            self.moved = now;
+        }
+    }
+
+    /// Records the group's offset of a partition that this worker does not own.
+    pub(super) fn on_stored(&mut self, of: &TopicPartition, offset: Option<i64>, now: Instant) {
+        if self
+            .partitions
+            .get_mut(of)
+            .is_some_and(|it| it.on_stored(offset))
+        {
+            self.moved = now;
+        }
+    }
+
+    /// Returns when a stream gives up, unless it gets a message or an offset moves.
+    pub(super) fn deadline(&self, stream: usize, now: Instant) -> Instant {
+        let idle_since = self.streams.get(stream).and_then(|it| it.idle_since);
+        idle_since.unwrap_or(now).max(self.moved) + self.timer.wait
+    }
+
+    /// Ends a stream. Returns an error for each short partition that no other stream reports.
+    pub(super) fn end(&mut self, stream: usize, cause: EndCause) -> Vec<StreamError> {
+        let is_last = self.is_last(stream);
+        // Without an assignment, the worker cannot know which partitions are its own.
+        let is_unassigned = self.phase == JobPhase::Joining
+            || (self.phase == JobPhase::Released && cause == EndCause::Timer);
+        let owns = self.phase == JobPhase::Assigned || cause == EndCause::Shutdown;
+        let is_short = |it: &JobPartition| match it.stream {
+            _ if it.is_reported => false,
+            Some(own) if own == stream && owns => !self.is_finished(it),
+            _ if !is_last => false,
+            _ if self.is_shared() => !it.has_reached_goal() || self.phase == JobPhase::Joining,
+            _ => {
+                (is_unassigned || it.is_deleted || (owns && it.stream.is_some()))
+                    && !self.is_finished(it)
+            }
+        };
+        let short = self.of_stream(stream).filter(|(_, it)| is_short(it));
+        let (names, errors): (Vec<_>, _) = short
+            .map(|(of, it)| (of.clone(), self.incomplete(of, it, cause)))
+            .unzip();
+        for name in names {
+            self.partitions.entry(name).or_default().is_reported = true;
+        }
+        self.close(stream);
+        errors
+    }
+
+    pub(super) fn close(&mut self, stream: usize) {
+        if let Some(stream) = self.streams.get_mut(stream) {
+            (stream.is_open, stream.is_waiting) = (false, false);
+        }
+    }
+
+    /// Returns a stream that still reads `topic`, preferably `stream`.
+    pub(super) fn open_stream(&self, topic: &str, stream: usize) -> usize {
+        let reads = |it: &JobStream| it.is_open && it.topic.as_ref().is_none_or(|it| it == topic);
+        if self.streams.get(stream).is_some_and(reads) {
+            return stream;
+        }
+        self.streams.iter().position(reads).unwrap_or(stream)
+    }
+
+    /// Returns the owned partitions that have messages left, but no stream to read them.
+    pub(super) fn unread_of_ended_streams(&self) -> Vec<TopicPartition> {
+        let has_ended = |stream| {
+            self.streams
+                .get(stream)
+                .is_some_and(|it: &JobStream| !it.is_open)
+        };
+        let is_unread =
+            |it: &JobPartition| it.stream.is_some_and(has_ended) && !it.progress.is_read;
+        let unread = self.partitions.iter().filter(|(_, it)| is_unread(it));
+        unread.map(|(of, _)| of.clone()).collect()
+    }
+
+    pub(super) fn has_open_stream(&self) -> bool {
+        self.streams.iter().any(|it| it.is_open)
+    }
+
+    /// Returns the streams that wait for a commit, an assignment or the group.
+    pub(super) fn waiting_streams(&self) -> impl Iterator<Item = usize> {
+        let streams = self.streams.iter().enumerate();
+        streams.filter_map(|(number, it)| it.is_waiting.then_some(number))
+    }
+
+    /// Returns the partitions whose offsets only a poll can show.
+    pub(super) fn partitions_to_poll(&self) -> Vec<TopicPartition> {
+        let is_owned = |it: &JobPartition| self.phase == JobPhase::Assigned && it.stream.is_some();
+        let is_open = |it: &JobPartition| !is_owned(it) && !it.is_deleted && !it.has_reached_goal();
+        let open = self
+            .partitions
+            .iter()
+            .filter(|(_, it)| self.is_shared() && is_open(it));
+        open.map(|(of, _)| of.clone()).collect()
+    }
+
+    /// Returns the number of offsets that the job has not passed. `None` while the ends are unknown.
+    pub(super) fn remaining(&self) -> Option<u64> {
+        let of_partition = |it: &JobPartition| {
+            let ends = it.ends?;
+            let next = it.stored.unwrap_or(0).max(ends.start);
+            let by_group = u64::try_from(ends.goal.saturating_sub(next)).unwrap_or(0);
+            Some(match it.stream {
+                Some(_) => it.progress.remaining.unwrap_or(by_group),
+                None if self.is_shared() || self.phase == JobPhase::Joining => by_group,
+                None => 0,
+            })
+        };
+        let mut all = self.partitions.values().map(of_partition);
+        all.try_fold(0_u64, |sum, it| Some(sum.saturating_add(it?)))
+    }
+
+    /// Whether a partition has reached its limit, and waits for its commit.
+    pub(super) fn needs_commit(&self) -> bool {
+        let is_due =
+            |it: &JobPartition| it.stream.is_some() && it.progress.is_read && !self.is_finished(it);
+        self.phase == JobPhase::Assigned && self.partitions.values().any(is_due)
+    }
+
+    /// Fails a commit of the application that lacks lost partitions, once for each of them.
+    pub(super) fn check_commit(
+        &mut self,
+        committed: Offsets,
+        is_meant: impl Fn(&JobPartition) -> bool,
+    ) -> Result<Offsets, Error> {
+        let covered: BTreeSet<_> = committed.iter().map(|(of, _)| of).collect();
+        let mut failed = Vec::new();
+        for (of, partition) in &mut self.partitions {
+            if is_meant(partition) && partition.lost_by.take().is_some() && !covered.contains(of) {
+                partition.repeat_uncommitted();
+                let topic_partition = of.clone();
+                failed.push((of.clone(), Error::PartitionLost { topic_partition }));
+            }
+        }
+        if failed.is_empty() {
+            return Ok(committed);
+        }
+        Err(Error::CommitFailed { committed, failed })
+    }
+
+    pub(super) fn wait(&self) -> Duration {
+        self.timer.wait
+    }
+
+    pub(super) fn proof(&self) -> Proof {
+        self.proof
+    }
+
+    fn is_shared(&self) -> bool {
+        self.proof == Proof::GroupCommitted
+    }
+
+    /// Whether no other stream of its topics is open. Only that one waits, so a thread can read streams in turn.
+    fn is_last(&self, stream: usize) -> bool {
+        let topic = self.streams.get(stream).map(|it| &it.topic);
+        let mut streams = self.streams.iter().enumerate();
+        !streams.any(|(number, it)| number != stream && it.is_open && Some(&it.topic) == topic)
+    }
+
+    /// Whether this worker has done its part in a partition that it owns.
+    fn is_finished(&self, partition: &JobPartition) -> bool {
+        let progress = &partition.progress;
+        let needs_commit = self.proof != Proof::OwnConsumed && !progress.is_deleted;
+        progress.is_read && (progress.is_committed || !needs_commit)
+    }
+
+    fn has_finished_own(&self, stream: usize) -> bool {
+        let mut own = self
+            .of_stream(stream)
+            .map(|(_, it)| it)
+            .filter(|it| it.stream == Some(stream));
+        own.all(|it| self.is_finished(it) || it.failure().is_some())
+    }
+
+    /// Whether no open stream has anything left to read.
+    fn have_all_finished(&self) -> bool {
+        let mut streams = self.streams.iter().enumerate();
+        streams.all(|(number, it)| !it.is_open || self.has_finished_own(number))
+    }
+
+    fn is_group_done(&self, stream: usize) -> bool {
+        self.of_stream(stream).all(|(_, it)| it.has_reached_goal())
+    }
+
+    fn has_failed(&self, stream: usize) -> bool {
+        let mut partitions = self.of_stream(stream);
+        partitions
+            .any(|(_, it)| !it.has_reached_goal() && (it.is_reported || it.failure().is_some()))
+    }
+
+    /// Returns the partitions of the topics of a stream.
+    fn of_stream(&self, stream: usize) -> impl Iterator<Item = (&TopicPartition, &JobPartition)> {
+        let topic = self.streams.get(stream).and_then(|it| it.topic.as_deref());
+        let first = TopicPartition::new(topic.unwrap_or_default(), 0);
+        let partitions = self.partitions.range(first..);
+        partitions.take_while(move |(of, _)| topic.is_none_or(|it| it == of.topic()))
+    }
+
+    fn incomplete(&self, of: &TopicPartition, it: &JobPartition, cause: EndCause) -> StreamError {
+        let is_own = it.stream.is_some() || it.is_deleted;
+        let shortfall = match (it.failure(), &self.lookup_failure, &self.commit_failure) {
+            (Some(failure), ..) => failure,
+            (.., failure) if is_own && it.progress.is_read => {
+                let unknown = || String::from("the last commit has not stored it");
+                Shortfall::Uncommitted(failure.clone().unwrap_or_else(unknown))
+            }
+            _ if cause == EndCause::Shutdown => Shortfall::ShutDown,
+            (_, Some(failure), _) => Shortfall::NoEnds(failure.clone()),
+            _ if self.phase != JobPhase::Assigned => Shortfall::Unassigned,
+            _ if is_own => it.progress.obstacle.clone().unwrap_or(Shortfall::Silent),
+            _ => Shortfall::OtherMember,
+        };
+        StreamError::Incomplete {
+            topic_partition: of.clone(),
+            position: it.progress.position.filter(|_| is_own).or(it.stored),
+            end: it.ends.map(|it| if is_own { it.limit } else { it.goal }),
+            reason: shortfall.to_string(),
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! Sends the requests of a job.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::{AutoOffsetReset, IsolationLevel};
+use crate::context::Context;
+use crate::error::Error;
+use crate::events::ReportedReasons;
+use crate::job::job::Job;
+use crate::job::job_state::{JobPhase, Proof};
+use crate::job::log_ends::{JobLogs, find_ends};
+use crate::offsets::offset_store::{StartOffset, StoredOffsets};
+use crate::offsets::{Committer, Offsets};
+use crate::protocol::OffsetTime;
+use crate::sync;
+use crate::thread::StopSignal;
+
+/// Pause between two rounds of requests.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Rounds between two polls while no stream waits for the group. These polls only update the statistics.
+const ROUNDS_WHILE_READING: u32 = 10;
+
+/// Finds the ends of a job, commits finished partitions, and polls the offsets of the other members.
+pub(crate) struct JobWatcher {
+    job: Arc<Job>,
+    logs: Box<dyn JobLogs>,
+    committer: Arc<Committer>,
+    context: Context,
+    reported: ReportedReasons,
+}
+
+impl JobWatcher {
+    /// The body of the thread `job`.
+    pub(crate) fn run(mut self, stop: &StopSignal) {
+        let mut round = 0;
+        loop {
+            let next = sync::now() + POLL_INTERVAL;
+            let _ = sync::receive_or_stop(&self.job.bell.1, &[stop.receiver()], next);
+            if stop.is_stopped() {
+                return;
+            }
+            round = (round + 1) % ROUNDS_WHILE_READING;
+            self.step(round == 0, stop);
+        }
+    }
+
+    /// Runs one round. Polls only while a stream waits, unless `always_polls`.
+    pub(crate) fn step(&mut self, always_polls: bool, stop: &StopSignal) {
+        if !self.job.shared.lock().state.has_open_stream() || self.find_ends(stop).is_err() {
+            return;
+        }
+        self.commit_finished(stop);
+        let is_awaited = self
+            .job
+            .shared
+            .lock()
+            .state
+            .waiting_streams()
+            .next()
+            .is_some();
+        if (is_awaited || always_polls)
+            && let Err(error) = self.poll(stop).and_then(|()| self.update_log_ends(stop))
+        {
+            log::debug!("offsets of the group not read: {}", error.chain());
+        }
+        self.job.wake_streams_after(&self.job.shared.lock(), true);
+    }
+
+    pub(crate) fn new(
+        job: Arc<Job>,
+        logs: Box<dyn JobLogs>,
+        committer: Arc<Committer>,
+        context: Context,
+    ) -> Self {
+        Self {
+            job,
+            logs,
+            committer,
+            context,
+            reported: ReportedReasons::default(),
+        }
+    }
+
+    /// Finds the ends, unless they are known. After a retriable error, the thread tries again.
+    pub(crate) fn find_ends(&mut self, stop: &StopSignal) -> Result<(), Error> {
+        let shared = self.job.shared.lock();
+        if shared.state.lookup_failure.is_none() {
+            return Ok(());
+        }
+        let partitions: Vec<_> = shared.state.partitions.keys().cloned().collect();
+        drop(shared);
+        let ends =
+            find_ends(&*self.logs, &partitions, &self.context, stop).inspect_err(|error| {
+                let reason = error.chain();
+                if error.is_retriable() && self.reported.is_new(&reason) {
+                    log::warn!("cannot find the ends of the logs, retrying: {reason}");
+                }
+                self.job.shared.lock().state.lookup_failure = Some(reason);
+            })?;
+        let mut shared = self.job.shared.lock();
+        shared.state.on_ends(ends);
+        shared.set_limits(&shared.owned);
+        self.job.wake_streams();
+        Ok(())
+    }
+
+    /// Returns whether the group has committed everything already, so that the worker need not join.
+    ///
+    /// Stores the offsets of empty partitions, whose first messages the next job could skip otherwise. The same
+    /// commit renews offsets in Kafka, for a group in ZooKeeper.
+    pub(crate) fn skips_join(&self, stop: &StopSignal) -> bool {
+        let Some((offsets, stored)) = self.final_offsets(stop) else {
+            return false;
+        };
+        // A coordinator rejects this while the group has members.
+        let is_all_stored = stored.offsets.len() == offsets.len();
+        let skips = self.committer.keep(&offsets, stored.origins, stop).is_ok() || is_all_stored;
+        if skips {
+            self.job.shared.lock().state.phase = JobPhase::Idle;
+        }
+        skips
+    }
+
+    /// Returns the offset of each partition, and what is stored. `None` if there may be something to do.
+    fn final_offsets(&self, stop: &StopSignal) -> Option<(Offsets, StoredOffsets)> {
+        let shared = self.job.shared.lock();
+        if shared.state.proof() != Proof::GroupCommitted || shared.state.lookup_failure.is_some() {
+            return None;
+        }
+        let partitions: Vec<_> = shared.state.partitions.keys().cloned().collect();
+        drop(shared);
+        let stored = self.committer.peek(&partitions, stop).ok()?;
+        let may_start = self.context.config.auto_offset_reset() != AutoOffsetReset::None;
+        let (state, now) = (&mut self.job.shared.lock().state, sync::now());
+        for (partition, offset) in &stored.offsets {
+            state.on_stored(partition, offset.number(), now);
+        }
+        let offsets = state.partitions.iter().map(|(of, partition)| {
+            let ends = partition.ends?;
+            let offset = match stored.offsets.get(of) {
+                Some(offset) => offset.number()?,
+                None => (may_start && ends.start >= ends.goal).then_some(ends.goal)?,
+            };
+            let is_final = (ends.goal..=ends.highest).contains(&offset);
+            is_final.then(|| (of.clone(), offset))
+        });
+        let offsets: Offsets = offsets.collect::<Option<_>>()?;
+        Some((offsets, stored))
+    }
+
+    /// Commits once if a partition has reached its limit. The next round repeats a commit that has failed.
+    fn commit_finished(&mut self, stop: &StopSignal) {
+        let mut shared = self.job.shared.lock();
+        shared.refresh();
+        let (is_due, owned) = (shared.state.needs_commit(), Arc::clone(&shared.owned));
+        drop(shared);
+        if !is_due {
+            return;
+        }
+        let outcome = self.committer.commit_unrevoked(1, stop);
+        let failure = outcome.as_ref().err().map(Error::chain);
+        // The last commit of a shutdown reports its own outcome.
+        if failure
+            .as_ref()
+            .is_some_and(|it| !stop.is_stopped() && self.reported.is_new(it))
+        {
+            self.committer.report(&owned, outcome);
+        }
+        if !stop.is_stopped() {
+            self.job.shared.lock().state.commit_failure = failure;
+        }
+    }
+
+    /// Reads the group's offsets of the partitions that this worker does not own.
+    fn poll(&self, stop: &StopSignal) -> Result<(), Error> {
+        let shared = self.job.shared.lock();
+        let (partitions, changes) = (shared.state.partitions_to_poll(), shared.changes);
+        drop(shared);
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let stored = self.committer.peek(&partitions, stop)?;
+        let (mut shared, now) = (self.job.shared.lock(), sync::now());
+        if shared.changes != changes {
+            return Ok(());
+        }
+        for partition in &partitions {
+            let offset = stored
+                .offsets
+                .get(partition)
+                .and_then(|it| StartOffset::number(*it));
+            shared.state.on_stored(partition, offset, now);
+        }
+        Ok(())
+    }
+
+    /// Requests the ends of logs again whose stored offsets are after them, which shows whether those are valid.
+    ///
+    /// Includes the partitions of this worker, for which the application can commit any offset.
+    fn update_log_ends(&self, stop: &StopSignal) -> Result<(), Error> {
+        let shared = self.job.shared.lock();
+        let all = shared.state.partitions.iter();
+        let doubtful = all.filter(|(_, it)| it.is_doubtful());
+        let partitions: Vec<_> = doubtful.map(|(of, _)| of.clone()).collect();
+        drop(shared);
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let isolation = IsolationLevel::ReadUncommitted;
+        for (of, end) in self
+            .logs
+            .offsets(&partitions, OffsetTime::Latest, isolation, stop)?
+        {
+            if let Some(partition) = self.job.shared.lock().state.partitions.get_mut(&of) {
+                partition.on_log_end(end);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,28 @@
+//! Decides when the streams of a batch job end.
+//!
+//! ```text
+//!  streams --- may I end? ---> Job <--- assignments --- Delivery
+//!                               ^
+//!                               | ends of the logs, commits, offsets of the group
+//!                          JobWatcher, thread job
+//! ```
+//!
+//! - `job`: shares the state of a worker between threads
+//! - `job_state`: the rules, without a lock or a clock
+//! - `job_partition`: what they know of one partition
+//! - `job_watcher`: sends the requests
+//! - `log_ends`: finds the goals and limits
+
+mod job;
+mod job_partition;
+mod job_state;
+mod job_watcher;
+mod log_ends;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use job::{Job, WorkerPartition};
+pub(crate) use job_state::Proof;
+pub(crate) use job_watcher::JobWatcher;
+pub(crate) use log_ends::JobLogs;

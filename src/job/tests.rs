@@ -1,0 +1,135 @@
+//! The rules of a job that the checkers do not reach.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use crate::cluster::TopicPartition;
+use crate::error::{IncompleteReason, Shortfall};
+use crate::job::job_partition::JobPartition;
+use crate::job::job_state::{JobPhase, JobState, Proof, StallTimer};
+use crate::job::log_ends::LogEnds;
+use crate::partition::{OffsetRanges, Progress};
+use crate::stream::Verdict;
+
+const WAIT: Duration = Duration::from_secs(10);
+
+#[test]
+fn only_an_explicit_timer_limits_pauses_and_acks() {
+    for obstacle in [Shortfall::Paused, Shortfall::Unacknowledged] {
+        let held = Progress {
+            obstacle: Some(obstacle),
+            ..at(4, 0)
+        };
+        let [default, explicit] = [false, true].map(|limits_application| {
+            let (mut state, began) = waiting_job(limits_application);
+            partition(&mut state).set_stream(Some(0));
+            state.on_progress(&orders(), held.clone(), began);
+            state.on_progress(&orders(), held.clone(), began + WAIT);
+            reasons(state.decide(0, false, began + WAIT))
+        });
+        assert_eq!(default, None);
+        assert_eq!(explicit, Some(vec![IncompleteReason::Stalled]));
+    }
+}
+
+#[test]
+fn only_a_new_offset_up_to_the_limit_restarts_the_timer() {
+    // A member without an end would keep the job waiting for another partition forever.
+    let (mut state, began) = waiting_job(false);
+    let second = Duration::from_secs(1);
+    for (time, offset, restart) in [(1, 5, 1), (2, 3, 1), (3, 5, 1), (4, 12, 4), (5, 20, 4)] {
+        let now = began + second * time;
+        state.on_stored(&orders(), Some(offset), now);
+        assert_eq!(state.deadline(0, now), began + second * restart + WAIT);
+    }
+}
+
+#[test]
+fn an_offset_after_the_end_of_the_log_proves_nothing() {
+    // It can be from a deleted topic. A later request for the end shows whether the log has grown.
+    let (mut state, began) = waiting_job(false);
+    state.on_stored(&orders(), Some(50), began);
+    for end in [10, 49] {
+        partition(&mut state).on_log_end(end);
+        assert!(partition(&mut state).is_doubtful());
+        assert_eq!(reasons(state.decide(0, true, began)), None);
+    }
+    partition(&mut state).on_log_end(50);
+    assert_eq!(reasons(state.decide(0, true, began)), Some(vec![]));
+}
+
+#[test]
+fn a_seek_back_without_a_commit_voids_the_stored_offset() {
+    let (mut state, began) = job_after_seek_back();
+    assert_eq!(reasons(state.decide(0, true, began)), None);
+    assert_eq!(state.partitions_to_poll(), [orders()]);
+    assert_eq!(partition(&mut state).take_resume(Some(10)), Some(3));
+    assert_eq!(reasons(state.decide(0, true, began)), None);
+}
+
+#[test]
+fn a_commit_of_another_member_replaces_a_seek_back() {
+    let (mut state, began) = job_after_seek_back();
+    partition(&mut state).on_log_end(12);
+    state.on_stored(&orders(), Some(12), began);
+    assert_eq!(reasons(state.decide(0, true, began)), Some(vec![]));
+    assert_eq!(partition(&mut state).take_resume(Some(12)), None);
+}
+
+#[test]
+fn the_first_wait_after_an_assignment_wakes_the_watcher() {
+    // The fetchers start first, so a stream can finish while it still waits for the assignment.
+    let (mut state, began) = waiting_job(false);
+    assert!(!state.on_idle(0, false, true, began));
+    state.on_assign();
+    assert!(state.on_idle(0, false, true, began));
+}
+
+/// Returns a job for the offsets 0 to 10 of one partition, and since when its stream waits. It owns nothing.
+fn waiting_job(limits_application: bool) -> (JobState, Instant) {
+    let timer = StallTimer {
+        wait: WAIT,
+        limits_application,
+    };
+    let (topics, now) = ([None].into_iter(), Instant::now());
+    let mut state = JobState::new(Proof::GroupCommitted, [orders()], topics, timer, now);
+    state.on_ends(BTreeMap::from([(orders(), LogEnds::of(0..10))]));
+    state.on_assign();
+    state.on_idle(0, false, true, now);
+    (state, now)
+}
+
+/// Returns a job that has committed its end, gone back to offset 3, and lost the partition.
+fn job_after_seek_back() -> (JobState, Instant) {
+    let (mut state, began) = waiting_job(false);
+    partition(&mut state).set_stream(Some(0));
+    state.on_progress(&orders(), at(3, 10), began);
+    partition(&mut state).on_release(&OffsetRanges::default(), None, true);
+    state.phase = JobPhase::Released;
+    (state, began)
+}
+
+fn at(position: i64, stored: i64) -> Progress {
+    Progress {
+        position: Some(position),
+        stored: Some(stored),
+        ..Progress::default()
+    }
+}
+
+/// Returns the reason of each error, or `None` if the stream waits.
+fn reasons(verdict: Verdict) -> Option<Vec<IncompleteReason>> {
+    let Verdict::End(errors) = verdict else {
+        return None;
+    };
+    let reasons = errors.iter().map(|it| it.incomplete_reason().unwrap());
+    Some(reasons.collect())
+}
+
+fn partition(state: &mut JobState) -> &mut JobPartition {
+    state.partitions.get_mut(&orders()).unwrap()
+}
+
+fn orders() -> TopicPartition {
+    TopicPartition::new("orders", 0)
+}

@@ -1,0 +1,231 @@
+//! The messages that the application has received and not acknowledged.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use crate::partition::stop::REPORT_INTERVAL;
+
+/// The number of acknowledged entries that may always stay behind an unacknowledged one.
+const SLACK: usize = 64;
+
+/// Identifies a message of a partition. A stream returns messages in the order of their ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct MessageId {
+    /// An offset can return after a seek, a reset or a truncation, but only in a later epoch.
+    pub(crate) epoch: u64,
+    pub(crate) offset: i64,
+    /// The position in its buffer, because the messages of a nested compressed message share their offset.
+    pub(crate) place: usize,
+}
+
+#[cfg(test)]
+impl MessageId {
+    pub(crate) fn new(epoch: u64, offset: i64, place: usize) -> Self {
+        Self {
+            epoch,
+            offset,
+            place,
+        }
+    }
+}
+
+/// The unacknowledged messages of a partition, with `consumed.on=ack`.
+#[derive(Debug, Default)]
+pub(crate) struct Unacknowledged {
+    /// Sorted by id. The first one is unacknowledged.
+    ring: VecDeque<Returned>,
+    /// The number of unacknowledged entries.
+    len: usize,
+    /// Offset of the first message that was taken back from a batch. No commit passes it.
+    discarded: Option<i64>,
+    last_check: Option<Instant>,
+    last_report: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Returned {
+    id: MessageId,
+    /// When the stream returned the message. `None` once it is acknowledged.
+    at: Option<Instant>,
+}
+
+impl Unacknowledged {
+    /// Adds a message that was returned at `now` or, if the caller's clock is stale, after the last check.
+    #[inline]
+    pub(super) fn add(&mut self, id: MessageId, now: Instant) {
+        let at = Some(now).max(self.last_check);
+        if self.ring.back().is_some_and(|last| last.id >= id) {
+            return self.insert(Returned { id, at });
+        }
+        self.ring.push_back(Returned { id, at });
+        self.len += 1;
+    }
+
+    /// Adds a message out of order, for example after a peek.
+    #[cold]
+    fn insert(&mut self, new: Returned) {
+        let index = self.ring.partition_point(|it| it.id < new.id);
+        let old = match self.ring.get_mut(index).filter(|it| it.id == new.id) {
+            Some(entry) => std::mem::replace(&mut entry.at, new.at),
+            None => {
+                self.ring.insert(index, new);
+                None
+            }
+        };
+        self.len += usize::from(old.is_none());
+    }
+
+    /// Acknowledges a message. Returns `false` if it was acknowledged before, and after a seek or a release.
+    #[inline]
+    pub(crate) fn acknowledge(&mut self, id: MessageId) -> bool {
+        if self.find(id).and_then(|it| it.at.take()).is_none() {
+            return false;
+        }
+        self.len -= 1;
+        while self.ring.front().is_some_and(|first| first.at.is_none()) {
+            self.ring.pop_front();
+        }
+        // Otherwise, one message that is never acknowledged would keep all later ones in memory.
+        if self.ring.len() > 2 * self.len + SLACK {
+            self.ring.retain(|it| it.at.is_some());
+        }
+        true
+    }
+
+    #[inline]
+    fn find(&mut self, id: MessageId) -> Option<&mut Returned> {
+        // Without gaps in the offsets, the distance from the last message gives the index.
+        let distance = self.ring.back()?.id.offset.wrapping_sub(id.offset);
+        let distance = usize::try_from(distance).unwrap_or(0);
+        let mut index = (self.ring.len() - 1).saturating_sub(distance);
+        if self.ring.get(index)?.id != id {
+            index = self.ring.binary_search_by_key(&id, |it| it.id).ok()?;
+        }
+        self.ring.get_mut(index)
+    }
+
+    /// Takes back a message of a discarded batch.
+    pub(crate) fn discard(&mut self, id: MessageId) {
+        if self.acknowledge(id) {
+            self.discarded = Some(self.discarded.unwrap_or(i64::MAX).min(id.offset));
+        }
+    }
+
+    /// Whether a message keeps commits from passing it.
+    pub(super) fn holds_commits(&self) -> bool {
+        self.len > 0 || self.discarded.is_some()
+    }
+
+    /// The lowest unacknowledged offset, and when its message was returned.
+    fn oldest(&self) -> Option<(i64, Instant)> {
+        let mut open = self
+            .ring
+            .iter()
+            .filter_map(|it| Some((it.id.offset, it.at?)));
+        // Only a later epoch can have lower offsets.
+        if self.ring.front()?.id.epoch == self.ring.back()?.id.epoch {
+            open.next()
+        } else {
+            open.min()
+        }
+    }
+
+    /// Returns the next offset to commit if the stream is at `position`.
+    pub(super) fn before_oldest(&self, position: Option<i64>) -> Option<i64> {
+        let oldest = self.oldest().map(|(offset, _)| offset);
+        // The position is lower after a truncation.
+        [oldest, self.discarded, position]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Offset and age of the oldest message.
+    pub(super) fn oldest_age(&self, now: Instant) -> Option<(i64, Duration)> {
+        let (offset, returned) = self.oldest()?;
+        Some((offset, now.saturating_duration_since(returned)))
+    }
+
+    /// Returns offset and age of an overdue message, at most once a minute.
+    pub(super) fn overdue(&mut self, now: Instant) -> Option<(i64, Duration)> {
+        self.last_check = Some(now);
+        if self.ring.is_empty() {
+            // Each of many partitions could keep room for `ack.max.pending` messages.
+            self.ring.shrink_to_fit();
+        }
+        let oldest = self.oldest_age(now)?;
+        let is_recent = |last| now.saturating_duration_since(last) < REPORT_INTERVAL;
+        if oldest.1 < REPORT_INTERVAL || self.last_report.is_some_and(is_recent) {
+            return None;
+        }
+        self.last_report = Some(now);
+        Some(oldest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn one_open_message_does_not_keep_the_later_ones() {
+        let (mut acks, now) = (Unacknowledged::default(), Instant::now());
+        acks.add(MessageId::new(0, 0, 0), now);
+        for id in (1..10_000).map(|offset| MessageId::new(0, offset, 0)) {
+            acks.add(id, now);
+            assert!(acks.acknowledge(id));
+            assert!(acks.ring.len() <= SLACK + 2);
+        }
+        assert_eq!((acks.len(), acks.before_oldest(Some(10_000))), (1, Some(0)));
+    }
+
+    #[test]
+    fn a_stale_clock_makes_no_message_overdue() {
+        let (mut acks, stale) = (Unacknowledged::default(), Instant::now());
+        let now = stale + 2 * REPORT_INTERVAL;
+        assert_eq!(acks.overdue(now), None);
+        acks.add(MessageId::new(0, 7, 0), stale);
+        assert_eq!(acks.overdue(now), None);
+        assert_eq!(
+            acks.overdue(now + REPORT_INTERVAL),
+            Some((7, REPORT_INTERVAL))
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn the_ring_agrees_with_a_set(steps in prop::collection::vec((0..40_u8, any::<usize>()), 0..800)) {
+            let (mut acks, now) = (Unacknowledged::default(), Instant::now());
+            let (mut open, mut last) = (BTreeSet::new(), MessageId::new(0, 100, 0));
+            let mut returned = vec![last];
+            for (step, random) in steps {
+                if step < 20 {
+                    last = match step {
+                        0 => MessageId::new(last.epoch + 1, last.offset - 9, 0),
+                        1 => MessageId::new(last.epoch, last.offset + 5, 0),
+                        2 | 3 => MessageId::new(last.epoch, last.offset, random % 3),
+                        _ => MessageId::new(last.epoch, last.offset + 1, 0),
+                    };
+                    acks.add(last, now);
+                    open.insert(last);
+                    returned.push(last);
+                } else {
+                    let recent = returned.len().min(if step < 36 { 3 } else { 800 });
+                    let id = returned[returned.len() - 1 - random % recent];
+                    prop_assert_eq!(acks.acknowledge(id), open.remove(&id));
+                }
+                prop_assert_eq!(acks.len(), open.len());
+                prop_assert_eq!(acks.before_oldest(None), open.iter().map(|id| id.offset).min());
+            }
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Where a job reads in a partition, and where it has read.
+
+use std::ops::Range;
+
+use crate::error::Shortfall;
+use crate::partition::progress::OffsetRanges;
+
+/// The end of a partition, and what its leader has reported. The default is a partition without an end.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ReadingEnd {
+    is_wanted: bool,
+    /// The offset where reading ends. `None` until the job has found it.
+    offset: Option<i64>,
+    /// The only offsets to read. Empty unless the application has chosen them.
+    ranges: OffsetRanges,
+    /// What was consumed before `since`.
+    read: OffsetRanges,
+    /// The offset from which the consumed offset has moved without a seek or a reset.
+    since: Option<i64>,
+    /// The offsets that a reset has skipped while earlier messages were queued.
+    passed: Option<Range<i64>>,
+    /// Why fetching has ended although the fetch offset is not the end.
+    cut_short: Option<Shortfall>,
+}
+
+impl ReadingEnd {
+    /// Creates an end whose offset is unknown, for a partition at `position`.
+    pub(super) fn new(ranges: OffsetRanges, position: Option<i64>) -> Self {
+        Self {
+            is_wanted: true,
+            ranges,
+            since: position,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the offset where reading ends.
+    pub(crate) fn offset(&self) -> Option<i64> {
+        self.offset
+    }
+
+    /// Returns the offset before which messages are delivered. `i64::MAX` without an end.
+    pub(crate) fn limit(&self) -> i64 {
+        self.offset.unwrap_or(i64::MAX)
+    }
+
+    /// As [`limit`](Self::limit), for a fetch at `offset`, which must not pass the end of its range.
+    pub(crate) fn limit_at(&self, offset: i64) -> i64 {
+        match self.ranges.within(offset..i64::MAX).next() {
+            Some(range) if range.start == offset => range.end,
+            Some(_) => offset,
+            None => self.limit(),
+        }
+    }
+
+    /// Returns `offset`, or the start of the next range if it is before one.
+    pub(super) fn next_wanted(&self, offset: i64) -> i64 {
+        let next = self.ranges.within(offset..i64::MAX).next();
+        next.map_or(offset, |range| range.start)
+    }
+
+    pub(super) fn has_ranges(&self) -> bool {
+        !self.ranges.is_empty()
+    }
+
+    /// Records that reading has ended at `until`, and continues at `offset`.
+    pub(super) fn restart(&mut self, until: Option<i64>, offset: i64) {
+        if self.is_wanted {
+            self.add_since(until);
+            (self.since, self.passed) = (Some(offset), None);
+        }
+    }
+
+    /// Records a reset from `fetched` forward to `offset`. The messages from `position` on are still in the queue.
+    pub(super) fn pass(&mut self, position: Option<i64>, fetched: Option<i64>, offset: i64) {
+        match fetched.filter(|_| position != fetched && self.is_wanted) {
+            Some(from) => {
+                self.passed = Some(self.passed.take().map_or(from, |it| it.start)..offset)
+            }
+            None => self.restart(position, offset),
+        }
+    }
+
+    /// Returns the offsets that were consumed up to `position`.
+    pub(super) fn read_until(&self, position: Option<i64>) -> OffsetRanges {
+        let mut read = self.read.clone();
+        read.extend(self.wanted_between(self.since, position));
+        read
+    }
+
+    pub(super) fn since(&self) -> Option<i64> {
+        self.since
+    }
+
+    /// Returns the first offset that was consumed, or that will be.
+    pub(super) fn start(&self) -> Option<i64> {
+        let earlier = self.read.span().map(|it| it.start);
+        earlier.into_iter().chain(self.since).min()
+    }
+
+    /// Returns the number of offsets to read from `position` on.
+    pub(super) fn remaining(&self, position: Option<i64>) -> Option<u64> {
+        let ranges = self.wanted_between(Some(position?), Some(self.offset?));
+        Some(ranges.iter().map(|it| it.end.abs_diff(it.start)).sum())
+    }
+
+    fn add_since(&mut self, until: Option<i64>) {
+        self.read.extend(self.wanted_between(self.since, until));
+    }
+
+    fn wanted_between(&self, start: Option<i64>, end: Option<i64>) -> Vec<Range<i64>> {
+        match start.zip(end) {
+            Some((start, end)) if self.has_ranges() => self.ranges.within(start..end).collect(),
+            Some((start, end)) => {
+                let passed = self.passed.clone().unwrap_or(end..end);
+                let parts = [start..end.min(passed.start), start.max(passed.end)..end];
+                parts.into_iter().filter(|it| !it.is_empty()).collect()
+            }
+            None => Vec::new(),
+        }
+    }
+
+    pub(super) fn is_wanted(&self) -> bool {
+        self.is_wanted
+    }
+
+    pub(super) fn is_unknown(&self) -> bool {
+        self.is_wanted && self.offset.is_none()
+    }
+
+    /// Whether there is nothing more to fetch.
+    pub(super) fn is_fetched(&self, fetched: Option<i64>) -> bool {
+        self.cut_short.is_some() || self.is_reached(fetched)
+    }
+
+    pub(super) fn set_offset(&mut self, offset: i64) {
+        self.offset = Some(offset);
+    }
+
+    /// Records a response at `offset`. Returns whether that is at or after the end, where fetching ends.
+    pub(super) fn ends_before(&mut self, offset: i64) -> bool {
+        let is_after = offset >= self.limit();
+        if is_after && self.is_wanted {
+            self.cut_short = Some(Shortfall::Truncated);
+        }
+        is_after
+    }
+
+    /// Allows fetching again after the position has moved.
+    pub(super) fn reopen(&mut self) {
+        self.cut_short = None;
+    }
+
+    pub(super) fn shortfall(&self) -> Option<Shortfall> {
+        self.cut_short.clone()
+    }
+
+    /// A position after the end counts once a fetch has shown that it is within the log.
+    pub(super) fn is_reached(&self, position: Option<i64>) -> bool {
+        let is_within_log = self.cut_short.is_some();
+        self.offset.is_some()
+            && (position == self.offset || (position > self.offset && is_within_log))
+    }
+}

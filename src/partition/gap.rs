@@ -1,0 +1,313 @@
+//! Empty responses before the end of a log.
+//!
+//! A compacted log can end with a gap. But brokers also respond without messages, error or throttle time if a read of
+//! tiered storage is slow or over its quota, so no number of empty responses is evidence of a gap.
+
+use std::time::Duration;
+
+use crate::partition::ticket::{LookupTicket, Ticket};
+
+/// Empty responses before a check. One is not enough: the log can grow while the broker reads it.
+const COMPLETE_BEFORE_CHECK: u32 = 2;
+
+/// The same if other partitions had messages, which is normal once a response reaches `fetch.max.bytes`.
+const CROWDED_BEFORE_CHECK: u32 = 8;
+
+/// The first and the longest wait of a request for messages in tiered storage.
+const FIRST_REMOTE_WAIT: Duration = Duration::from_millis(250);
+const LONGEST_REMOTE_WAIT: Duration = Duration::from_secs(8);
+
+const REMOTE: &str = "tiered storage is slow or over its quota; check remote.fetch.max.wait.ms \
+                      and remote.log.manager.fetch.max.bytes.per.second on the broker";
+
+/// What is known of the offsets after the fetch offset, if the leader sends no messages for them.
+///
+/// A `limit` is the offset before which messages are delivered, or `i64::MAX`.
+#[derive(Debug, Default)]
+pub(super) struct Gap {
+    /// The offset up to which consumers can read the log, from the last response.
+    readable: Option<i64>,
+    run: Option<EmptyRun>,
+    remote: Option<RemotePart>,
+    is_reported: bool,
+}
+
+/// What a response without messages can show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EmptyResponse {
+    /// Other partitions may have used up the response.
+    Crowded,
+    /// No partition had messages, and the client is within its quota.
+    Complete,
+}
+
+/// What the fetcher must do after an empty response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum GapStep {
+    /// Check whether the offset is in tiered storage.
+    Locate,
+    /// Check that, and whether the log has no message from the offset to `end`.
+    Prove { end: i64 },
+    /// Report why the partition does not advance.
+    Report(String),
+}
+
+/// The result of a check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Finding {
+    /// The log has no message from the offset to `end`.
+    Gap { end: i64 },
+    /// The offset is in tiered storage, like all before `local_start`.
+    Remote { local_start: i64 },
+    /// There is no evidence of either, for this reason.
+    Unexplained(String),
+}
+
+/// The empty responses at one position.
+#[derive(Debug)]
+struct EmptyRun {
+    ticket: Ticket,
+    /// Whether the log has later offsets.
+    is_behind: bool,
+    all: u32,
+    complete: u32,
+    finding: Option<Finding>,
+}
+
+/// The part of a leader's log that is only in tiered storage. It never shrinks.
+#[derive(Clone, Copy, Debug)]
+struct RemotePart {
+    leader: u64,
+    end: i64,
+    wait: Duration,
+}
+
+impl Gap {
+    /// Records that a fetch before `limit` returned nothing.
+    pub(super) fn on_empty(
+        &mut self,
+        ticket: Ticket,
+        response: EmptyResponse,
+        limit: i64,
+    ) -> Option<GapStep> {
+        let end = self.readable?.min(limit);
+        let (is_remote, is_truncated) =
+            (self.remote_at(ticket).is_some(), self.is_truncated(limit));
+        // One report covers all offsets in tiered storage.
+        let run = self.run.take().filter(|run| run.continues(ticket, end));
+        self.is_reported &= run.is_some() || is_remote;
+        let run = self.run.insert(run.unwrap_or(EmptyRun::new(ticket, end)));
+        let check = run.count(response, end);
+        if let Some(remote) = self.remote.as_mut().filter(|_| is_remote) {
+            remote.wait = LONGEST_REMOTE_WAIT.min(remote.wait * 2);
+        } else if check.is_some() {
+            return check;
+        }
+        if self.is_reported || run.complete <= COMPLETE_BEFORE_CHECK {
+            return None;
+        }
+        let reason = match &run.finding {
+            _ if is_remote => REMOTE.to_owned(),
+            Some(Finding::Unexplained(reason)) => reason.clone(),
+            _ if is_truncated => {
+                format!(
+                    "the log ends at {end}, before {limit}; it was truncated, or a new leader lags"
+                )
+            }
+            _ => return None,
+        };
+        self.is_reported = true;
+        Some(GapStep::Report(reason))
+    }
+
+    /// Records the result of the check that the last empty response required.
+    pub(super) fn on_finding(&mut self, ticket: Ticket, finding: Finding) {
+        if let Finding::Remote { local_start } = finding {
+            self.remote = Some(RemotePart {
+                leader: ticket.leader,
+                end: local_start,
+                wait: FIRST_REMOTE_WAIT,
+            });
+        }
+        if let Some(run) = &mut self.run {
+            run.finding = Some(finding);
+        }
+    }
+
+    pub(super) fn set_readable(&mut self, offset: Option<i64>) {
+        self.readable = offset;
+    }
+
+    /// Forgets the empty responses so far.
+    pub(super) fn restart(&mut self) {
+        self.run = None;
+    }
+
+    /// Returns how long a fetch must allow the broker to wait. Zero unless the offset is in tiered storage.
+    ///
+    /// Kafka 3.6 and 3.7 cancel a remote read at the end of the request's wait (KAFKA-15776).
+    pub(super) fn least_wait(&self, ticket: Ticket) -> Duration {
+        self.remote_at(ticket).map_or(Duration::ZERO, |it| it.wait)
+    }
+
+    /// Whether the last responses at `position` were empty, although the log may have messages there.
+    pub(super) fn is_withheld(&self, position: LookupTicket) -> bool {
+        self.run.as_ref().is_some_and(|run| {
+            let is_current = run.ticket.at(Some(run.ticket.offset)) == position;
+            is_current && run.is_behind && run.gap_end().is_none()
+        })
+    }
+
+    /// Whether the last response at `position` was empty, and consumers can read the log exactly up to there.
+    pub(super) fn is_at_end(&self, position: LookupTicket) -> bool {
+        self.run.as_ref().is_some_and(|run| {
+            let is_current = run.ticket.at(Some(run.ticket.offset)) == position;
+            let is_end = !run.is_behind && self.readable == position.offset;
+            is_current && is_end && self.remote_at(run.ticket).is_none()
+        })
+    }
+
+    /// Whether consumers cannot read the leader's log up to `limit`. That can be temporary after an election.
+    pub(super) fn is_truncated(&self, limit: i64) -> bool {
+        limit < i64::MAX && self.readable.is_some_and(|end| end < limit)
+    }
+
+    fn remote_at(&self, ticket: Ticket) -> Option<RemotePart> {
+        self.remote
+            .filter(|it| it.leader == ticket.leader && ticket.offset < it.end)
+    }
+}
+
+impl EmptyRun {
+    fn new(ticket: Ticket, end: i64) -> Self {
+        Self {
+            ticket,
+            is_behind: ticket.offset < end,
+            all: 0,
+            complete: 0,
+            finding: None,
+        }
+    }
+
+    fn continues(&self, ticket: Ticket, end: i64) -> bool {
+        let is_same = self.ticket == ticket && self.is_behind == (ticket.offset < end);
+        is_same && self.gap_end().is_none_or(|proven| proven == end)
+    }
+
+    /// Counts a response, and returns the check that is due. The distance between two checks doubles.
+    fn count(&mut self, response: EmptyResponse, end: i64) -> Option<GapStep> {
+        let is_complete = response == EmptyResponse::Complete;
+        self.all = self.all.saturating_add(1);
+        self.complete = self.complete.saturating_add(is_complete.into());
+        let is_due = |count: u32, first| count >= first && count.is_power_of_two();
+        if !self.is_behind || self.gap_end().is_some() {
+            None
+        } else if is_complete && is_due(self.complete, COMPLETE_BEFORE_CHECK) {
+            Some(GapStep::Prove { end })
+        } else {
+            (!is_complete && is_due(self.all, CROWDED_BEFORE_CHECK)).then_some(GapStep::Locate)
+        }
+    }
+
+    fn gap_end(&self) -> Option<i64> {
+        match self.finding {
+            Some(Finding::Gap { end }) => Some(end),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::EmptyResponse::{Complete, Crowded};
+    use super::*;
+
+    const AT_4: Ticket = Ticket {
+        offset: 4,
+        epoch: 0,
+        leader: 0,
+    };
+
+    const PROVE: GapStep = GapStep::Prove { end: 10 };
+
+    fn log_until(end: i64) -> Gap {
+        let mut gap = Gap::default();
+        gap.set_readable(Some(end));
+        gap
+    }
+
+    /// Returns the steps after `count` empty responses, with the number of their response.
+    fn steps(
+        gap: &mut Gap,
+        ticket: Ticket,
+        kind: EmptyResponse,
+        count: u32,
+    ) -> Vec<(u32, GapStep)> {
+        let step = |number| Some((number, gap.on_empty(ticket, kind, 10)?));
+        (1..=count).filter_map(step).collect()
+    }
+
+    #[test]
+    fn checks_get_rarer_and_the_reason_is_reported_once() {
+        let mut gap = log_until(12);
+        assert_eq!(steps(&mut gap, AT_4, Complete, 2), [(2, PROVE)]);
+        gap.on_finding(AT_4, Finding::Unexplained("why".into()));
+        let report = GapStep::Report("why".into());
+        let later = [(1, report), (2, PROVE), (6, PROVE), (14, PROVE)];
+        assert_eq!(steps(&mut gap, AT_4, Complete, 20), later);
+        assert!(gap.is_withheld(AT_4.at(Some(4))));
+        assert!(!gap.is_withheld(AT_4.at(Some(5))));
+    }
+
+    #[test]
+    fn crowded_responses_never_lead_to_a_proof() {
+        let found = steps(&mut log_until(10), AT_4, Crowded, 20);
+        assert_eq!(found, [(8, GapStep::Locate), (16, GapStep::Locate)]);
+    }
+
+    #[test]
+    fn a_new_leader_needs_its_own_empty_responses() {
+        let mut gap = log_until(10);
+        assert_eq!(steps(&mut gap, AT_4, Complete, 1), []);
+        let later = Ticket { leader: 1, ..AT_4 };
+        assert_eq!(steps(&mut gap, later, Complete, 2), [(2, PROVE)]);
+    }
+
+    #[test]
+    fn the_wait_grows_in_tiered_storage_and_ends_after_it() {
+        let mut gap = log_until(10);
+        steps(&mut gap, AT_4, Complete, 2);
+        assert_eq!(gap.least_wait(AT_4), Duration::ZERO);
+        gap.on_finding(AT_4, Finding::Remote { local_start: 8 });
+        assert_eq!(gap.least_wait(AT_4), FIRST_REMOTE_WAIT);
+        let report = GapStep::Report(REMOTE.into());
+        assert_eq!(steps(&mut gap, AT_4, Complete, 1), [(1, report)]);
+        assert_eq!(gap.least_wait(AT_4), 2 * FIRST_REMOTE_WAIT);
+        assert_eq!(steps(&mut gap, AT_4.at(7), Complete, 100), []);
+        assert_eq!(gap.least_wait(AT_4.at(7)), LONGEST_REMOTE_WAIT);
+        assert_eq!(gap.least_wait(AT_4.at(8)), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_partition_without_an_end_checks_a_gap_once() {
+        let mut gap = log_until(10);
+        let step = |gap: &mut Gap| gap.on_empty(AT_4, Complete, i64::MAX);
+        assert_eq!([step(&mut gap), step(&mut gap)], [None, Some(PROVE)]);
+        gap.on_finding(AT_4, Finding::Gap { end: 10 });
+        assert!((0..20).all(|_| step(&mut gap).is_none()));
+        assert!(!gap.is_withheld(AT_4.at(Some(4))) && !gap.is_truncated(i64::MAX));
+    }
+
+    #[test]
+    fn a_gap_is_checked_again_when_the_high_watermark_rises() {
+        let mut gap = log_until(7);
+        steps(&mut gap, AT_4, Complete, 2);
+        gap.on_finding(AT_4, Finding::Gap { end: 7 });
+        let found = steps(&mut gap, AT_4, Complete, 9);
+        assert!(matches!(found[..], [(1, GapStep::Report(_))]), "{found:?}");
+        assert!(gap.is_truncated(10));
+        gap.set_readable(Some(10));
+        assert_eq!(steps(&mut gap, AT_4, Complete, 2), [(2, PROVE)]);
+        assert!(!gap.is_truncated(10));
+    }
+}

@@ -1,0 +1,224 @@
+//! Detects that a new leader may have lost messages (KIP-320).
+
+use crate::partition::ticket::Ticket;
+use crate::protocol::OuterEntries;
+
+/// The leaders from which a partition was fetched.
+#[derive(Debug, Default)]
+pub(crate) struct LeaderHistory {
+    /// The first fetched batch of each leader epoch, from the consumed offset on. Empty before message format 2.
+    batches: Vec<LastBatch>,
+    /// The stored offset and its leader epoch, if it has one.
+    stored: Option<(i64, i32)>,
+    /// The epoch of the present leader, from the metadata. `None` before Kafka 2.4.
+    epoch: Option<i32>,
+    /// Number of leaders so far.
+    current: u64,
+    /// The last leader whose log is known to have everything before the fetch offset.
+    verified: u64,
+    /// Whether the fetch offset was verified after the last fetched batch.
+    expects_new_leader_epoch: bool,
+}
+
+impl LeaderHistory {
+    /// Creates the history of a partition that starts at a stored offset, which was committed with a leader epoch.
+    pub(super) fn new(stored: Option<(i64, i32)>) -> Self {
+        let batch = |(first_offset, leader_epoch)| LastBatch {
+            leader_epoch,
+            first_offset,
+        };
+        Self {
+            batches: stored.map(batch).into_iter().collect(),
+            stored,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the epoch that the leader must have, or else reject a request.
+    pub(crate) fn epoch(&self) -> Option<i32> {
+        self.epoch
+    }
+
+    /// Returns the epoch below which metadata is outdated.
+    pub(crate) fn highest_epoch(&self) -> Option<i32> {
+        self.epoch.or(self.batches.last().map(|it| it.leader_epoch))
+    }
+
+    /// Sets the epoch of the next leader.
+    pub(crate) fn set_epoch(&mut self, epoch: Option<i32>) {
+        self.epoch = epoch;
+        // The batches belong to a deleted topic or to another cluster. Java's consumer would wait for their epoch.
+        if epoch.is_some() && epoch < self.batches.last().map(|it| it.leader_epoch) {
+            self.forget_batch();
+        }
+    }
+
+    /// Returns the leader epoch of the last message before `offset`, which must not be after the fetch offset.
+    pub(super) fn epoch_before(&self, offset: i64) -> Option<i32> {
+        let batch = self.batches.iter().rfind(|it| it.first_offset < offset);
+        let stored = self.stored.filter(|(at, _)| *at == offset);
+        let epoch = batch
+            .map(|it| it.leader_epoch)
+            .or(stored.map(|(_, epoch)| epoch));
+        // No checksum covers the epoch of a batch.
+        epoch.filter(|epoch| self.epoch.is_none_or(|highest| *epoch <= highest))
+    }
+
+    /// Forgets the leader epochs that have ended before `offset`.
+    pub(super) fn forget_before(&mut self, offset: i64) {
+        let begun = self.batches.partition_point(|it| it.first_offset < offset);
+        self.batches.drain(..begun.saturating_sub(1));
+    }
+
+    pub(super) fn current(&self) -> u64 {
+        self.current
+    }
+
+    /// Adds a leader. It may be another broker, or the same one after a restart.
+    pub(super) fn add(&mut self) {
+        self.current = self.current.wrapping_add(1);
+    }
+
+    /// Records a fetched set. Returns `false` if the fetch offset must be verified first.
+    pub(super) fn accept(&mut self, set: &[u8]) -> bool {
+        let first = OuterEntries::new(set)
+            .next()
+            .and_then(|entry| entry.leader_epoch());
+        let has_new_leader = self
+            .batches
+            .last()
+            .is_some_and(|last| Some(last.leader_epoch) < first);
+        // A broker can lose and regain the leadership between two fetches, so that no request fails.
+        if has_new_leader && !self.expects_new_leader_epoch {
+            self.add();
+            return false;
+        }
+        self.expects_new_leader_epoch = false;
+        for entry in OuterEntries::new(set) {
+            let Some(leader_epoch) = entry.leader_epoch() else {
+                break;
+            };
+            // Leader epochs never decrease within a log. A lower one is damaged.
+            if self
+                .batches
+                .last()
+                .is_none_or(|last| last.leader_epoch < leader_epoch)
+            {
+                let first_offset = entry.offset;
+                self.batches.push(LastBatch {
+                    leader_epoch,
+                    first_offset,
+                });
+            }
+        }
+        true
+    }
+
+    /// Forgets the last batch, because the fetch offset has moved away from it.
+    pub(crate) fn forget_batch(&mut self) {
+        self.batches.clear();
+        self.stored = None;
+    }
+
+    /// Returns what the fetcher must verify before it fetches with `ticket`.
+    pub(super) fn unverified(&mut self, ticket: Ticket) -> Option<UnverifiedPosition> {
+        // Without an election, a shorter log belongs to another topic, to which `auto.offset.reset` applies.
+        let is_unelected = |(at, epoch)| at == ticket.offset && self.epoch == Some(epoch);
+        if self.current != self.verified && self.stored.is_some_and(is_unelected) {
+            self.set_verified();
+        }
+        match self.batches.last().copied() {
+            Some(last_batch) if self.current != self.verified => {
+                Some(UnverifiedPosition { ticket, last_batch })
+            }
+            _ => {
+                // The next batch comes from this leader, so there is nothing to verify until the next one.
+                self.verified = self.current;
+                None
+            }
+        }
+    }
+
+    pub(super) fn set_verified(&mut self) {
+        self.verified = self.current;
+        self.expects_new_leader_epoch = true;
+    }
+}
+
+/// The last record batch that was fetched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LastBatch {
+    /// The epoch of the leader that appended it.
+    pub(crate) leader_epoch: i32,
+    /// The offset of the first fetched batch of that leader epoch.
+    first_offset: i64,
+}
+
+/// A position that was fetched from an earlier leader, whose log may have been longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct UnverifiedPosition {
+    pub(crate) ticket: Ticket,
+    pub(crate) last_batch: LastBatch,
+}
+
+impl UnverifiedPosition {
+    /// Returns where the leader's log diverges from the fetched messages. `None` if not before the position, or
+    /// unknown.
+    ///
+    /// `leader_epoch` is the latest one in the log up to that of the last batch. It ends at `end_offset`.
+    pub(crate) fn divergence(
+        &self,
+        leader_epoch: Option<i32>,
+        end_offset: Option<i64>,
+    ) -> Option<i64> {
+        let LastBatch {
+            leader_epoch: fetched,
+            first_offset,
+        } = self.last_batch;
+        let common = match leader_epoch {
+            // Unlike Kafka's own consumer: an earlier leader epoch may be longer in this log than in the other one.
+            Some(latest) if latest < fetched => end_offset?.min(first_offset),
+            _ => end_offset?,
+        };
+        (common < self.ticket.offset).then_some(common)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_diverges_where_the_epoch_ended_or_began() {
+        // Epoch 5 was fetched from 80 up to 99.
+        let position = UnverifiedPosition {
+            ticket: Ticket {
+                offset: 100,
+                epoch: 0,
+                leader: 1,
+            },
+            last_batch: LastBatch {
+                leader_epoch: 5,
+                first_offset: 80,
+            },
+        };
+        for (leader_epoch, end_offset, diverges_at) in [
+            (Some(5), Some(100), None),
+            (Some(5), Some(130), None),
+            (Some(5), Some(90), Some(90)),
+            // The new leader has no message of epoch 5, and more or fewer of epoch 4.
+            (Some(4), Some(120), Some(80)),
+            (Some(4), Some(60), Some(60)),
+            // Version 0 does not name the epoch.
+            (None, Some(90), Some(90)),
+            (None, Some(120), None),
+            (None, None, None),
+        ] {
+            assert_eq!(
+                position.divergence(leader_epoch, end_offset),
+                diverges_at,
+                "{leader_epoch:?} ends at {end_offset:?}"
+            );
+        }
+    }
+}

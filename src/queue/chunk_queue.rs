@@ -1,0 +1,624 @@
+//! The bounded queue between the fetchers and one stream.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use crossbeam_channel::Sender;
+
+use crate::cluster::TopicPartition;
+use crate::error::StreamError;
+use crate::partition::Ticket;
+use crate::protocol::AbortedTransactions;
+use crate::queue::buffer_pool::PooledBuffer;
+use crate::queue::in_flight::InFlight;
+use crate::queue::partition_topic_info::PartitionTopicInfo;
+use crate::queue::room::{Full, Room, StreamPace, UsedBytes};
+use crate::sync::{self, AtomicU64, Condvar, Mutex};
+
+/// A bounded first-in, first-out queue of fetched message sets ("chunks"), from any number of fetchers to one stream.
+///
+/// A fetcher reserves room before it sends a request, and leaves out partitions whose queue is full. So a slow stream
+/// holds back only its own partitions. The chunk limit can be exceeded by one chunk for each partition.
+#[derive(Debug)]
+pub(crate) struct ChunkQueue {
+    state: Mutex<QueueState>,
+    /// Signalled after each change of `state` for which a stream may wait.
+    arrived: Condvar,
+    max_bytes: usize,
+    in_flight: InFlight,
+    interruptions: AtomicU64,
+}
+
+/// Identifies a queue by its address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct QueueId(usize);
+
+#[derive(Debug, Default)]
+struct QueueState {
+    entries: VecDeque<QueueEntry>,
+    room: Room,
+    /// Fetchers to wake when there is room.
+    waiting: Vec<Sender<()>>,
+    closed: bool,
+    nudged: bool,
+    /// When the drop of the stream was last reported.
+    dropped: Option<Instant>,
+}
+
+impl ChunkQueue {
+    /// Appends an entry, and wakes the stream. Never waits, because the fetcher has reserved the room.
+    pub(crate) fn push(&self, entry: QueueEntry) {
+        let mut state = self.state.lock();
+        if state.closed {
+            // Dropping the entry needs the lock.
+            return drop(state);
+        }
+        // A large message set arrives in several entries, and counts once.
+        if entry.ends_set() {
+            state.room.add_chunk(sync::now());
+        }
+        state.entries.push_back(entry);
+        drop(state);
+        self.arrived.notify_one();
+    }
+
+    /// Removes the first entry, and wakes fetchers that wait for room. Waits for one until `deadline`, or forever.
+    ///
+    /// The stream calls this in the application's thread.
+    pub(crate) fn take(&self, deadline: Option<Instant>) -> Taken {
+        self.wait(deadline, |state| {
+            let entry = state.entries.pop_front()?;
+            state.change_room(|room| room.remove_entry(entry.ends_set()));
+            Some(entry)
+        })
+    }
+
+    /// `max_chunks` is `queued.max.message.chunks`, `max_bytes` this stream's share of `queued.max.bytes`.
+    ///
+    /// `max_unacknowledged` is `ack.max.pending` with `consumed.on=ack`, and `None` otherwise.
+    pub(crate) fn new(
+        max_chunks: usize,
+        max_bytes: usize,
+        max_unacknowledged: Option<usize>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            state: Mutex::new(QueueState {
+                room: Room::new(max_chunks, max_bytes),
+                ..QueueState::default()
+            }),
+            arrived: Condvar::new(),
+            max_bytes,
+            in_flight: InFlight::new(max_unacknowledged),
+            interruptions: AtomicU64::new(0),
+        })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn without_acks(max_chunks: usize, max_bytes: usize) -> Arc<Self> {
+        Self::new(max_chunks, max_bytes, None)
+    }
+
+    /// Reserves room for a message set of at most `bytes`. If there is none, `waiter` receives a token once there is.
+    pub(crate) fn reserve_in_turn(
+        self: &Arc<Self>,
+        partition: &TopicPartition,
+        has_backlog: bool,
+        bytes: usize,
+        waiter: &Sender<()>,
+        now: Instant,
+    ) -> Result<Charge, Full> {
+        self.charge(bytes, waiter, |room| {
+            room.reserve_in_turn(partition, has_backlog, bytes, now)
+        })
+    }
+
+    /// Reserves room out of turn.
+    #[cfg(test)]
+    pub(crate) fn reserve(
+        self: &Arc<Self>,
+        bytes: usize,
+        waiter: &Sender<()>,
+    ) -> Result<Charge, Full> {
+        self.charge(bytes, waiter, |room| room.reserve(bytes, sync::now()))
+    }
+
+    fn charge(
+        self: &Arc<Self>,
+        bytes: usize,
+        waiter: &Sender<()>,
+        reserve: impl FnOnce(&mut Room) -> Result<(), Full>,
+    ) -> Result<Charge, Full> {
+        let mut state = self.state.lock();
+        let reserved = state.change_room(reserve);
+        reserved.inspect_err(|_| state.add_waiting(waiter))?;
+        Ok(self.reservation(bytes))
+    }
+
+    /// Returns the charge for a message set that was requested without room.
+    pub(crate) fn empty_reservation(self: &Arc<Self>) -> Charge {
+        self.reservation(0)
+    }
+
+    fn reservation(self: &Arc<Self>, bytes: usize) -> Charge {
+        let (queue, is_reservation) = (Arc::clone(self), true);
+        let used = UsedBytes {
+            bytes,
+            is_reservation,
+        };
+        Charge { queue, used }
+    }
+
+    pub(crate) fn id(&self) -> QueueId {
+        QueueId(std::ptr::from_ref(self).addr())
+    }
+
+    /// Waits like [`take`](Self::take), but leaves the entries in the queue.
+    pub(crate) fn await_nudge(&self, deadline: Option<Instant>) -> Taken {
+        self.wait(deadline, |_| None)
+    }
+
+    fn wait(
+        &self,
+        deadline: Option<Instant>,
+        next: impl Fn(&mut QueueState) -> Option<QueueEntry>,
+    ) -> Taken {
+        let mut state = self.state.lock();
+        let mut is_late = false;
+        loop {
+            if state.closed {
+                return Taken::Closed;
+            }
+            if let Some(entry) = next(&mut state) {
+                return Taken::Entry(entry);
+            }
+            if std::mem::take(&mut state.nudged) {
+                return Taken::Nudged;
+            }
+            if is_late {
+                return Taken::TimedOut;
+            }
+            match deadline {
+                None => self.arrived.wait(&mut state),
+                Some(deadline) => {
+                    is_late = self.arrived.wait_until(&mut state, deadline).timed_out();
+                }
+            }
+        }
+    }
+
+    /// Wakes the stream to check its state again. If it is not waiting, its next wait returns at once.
+    pub(crate) fn nudge(&self) {
+        let mut state = self.state.lock();
+        state.nudged = true;
+        drop(state);
+        self.arrived.notify_one();
+    }
+
+    /// Ends the batch that the stream collects, because queued messages have become invalid.
+    pub(super) fn interrupt(&self) {
+        self.interruptions.fetch_add(1, Ordering::AcqRel);
+        self.nudge();
+    }
+
+    /// Returns the number of calls of [`interrupt`](Self::interrupt).
+    pub(crate) fn interruptions(&self) -> u64 {
+        self.interruptions.load(Ordering::Acquire)
+    }
+
+    /// Drops all entries. Called by a rebalance, after the fetchers have stopped.
+    ///
+    /// Each entry refers back to the queue, so they would never be freed without this.
+    pub(crate) fn clear(&self) {
+        self.interruptions.fetch_add(1, Ordering::AcqRel);
+        let mut state = self.state.lock();
+        state.change_room(Room::clear);
+        let entries = std::mem::take(&mut state.entries);
+        drop(state);
+        // Outside the lock, because dropping a chunk takes it to release the charge.
+        drop(entries);
+        self.nudge();
+    }
+
+    /// Ends the stream: drops all entries, and later ones too.
+    pub(crate) fn close(&self) {
+        self.state.lock().closed = true;
+        self.arrived.notify_all();
+        self.clear();
+    }
+
+    /// Records that the drop of the stream was reported at `at`.
+    pub(crate) fn set_dropped(&self, at: Instant) {
+        self.state.lock().dropped = Some(at);
+    }
+
+    /// Returns when the drop of the stream was last reported. `None` while the stream exists.
+    pub(crate) fn dropped(&self) -> Option<Instant> {
+        self.state.lock().dropped
+    }
+
+    #[inline]
+    pub(crate) fn in_flight(&self) -> &InFlight {
+        &self.in_flight
+    }
+
+    pub(crate) fn max_bytes(&self) -> usize {
+        self.max_bytes
+    }
+
+    pub(crate) fn stream_pace(&self) -> StreamPace {
+        self.state.lock().room.stream_pace()
+    }
+
+    /// Returns the number of entries, including ones without messages.
+    pub(crate) fn entries(&self) -> usize {
+        self.state.lock().entries.len()
+    }
+
+    /// Returns the bytes that are reserved, queued, or held by the stream.
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> usize {
+        self.state.lock().room.bytes().0
+    }
+
+    /// Returns the number of queued message sets. Kafka's metric `FetchQueueSize`.
+    pub(crate) fn chunks(&self) -> usize {
+        self.state.lock().room.chunks()
+    }
+}
+
+impl QueueState {
+    /// Changes the room, and wakes the waiting fetchers if they may get some now.
+    fn change_room<T>(&mut self, change: impl FnOnce(&mut Room) -> T) -> T {
+        let result = change(&mut self.room);
+        if self.room.take_change() {
+            self.wake_waiting();
+        }
+        result
+    }
+
+    fn add_waiting(&mut self, waiter: &Sender<()>) {
+        if !self.waiting.iter().any(|other| other.same_channel(waiter)) {
+            self.waiting.push(waiter.clone());
+        }
+    }
+
+    fn wake_waiting(&mut self) {
+        for waiter in self.waiting.drain(..) {
+            // A token that is already there wakes the fetcher, too.
+            let _ = waiter.try_send(());
+        }
+    }
+}
+
+/// The result of [`ChunkQueue::take`].
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "only returned, never stored")]
+pub(crate) enum Taken {
+    Entry(QueueEntry),
+    /// There is no entry, but [`ChunkQueue::nudge`] was called.
+    Nudged,
+    TimedOut,
+    /// The connector was shut down. Permanent.
+    Closed,
+}
+
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "most entries are chunks")]
+pub(crate) enum QueueEntry {
+    Messages(Chunk),
+    /// The following messages of `info` begin at the later `offset`.
+    Reposition {
+        info: Arc<PartitionTopicInfo>,
+        epoch: u64,
+        offset: i64,
+    },
+    Halt(Halt),
+}
+
+impl QueueEntry {
+    /// Whether this is a message set, or its last part.
+    fn ends_set(&self) -> bool {
+        matches!(self, Self::Messages(chunk) if !chunk.is_continued)
+    }
+}
+
+/// A message set from a fetcher, or a part of a large one.
+#[derive(Debug)]
+pub(crate) struct Chunk {
+    pub(crate) info: Arc<PartitionTopicInfo>,
+    /// The requested position. The set may begin before its offset.
+    pub(crate) ticket: Ticket,
+    pub(crate) message_set: PooledBuffer,
+    /// The room in the queue, until the stream has processed the set.
+    pub(crate) charge: Charge,
+    /// Whether an entry is known to begin at the requested offset. If not, the first messages may be before it.
+    pub(crate) begins_entry: bool,
+    /// Whether more of the same message set follows. Only the last part counts for `queued.max.message.chunks`.
+    pub(crate) is_continued: bool,
+    pub(crate) high_watermark: Option<i64>,
+    /// Aborted transactions in the set, which are not delivered.
+    pub(crate) aborted: AbortedTransactions,
+}
+
+impl Chunk {
+    pub(crate) fn new(
+        info: Arc<PartitionTopicInfo>,
+        ticket: Ticket,
+        message_set: PooledBuffer,
+        charge: Charge,
+    ) -> Self {
+        Self {
+            info,
+            ticket,
+            message_set,
+            charge,
+            begins_entry: false,
+            is_continued: false,
+            high_watermark: None,
+            aborted: AbortedTransactions::default(),
+        }
+    }
+
+    /// Returns the size before decompression.
+    pub(crate) fn bytes(&self) -> usize {
+        let bytes = self.message_set.bytes_with_hints();
+        bytes.saturating_add(self.aborted.bytes())
+    }
+}
+
+/// Why fetching has stopped. Queued after the messages before the stop.
+#[derive(Debug)]
+pub(crate) struct Halt {
+    pub(crate) info: Arc<PartitionTopicInfo>,
+    pub(crate) epoch: u64,
+    pub(crate) error: Box<StreamError>,
+}
+
+/// The room that a message set takes in a queue. Released when dropped.
+#[derive(Debug)]
+pub(crate) struct Charge {
+    queue: Arc<ChunkQueue>,
+    used: UsedBytes,
+}
+
+impl Charge {
+    pub(super) fn queue(&self) -> &ChunkQueue {
+        &self.queue
+    }
+
+    /// Moves up to `bytes` of this charge to a new one.
+    pub(crate) fn split_off(&mut self, bytes: usize) -> Self {
+        let bytes = bytes.min(self.used.bytes);
+        self.used.bytes -= bytes;
+        Self {
+            queue: Arc::clone(&self.queue),
+            used: UsedBytes { bytes, ..self.used },
+        }
+    }
+
+    /// Raises a reservation to at least `bytes`. Returns `false`, without effect, if there is no room for them.
+    pub(crate) fn extend(&mut self, bytes: usize) -> bool {
+        let bytes = bytes.max(self.used.bytes);
+        self.replace(UsedBytes { bytes, ..self.used }, Room::allows)
+    }
+
+    /// Sets the charge to the `bytes` of a response. Returns `false`, without effect, if there is no room for them.
+    pub(crate) fn settle(&mut self, bytes: usize) -> bool {
+        let is_reservation = false;
+        self.replace(
+            UsedBytes {
+                bytes,
+                is_reservation,
+            },
+            Room::allows,
+        )
+    }
+
+    /// Sets the charge to the bytes in use: fewer than reserved, or more after decompression.
+    pub(crate) fn resize(&mut self, bytes: usize) {
+        let is_reservation = false;
+        self.replace(
+            UsedBytes {
+                bytes,
+                is_reservation,
+            },
+            |_, _, _| true,
+        );
+    }
+
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> usize {
+        self.used.bytes
+    }
+
+    fn replace(&mut self, by: UsedBytes, allows: fn(&Room, UsedBytes, usize) -> bool) -> bool {
+        // Locked for both the check and the change, because several fetchers receive responses at the same time.
+        let mut state = self.queue.state.lock();
+        let is_allowed = allows(&state.room, self.used, by.bytes);
+        if is_allowed {
+            state.change_room(|room| room.replace(&mut self.used, by));
+        }
+        is_allowed
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+    use std::time::Duration;
+
+    use crossbeam_channel::bounded;
+
+    use crate::queue::buffer_pool::BufferPool;
+
+    use super::*;
+
+    fn chunk(queue: &Arc<ChunkQueue>, charge: Charge) -> QueueEntry {
+        let partition = TopicPartition::new("orders", 0);
+        let info = PartitionTopicInfo::at(partition, Arc::clone(queue), Some(0));
+        let ticket = info.update(|state| state.ticket().at(0));
+        let set = PooledBuffer::whole(vec![0; charge.used.bytes], &BufferPool::new(0));
+        QueueEntry::Messages(Chunk::new(info, ticket, set, charge))
+    }
+
+    #[test]
+    fn a_response_does_not_reset_the_age_of_a_full_queue() {
+        // A response must not restart the time for which the queue has been full. That time limits the next request's
+        // wait.
+        let queue = ChunkQueue::without_acks(10, 100);
+        let (waiter, _token) = bounded(1);
+        let mut held = vec![queue.reserve(10, &waiter).unwrap()];
+        assert!(held[0].settle(10));
+        let full_since = || match queue.reserve(100, &waiter) {
+            Err(Full::Since(since)) => since,
+            other => panic!("{other:?}"),
+        };
+        let since = full_since();
+        for bytes in [0, 5] {
+            let mut request = queue.reserve(80, &waiter).unwrap();
+            assert!(request.settle(bytes));
+            assert_eq!(full_since(), since);
+            held.push(request);
+        }
+    }
+
+    #[test]
+    fn a_full_queue_refuses_and_notifies_when_there_is_room() {
+        let queue = ChunkQueue::without_acks(2, 1000);
+        let (waiter, token) = bounded(1);
+        for _ in 0..2 {
+            let charge = queue.reserve(10, &waiter).unwrap();
+            queue.push(chunk(&queue, charge));
+        }
+        let full = queue.reserve(10, &waiter).unwrap_err();
+        assert_eq!(
+            queue.reserve(10, &waiter).unwrap_err(),
+            full,
+            "full since the same time"
+        );
+        assert!(token.try_recv().is_err());
+        assert!(matches!(queue.take(None), Taken::Entry(_)));
+        assert!(token.try_recv().is_ok());
+        assert!(queue.reserve(10, &waiter).is_ok());
+    }
+
+    #[test]
+    fn bytes_count_until_the_stream_drops_the_chunk() {
+        let queue = ChunkQueue::without_acks(10, 100);
+        let (waiter, token) = bounded(1);
+        let charge = queue.reserve(60, &waiter).unwrap();
+        queue.push(chunk(&queue, charge));
+        let Taken::Entry(QueueEntry::Messages(mut held)) = queue.take(None) else {
+            panic!("a chunk is there");
+        };
+        assert!(queue.reserve(60, &waiter).is_err(), "60 of 100 are in use");
+        held.charge.resize(20);
+        assert!(token.try_recv().is_ok());
+        let second = queue.reserve(60, &waiter).unwrap();
+        drop(second);
+        held.charge.resize(500);
+        assert!(
+            queue.reserve(1, &waiter).is_err(),
+            "decompressed bytes count"
+        );
+        drop(held);
+        assert!(queue.reserve(100, &waiter).is_ok());
+    }
+
+    #[test]
+    fn reserved_room_does_not_count_as_a_slow_stream() {
+        // Only a slow stream shortens the wait of the next request. With reserved room, that would cause a busy loop.
+        let queue = ChunkQueue::without_acks(2, 100);
+        let (waiter, token) = bounded(1);
+        let mut first = queue.reserve(60, &waiter).unwrap();
+        assert_eq!(queue.reserve(60, &waiter).unwrap_err(), Full::Reserved);
+        first.resize(50);
+        assert!(token.try_recv().is_ok());
+        let full = queue.reserve(60, &waiter).unwrap_err();
+        assert!(matches!(full, Full::Since(_)), "{full:?}");
+        drop(first);
+        assert!(queue.reserve(60, &waiter).is_ok());
+        assert_eq!(queue.state.lock().room.bytes().1, 0);
+    }
+
+    #[test]
+    fn a_set_larger_than_its_reservation_needs_room() {
+        let queue = ChunkQueue::without_acks(2, 100);
+        let (waiter, _token) = bounded(1);
+        let mut first = queue.reserve(10, &waiter).unwrap();
+        let mut second = queue.reserve(10, &waiter).unwrap();
+        assert!(first.settle(80));
+        assert!(!second.settle(30), "90 of 100 are in use");
+        assert!(second.settle(5), "less than reserved always fits");
+        drop(first);
+        let mut third = queue.reserve(10, &waiter).unwrap();
+        drop(second);
+        assert!(
+            third.settle(500),
+            "an empty queue has room for a message set of any size"
+        );
+    }
+
+    #[test]
+    fn an_empty_queue_has_room_for_any_chunk() {
+        let queue = ChunkQueue::without_acks(1, 10);
+        let (waiter, _token) = bounded(1);
+        assert!(queue.reserve(1_000_000, &waiter).is_ok());
+    }
+
+    #[test]
+    fn close_wakes_the_stream_and_drops_later_chunks() {
+        let queue = ChunkQueue::without_acks(2, 1000);
+        let waiting = {
+            let queue = Arc::clone(&queue);
+            thread::spawn(move || matches!(queue.take(None), Taken::Closed))
+        };
+        queue.close();
+        assert!(waiting.join().unwrap());
+        let (waiter, _token) = bounded(1);
+        let charge = queue.reserve(10, &waiter).unwrap();
+        queue.push(chunk(&queue, charge));
+        assert_eq!(queue.chunks(), 0);
+        assert!(matches!(queue.take(None), Taken::Closed));
+        assert_eq!(queue.bytes(), 0);
+    }
+
+    #[test]
+    fn a_wait_with_a_deadline_times_out_and_can_be_repeated() {
+        let queue = ChunkQueue::without_acks(2, 1000);
+        for _ in 0..2 {
+            let deadline = Instant::now() + Duration::from_millis(1);
+            assert!(matches!(queue.take(Some(deadline)), Taken::TimedOut));
+        }
+    }
+
+    #[test]
+    fn a_closed_queue_is_freed_with_its_chunks() {
+        let queue = ChunkQueue::without_acks(2, 1000);
+        let charge = queue.reserve(10, &bounded(1).0).unwrap();
+        queue.push(chunk(&queue, charge));
+        queue.close();
+        assert_eq!(Arc::strong_count(&queue), 1);
+    }
+
+    #[test]
+    fn clear_releases_all_bytes() {
+        let queue = ChunkQueue::without_acks(2, 1000);
+        let (waiter, _token) = bounded(1);
+        for _ in 0..2 {
+            let charge = queue.reserve(10, &waiter).unwrap();
+            queue.push(chunk(&queue, charge));
+        }
+        queue.clear();
+        assert_eq!(queue.bytes(), 0);
+        assert!(queue.reserve(1000, &waiter).is_ok());
+    }
+}

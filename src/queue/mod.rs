@@ -1,0 +1,38 @@
+//! What the fetchers and the streams share.
+//!
+//! ```text
+//!  fetcher ---> PartitionTopicInfo::enqueue ---> ChunkQueue, one per stream ---> stream
+//!                        |                                                         |
+//!                  PartitionState <---------------- consumed offsets --------------+
+//! ```
+//!
+//! The classic design:
+//!
+//! - `partition_topic_info`: shares the state of a partition between threads
+//! - `chunk_queue`: the bounded queue of a stream
+//!
+//! Refinements:
+//!
+//! - `room`: the limits of a queue, and the turns of its partitions
+//! - `in_flight`: messages that were returned but not consumed
+//! - `changes`: notifies a fetcher when another thread changes a partition
+//! - `buffer_pool`: reuses the buffers of message sets
+//! - `unpack_ahead`: a fetcher without room decompresses for the streams
+
+mod buffer_pool;
+mod changes;
+mod chunk_queue;
+mod in_flight;
+mod partition_topic_info;
+mod room;
+mod unpack_ahead;
+
+pub(crate) use buffer_pool::{BufferPool, PooledBuffer};
+pub(crate) use changes::Changes;
+pub(crate) use chunk_queue::{Charge, Chunk, ChunkQueue, Halt, QueueEntry, QueueId, Taken};
+pub(crate) use in_flight::Gate;
+pub(crate) use partition_topic_info::PartitionTopicInfo;
+#[cfg(test)]
+pub(crate) use partition_topic_info::UPDATES;
+pub(crate) use room::{Full, StreamPace, TURN_RENEWAL};
+pub(crate) use unpack_ahead::{Offer, Offers};

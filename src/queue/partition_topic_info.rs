@@ -1,0 +1,442 @@
+//! Shares the state of a partition between its fetcher, its stream and the application.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use crate::cluster::TopicPartition;
+use crate::partition::{Marker, MessageId, Ownership, PartitionState, StreamView};
+use crate::queue::changes::Watcher;
+use crate::queue::chunk_queue::{Chunk, ChunkQueue, Halt, QueueEntry};
+use crate::stats::PartitionStats;
+use crate::sync::{self, AtomicI64, AtomicU8, AtomicU64, Mutex, MutexGuard};
+
+/// Bits of `hold`: the reasons to deliver nothing. Only a pause ends.
+const PAUSED: u8 = 1;
+const REVOKING: u8 = 2;
+const REVOKED: u8 = 4;
+
+#[cfg(test)]
+thread_local! {
+    /// Counts the calls of [`PartitionTopicInfo::update`] in this thread.
+    pub(crate) static UPDATES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+/// A partition that the member owns: its [`PartitionState`] under a lock, and the queue of its stream.
+///
+/// The stream takes no lock for a message. It reads `epoch` and `hold`, which are copies of the state, and writes two
+/// marks, which the state adopts. A rebalance revokes this object and creates another one.
+#[derive(Debug)]
+pub(crate) struct PartitionTopicInfo {
+    topic_partition: TopicPartition,
+    queue: Arc<ChunkQueue>,
+    state: Mutex<PartitionState>,
+    consumed: StreamMark,
+    returned: StreamMark,
+    epoch: AtomicU64,
+    /// [`PAUSED`], [`REVOKING`] and [`REVOKED`]. One number, because it is read for each message.
+    hold: AtomicU8,
+    /// Is notified when the [`fetcher_view`](PartitionState::fetcher_view) changes.
+    pub(crate) watcher: Watcher,
+}
+
+impl PartitionTopicInfo {
+    /// Reads or changes the state, and passes the effects on to the stream and the fetcher.
+    #[inline]
+    pub(crate) fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut PartitionState) -> T) -> T {
+        #[cfg(test)]
+        UPDATES.set(UPDATES.get() + 1);
+        let mut state = self.locked();
+        let epoch = state.ticket().epoch;
+        state.on_marks(self.returned.in_epoch(epoch), self.consumed.in_epoch(epoch));
+        let (before, of_fetcher) = (state.stream_view(), state.fetcher_view());
+        let result = change(&mut state);
+        let after = state.stream_view();
+        self.publish(&before, &after);
+        if let Some(marker) = state.take_marker() {
+            self.push_marker(marker, after.epoch);
+        }
+        self.count_in_flight(before.unacknowledged, after.unacknowledged);
+        let concerns_fetcher = state.fetcher_view() != of_fetcher;
+        drop(state);
+        if concerns_fetcher {
+            self.watcher.notify(&self.topic_partition);
+        }
+        result
+    }
+
+    /// Puts `chunk` into the queue and moves the fetch offset to `next`. Returns `false` if it did neither.
+    pub(crate) fn enqueue(self: &Arc<Self>, mut chunk: Chunk, next: i64) -> bool {
+        self.update(|state| {
+            chunk.begins_entry = state.is_entry_start(chunk.ticket.offset);
+            if !state.on_messages(chunk.ticket, &chunk.message_set, next) {
+                return false;
+            }
+            state.raise_high_watermark(chunk.high_watermark);
+            // Under the lock, so that a marker follows the chunk.
+            self.queue.push(QueueEntry::Messages(chunk));
+            true
+        })
+    }
+
+    pub(crate) fn new(
+        topic_partition: TopicPartition,
+        queue: Arc<ChunkQueue>,
+        state: PartitionState,
+    ) -> Arc<Self> {
+        let view = state.stream_view();
+        Arc::new(Self {
+            topic_partition,
+            queue,
+            state: Mutex::new(state),
+            consumed: StreamMark::new(),
+            returned: StreamMark::new(),
+            epoch: AtomicU64::new(view.epoch),
+            hold: AtomicU8::new(hold(&view)),
+            watcher: Watcher::default(),
+        })
+    }
+
+    /// Creates a partition without an end, whose stored offset is `start`.
+    #[cfg(test)]
+    pub(crate) fn at(of: TopicPartition, queue: Arc<ChunkQueue>, start: Option<i64>) -> Arc<Self> {
+        Self::new(of, queue, PartitionState::new(start))
+    }
+
+    pub(crate) fn topic_partition(&self) -> &TopicPartition {
+        &self.topic_partition
+    }
+
+    pub(crate) fn queue(&self) -> &Arc<ChunkQueue> {
+        &self.queue
+    }
+
+    #[cfg(test)]
+    pub(crate) fn consumed(self: &Arc<Self>) -> Option<i64> {
+        self.update(|state| state.committable())
+    }
+
+    pub(crate) fn stats(self: &Arc<Self>) -> PartitionStats {
+        let (of, now) = (self.topic_partition.clone(), sync::now());
+        self.update(|state| state.stats(of, now))
+    }
+
+    /// See [`PartitionState::seek`].
+    pub(crate) fn seek(self: &Arc<Self>, offset: i64) -> bool {
+        self.update(|state| state.seek(offset))
+    }
+
+    /// See [`PartitionState::set_limit`].
+    pub(crate) fn set_limit(self: &Arc<Self>, limit: Option<i64>) {
+        self.update(|state| state.set_limit(limit));
+    }
+
+    /// See [`PartitionState::set_paused`].
+    pub(crate) fn pause(self: &Arc<Self>) {
+        self.update(|state| state.set_paused(true));
+    }
+
+    pub(crate) fn resume(self: &Arc<Self>) {
+        self.update(|state| state.set_paused(false));
+    }
+
+    /// Stops delivery and fetching permanently. The application may still commit, seek and pause.
+    pub(crate) fn stop_delivery(self: &Arc<Self>) {
+        self.update(|state| state.set_ownership(Ownership::Revoking));
+    }
+
+    /// Ends the ownership. Only the last commit may follow.
+    pub(crate) fn revoke(self: &Arc<Self>) {
+        self.update(|state| state.set_ownership(Ownership::Revoked));
+    }
+
+    /// Whether delivery has stopped, because the partition will be revoked or was revoked.
+    pub(crate) fn is_revoking(&self) -> bool {
+        self.hold.load(Ordering::Acquire) & REVOKING != 0
+    }
+
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.hold.load(Ordering::Acquire) & REVOKED != 0
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        self.hold.load(Ordering::Acquire) & PAUSED != 0
+    }
+
+    /// Whether a chunk or message of `epoch` may be delivered now. Called for each message.
+    #[inline]
+    pub(crate) fn is_current(&self, epoch: u64) -> bool {
+        self.hold.load(Ordering::Acquire) == 0 && self.epoch.load(Ordering::Acquire) == epoch
+    }
+
+    /// Whether a revocation or a seek has invalidated the messages of `epoch`. Permanent, unlike a pause.
+    pub(crate) fn is_outdated(&self, epoch: u64) -> bool {
+        self.is_revoking() || self.epoch.load(Ordering::Acquire) != epoch
+    }
+
+    /// Records that the application has consumed all messages before `next`. Called by the stream's thread.
+    #[inline]
+    pub(crate) fn mark_consumed(&self, next: i64, epoch: u64) {
+        if self.epoch.load(Ordering::Acquire) == epoch {
+            self.consumed.mark(next, epoch);
+        }
+    }
+
+    /// Records that the stream has returned all messages before `next`. Called by the stream's thread.
+    #[inline]
+    pub(crate) fn mark_returned(&self, next: i64, epoch: u64) {
+        self.returned.mark(next, epoch);
+    }
+
+    /// See [`PartitionState::on_unacknowledged`].
+    #[inline]
+    pub(crate) fn add_unacknowledged(&self, message: MessageId, now: Instant) -> bool {
+        self.update_acks(|state| state.on_unacknowledged(message, now))
+    }
+
+    #[inline]
+    pub(crate) fn acknowledge(&self, message: MessageId) {
+        self.update_acks(|state| state.acks.acknowledge(message));
+    }
+
+    /// As [`update`](Self::update), for a change that moves no offset. Faster, because each message needs two.
+    #[inline]
+    fn update_acks(&self, change: impl FnOnce(&mut PartitionState) -> bool) -> bool {
+        let mut state = self.locked();
+        let before = state.acks.len();
+        let has_changed = change(&mut state);
+        self.count_in_flight(before, state.acks.len());
+        has_changed
+    }
+
+    #[inline]
+    fn locked(&self) -> MutexGuard<'_, PartitionState> {
+        self.state.lock()
+    }
+
+    /// Writes a change of the state to the atomics.
+    #[inline]
+    fn publish(&self, before: &StreamView, after: &StreamView) {
+        if (after.ownership, after.is_paused) != (before.ownership, before.is_paused) {
+            self.hold.store(hold(after), Ordering::Release);
+        }
+        if after.epoch != before.epoch {
+            self.epoch.store(after.epoch, Ordering::Release);
+            // In this order: a batch that begins in between gets no message of the old epoch.
+            self.queue.interrupt();
+        } else if after.consumed != before.consumed {
+            self.consumed.correct(after.consumed, after.epoch);
+            self.returned.correct(after.returned, after.epoch);
+        }
+    }
+
+    fn push_marker(self: &Arc<Self>, marker: Marker, epoch: u64) {
+        let info = Arc::clone(self);
+        self.queue.push(match marker {
+            Marker::Reposition(offset) => QueueEntry::Reposition {
+                info,
+                epoch,
+                offset,
+            },
+            Marker::Halt(error) => QueueEntry::Halt(Halt { info, epoch, error }),
+        });
+    }
+
+    #[inline]
+    fn count_in_flight(&self, before: usize, after: usize) {
+        let in_flight = self.queue.in_flight();
+        if after > before {
+            in_flight.add(after - before);
+        } else if after < before && in_flight.remove(before - after) {
+            self.queue.nudge();
+        }
+    }
+}
+
+fn hold(view: &StreamView) -> u8 {
+    let ownership = match view.ownership {
+        Ownership::Owned => 0,
+        Ownership::Revoking => REVOKING,
+        Ownership::Revoked => REVOKING | REVOKED,
+    };
+    ownership | if view.is_paused { PAUSED } else { 0 }
+}
+
+/// An offset that the stream has reached, and the epoch in which it is valid.
+///
+/// Only the stream's thread sets marks, once per message and without a lock. The epoch prevents a mark from replacing
+/// the new position after a seek by another thread.
+#[derive(Debug)]
+struct StreamMark {
+    /// `u64::MAX` before the first mark.
+    epoch: AtomicU64,
+    next: AtomicI64,
+}
+
+impl StreamMark {
+    fn new() -> Self {
+        Self {
+            epoch: AtomicU64::new(u64::MAX),
+            next: AtomicI64::new(0),
+        }
+    }
+
+    #[inline]
+    fn mark(&self, next: i64, epoch: u64) {
+        // In this order: a thread that reads the epoch must not read an older offset.
+        self.next.store(next, Ordering::Release);
+        self.epoch.store(epoch, Ordering::Release);
+    }
+
+    /// Returns the last mark if it was set in `epoch`. Called under the lock.
+    #[inline]
+    fn in_epoch(&self, epoch: u64) -> Option<i64> {
+        let is_of_epoch = self.epoch.load(Ordering::Acquire) == epoch;
+        is_of_epoch.then(|| self.next.load(Ordering::Acquire))
+    }
+
+    /// Replaces a mark of `epoch`. Called under the lock, while the stream has no messages of the partition.
+    fn correct(&self, next: Option<i64>, epoch: u64) {
+        if let Some(next) = next.filter(|_| self.in_epoch(epoch).is_some()) {
+            self.next.store(next, Ordering::Release);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fetch::tests::PartitionSteps;
+    use crate::partition::Next;
+    use crate::queue::buffer_pool::{BufferPool, PooledBuffer};
+    use crate::queue::chunk_queue::Taken;
+    use crate::tests::simulation::{explore, interrupt_after, spawn};
+
+    use super::*;
+
+    fn info() -> Arc<PartitionTopicInfo> {
+        let queue = ChunkQueue::without_acks(10, 1000);
+        PartitionTopicInfo::at(TopicPartition::new("orders", 3), queue, Some(5))
+    }
+
+    fn chunk(info: &Arc<PartitionTopicInfo>) -> Chunk {
+        let chunk = info.chunk(PooledBuffer::whole(vec![1], &BufferPool::new(0)));
+        let high_watermark = Some(100);
+        Chunk {
+            high_watermark,
+            ..chunk
+        }
+    }
+
+    #[test]
+    fn a_chunk_moves_the_fetched_offset_once() {
+        // KAFKA-4384: the fetch position moved before the messages were queued.
+        let info = info();
+        let late = chunk(&info);
+        assert!(info.enqueue(chunk(&info), 9));
+        assert_eq!((info.fetched(), info.consumed()), (Some(9), Some(5)));
+        assert!(!info.enqueue(late, 9), "a second fetcher came too late");
+        assert_eq!(info.queue.chunks(), 1);
+        assert_eq!(info.stats().lag(), Some(91));
+    }
+
+    #[test]
+    fn a_reset_after_queued_chunks_keeps_the_consumed_offset() {
+        // Kafka 0.8.2.2: the consumed offset moved at once, so queued messages were lost or repeated.
+        let info = info();
+        assert!(info.enqueue(chunk(&info), 9));
+        assert!(info.reset_to(20));
+        assert_eq!((info.fetched(), info.consumed()), (Some(20), Some(5)));
+        assert!(matches!(
+            info.queue.take(None),
+            Taken::Entry(QueueEntry::Messages(_))
+        ));
+        let Taken::Entry(QueueEntry::Reposition { offset, .. }) = info.queue.take(None) else {
+            panic!("the reset follows the chunk");
+        };
+        assert_eq!(offset, 20);
+    }
+
+    #[test]
+    fn nothing_of_a_revoked_partition_is_taken_or_delivered() {
+        let info = info();
+        info.revoke();
+        assert!(!info.enqueue(chunk(&info), 9));
+        assert!(!info.is_current(0));
+        assert!(!info.reset_to(1));
+        assert_eq!(info.next_step(), Next::Leave);
+    }
+
+    #[test]
+    fn a_seek_overrides_the_mark_of_a_consumed_message() {
+        // A mark that is written after the seek must not undo it.
+        let (info, epoch) = (info(), 0);
+        assert!(info.seek(50));
+        info.mark_consumed(6, epoch);
+        assert_eq!(info.consumed(), Some(50));
+        info.consumed.mark(6, epoch);
+        assert_eq!(info.consumed(), Some(50));
+        info.mark_consumed(51, 1);
+        assert_eq!(info.consumed(), Some(51));
+    }
+
+    #[test]
+    fn a_commit_never_reads_a_mark_from_before_a_seek() {
+        for seed in 0..200 {
+            let consumed = explore(seed, || {
+                let info = info();
+                info.mark_consumed(9, 0);
+                info.seek(2);
+                let of_stream = Arc::clone(&info);
+                let stream = spawn(move || of_stream.mark_consumed(3, 1));
+                interrupt_after(3);
+                let consumed = info.consumed();
+                stream.join().unwrap();
+                consumed
+            });
+            assert!(matches!(consumed, Some(2 | 3)), "seed {seed}: {consumed:?}");
+        }
+    }
+
+    #[test]
+    fn a_revoked_partition_refuses_a_seek() {
+        let info = info();
+        info.mark_consumed(7, 0);
+        info.revoke();
+        assert!(!info.seek(50));
+        assert_eq!(info.consumed(), Some(7));
+    }
+
+    #[test]
+    fn a_paused_partition_is_neither_fetched_nor_delivered() {
+        let info = info();
+        assert!(info.enqueue(chunk(&info), 9));
+        info.mark_consumed(7, 0);
+        info.pause();
+        assert_eq!(info.next_step(), Next::Wait);
+        assert!(!info.is_current(0));
+        assert!(
+            !info.enqueue(chunk(&info), 12),
+            "a response that was under way is requested again"
+        );
+        info.update(|state| state.rewind(Some(7), 0));
+        assert_eq!(info.consumed(), Some(7), "what was consumed stays so");
+        info.resume();
+        let at = info.next_step();
+        assert!(matches!(at, Next::Fetch(it) if (it.offset, it.epoch) == (7, 1)));
+        info.update(|state| state.rewind(Some(5), 0));
+        assert_eq!(info.next_step(), at, "the stream came too late");
+    }
+
+    #[test]
+    fn a_mark_holds_in_its_own_epoch_only() {
+        let marks = StreamMark::new();
+        assert_eq!(marks.in_epoch(0), None);
+        marks.mark(7, 0);
+        assert_eq!(marks.in_epoch(0), Some(7));
+        assert_eq!(marks.in_epoch(1), None, "a seek came in between");
+        marks.correct(Some(50), 1);
+        assert_eq!(marks.in_epoch(0), Some(7));
+        marks.correct(Some(50), 0);
+        assert_eq!(marks.in_epoch(0), Some(50));
+    }
+}
