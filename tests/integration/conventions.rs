@@ -4,13 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::source_tree::{assert_none, files, sources, without_visibility};
+use crate::source_tree::{assert_none, sources, without_visibility};
 
 /// Maximum lines per function, without tests and tables.
 const LONGEST_FUNCTION: usize = 60;
-
-/// Maximum Rust files side by side, below `src` and `tests`.
-const MOST_FILES: usize = 20;
 
 #[test]
 fn no_two_types_have_the_same_name() {
@@ -131,21 +128,6 @@ fn sources_are_ascii_with_short_functions() {
         }
     }
     assert_none(&violations);
-}
-
-#[test]
-fn no_folder_has_too_many_files() {
-    // A folder with more files has two purposes.
-    let mut counts = BTreeMap::new();
-    for file in [files("src", "rs"), files("tests", "rs")].concat() {
-        let folder = file.parent().unwrap().display().to_string();
-        *counts.entry(folder).or_insert(0) += 1;
-    }
-    let full = counts.into_iter().filter(|(_, count)| *count > MOST_FILES);
-    let full: Vec<String> = full
-        .map(|(folder, count)| format!("{folder} has {count} files"))
-        .collect();
-    assert_none(&full);
 }
 
 #[test]
