@@ -42,10 +42,10 @@ impl Watcher {
     }
 
     /// Reports a change of the partition, and ends the watch.
-    pub(crate) fn notify(&self, of: &TopicPartition) {
+    pub(crate) fn notify(&self, partition: &TopicPartition) {
         let changes = self.0.lock().take();
         if let Some(changes) = changes {
-            changes.partitions.lock().push(of.clone());
+            changes.partitions.lock().push(partition.clone());
             changes.wake();
         }
     }

@@ -1,89 +1,43 @@
 //! The partitions of a fetcher, from one request to its response.
 //!
-//! ```text
-//!            +------------- the response ---------------+
-//!            v                                          |
-//!  new ---> due ---> line of its queue --- room ---> requested
-//!           ^ |              |
-//!           | v              v
-//!           | paused        idle
-//!           | or ended       |
-//!           +-+-- a change --+
-//! ```
-//!
-//! A round visits only the due partitions and the front of each line. So its cost depends on the partitions that have
-//! changed, not on the number of all partitions.
+//! A round visits only the due partitions and the front of each line; [`Place`] has the terms. So its cost depends on
+//! the partitions that have changed, not on the number of all partitions.
 
 use std::mem;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crossbeam_channel::Sender;
-use indexmap::{IndexMap, IndexSet};
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::fetch::checks::{Lookup, Wanted};
 use crate::fetch::leaders::{Failures, FetchFailure};
-use crate::fetch::request::idle_partitions::{IdlePartition, IdlePartitions, PartitionKey};
-use crate::fetch::request::lines::Lines;
+use crate::fetch::request::id_timer::{IdTimer, LastSeen};
+use crate::fetch::request::place::{PartitionResult, Place};
 use crate::fetch::request::request_builder::{FetchNeeds, RequestBuilder, RequestedPartition};
+use crate::fetch::request::slots::{PartitionKey, Slot, Slots};
 use crate::net::FetchSession;
 use crate::partition::{LookupTicket, Next, Ticket, UnverifiedPosition};
 use crate::protocol::FetchRequest;
 use crate::queue::{Changes, PartitionTopicInfo};
 use crate::sync;
 
-/// The time without a request after which a topic may have been created again without an error.
-const UNSEEN: Duration = Duration::from_millis(200);
-
-/// The time without a request that makes a check of topic ids cheap, in multiples of the duration of a check.
-const UNSEEN_PER_CHECK: u32 = 100;
-
 /// The number of partitions without room after which a round skips the rest of a line.
 ///
 /// More than one, because a later partition can need less room, or have the next turn.
 const MOST_REFUSALS: usize = 64;
 
-/// One slot for each partition of a fetcher, with its part of the current request and its result.
+/// The partitions of a fetcher, with their parts of the current request and its result.
 ///
 /// The leader finder can remove a partition during a request. That releases its room, which a silent broker would keep
 /// until the request times out.
 pub(crate) struct FetchRound {
-    slots: IndexMap<TopicPartition, Slot>,
-    /// The partitions whose next step is unknown.
-    due: IndexSet<TopicPartition>,
-    lines: Lines,
-    idle: IdlePartitions,
-    /// The partitions of the current request. Has an idle one only if the response has changed it.
-    requested: Vec<TopicPartition>,
-    failed: Vec<TopicPartition>,
+    slots: Slots,
     changes: Arc<Changes>,
-    /// How long the last check of topic ids took.
-    check_time: Duration,
-}
-
-struct Slot {
-    info: Arc<PartitionTopicInfo>,
-    /// Its place in its line and in a request. The lowest is first.
-    place: u64,
-    /// Whether the partition has not been requested since it was added.
-    is_new: bool,
-    /// When it was last requested, or its topic id was checked. `None` if it has no id.
-    seen: Option<Instant>,
-    /// Until the response has reached the partition.
-    request: Option<RequestedPartition>,
-    result: PartitionResult,
-}
-
-/// What the last request has done for a partition.
-pub(crate) enum PartitionResult {
-    Omitted,
-    Requested,
-    /// Messages are in the queue.
-    Delivered,
-    OutOfRange(Ticket),
-    Failed(FetchFailure),
+    id_timer: IdTimer,
+    /// The number of the current request.
+    number: u64,
 }
 
 /// The next request of a fetcher.
@@ -102,24 +56,22 @@ struct Draft<'a> {
     starts: Wanted<LookupTicket>,
     unverified: Wanted<UnverifiedPosition>,
     needs_ids: bool,
-    /// The time without a request after which a partition needs its topic id.
-    unseen: Duration,
+    /// `fetch.wait.max.ms`.
+    wait: Duration,
 }
 
 impl FetchRound {
     /// `wake` receives a token when there may be more to request.
     pub(crate) fn new(wake: Sender<()>) -> Self {
         Self {
-            slots: IndexMap::new(),
-            due: IndexSet::new(),
-            lines: Lines::default(),
-            idle: IdlePartitions::new(sync::now()),
-            requested: Vec::new(),
-            failed: Vec::new(),
+            slots: Slots::default(),
             changes: Changes::new(wake),
-            check_time: Duration::ZERO,
+            id_timer: IdTimer::new(sync::now()),
+            number: 0,
         }
     }
+
+    // Before the request.
 
     /// Plans the next request: missing offsets first, then a fetch of each partition with room in its queue.
     ///
@@ -132,11 +84,11 @@ impl FetchRound {
             starts: Vec::new(),
             unverified: Vec::new(),
             needs_ids: false,
-            unseen: config.fetch_wait_max() + UNSEEN.max(self.check_time * UNSEEN_PER_CHECK),
+            wait: config.fetch_wait_max(),
         };
-        self.requested.clear();
+        self.number += 1;
         self.line_up(&mut draft);
-        self.idle.release_removed(draft.session);
+        self.slots.update_session(draft.session);
         // A reservation uses up the turn of a partition, even if a lookup then replaces the request.
         let looks_up = draft.needs_ids || !draft.starts.is_empty() || !draft.unverified.is_empty();
         let idle = if looks_up {
@@ -146,30 +98,26 @@ impl FetchRound {
         };
         let now = draft.request.now;
         let fetch = draft.request.build(idle);
-        if fetch.is_some() && self.idle.record_request(now) > draft.unseen {
-            let has_id = |of| self.slots.get(of).is_some_and(|slot| slot.seen.is_some());
-            draft.needs_ids |= self.idle.names().any(has_id);
+        if fetch.is_some() && self.id_timer.on_request(now, draft.wait) {
+            let is_unseen = |slot: &Slot| slot.place().is_idle() && slot.seen.has_id();
+            draft.needs_ids |= self.slots.all().any(is_unseen);
         }
         let ids = draft.needs_ids.then(|| Lookup::Ids(self.positions()));
         let Some(lookup) = ids.or_else(|| Lookup::first_of(draft.starts, draft.unverified)) else {
             return fetch.map_or(Plan::Wait, |(request, pause)| Plan::Fetch(request, pause));
         };
-        drop(self.take_missing());
+        self.slots.take_requests().for_each(drop);
         Plan::LookUp(lookup)
     }
 
     /// Puts the due partitions that can be fetched into the lines of their queues.
     fn line_up(&mut self, draft: &mut Draft) {
-        self.due.extend(self.changes.take());
-        for of in mem::take(&mut self.due) {
-            self.end_idleness(&of);
-            if let Some(slot) = self.slots.get(&of) {
-                self.lines.leave(&slot.info, slot.place);
-            }
-            if self.next_fetch(&of, draft).is_some()
-                && let Some(slot) = self.slots.get(&of)
-            {
-                self.lines.join(&slot.info, slot.place);
+        for partition in self.changes.take() {
+            self.interrupt(&partition, Place::Due);
+        }
+        for partition in self.slots.take_due() {
+            if self.next_fetch(&partition, draft).is_some() {
+                self.slots.move_to(&partition, Place::InLine);
             }
         }
     }
@@ -179,57 +127,56 @@ impl FetchRound {
     /// Those of a full queue need none. The fetcher waits for room instead, which a long poll would not notice.
     fn serve_lines(&mut self, draft: &mut Draft) -> usize {
         let mut blocked = 0;
-        for (queue, mut line) in self.lines.take() {
-            let mut refused = Vec::new();
-            while refused.len() < MOST_REFUSALS
-                && let Some((place, of)) = line.pop_first()
+        for queue in self.slots.lines().queues() {
+            let (mut refused, mut next_rank) = (0, 0);
+            while refused < MOST_REFUSALS
+                && let Some((rank, partition)) = self.slots.lines().first_from(queue, next_rank)
             {
-                if !self.serve(&of, draft) {
-                    refused.push((place, of));
-                }
+                refused += usize::from(!self.serve(&partition, draft));
+                next_rank = rank + 1;
             }
-            if !refused.is_empty() {
-                blocked += self.idle.count_of(queue);
-                draft.request.skip(line.len());
-                line.extend(refused);
-                self.lines.put_back(queue, line);
+            if refused > 0 {
+                blocked += self.slots.idle().count_of(queue);
+                draft
+                    .request
+                    .skip(self.slots.lines().length(queue) - refused);
             }
         }
-        self.idle.count() - blocked
+        self.slots.idle().count() - blocked
     }
 
     /// Takes the next step for a partition of a line. Returns `false` if it must wait for room.
-    fn serve(&mut self, of: &TopicPartition, draft: &mut Draft) -> bool {
-        let (Some(needs), Some(slot)) = (self.next_fetch(of, draft), self.slots.get_mut(of)) else {
+    fn serve(&mut self, partition: &TopicPartition, draft: &mut Draft) -> bool {
+        let needs = self.next_fetch(partition, draft);
+        let (Some(needs), Some(slot)) = (needs, self.slots.get_mut(partition)) else {
             return true;
         };
-        if needs.is_idle && !slot.is_new {
-            let partition = draft.request.partition(of, needs);
-            self.idle
-                .insert(&slot.info, needs.ticket, partition.max_bytes);
-            draft.session.keep(partition);
-        } else {
-            slot.request = draft.request.add(&slot.info, slot.place, needs);
-            if slot.request.is_none() {
-                return false;
+        let place = if needs.is_idle && !slot.is_new {
+            let standing = draft.request.partition(partition, needs);
+            let fetch_size = standing.max_bytes;
+            draft.session.keep(standing);
+            Place::Idle {
+                ticket: needs.ticket,
+                fetch_size,
+                confirmed: 0,
             }
-            slot.result = PartitionResult::Requested;
-            self.requested.push(of.clone());
-            self.due.insert(of.clone());
-        }
-        if let Some(seen) = &mut slot.seen {
-            let now = draft.request.now;
-            draft.needs_ids |= now.duration_since(mem::replace(seen, now)) > draft.unseen;
-        }
+        } else if let Some(request) = draft.request.add(&slot.info, slot.rank(), needs) {
+            Place::requested(request)
+        } else {
+            return false;
+        };
+        let (timer, now) = (&self.id_timer, draft.request.now);
+        draft.needs_ids |= timer.on_partition(&mut slot.seen, now, draft.wait);
         if mem::take(&mut slot.is_new) {
-            draft.session.restart_for(of);
+            draft.session.restart_for(partition);
         }
+        self.slots.move_to(partition, place);
         true
     }
 
     /// Returns what a fetch of the partition needs. If its next step is no fetch, takes that step instead.
-    fn next_fetch(&mut self, of: &TopicPartition, draft: &mut Draft) -> Option<FetchNeeds> {
-        let info = &self.slots.get(of)?.info;
+    fn next_fetch(&mut self, partition: &TopicPartition, draft: &mut Draft) -> Option<FetchNeeds> {
+        let info = &self.slots.get(partition)?.info;
         let (next, needs) = info.update(|state| {
             let next = state.next();
             let needs = FetchNeeds::of(next, state);
@@ -240,63 +187,51 @@ impl FetchRound {
             (next, needs)
         });
         match next {
-            Next::Fetch(_) | Next::Wait => {}
+            Next::Fetch(_) | Next::Wait | Next::Leave => {}
             Next::Identify => draft.needs_ids = true,
             Next::FindStart(ticket) => draft.starts.push((Arc::clone(info), ticket)),
             Next::Verify(position) => draft.unverified.push((Arc::clone(info), position)),
             // This may have been the last partition for which the stream waits.
             Next::AtEnd => info.queue().nudge(),
-            Next::Leave => self.remove(of),
         }
-        if matches!(next, Next::Identify | Next::FindStart(_) | Next::Verify(_)) {
-            self.due.insert(of.clone());
+        match next {
+            Next::Fetch(_) => {}
+            Next::Wait | Next::AtEnd => self.slots.move_to(partition, Place::Parked),
+            Next::Identify | Next::FindStart(_) | Next::Verify(_) => {
+                self.slots.move_to(partition, Place::Due);
+            }
+            Next::Leave => self.slots.remove(partition),
         }
         needs
     }
 
-    /// Removes a partition from the idle ones. Returns its slot and its request, if it was idle.
-    fn end_idleness(&mut self, of: &TopicPartition) -> Option<(&mut Slot, IdlePartition)> {
-        let idle = self.idle.remove(of)?;
-        let slot = self.slots.get_mut(of)?;
-        slot.seen = slot.seen.and(Some(self.idle.seen()));
-        slot.info.watcher.set(None);
-        Some((slot, idle))
-    }
-
-    /// Makes an idle partition an ordinary one of the current request, with an empty reservation.
-    fn activate(&mut self, of: TopicPartition) {
-        if let Some((slot, idle)) = self.end_idleness(&of) {
-            slot.result = PartitionResult::Requested;
-            slot.request = Some(RequestedPartition {
-                info: Arc::clone(&slot.info),
-                ticket: idle.ticket,
-                fetch_size: idle.fetch_size,
-                charge: slot.info.queue().empty_reservation(),
-            });
-            self.requested.push(of.clone());
-            self.due.insert(of);
+    /// Moves a partition that may be idle, because another thread or the response has changed it.
+    fn interrupt(&mut self, partition: &TopicPartition, place: Place) {
+        let slot = self.slots.get_mut(partition);
+        if let Some(slot) = slot.filter(|slot| slot.place().is_idle()) {
+            self.id_timer.on_idle_end(&mut slot.seen);
+            slot.info.watcher.set(None);
         }
-    }
-
-    /// Records that a check of all topic ids has ended, which `took` this long.
-    pub(crate) fn record_ids(&mut self, took: Duration) {
-        // A check that has waited for a connection or a quota must not suspend the next ones for long.
-        self.check_time = took.min(Duration::from_millis(100));
-        let now = sync::now();
-        self.idle.record_request(now);
-        self.slots
-            .values_mut()
-            .for_each(|slot| slot.seen = slot.seen.and(Some(now)));
+        self.slots.move_to(partition, place);
     }
 
     fn positions(&self) -> Wanted<LookupTicket> {
         let position = |slot: &Slot| (Arc::clone(&slot.info), slot.info.update(|it| it.ticket()));
-        self.slots.values().map(position).collect()
+        self.slots.all().map(position).collect()
     }
+
+    /// Records that a check of all topic ids has ended, which `took` this long.
+    pub(crate) fn record_ids(&mut self, took: Duration) {
+        let all = self.slots.all_mut().map(|slot| &mut slot.seen);
+        self.id_timer.on_check(all, took, sync::now());
+    }
+
+    // During the response.
 
     /// Records that a log still ends at `end`. Returns whether its partition is idle there, and so needs nothing.
     pub(crate) fn confirm_idle(&mut self, topic: &str, partition: i32, end: i64) -> bool {
-        self.idle.confirm(&PartitionKey(topic, partition), end)
+        let slot = self.slots.get_mut(&PartitionKey(topic, partition));
+        slot.is_some_and(|slot| slot.confirm_idle(self.number, end))
     }
 
     /// Returns the request of a partition that has no response yet. `None` also if the partition has moved.
@@ -305,7 +240,7 @@ impl FetchRound {
         topic: &str,
         partition: i32,
     ) -> Option<&mut RequestedPartition> {
-        self.slot_in_response(topic, partition)?.request.as_mut()
+        self.slot_in_response(topic, partition)?.request()?.as_mut()
     }
 
     pub(crate) fn take_request(
@@ -313,47 +248,64 @@ impl FetchRound {
         topic: &str,
         partition: i32,
     ) -> Option<RequestedPartition> {
-        self.slot_in_response(topic, partition)?.request.take()
+        self.slot_in_response(topic, partition)?.request()?.take()
     }
 
     fn slot_in_response(&mut self, topic: &str, partition: i32) -> Option<&mut Slot> {
         let key = PartitionKey(topic, partition);
-        if let Some(of) = self.idle.name(&key) {
-            self.activate(of);
+        if let Some(request) = standing_request(self.slots.get_mut(&key)?) {
+            self.activate(request);
         }
         self.slots.get_mut(&key)
     }
 
     /// Adds the idle partitions that the response lacks to the missing ones. Only a session may omit them.
     pub(crate) fn require_idle(&mut self) {
-        for of in self.idle.unconfirmed() {
-            self.activate(of);
+        let is_unconfirmed = |slot: &&Slot| match slot.place() {
+            Place::Idle { confirmed, .. } => *confirmed != self.number,
+            _ => false,
+        };
+        let missing = self.slots.all().filter(is_unconfirmed);
+        for request in missing.filter_map(standing_request).collect::<Vec<_>>() {
+            self.activate(request);
         }
+    }
+
+    /// Makes an idle partition an ordinary one of the current request.
+    fn activate(&mut self, request: RequestedPartition) {
+        let partition = request.info.topic_partition().clone();
+        self.interrupt(&partition, Place::requested(request));
     }
 
     /// Returns the partitions that the response lacks, and releases their room.
     pub(crate) fn take_missing(&mut self) -> Wanted<Ticket> {
-        let requested = self.requested.iter();
-        let missing = requested.filter_map(|of| self.slots.get_mut(of)?.request.take());
+        let missing = self.slots.take_requests();
         missing.map(|it| (it.info, it.ticket)).collect()
     }
 
     /// Records the result of a partition, unless it has moved since the request.
     pub(crate) fn set_result(&mut self, partition: &TopicPartition, result: PartitionResult) {
-        if let Some(slot) = self.slots.get_mut(partition).filter(|slot| !slot.is_new) {
-            if matches!(result, PartitionResult::Failed(_)) {
-                self.failed.push(partition.clone());
-            }
-            slot.result = result;
+        if let Some(slot) = self.slots.get_mut(partition) {
+            slot.set_result(result);
         }
     }
 
+    /// Records the failure of a partition, unless it has moved since the request.
+    pub(crate) fn fail_requested(&mut self, partition: &TopicPartition, failure: FetchFailure) {
+        let slot = self.slots.get(partition);
+        if slot.is_some_and(|slot| slot.place().result().is_some()) {
+            self.slots.move_to(partition, Place::Failed(failure));
+        }
+    }
+
+    // After the response.
+
     /// Returns the partitions that the broker has served in the last response, except for idle ones.
     pub(crate) fn fetched(&self) -> impl Iterator<Item = &TopicPartition> {
-        use PartitionResult::{Delivered, Requested};
-        let is_fetched = |slot: &Slot| matches!(slot.result, Requested | Delivered);
-        let requested = self.requested.iter();
-        requested.filter(move |of| self.slots.get(*of).is_some_and(is_fetched))
+        use PartitionResult::{Delivered, Nothing};
+        let is_fetched = |slot: &&Slot| matches!(slot.place().result(), Some(Nothing | Delivered));
+        let fetched = self.slots.due().filter(is_fetched);
+        fetched.map(|slot| slot.info.topic_partition())
     }
 
     /// Orders the next request, after a response. Returns the partitions whose offset is outside their log.
@@ -361,32 +313,20 @@ impl FetchRound {
     /// Omitted partitions come first, and those with messages last. Both the room of a queue and `fetch.max.bytes` go
     /// to the first partitions of a request, and only this order can share the latter.
     pub(crate) fn finish(&mut self) -> Wanted<LookupTicket> {
-        let (mut order, mut out_of_range) = (Vec::new(), Vec::new());
-        for of in &self.requested {
-            let Some((index, _, slot)) = self.slots.get_full(of) else {
-                continue;
-            };
-            let is_delivered = matches!(slot.result, PartitionResult::Delivered);
-            order.push((is_delivered, slot.place, index));
-            if let PartitionResult::OutOfRange(it) = slot.result {
-                out_of_range.push((Arc::clone(&slot.info), it.at(Some(it.offset))));
+        self.slots.rank_requested();
+        let out_of_range = |slot: &Slot| match slot.place().result()? {
+            PartitionResult::OutOfRange(it) => {
+                Some((Arc::clone(&slot.info), it.at(Some(it.offset))))
             }
-        }
-        order.sort_unstable();
-        for (_, _, index) in order {
-            if let Some((_, slot)) = self.slots.get_index_mut(index) {
-                slot.place = self.lines.last_place();
-            }
-        }
-        out_of_range
+            PartitionResult::Nothing | PartitionResult::Delivered => None,
+        };
+        self.slots.due().filter_map(out_of_range).collect()
     }
 
     pub(crate) fn fail(&mut self, failed: Failures) {
         for (info, failure) in failed {
-            if let Some(slot) = self.slots.get_mut(info.topic_partition()) {
-                slot.result = PartitionResult::Failed(failure);
-                self.failed.push(info.topic_partition().clone());
-            }
+            let partition = info.topic_partition();
+            self.slots.move_to(partition, Place::Failed(failure));
         }
     }
 
@@ -397,17 +337,18 @@ impl FetchRound {
 
     /// Removes the partitions that have failed.
     pub(crate) fn take_failed(&mut self) -> Failures {
-        let mut failed = Vec::new();
-        for of in mem::take(&mut self.failed) {
-            if let Some(slot) = self.slots.get(&of)
-                && let PartitionResult::Failed(failure) = &slot.result
-            {
-                failed.push((Arc::clone(&slot.info), failure.clone()));
-                self.remove(&of);
-            }
+        let failure = |slot: &Slot| match slot.place() {
+            Place::Failed(failure) => Some((Arc::clone(&slot.info), failure.clone())),
+            _ => None,
+        };
+        let failed: Failures = self.slots.due().filter_map(failure).collect();
+        for (info, _) in &failed {
+            self.slots.remove(info.topic_partition());
         }
         failed
     }
+
+    // At any time.
 
     /// Adds a partition from another fetcher, whose responses then become invalid. The next request includes it.
     pub(crate) fn add(&mut self, info: Arc<PartitionTopicInfo>) {
@@ -416,35 +357,22 @@ impl FetchRound {
     }
 
     pub(crate) fn insert(&mut self, info: Arc<PartitionTopicInfo>) {
-        let partition = info.topic_partition().clone();
-        self.remove(&partition);
-        let slot = Slot {
-            seen: info.update(|state| state.topic_id()).map(|_| sync::now()),
-            info,
-            place: self.lines.last_place(),
-            is_new: true,
-            request: None,
-            result: PartitionResult::Omitted,
-        };
-        self.slots.insert(partition.clone(), slot);
-        self.due.insert(partition);
+        let has_id = info.update(|state| state.topic_id().is_some());
+        self.slots.insert(info, LastSeen::new(has_id, sync::now()));
         self.wake();
     }
 
     pub(crate) fn record_new_leader(&mut self) {
-        for (of, slot) in &self.slots {
+        for info in self.partitions() {
             // A notification would wake this fetcher again, forever if it opens no connection.
-            slot.info.watcher.set(None);
-            slot.info.update(|state| state.on_new_leader());
-            self.due.insert(of.clone());
+            info.watcher.set(None);
+            info.update(|state| state.on_new_leader());
+            self.interrupt(info.topic_partition(), Place::Due);
         }
     }
 
     pub(crate) fn remove(&mut self, partition: &TopicPartition) {
-        if let Some(slot) = self.slots.swap_remove(partition) {
-            self.lines.leave(&slot.info, slot.place);
-            self.idle.remove(partition);
-        }
+        self.slots.remove(partition);
     }
 
     pub(crate) fn wake(&self) {
@@ -452,7 +380,7 @@ impl FetchRound {
     }
 
     pub(crate) fn partitions(&self) -> Vec<Arc<PartitionTopicInfo>> {
-        let slots = self.slots.values();
+        let slots = self.slots.all();
         slots.map(|slot| Arc::clone(&slot.info)).collect()
     }
 
@@ -465,6 +393,22 @@ impl FetchRound {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.slots.is_empty()
+        self.slots.all().next().is_none()
     }
+}
+
+/// Returns the request of an idle partition, with an empty reservation. `None` for other partitions.
+fn standing_request(slot: &Slot) -> Option<RequestedPartition> {
+    let Place::Idle {
+        ticket, fetch_size, ..
+    } = *slot.place()
+    else {
+        return None;
+    };
+    Some(RequestedPartition {
+        info: Arc::clone(&slot.info),
+        ticket,
+        fetch_size,
+        charge: slot.info.queue().empty_reservation(),
+    })
 }

@@ -1,47 +1,44 @@
 //! The partitions of a fetcher that wait for room, in one line for each queue.
 
 use std::collections::BTreeMap;
-use std::mem;
 
 use indexmap::IndexMap;
 
 use crate::cluster::TopicPartition;
 use crate::queue::{PartitionTopicInfo, QueueId};
 
-/// The partitions of one queue, by their place.
-pub(super) type Line = BTreeMap<u64, TopicPartition>;
-
-/// The lines of a fetcher. A partition keeps its place outside its line, so after a pause or a seek it is first.
+/// The lines of a fetcher, each sorted by rank. None of them is empty.
 #[derive(Default)]
-pub(super) struct Lines {
-    lines: IndexMap<QueueId, Line>,
-    /// The number of places so far.
-    places: u64,
-}
+pub(super) struct Lines(IndexMap<QueueId, BTreeMap<u64, TopicPartition>>);
 
 impl Lines {
-    /// Returns a place after all others, in all lines.
-    pub(super) fn last_place(&mut self) -> u64 {
-        self.places += 1;
-        self.places
+    pub(super) fn join(&mut self, info: &PartitionTopicInfo, rank: u64) {
+        let line = self.0.entry(info.queue().id()).or_default();
+        let other = line.insert(rank, info.topic_partition().clone());
+        debug_assert_eq!(other, None, "two partitions have the same rank");
     }
 
-    pub(super) fn join(&mut self, info: &PartitionTopicInfo, place: u64) {
-        let line = self.lines.entry(info.queue().id()).or_default();
-        line.insert(place, info.topic_partition().clone());
-    }
-
-    pub(super) fn leave(&mut self, info: &PartitionTopicInfo, place: u64) {
-        if let Some(line) = self.lines.get_mut(&info.queue().id()) {
-            line.remove(&place);
+    pub(super) fn leave(&mut self, info: &PartitionTopicInfo, rank: u64) {
+        let queue = info.queue().id();
+        let left = self.0.get_mut(&queue).and_then(|line| line.remove(&rank));
+        debug_assert_eq!(left.as_ref(), Some(info.topic_partition()));
+        if self.length(queue) == 0 {
+            self.0.swap_remove(&queue);
         }
     }
 
-    pub(super) fn take(&mut self) -> IndexMap<QueueId, Line> {
-        mem::take(&mut self.lines)
+    /// Returns the queues for which partitions wait.
+    pub(super) fn queues(&self) -> Vec<QueueId> {
+        self.0.keys().copied().collect()
     }
 
-    pub(super) fn put_back(&mut self, queue: QueueId, line: Line) {
-        self.lines.insert(queue, line);
+    /// Returns the first partition of a line whose rank is at least `rank`, with its rank.
+    pub(super) fn first_from(&self, queue: QueueId, rank: u64) -> Option<(u64, TopicPartition)> {
+        let (rank, partition) = self.0.get(&queue)?.range(rank..).next()?;
+        Some((*rank, partition.clone()))
+    }
+
+    pub(super) fn length(&self, queue: QueueId) -> usize {
+        self.0.get(&queue).map_or(0, BTreeMap::len)
     }
 }

@@ -1,20 +1,27 @@
 //! Plans the next request of a fetcher.
 //!
 //! ```text
-//!  FetchRound ---> Lines, one per queue ---> RequestBuilder ---> FetchRequest
-//!       |
-//!       +--------> IdlePartitions ---> FetchSession
+//!  FetchRound ---> Slots ---> Lines, one per queue ---> RequestBuilder ---> FetchRequest
+//!                    |
+//!                    +------> IdlePartitions ---> FetchSession
 //! ```
 //!
-//! - `fetch_round`: the partitions of a fetcher, from one request to its response
+//! - `fetch_round`: chooses the partitions of a request, and records their results
+//! - `place`: where a partition can be in a round
+//! - `slots`: moves the partitions between these places
 //! - `lines`: the order in which partitions get room
-//! - `request_builder`: reserves the room, and chooses the wait
 //! - `idle_partitions`: the partitions at the end of their logs
+//! - `request_builder`: reserves the room, and chooses the wait
+//! - `id_timer`: when topic ids need a check
 
 mod fetch_round;
+mod id_timer;
 mod idle_partitions;
 mod lines;
+mod place;
 mod request_builder;
+mod slots;
 
-pub(crate) use fetch_round::{FetchRound, PartitionResult, Plan};
+pub(crate) use fetch_round::{FetchRound, Plan};
+pub(crate) use place::PartitionResult;
 pub(crate) use request_builder::RequestedPartition;

@@ -27,7 +27,7 @@ pub(super) struct RequestBuilder<'a> {
     config: &'a ConsumerConfig,
     wake: &'a Sender<()>,
     pub(super) now: Instant,
-    /// Each with its place in the request.
+    /// Each with its rank, which orders the request.
     partitions: Vec<(u64, FetchPartition)>,
     max_wait: Duration,
     /// The wait that reads of tiered storage need.
@@ -100,7 +100,7 @@ impl<'a> RequestBuilder<'a> {
     pub(super) fn add(
         &mut self,
         info: &Arc<PartitionTopicInfo>,
-        place: u64,
+        rank: u64,
         needs: FetchNeeds,
     ) -> Option<RequestedPartition> {
         let charge = self.reserve(info, needs);
@@ -108,7 +108,7 @@ impl<'a> RequestBuilder<'a> {
         let partition = self.partition(info.topic_partition(), needs);
         let fetch_size = partition.max_bytes;
         self.least_wait = self.least_wait.max(needs.least_wait);
-        self.partitions.push((place, partition));
+        self.partitions.push((rank, partition));
         Some(RequestedPartition {
             info: Arc::clone(info),
             ticket: needs.ticket,
@@ -124,9 +124,13 @@ impl<'a> RequestBuilder<'a> {
         }
     }
 
-    pub(super) fn partition(&self, of: &TopicPartition, needs: FetchNeeds) -> FetchPartition {
+    pub(super) fn partition(
+        &self,
+        partition: &TopicPartition,
+        needs: FetchNeeds,
+    ) -> FetchPartition {
         FetchPartition {
-            topic_partition: of.clone(),
+            topic_partition: partition.clone(),
             // Without it, a former leader would serve the fetch as a follower.
             current_leader_epoch: needs.leader_epoch,
             fetch_offset: needs.ticket.offset,
@@ -148,7 +152,7 @@ impl<'a> RequestBuilder<'a> {
         let share = (self.max_wait / requests).max(SHORTEST_SHARE.min(self.max_wait));
         // The other half of the timeout is for the transfer.
         let least_wait = self.least_wait.min(self.config.socket_timeout() / 2);
-        self.partitions.sort_unstable_by_key(|(place, _)| *place);
+        self.partitions.sort_unstable_by_key(|(rank, _)| *rank);
         let request = FetchRequest {
             max_wait: share.max(least_wait),
             min_bytes: self.config.fetch_min_bytes(),
@@ -162,10 +166,11 @@ impl<'a> RequestBuilder<'a> {
     }
 
     fn reserve(&mut self, info: &PartitionTopicInfo, needs: FetchNeeds) -> Result<Charge, Full> {
-        let (of, queue) = (info.topic_partition(), info.queue());
+        let (partition, queue) = (info.topic_partition(), info.queue());
         let configured = self.config.fetch_message_max_bytes();
         let bytes = needs.size.expected_bytes(configured);
-        let reserve = || queue.reserve_in_turn(of, needs.has_backlog, bytes, self.wake, self.now);
+        let reserve =
+            || queue.reserve_in_turn(partition, needs.has_backlog, bytes, self.wake, self.now);
         if needs.size.bytes(configured) <= configured {
             return reserve();
         }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use crate::error::{ErrorCode, StreamError};
 use crate::fetch::checks::Wanted;
 use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::leaders::FetchFailure;
 use crate::fetch::request::{FetchRound, PartitionResult, RequestedPartition};
 use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
 use crate::net::Absence;
@@ -138,10 +139,7 @@ impl<'a> ResponseSink<'a> {
             Some(Absence::Failed) => {
                 for (info, _) in &missing {
                     self.context.metadata.request_refresh();
-                    self.set_result(
-                        info,
-                        PartitionResult::Failed("missing in the response".into()),
-                    );
+                    self.fail(info, "missing in the response".into());
                 }
             }
             Some(Absence::Unchanged) => self.empty.append(&mut missing),
@@ -229,14 +227,13 @@ impl<'a> ResponseSink<'a> {
     }
 
     fn refused(&self, requested: &RequestedPartition, code: ErrorCode) {
-        let result = if code == ErrorCode::OffsetOutOfRange {
-            PartitionResult::OutOfRange(requested.ticket)
-        } else {
-            let topic = requested.info.topic_partition().topic();
-            let hint = self.context.authorization_hint(code, topic);
-            PartitionResult::Failed(self.context.refusal(code, reason(code) + &hint))
-        };
-        self.set_result(&requested.info, result);
+        let RequestedPartition { info, ticket, .. } = requested;
+        if code == ErrorCode::OffsetOutOfRange {
+            return self.set_result(info, PartitionResult::OutOfRange(*ticket));
+        }
+        let topic = info.topic_partition().topic();
+        let hint = self.context.authorization_hint(code, topic);
+        self.fail(info, self.context.refusal(code, reason(code) + &hint));
     }
 
     /// Handles a message set that does not begin with a complete and valid entry.
@@ -273,12 +270,18 @@ impl<'a> ResponseSink<'a> {
             stop_at_damage(&info, ticket, set, reason.to_string());
         } else {
             // The partition is fetched again after a pause.
-            self.set_result(&info, PartitionResult::Failed(reason.to_string().into()));
+            self.fail(&info, reason.to_string().into());
         }
     }
 
     fn set_result(&self, info: &PartitionTopicInfo, result: PartitionResult) {
         self.round.lock().set_result(info.topic_partition(), result);
+    }
+
+    fn fail(&self, info: &PartitionTopicInfo, failure: FetchFailure) {
+        self.round
+            .lock()
+            .fail_requested(info.topic_partition(), failure);
     }
 
     /// Records what a set with messages before offset `next` shows about the next fetch.

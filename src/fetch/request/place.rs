@@ -1,0 +1,90 @@
+//! Where a partition is in the rounds of its fetcher.
+//!
+//! ```text
+//!            +------------- the next round -------------+
+//!            v                                          |
+//!  new ---> Due ------> InLine ------ room ------> Requested
+//!           ^ |            |                            ^
+//!           | v            v                            |
+//!           | Parked     Idle ---- messages or error ---+
+//!           | |            |
+//!           +-+- a change -+                from any place ---> Failed
+//! ```
+
+use crate::fetch::leaders::FetchFailure;
+use crate::fetch::request::request_builder::RequestedPartition;
+use crate::partition::Ticket;
+
+/// The place of a partition in a round.
+pub(super) enum Place {
+    /// Its next step is unknown, or a lookup.
+    Due,
+    /// It waits for room, in the line of its queue.
+    InLine,
+    /// It is part of the current request.
+    Requested {
+        /// `None` once the response has reached the partition.
+        request: Option<RequestedPartition>,
+        result: PartitionResult,
+    },
+    /// It has caught up with its log, and the fetch session keeps it in each request.
+    ///
+    /// It reserves no room. A message set for it is queued if it fits, and otherwise fetched again with a reservation.
+    Idle {
+        ticket: Ticket,
+        fetch_size: i32,
+        /// The number of the last request whose response had the partition.
+        confirmed: u64,
+    },
+    /// It is paused, stopped, or at the end of its job. Another thread must change it first.
+    Parked,
+    /// It must return to the leader finder.
+    Failed(FetchFailure),
+}
+
+/// What the response has done for a requested partition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PartitionResult {
+    Nothing,
+    /// Messages are in the queue.
+    Delivered,
+    OutOfRange(Ticket),
+}
+
+impl Place {
+    pub(super) fn requested(request: RequestedPartition) -> Self {
+        Self::Requested {
+            request: Some(request),
+            result: PartitionResult::Nothing,
+        }
+    }
+
+    /// Whether the picture has a way from this place to `next`.
+    pub(super) fn leads_to(&self, next: &Self) -> bool {
+        match next {
+            Self::Due | Self::Failed(_) => true,
+            Self::InLine => self.is_due(),
+            // A pause can also come while the partition waits for room.
+            Self::Parked => self.is_due() || matches!(self, Self::InLine),
+            Self::Idle { .. } => matches!(self, Self::InLine),
+            Self::Requested { .. } => matches!(self, Self::InLine | Self::Idle { .. }),
+        }
+    }
+
+    /// Whether the next round must find the next step of the partition.
+    pub(super) fn is_due(&self) -> bool {
+        matches!(self, Self::Due | Self::Requested { .. } | Self::Failed(_))
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        matches!(self, Self::Idle { .. })
+    }
+
+    /// Returns `None` unless the partition is requested.
+    pub(super) fn result(&self) -> Option<PartitionResult> {
+        match self {
+            Self::Requested { result, .. } => Some(*result),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! The partitions of a fetcher, each in one [`Place`].
+
+use std::hash::Hash;
+use std::mem;
+use std::sync::Arc;
+
+use indexmap::{Equivalent, IndexMap, IndexSet};
+
+use crate::cluster::TopicPartition;
+use crate::fetch::request::id_timer::LastSeen;
+use crate::fetch::request::idle_partitions::IdlePartitions;
+use crate::fetch::request::lines::Lines;
+use crate::fetch::request::place::{PartitionResult, Place};
+use crate::fetch::request::request_builder::RequestedPartition;
+use crate::net::FetchSession;
+use crate::queue::PartitionTopicInfo;
+
+/// One slot for each partition of a fetcher.
+///
+/// The other collections are indexes of the places, so that a round need not visit all partitions.
+#[derive(Default)]
+pub(super) struct Slots {
+    slots: IndexMap<TopicPartition, Slot>,
+    /// The partitions whose place [is due](Place::is_due). May also have removed ones.
+    due: IndexSet<TopicPartition>,
+    lines: Lines,
+    idle: IdlePartitions,
+    /// The highest rank so far.
+    last_rank: u64,
+}
+
+pub(super) struct Slot {
+    pub(super) info: Arc<PartitionTopicInfo>,
+    place: Place,
+    /// Orders its line and a request, the lowest first. It outlasts a pause or a seek, so the partition is then first.
+    rank: u64,
+    /// Whether the partition has not been requested since it was added.
+    pub(super) is_new: bool,
+    pub(super) seen: LastSeen,
+}
+
+/// Finds a partition without an allocation. Has the same hash as a [`TopicPartition`].
+#[derive(Hash)]
+pub(super) struct PartitionKey<'a>(pub(super) &'a str, pub(super) i32);
+
+impl Equivalent<TopicPartition> for PartitionKey<'_> {
+    fn equivalent(&self, key: &TopicPartition) -> bool {
+        (self.0, self.1) == (key.topic(), key.partition())
+    }
+}
+
+impl Slots {
+    /// Moves a partition to another place, unless it was removed. No other function changes a place.
+    pub(super) fn move_to(&mut self, partition: &TopicPartition, place: Place) {
+        let Some(slot) = self.slots.get_mut(partition) else {
+            return;
+        };
+        debug_assert!(slot.place.leads_to(&place), "{partition} skips a place");
+        match slot.place {
+            Place::InLine => self.lines.leave(&slot.info, slot.rank),
+            Place::Idle { .. } => self.idle.remove(&slot.info),
+            Place::Due | Place::Requested { .. } | Place::Parked | Place::Failed(_) => {}
+        }
+        match place {
+            Place::InLine => self.lines.join(&slot.info, slot.rank),
+            Place::Idle { .. } => self.idle.add(&slot.info),
+            Place::Parked => {}
+            Place::Due | Place::Requested { .. } | Place::Failed(_) => {
+                self.due.insert(partition.clone());
+            }
+        }
+        slot.place = place;
+    }
+
+    /// Adds a due partition after all others. Replaces an earlier slot.
+    pub(super) fn insert(&mut self, info: Arc<PartitionTopicInfo>, seen: LastSeen) {
+        let partition = info.topic_partition().clone();
+        self.remove(&partition);
+        self.last_rank += 1;
+        let slot = Slot {
+            info,
+            place: Place::Due,
+            rank: self.last_rank,
+            is_new: true,
+            seen,
+        };
+        self.slots.insert(partition.clone(), slot);
+        self.due.insert(partition);
+    }
+
+    pub(super) fn remove(&mut self, partition: &TopicPartition) {
+        self.move_to(partition, Place::Due);
+        self.slots.swap_remove(partition);
+    }
+
+    /// Ranks the requested partitions after all others. Those with messages come last.
+    pub(super) fn rank_requested(&mut self) {
+        let requested = self.due.iter().filter_map(|partition| {
+            let (index, _, slot) = self.slots.get_full(partition)?;
+            let is_delivered = slot.place.result()? == PartitionResult::Delivered;
+            Some((is_delivered, slot.rank, index))
+        });
+        let mut order: Vec<_> = requested.collect();
+        order.sort_unstable();
+        for (_, _, index) in order {
+            if let Some((_, slot)) = self.slots.get_index_mut(index) {
+                self.last_rank += 1;
+                slot.rank = self.last_rank;
+            }
+        }
+    }
+
+    /// Returns the due partitions. The caller must move or remove each one.
+    pub(super) fn take_due(&mut self) -> IndexSet<TopicPartition> {
+        mem::take(&mut self.due)
+    }
+
+    /// Takes the requests that have no response yet.
+    pub(super) fn take_requests(&mut self) -> impl Iterator<Item = RequestedPartition> {
+        let due = self.due.iter();
+        due.filter_map(|partition| self.slots.get_mut(partition)?.request()?.take())
+    }
+
+    /// Removes the partitions that have stopped being idle from `session`.
+    pub(super) fn update_session(&mut self, session: &mut FetchSession) {
+        self.idle.release_removed(session);
+    }
+
+    pub(super) fn get(&self, partition: &TopicPartition) -> Option<&Slot> {
+        self.slots.get(partition)
+    }
+
+    pub(super) fn get_mut(
+        &mut self,
+        partition: &(impl Hash + Equivalent<TopicPartition>),
+    ) -> Option<&mut Slot> {
+        self.slots.get_mut(partition)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Slot> {
+        self.slots.values()
+    }
+
+    pub(super) fn all_mut(&mut self) -> impl Iterator<Item = &mut Slot> {
+        self.slots.values_mut()
+    }
+
+    pub(super) fn due(&self) -> impl Iterator<Item = &Slot> {
+        self.due.iter().filter_map(|it| self.slots.get(it))
+    }
+
+    pub(super) fn lines(&self) -> &Lines {
+        &self.lines
+    }
+
+    pub(super) fn idle(&self) -> &IdlePartitions {
+        &self.idle
+    }
+}
+
+impl Slot {
+    pub(super) fn place(&self) -> &Place {
+        &self.place
+    }
+
+    pub(super) fn rank(&self) -> u64 {
+        self.rank
+    }
+
+    /// Returns the request of a requested partition.
+    pub(super) fn request(&mut self) -> Option<&mut Option<RequestedPartition>> {
+        match &mut self.place {
+            Place::Requested { request, .. } => Some(request),
+            _ => None,
+        }
+    }
+
+    /// Records the result of a requested partition.
+    pub(super) fn set_result(&mut self, new: PartitionResult) {
+        if let Place::Requested { result, .. } = &mut self.place {
+            *result = new;
+        }
+    }
+
+    /// Records that the response to request `number` ends the log at `end`. Returns whether the partition is idle there.
+    pub(super) fn confirm_idle(&mut self, number: u64, end: i64) -> bool {
+        match &mut self.place {
+            Place::Idle {
+                ticket, confirmed, ..
+            } if ticket.offset == end => *confirmed = number,
+            _ => return false,
+        }
+        true
+    }
+}
