@@ -14,7 +14,7 @@ use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
 use crate::job::log_ends::LogEnds;
 use crate::offsets::{Offsets, OwnedPartitions};
-use crate::partition::{OffsetRanges, Progress};
+use crate::partition::{OffsetRanges, Progress, jobs};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 use crate::stream::{StreamEnd, StreamQueues, Verdict};
 use crate::sync::{self, Mutex};
@@ -196,7 +196,7 @@ impl Job {
     pub(crate) fn is_over(&self) -> bool {
         let shared = self.shared.lock();
         let is_committed =
-            |info: &Arc<PartitionTopicInfo>| info.update(|it| it.progress().is_committed);
+            |info: &Arc<PartitionTopicInfo>| info.update(|it| Progress::of(it).is_committed);
         !shared.state.has_open_stream()
             && (shared.state.proof() == Proof::GroupCommitted
                 || shared.owned.infos().all(is_committed))
@@ -221,8 +221,8 @@ impl Job {
             let ranges = self.ranges.as_ref().and_then(|all| all.get(of));
             let partition = shared.state.partitions.get_mut(of);
             info.update(|state| {
-                let resume = partition.and_then(|it| it.take_resume(state.progress().stored));
-                state.begin_job(ranges.cloned().unwrap_or_default(), resume);
+                let resume = partition.and_then(|it| it.take_resume(state.commits.stored()));
+                jobs::begin(state, ranges.cloned().unwrap_or_default(), resume);
             });
         }
         shared.set_limits(owned);
@@ -260,7 +260,7 @@ impl Job {
         let commits = shared.state.proof() != Proof::OwnConsumed || shared.state.is_bounded;
         for info in owned.infos() {
             if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {
-                let read = info.update(|state| state.ranges_read());
+                let read = info.update(|state| jobs::ranges_read(state));
                 let returned = in_flight.get(info.topic_partition()).copied();
                 let is_open = !partition.is_deleted && returned > partition.progress.position;
                 partition.on_release(&read, returned, commits);
@@ -308,7 +308,7 @@ impl Job {
                 .iter()
                 .filter(|it| it.topic_partition() == of);
             for info in earlier.chain(owned) {
-                read.extend(info.update(|state| state.ranges_read()).iter());
+                read.extend(info.update(|state| jobs::ranges_read(state)).iter());
             }
             all.extend(read.iter().map(|range| (of.clone(), range)));
         }
@@ -393,7 +393,7 @@ impl SharedJob {
         let from_last = self.unfetched.get(&stream).map(|of| all.range(of..));
         let mut candidates = from_last.into_iter().flatten().chain(all);
         let found = candidates.find(|(_, it)| {
-            Arc::ptr_eq(it.info.queue(), queue) && !it.info.update(|state| state.is_fetched())
+            Arc::ptr_eq(it.info.queue(), queue) && !it.info.update(|state| jobs::is_fetched(state))
         });
         self.unfetched
             .extend(found.map(|(of, _)| (stream, of.clone())));
@@ -415,7 +415,7 @@ impl SharedJob {
     fn copy_progress_of<'a>(&mut self, infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>) {
         let now = sync::now();
         for info in infos {
-            let progress = info.update(|state| state.progress());
+            let progress = info.update(|state| Progress::of(state));
             self.state
                 .on_progress(info.topic_partition(), progress, now);
         }

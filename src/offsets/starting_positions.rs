@@ -63,9 +63,7 @@ impl StartingPositions<'_> {
                 None => (None, self.rule_without_offset(&partition, stored)),
             };
             let origin = stored.origins.get(&partition).copied().unwrap_or_default();
-            let state = PartitionState::new(offset)
-                .with_rule(rule)
-                .with_origin(origin);
+            let state = PartitionState::new(offset).with_origin(origin, rule);
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             owned
                 .partitions
@@ -83,7 +81,7 @@ impl StartingPositions<'_> {
     /// Adds the topics whose id has changed since the member last read them.
     fn find_renewed(&mut self, stored: &StoredOffsets) {
         for info in &self.before.former {
-            if let Some(id) = info.update(|state| state.topic_id()) {
+            if let Some(id) = info.update(|state| state.identity.id()) {
                 self.last_ids
                     .insert(info.topic_partition().topic().to_owned(), id);
             }

@@ -152,7 +152,7 @@ impl Unacknowledged {
     }
 
     /// Returns offset and age of an overdue message, at most once a minute.
-    pub(super) fn overdue(&mut self, now: Instant) -> Option<(i64, Duration)> {
+    pub(crate) fn overdue(&mut self, now: Instant) -> Option<(i64, Duration)> {
         self.last_check = Some(now);
         if self.ring.is_empty() {
             // Each of many partitions could keep room for `ack.max.pending` messages.

@@ -3,7 +3,7 @@
 use crate::cluster::TopicPartition;
 
 /// The committed offsets of a partition.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct CommitHistory {
     /// The last committed offset, and the consumed offset at that time.
     last: Option<(i64, Option<i64>)>,
@@ -111,7 +111,7 @@ impl CommitHistory {
         !self.is_in_doubt && consumed.max(self.least(consumed)) == self.stored
     }
 
-    pub(super) fn stored(&self) -> Option<i64> {
+    pub(crate) fn stored(&self) -> Option<i64> {
         self.stored
     }
 

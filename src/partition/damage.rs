@@ -1,5 +1,6 @@
 //! Confirms damage in a log, and finds the next valid entry after it.
 
+use crate::partition::ticket::Ticket;
 use crate::protocol::{EntryHead, OuterEntries};
 
 /// Maximum number of checksums per search, which limits the time for a malicious response.
@@ -7,7 +8,7 @@ const MAX_CHECKSUMS: usize = 100;
 
 /// The damage found in a partition's log, and the entry boundary that reveals more.
 #[derive(Debug, Default)]
-pub(super) struct Damage {
+pub(crate) struct Damage {
     /// Offset at which corruption was found once.
     suspect: Option<i64>,
     /// An offset at which an entry is known to begin.
@@ -26,26 +27,45 @@ impl Damage {
         self.suspect.replace(offset) == Some(offset)
     }
 
-    pub(super) fn is_entry_start(&self, offset: i64) -> bool {
+    /// Whether an entry of the log is known to begin at `offset`.
+    pub(crate) fn is_entry_start(&self, offset: i64) -> bool {
         self.entry_start == Some(offset)
     }
 
-    /// Evaluates the response to a fetch at `offset`, which may begin with the skipped entry.
-    pub(super) fn pass_skipped(&mut self, offset: i64, set: &[u8], end: Option<i64>) -> Passage {
-        let (position, begin) = (offset, 0);
-        let passage = self.skipped.as_mut().map(|it| it.pass(offset, set, end));
+    /// Evaluates the response to `ticket`, which may begin with the skipped entry. The last message is before `end`.
+    pub(super) fn pass(&mut self, ticket: Ticket, set: &[u8], end: Option<i64>) -> Passed {
+        let (position, begin) = (ticket.offset, 0);
+        let passage = self.skipped.as_mut().map(|it| it.pass(position, set, end));
         let passage = passage.unwrap_or(Passage::Open { position, begin });
         if matches!(passage, Passage::Open { begin: 0, .. }) {
             self.skipped = None;
         }
-        passage
+        let (fetched, begin) = match passage {
+            Passage::Open { position, begin } => (position, Some(begin)),
+            Passage::End { end, .. } => (end, (end == ticket.offset).then_some(0)),
+            Passage::Search(next) => (next, None),
+        };
+        let start = begin.map(|begin| self.start_at(ticket.at(fetched), set, begin));
+        Passed {
+            fetched,
+            is_jump: matches!(passage, Passage::End { position, end } if position != end),
+            start: start.unwrap_or(SetStart::Searching),
+        }
+    }
+
+    fn start_at(&mut self, ticket: Ticket, set: &[u8], begin: usize) -> SetStart {
+        let rest = set.get(begin..).unwrap_or_default();
+        match self.misplaced_before(ticket.offset, rest) {
+            Some(reason) => SetStart::Misplaced(ticket, reason),
+            None => SetStart::At(ticket, begin),
+        }
     }
 
     /// Returns why the entry at `offset` is damaged, if `set`, the response to a fetch there, begins after it.
     ///
     /// A broker searches by offset, so it does not return such an entry again. The damage stays known, because a pause
     /// can drop its report.
-    pub(super) fn misplaced_before(&mut self, offset: i64, set: &[u8]) -> Option<String> {
+    fn misplaced_before(&mut self, offset: i64, set: &[u8]) -> Option<String> {
         self.misplaced.as_ref()?;
         let first = OuterEntries::new(set).next()?;
         let is_later = first.first_offset().is_some_and(|first| first > offset);
@@ -60,7 +80,8 @@ impl Damage {
         search.is_some_and(|search| search.position != offset)
     }
 
-    pub(super) fn is_known(&self) -> bool {
+    /// Whether the next response may begin with a known damaged entry, or after one.
+    pub(crate) fn is_known(&self) -> bool {
         self.skipped.is_some() || self.misplaced.is_some()
     }
 
@@ -89,6 +110,26 @@ impl Damage {
     }
 }
 
+/// The effect of a response on a partition with damage.
+pub(super) struct Passed {
+    /// The new fetch offset.
+    pub(super) fetched: i64,
+    /// Whether the log has no messages from the position to that offset.
+    pub(super) is_jump: bool,
+    pub(super) start: SetStart,
+}
+
+/// Where the usable part of a fetched message set begins.
+#[derive(Debug)]
+pub(crate) enum SetStart {
+    /// From this byte on, the set is a response to the ticket.
+    At(Ticket, usize),
+    /// No part is usable. The next fetch continues the search for the end of a skipped entry.
+    Searching,
+    /// The broker has left out a damaged entry at the ticket's offset. The text describes the damage.
+    Misplaced(Ticket, String),
+}
+
 /// A damaged entry that was skipped. Responses may still begin with it.
 ///
 /// Its header may be damaged, too, so its end is unknown. Even the broker returns it for each offset in the range that
@@ -112,7 +153,7 @@ struct Search {
 
 /// The result of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Passage {
+enum Passage {
     /// The part from byte `begin` on is a valid response to a fetch at `position`.
     Open { position: i64, begin: usize },
     /// There are no messages from `position` to `end`, where the messages of the log end.

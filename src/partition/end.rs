@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::error::Shortfall;
-use crate::partition::progress::OffsetRanges;
+use crate::partition::offset_ranges::OffsetRanges;
 
 /// The end of a partition, and what its leader has reported. The default is a partition without an end.
 #[derive(Clone, Debug, Default)]
@@ -63,8 +63,26 @@ impl ReadingEnd {
         !self.ranges.is_empty()
     }
 
+    /// Records a move to `offset` from the position of the application. Returns the first offset to read from there on.
+    pub(super) fn on_move(
+        &mut self,
+        offset: i64,
+        returned: Option<i64>,
+        consumed: Option<i64>,
+    ) -> i64 {
+        // A seek within the messages that were returned confirms those before it.
+        let until = if self.since <= Some(offset) {
+            returned.min(Some(offset))
+        } else {
+            consumed
+        };
+        let offset = self.next_wanted(offset);
+        self.restart(until, offset);
+        offset
+    }
+
     /// Records that reading has ended at `until`, and continues at `offset`.
-    pub(super) fn restart(&mut self, until: Option<i64>, offset: i64) {
+    fn restart(&mut self, until: Option<i64>, offset: i64) {
         if self.is_wanted {
             self.add_since(until);
             (self.since, self.passed) = (Some(offset), None);
@@ -86,10 +104,6 @@ impl ReadingEnd {
         let mut read = self.read.clone();
         read.extend(self.wanted_between(self.since, position));
         read
-    }
-
-    pub(super) fn since(&self) -> Option<i64> {
-        self.since
     }
 
     /// Returns the first offset that was consumed, or that will be.

@@ -1,4 +1,4 @@
-//! Empty responses before the end of a log.
+//! The end of a log, and empty responses before it.
 //!
 //! A compacted log can end with a gap. But brokers also respond without messages, error or throttle time if a read of
 //! tiered storage is slow or over its quota, so no number of empty responses is evidence of a gap.
@@ -20,11 +20,13 @@ const LONGEST_REMOTE_WAIT: Duration = Duration::from_secs(8);
 const REMOTE: &str = "tiered storage is slow or over its quota; check remote.fetch.max.wait.ms \
                       and remote.log.manager.fetch.max.bytes.per.second on the broker";
 
-/// What is known of the offsets after the fetch offset, if the leader sends no messages for them.
+/// Where the leader's log ends, and what is known of the offsets before that if it sends no messages for them.
 ///
 /// A `limit` is the offset before which messages are delivered, or `i64::MAX`.
 #[derive(Debug, Default)]
-pub(super) struct Gap {
+pub(crate) struct Gap {
+    /// The end of the replicated log, from the last response that had it.
+    high_watermark: Option<i64>,
     /// The offset up to which consumers can read the log, from the last response.
     readable: Option<i64>,
     run: Option<EmptyRun>,
@@ -132,6 +134,29 @@ impl Gap {
         if let Some(run) = &mut self.run {
             run.finding = Some(finding);
         }
+    }
+
+    /// Records the high watermark of a response, if it has one.
+    pub(super) fn on_high_watermark(&mut self, offset: Option<i64>) {
+        self.high_watermark = offset.or(self.high_watermark);
+    }
+
+    pub(super) fn forget_high_watermark(&mut self) {
+        self.high_watermark = None;
+    }
+
+    /// Raises the high watermark to that of queued messages, whose response may still be arriving.
+    pub(crate) fn raise_high_watermark(&mut self, offset: Option<i64>) {
+        self.high_watermark = self.high_watermark.max(offset);
+    }
+
+    pub(super) fn high_watermark(&self) -> Option<i64> {
+        self.high_watermark
+    }
+
+    /// Whether the log is not known to have messages from `offset` on.
+    pub(crate) fn is_caught_up(&self, offset: i64) -> bool {
+        self.high_watermark <= Some(offset)
     }
 
     pub(super) fn set_readable(&mut self, offset: Option<i64>) {

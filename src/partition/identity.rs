@@ -4,7 +4,7 @@ use crate::cluster::{LogOrigin, TopicId};
 
 /// The topic to which the offsets of a partition belong.
 #[derive(Debug, Default)]
-pub(super) struct TopicIdentity {
+pub(crate) struct TopicIdentity {
     /// `None` if the cluster has no topic ids, or ZooKeeper reports new topics.
     id: Option<TopicId>,
     /// The id of the deleted topic that this one has replaced.
@@ -24,7 +24,7 @@ impl TopicIdentity {
         }
     }
 
-    pub(super) fn id(&self) -> Option<TopicId> {
+    pub(crate) fn id(&self) -> Option<TopicId> {
         self.id
     }
 

@@ -3,35 +3,50 @@
 //! ```text
 //!  fetcher --- Ticket and response --->  PartitionState  <--- stream, application, rebalance
 //!                                             |
-//!                        acks, commits, damage, end, fetch_size, gap, leaders
+//!          acks, commits, damage, end, fetch_size, gap, identity, leaders, reset, stop
 //! ```
 //!
 //! - `state`: the offsets, and everything that moves them
 //! - `ticket`: the position at which a request was sent
-//! - `stop`: why a partition waits for the application
 //!
 //! Each refinement sees only its own state, and returns a decision:
 //!
 //! - `acks`: unacknowledged messages
 //! - `commits`: the offset that a commit may store
 //! - `damage`: damaged entries of the log
-//! - `end`: where a job reads; `progress` is the copy for the job
+//! - `end`: where a job reads, as `offset_ranges`
 //! - `fetch_size`: the size of the next response
-//! - `gap`: empty responses before the end of the log
+//! - `gap`: the end of the log, and empty responses before it
 //! - `identity`: the id of the topic, which may be created again
 //! - `leaders`: new leaders, which may have lost messages
+//! - `reset`: the rule for a partition without a usable offset
+//! - `stop`: why a partition waits for the application
+//!
+//! Two sets of rules build on the state, and cannot write its offsets:
+//!
+//! - `bad_messages`: confirms and reports damage
+//! - `jobs`: begins a job, and sets its limit
+//!
+//! Other threads get copies: `fetcher_view`, `stream_view`, `progress` for a job, and `statistics` for the application.
 
 mod acks;
+pub(crate) mod bad_messages;
 mod commits;
 mod damage;
 mod end;
 mod fetch_size;
+mod fetcher_view;
 mod gap;
 mod identity;
+pub(crate) mod jobs;
 mod leaders;
+mod offset_ranges;
 mod progress;
+mod reset;
 mod state;
+mod statistics;
 mod stop;
+mod stream_view;
 mod ticket;
 
 #[cfg(test)]
@@ -39,10 +54,15 @@ mod tests;
 
 pub(crate) use acks::MessageId;
 pub(crate) use commits::Successor;
-pub(crate) use fetch_size::{FetchSize, FullSet, SetSize, StreamProgress};
+pub(crate) use damage::SetStart;
+pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
+pub(crate) use fetcher_view::{FetchNeeds, fetcher_view};
 pub(crate) use gap::{EmptyResponse, Finding, GapStep};
 pub(crate) use leaders::UnverifiedPosition;
-pub(crate) use progress::{OffsetRanges, Progress};
-pub(crate) use state::{Marker, Next, Ownership, PartitionState, SetStart, StreamView};
+pub(crate) use offset_ranges::OffsetRanges;
+pub(crate) use progress::Progress;
+pub(crate) use state::{Next, PartitionState};
+pub(crate) use statistics::statistics;
 pub(crate) use stop::{REPORT_INTERVAL, StoppedAt};
+pub(crate) use stream_view::{Marker, Ownership, StreamView};
 pub(crate) use ticket::{LookupTicket, Ticket};

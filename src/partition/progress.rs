@@ -1,8 +1,9 @@
 //! How far a job has come in a partition.
 
-use std::ops::Range;
-
+use crate::config::AutoOffsetReset;
 use crate::error::Shortfall;
+use crate::partition::state::PartitionState;
+use crate::partition::stop::StopReason;
 
 /// A copy of what a job needs to know of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,62 +23,36 @@ pub(crate) struct Progress {
     pub(crate) obstacle: Option<Shortfall>,
 }
 
-/// Ranges of offsets that are sorted, not empty, and do not touch each other.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct OffsetRanges(Vec<Range<i64>>);
-
-impl OffsetRanges {
-    /// Adds `range`, and merges it with each range that it touches.
-    pub(crate) fn add(&mut self, mut range: Range<i64>) {
-        if range.is_empty() {
-            return;
+impl Progress {
+    pub(crate) fn of(state: &PartitionState) -> Self {
+        let position = state.committable();
+        let is_read = state.end.is_reached(position);
+        Self {
+            position,
+            stored: state.commits.stored(),
+            remaining: state.end.remaining(position),
+            is_read,
+            is_committed: state.commits.covers(position),
+            is_deleted: state.commits.is_deleted(),
+            obstacle: obstacle(state).filter(|_| !is_read),
         }
-        let first = self.0.partition_point(|it| it.end < range.start);
-        let after = self.0.partition_point(|it| it.start <= range.end);
-        for touched in self.0.drain(first..after) {
-            range = range.start.min(touched.start)..range.end.max(touched.end);
-        }
-        self.0.insert(first, range);
-    }
-
-    /// Returns the parts that are within `bounds`.
-    pub(crate) fn within(&self, bounds: Range<i64>) -> impl Iterator<Item = Range<i64>> {
-        let first = self.0.partition_point(|it| it.end <= bounds.start);
-        let rest = self.0.get(first..).unwrap_or_default().iter();
-        rest.map(move |it| it.start.max(bounds.start)..it.end.min(bounds.end))
-            .take_while(|it| !it.is_empty())
-    }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Range<i64>> {
-        self.0.iter().cloned()
-    }
-
-    /// Returns the smallest range that covers all. `None` if there are none.
-    pub(crate) fn span(&self) -> Option<Range<i64>> {
-        Some(self.0.first()?.start..self.0.last()?.end)
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 }
 
-impl Extend<Range<i64>> for OffsetRanges {
-    fn extend<T: IntoIterator<Item = Range<i64>>>(&mut self, ranges: T) {
-        ranges.into_iter().for_each(|range| self.add(range));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn merges_ranges_that_touch_or_overlap() {
-        let mut ranges = OffsetRanges::default();
-        ranges.extend([20..30, 0..5, 40..40, 50..60, 5..8, 25..52, 10..12]);
-        assert_eq!(Vec::from_iter(ranges.iter()), [0..8, 10..12, 20..60]);
-        assert_eq!(Vec::from_iter(ranges.within(7..21)), [7..8, 10..12, 20..21]);
-        assert_eq!(ranges.within(12..20).count(), 0);
-    }
+/// Returns what keeps a job from the end of the partition.
+fn obstacle(state: &PartitionState) -> Option<Shortfall> {
+    let is_unusable = state.rule(AutoOffsetReset::Smallest) == AutoOffsetReset::None;
+    let deleted = state.commits.is_deleted().then_some(StopReason::Deleted);
+    Some(match deleted.or(state.stop.reason()) {
+        Some(StopReason::Deleted) => Shortfall::Deleted,
+        Some(StopReason::BadMessage { at, .. }) => Shortfall::BadMessage(at.offset),
+        Some(StopReason::NoOffset) if state.end.has_ranges() => Shortfall::Expired,
+        Some(StopReason::NoOffset) if is_unusable => Shortfall::UnusableOffset,
+        Some(StopReason::NoOffset) => Shortfall::NoOffset,
+        None if state.is_paused => Shortfall::Paused,
+        None if state.acks.len() > 0 => Shortfall::Unacknowledged,
+        None if state.gap.is_withheld(state.ticket()) => Shortfall::Withheld,
+        None if state.gap.is_truncated(state.end.limit()) => Shortfall::Truncated,
+        None => return state.end.shortfall(),
+    })
 }

@@ -8,29 +8,28 @@
 //!
 //! The fetcher reads ahead, so a commit stores `consumed`. A commit of `fetched` would lose the queue in a crash.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::cluster::{LogOrigin, TopicId, TopicPartition};
-use crate::config::{AutoOffsetReset, OnBadMessage};
-use crate::error::{Shortfall, StreamError};
-use crate::events::Event;
+use crate::config::AutoOffsetReset;
+use crate::error::StreamError;
 use crate::partition::acks::{MessageId, Unacknowledged};
 use crate::partition::commits::{CommitHistory, Successor};
-use crate::partition::damage::{Damage, Passage};
+use crate::partition::damage::{Damage, SetStart};
 use crate::partition::end::ReadingEnd;
 use crate::partition::fetch_size::FetchSize;
 use crate::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
 use crate::partition::identity::TopicIdentity;
 use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
-use crate::partition::progress::{OffsetRanges, Progress};
-use crate::partition::stop::{REPORT_INTERVAL, StopReason, StoppedAt};
+use crate::partition::reset::Reset;
+use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
+use crate::partition::stream_view::{Marker, Ownership, StreamView};
 use crate::partition::ticket::{LookupTicket, Ticket};
-use crate::stats::PartitionStats;
 
 /// The position of the consumer in one partition.
 ///
 /// Each offset is that of the *next* message. It is `None` until `auto.offset.reset` has chosen a start.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct PartitionState {
     /// The fetch offset. The fetcher moves it when it queues messages.
     fetched: Option<i64>,
@@ -42,28 +41,22 @@ pub(crate) struct PartitionState {
     epoch: u64,
 
     ownership: Ownership,
-    is_paused: bool,
-    stopped: Option<StopReason>,
-    /// The event that reported the stop, and when it was last sent.
-    report: Option<Box<(Event, Instant)>>,
+    /// The stream drops the queued messages of a paused partition, which would take the room of other partitions.
+    pub(crate) is_paused: bool,
     marker: Option<Marker>,
     /// The epoch that the last seek began.
     seek_epoch: u64,
-    /// The end of the replicated log, from the last response that had it.
-    high_watermark: Option<i64>,
-    /// Replaces `auto.offset.reset` while there is no offset.
-    rule: Option<AutoOffsetReset>,
-    /// The offset that `auto.offset.reset` chose last.
-    reset_to: Option<i64>,
 
     pub(crate) acks: Unacknowledged,
     pub(crate) commits: CommitHistory,
-    damage: Damage,
+    pub(crate) damage: Damage,
     pub(crate) end: ReadingEnd,
-    gap: Gap,
-    identity: TopicIdentity,
+    pub(crate) gap: Gap,
+    pub(crate) identity: TopicIdentity,
     pub(crate) leaders: LeaderHistory,
+    pub(crate) reset: Reset,
     pub(crate) size: FetchSize,
+    pub(crate) stop: Stoppage,
 }
 
 /// The next step of a fetcher for a partition.
@@ -93,10 +86,12 @@ impl PartitionState {
         let ticket = self.ticket();
         match self.fetched {
             _ if self.ownership != Ownership::Owned => Next::Leave,
-            _ if self.stopped.is_some() || self.end.is_unknown() => Next::Wait,
+            _ if self.stop.is_set() || self.end.is_unknown() => Next::Wait,
             _ if self.end.is_fetched(self.fetched) => Next::AtEnd,
             // Also during a pause, or the start would skip the messages that are written until the resume.
-            None if self.rule == Some(AutoOffsetReset::Largest) => Next::FindStart(ticket),
+            None if self.reset.rule_at(None) == Some(AutoOffsetReset::Largest) => {
+                Next::FindStart(ticket)
+            }
             _ if self.is_paused => Next::Wait,
             None => Next::FindStart(ticket),
             Some(_) if self.identity.is_doubted() => Next::Identify,
@@ -135,71 +130,19 @@ impl PartitionState {
             fetched: start,
             returned: start,
             consumed: start,
-            epoch: 0,
-            ownership: Ownership::Owned,
-            is_paused: false,
-            stopped: None,
-            report: None,
-            marker: None,
-            seek_epoch: 0,
-            high_watermark: None,
-            rule: None,
-            reset_to: None,
-            acks: Unacknowledged::default(),
             commits: CommitHistory::new(start),
-            damage: Damage::default(),
-            end: ReadingEnd::default(),
-            gap: Gap::default(),
-            identity: TopicIdentity::default(),
-            leaders: LeaderHistory::default(),
-            size: FetchSize::default(),
+            ..Self::default()
         }
     }
 
-    /// Replaces `auto.offset.reset` by `rule` while the partition has no offset.
-    pub(crate) fn with_rule(self, rule: Option<AutoOffsetReset>) -> Self {
-        Self { rule, ..self }
-    }
-
-    /// Records the log to which the stored offset belongs.
-    pub(crate) fn with_origin(self, origin: LogOrigin) -> Self {
+    /// Records the log to which the stored offset belongs, and the `rule` that applies while there is no offset.
+    pub(crate) fn with_origin(self, origin: LogOrigin, rule: Option<AutoOffsetReset>) -> Self {
         Self {
             identity: TopicIdentity::new(origin),
             leaders: LeaderHistory::new(self.fetched.zip(origin.leader_epoch)),
+            reset: Reset::new(rule),
             ..self
         }
-    }
-
-    /// Makes this a partition of a job that ends at `limit`, if there is one.
-    #[cfg(test)]
-    pub(crate) fn with_limit(mut self, limit: Option<i64>) -> Self {
-        if limit.is_some() {
-            self.begin_job(OffsetRanges::default(), None);
-            self.set_limit(limit);
-        }
-        self
-    }
-
-    // From the job.
-
-    /// Makes this a partition of a job, which reads only `ranges` if there are any. `resume` replaces the stored offset.
-    pub(crate) fn begin_job(&mut self, ranges: OffsetRanges, resume: Option<i64>) {
-        if let Some(start) = resume.or(ranges.span().map(|it| it.start)) {
-            self.seek(start);
-        }
-        self.end = ReadingEnd::new(ranges, self.consumed);
-    }
-
-    /// Sets where reading ends, once. `None` leaves all messages to the next job.
-    pub(crate) fn set_limit(&mut self, limit: Option<i64>) {
-        if !self.end.is_unknown() {
-            return;
-        }
-        if limit.is_none() && self.fetched.is_none() {
-            // The partition is newer than the job. Without a stored offset, the next job could skip its messages.
-            self.seek(0);
-        }
-        self.end.set_offset(limit.or(self.fetched).unwrap_or(0));
     }
 
     // From the fetcher.
@@ -209,14 +152,9 @@ impl PartitionState {
     /// Applies even after a seek, because a fetch session does not repeat these offsets.
     pub(crate) fn on_log_end(&mut self, ticket: Ticket, end: Option<i64>, readable: Option<i64>) {
         if ticket.leader == self.leaders.current() {
-            self.high_watermark = end.or(self.high_watermark);
+            self.gap.on_high_watermark(end);
             self.gap.set_readable(readable);
         }
-    }
-
-    /// Raises the high watermark to that of queued messages, whose response may still be arriving.
-    pub(crate) fn raise_high_watermark(&mut self, offset: Option<i64>) {
-        self.high_watermark = self.high_watermark.max(offset);
     }
 
     /// Returns where the usable part of a response begins, which may be after a skipped entry.
@@ -225,39 +163,12 @@ impl PartitionState {
             return SetStart::At(ticket, 0);
         }
         let end = end.map(|end| end.min(self.end.limit_at(ticket.offset)));
-        let (next, begin) = match self.damage.pass_skipped(ticket.offset, set, end) {
-            Passage::Open { position, begin } => (position, Some(begin)),
-            Passage::End { position, end } => {
-                self.marker = (position != end).then_some(Marker::Reposition(end));
-                (end, (end == ticket.offset).then_some(0))
-            }
-            Passage::Search(next) => (next, None),
-        };
-        self.fetched = Some(next);
-        let Some(begin) = begin else {
-            return SetStart::Searching;
-        };
-        let rest = set.get(begin..).unwrap_or_default();
-        match self.damage.misplaced_before(next, rest) {
-            Some(reason) => SetStart::Misplaced(ticket.at(next), reason),
-            None => SetStart::At(ticket.at(next), begin),
+        let passed = self.damage.pass(ticket, set, end);
+        self.fetched = Some(passed.fetched);
+        if passed.is_jump {
+            self.marker = Some(Marker::Reposition(passed.fetched));
         }
-    }
-
-    /// Records that a response ends at offset `next`, before an entry whose offset is too small.
-    pub(crate) fn on_misplaced(&mut self, ticket: Ticket, next: i64, reason: String) {
-        if self.awaits(ticket) {
-            self.damage.set_misplaced(next, reason);
-        }
-    }
-
-    /// Records that a response begins with damage. Returns whether that is the second time, which confirms it.
-    pub(crate) fn on_corrupt_response(&mut self, ticket: Ticket) -> bool {
-        if !self.awaits(ticket) {
-            return false;
-        }
-        self.identity.doubt();
-        self.damage.confirms(ticket.offset)
+        passed.start
     }
 
     /// Stops before a bad message. The stream reports it after the queued messages. Returns whether it applied.
@@ -269,8 +180,8 @@ impl PartitionState {
     ) -> bool {
         let applies = self.awaits(ticket) && !self.end.ends_before(ticket.offset);
         if applies {
-            let is_reported = false;
-            self.halt(StopReason::BadMessage { at, is_reported }, error);
+            self.stop.set_bad_message(at, false);
+            self.marker = Some(Marker::Halt(Box::new(error)));
         }
         applies
     }
@@ -280,8 +191,8 @@ impl PartitionState {
         if !self.awaits(ticket) || self.end.ends_before(ticket.offset) {
             return None;
         }
-        self.gap
-            .on_empty(ticket, response, self.end.limit_at(ticket.offset))
+        let limit = self.end.limit_at(ticket.offset);
+        self.gap.on_empty(ticket, response, limit)
     }
 
     /// Records why the responses are empty. Moves over a gap that reaches the end of reading.
@@ -307,13 +218,7 @@ impl PartitionState {
         if self.end.has_ranges() {
             return AutoOffsetReset::None;
         }
-        let rule = self.rule.filter(|_| self.fetched.is_none());
-        rule.unwrap_or(configured)
-    }
-
-    /// Whether a reset from the fetch offset to `offset` shows that an earlier reset has not helped.
-    pub(crate) fn is_futile(&self, offset: i64) -> bool {
-        self.fetched.is_some() && [Some(offset), self.reset_to].contains(&self.fetched)
+        self.reset.rule_at(self.fetched).unwrap_or(configured)
     }
 
     /// Continues at `offset`, which `auto.offset.reset` chose. Returns whether the fetch offset has moved.
@@ -327,7 +232,7 @@ impl PartitionState {
             self.end.pass(self.committable(), self.fetched, offset);
             self.jump_to(offset);
         }
-        self.reset_to = Some(offset);
+        self.reset.record(offset);
         self.damage.forget();
         true
     }
@@ -336,7 +241,8 @@ impl PartitionState {
     pub(crate) fn on_no_offset(&mut self, ticket: LookupTicket, error: StreamError) -> bool {
         let applies = self.awaits(ticket);
         if applies {
-            self.halt(StopReason::NoOffset, error);
+            self.stop.set(StopReason::NoOffset);
+            self.marker = Some(Marker::Halt(Box::new(error)));
         }
         applies
     }
@@ -367,8 +273,8 @@ impl PartitionState {
         self.commits.follow(0);
         self.move_to(0);
         // Retention may have deleted the first messages already.
-        (self.fetched, self.rule) = (None, Some(AutoOffsetReset::Smallest));
-        (self.high_watermark, self.reset_to) = (None, None);
+        (self.fetched, self.reset) = (None, Reset::new(Some(AutoOffsetReset::Smallest)));
+        self.gap.forget_high_watermark();
         self.damage = Damage::default();
         true
     }
@@ -410,48 +316,6 @@ impl PartitionState {
         is_current
     }
 
-    /// Handles corruption that the stream has found after `position`. Returns whether to report it.
-    ///
-    /// Drops everything from `position` on. The first time, that is fetched again.
-    pub(crate) fn on_corrupt_entry(&mut self, at: StoppedAt, position: i64, epoch: u64) -> bool {
-        if self.is_outdated(epoch) {
-            return false;
-        }
-        if at.resume == position {
-            // Otherwise the next response could begin with this entry, and hide that it overlaps the one before.
-            self.damage.set_entry_start(Some(position));
-        }
-        self.rewind(Some(position), epoch);
-        self.identity.doubt();
-        let is_reported = self.damage.confirms(at.offset);
-        self.stopped = is_reported.then_some(StopReason::BadMessage { at, is_reported });
-        is_reported
-    }
-
-    /// Records that the stream has reached the point where fetching stopped. Returns whether to report it.
-    ///
-    /// Not during a pause: the partition is fetched again after the resume, and stops again.
-    pub(crate) fn on_halt(&mut self, epoch: u64) -> bool {
-        if self.is_paused {
-            self.rewind(self.fetched, epoch);
-        }
-        let applies = !self.is_outdated(epoch);
-        if applies && let Some(StopReason::BadMessage { is_reported, .. }) = &mut self.stopped {
-            *is_reported = true;
-        }
-        applies
-    }
-
-    /// Records the `event` that reports the stop, to repeat it. Skips a bad message if `on_bad_message` allows that.
-    ///
-    /// Must be in the same update as the stop. Otherwise a seek could come in between.
-    pub(crate) fn on_report(&mut self, event: &Event, on_bad_message: OnBadMessage, now: Instant) {
-        self.report = Some(Box::new((event.clone(), now)));
-        if on_bad_message == OnBadMessage::Skip {
-            self.skip();
-        }
-    }
-
     /// Drops everything from `position` on, the next offset to return, and fetches it again.
     pub(crate) fn rewind(&mut self, position: Option<i64>, epoch: u64) {
         if !self.is_outdated(epoch) {
@@ -477,19 +341,12 @@ impl PartitionState {
 
     /// Continues after the bad message. Returns `None` if the stream has not reported one, and after the revocation.
     pub(crate) fn skip(&mut self) -> Option<StoppedAt> {
-        let at = self.reported_bad_message();
+        let at = self.stop.reported_bad_message();
         let at = at.filter(|_| self.ownership != Ownership::Revoked)?;
         self.damage.set_skipped(at.damaged);
         self.damage.set_entry_start(None);
         self.move_to(at.resume);
         Some(at)
-    }
-
-    /// Stops or continues fetching and delivery.
-    ///
-    /// The stream drops the queued messages of a paused partition, which would take the room of other partitions.
-    pub(crate) fn set_paused(&mut self, is_paused: bool) {
-        self.is_paused = is_paused;
     }
 
     /// Advances the revocation of the partition. It never goes back.
@@ -510,7 +367,7 @@ impl PartitionState {
     /// Ends fetching and commits, because the topic was deleted. The stream still returns the queued messages.
     pub(crate) fn on_deleted(&mut self) {
         self.commits.end_topic(Successor::Missing);
-        self.stopped = Some(StopReason::Deleted);
+        self.stop.set(StopReason::Deleted);
     }
 
     /// Returns the offset for a commit.
@@ -519,30 +376,13 @@ impl PartitionState {
     }
 
     /// Allows the application to commit `offset`, or returns the reason against it.
-    pub(crate) fn allow_commit(&mut self, of: &TopicPartition, offset: i64) -> Result<(), String> {
+    pub(crate) fn allow_commit(
+        &mut self,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> Result<(), String> {
         self.commits
-            .allow(of, offset, self.committable(), self.returned)
-    }
-
-    /// Returns the events to repeat at `now`, each once a minute.
-    pub(crate) fn reminders(&mut self, of: &TopicPartition, now: Instant) -> [Option<Event>; 2] {
-        let is_due =
-            |(_, sent): &&mut (Event, Instant)| now.duration_since(*sent) >= REPORT_INTERVAL;
-        let stopped = self
-            .report
-            .as_deref_mut()
-            .filter(is_due)
-            .map(|(event, sent)| {
-                *sent = now;
-                event.clone()
-            });
-        let overdue = self.acks.overdue(now);
-        let overdue = overdue.map(|(offset, age)| Event::AckOverdue {
-            topic_partition: of.clone(),
-            offset,
-            age,
-        });
-        [stopped, overdue]
+            .allow(partition, offset, self.committable(), self.returned)
     }
 
     // Queries.
@@ -561,132 +401,17 @@ impl PartitionState {
         self.acks.before_oldest(self.consumed)
     }
 
-    pub(crate) fn is_committed(&self) -> bool {
-        self.committable() == self.commits.stored()
-    }
-
-    pub(crate) fn topic_id(&self) -> Option<TopicId> {
-        self.identity.id()
-    }
-
     /// Returns what a commit must store with `offset`.
     pub(crate) fn origin(&self, offset: i64) -> LogOrigin {
         let is_reached = Some(offset) <= self.returned.max(self.consumed);
         let epoch = self.leaders.epoch_before(offset).filter(|_| is_reached);
-        self.identity
-            .origin(epoch, !is_reached && self.commits.is_replaced(offset))
+        let may_be_former = !is_reached && self.commits.is_replaced(offset);
+        self.identity.origin(epoch, may_be_former)
     }
 
     /// Returns the epoch that the last seek began. It has replaced the messages of earlier ones.
     pub(crate) fn seek_epoch(&self) -> u64 {
         self.seek_epoch
-    }
-
-    /// Whether the log may have messages from the fetch offset on.
-    pub(crate) fn has_backlog(&self) -> bool {
-        self.high_watermark.is_none() || self.high_watermark > self.fetched
-    }
-
-    /// Whether the log is not known to have messages from `offset` on.
-    pub(crate) fn is_caught_up(&self, offset: i64) -> bool {
-        self.high_watermark <= Some(offset)
-    }
-
-    /// Whether the last response was empty because the log ends at the fetch offset. Another one changes nothing.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.high_watermark == self.fetched
-            && self.gap.is_at_end(self.ticket())
-            && !self.is_truncated()
-            && !self.has_known_damage()
-    }
-
-    /// Whether the last responses at the fetch offset were empty although the log has later offsets.
-    pub(crate) fn is_withheld(&self) -> bool {
-        self.gap.is_withheld(self.ticket())
-    }
-
-    /// Whether the leader's log ends before the end of reading. A new leader's high watermark can still rise.
-    pub(crate) fn is_truncated(&self) -> bool {
-        self.gap.is_truncated(self.end.limit())
-    }
-
-    /// Returns how long the next fetch must allow the broker to wait. Zero unless it reads tiered storage.
-    pub(crate) fn least_wait(&self) -> Duration {
-        let wait = |offset| self.gap.least_wait(self.ticket().at(offset));
-        self.fetched.map_or(Duration::ZERO, wait)
-    }
-
-    /// Whether an entry of the log is known to begin at `offset`.
-    pub(crate) fn is_entry_start(&self, offset: i64) -> bool {
-        self.damage.is_entry_start(offset)
-    }
-
-    /// Whether the next response may begin with a known damaged entry, or after one.
-    pub(crate) fn has_known_damage(&self) -> bool {
-        self.damage.is_known()
-    }
-
-    /// Whether a job has nothing more to fetch, unless the application acts.
-    pub(crate) fn is_fetched(&self) -> bool {
-        self.end.is_wanted() && (self.stopped.is_some() || self.end.is_fetched(self.fetched))
-    }
-
-    pub(crate) fn progress(&self) -> Progress {
-        let position = self.committable();
-        let is_read = self.end.is_reached(position);
-        Progress {
-            position,
-            stored: self.commits.stored(),
-            remaining: self.end.remaining(position),
-            is_read,
-            is_committed: self.commits.covers(position),
-            is_deleted: self.commits.is_deleted(),
-            obstacle: self.obstacle().filter(|_| !is_read),
-        }
-    }
-
-    /// Returns the offsets that a job has consumed.
-    pub(crate) fn ranges_read(&self) -> OffsetRanges {
-        self.end.read_until(self.committable())
-    }
-
-    /// Returns what keeps a job from the end of the partition.
-    fn obstacle(&self) -> Option<Shortfall> {
-        let is_unusable = self.rule(AutoOffsetReset::Smallest) == AutoOffsetReset::None;
-        let deleted = self.commits.is_deleted().then_some(StopReason::Deleted);
-        Some(match deleted.or(self.stopped) {
-            Some(StopReason::Deleted) => Shortfall::Deleted,
-            Some(StopReason::BadMessage { at, .. }) => Shortfall::BadMessage(at.offset),
-            Some(StopReason::NoOffset) if self.end.has_ranges() => Shortfall::Expired,
-            Some(StopReason::NoOffset) if is_unusable => Shortfall::UnusableOffset,
-            Some(StopReason::NoOffset) => Shortfall::NoOffset,
-            None if self.is_paused => Shortfall::Paused,
-            None if self.acks.len() > 0 => Shortfall::Unacknowledged,
-            None if self.is_withheld() => Shortfall::Withheld,
-            None if self.is_truncated() => Shortfall::Truncated,
-            None => return self.end.shortfall(),
-        })
-    }
-
-    pub(crate) fn stats(&self, topic_partition: TopicPartition, now: Instant) -> PartitionStats {
-        PartitionStats {
-            topic_partition,
-            fetched: self.fetched,
-            position: self.returned,
-            consumed: self.committable(),
-            committed: self.commits.stored(),
-            high_watermark: self.high_watermark,
-            unacknowledged: self.acks.len(),
-            oldest_unacknowledged: self.acks.oldest_age(now),
-            stopped_at: match self.stopped {
-                Some(StopReason::NoOffset) => self.fetched,
-                _ => self.reported_bad_message().map(|at| at.offset),
-            },
-            paused: self.is_paused,
-            start: self.end.start(),
-            end: self.end.offset(),
-            remaining: self.end.remaining(self.committable()),
-        }
     }
 
     #[inline]
@@ -701,18 +426,6 @@ impl PartitionState {
         }
     }
 
-    /// Returns everything that other threads than the fetcher can change in the result of [`next`](Self::next).
-    #[inline]
-    pub(crate) fn fetcher_view(&self) -> impl PartialEq + use<> {
-        let holds = [
-            self.is_paused,
-            self.stopped.is_some(),
-            self.identity.is_doubted(),
-        ];
-        let end = [self.end.is_unknown(), self.end.is_fetched(self.fetched)];
-        (self.ticket(), self.ownership, holds, end)
-    }
-
     /// Returns the marker that the last change has left for the stream.
     #[inline]
     pub(crate) fn take_marker(&mut self) -> Option<Marker> {
@@ -720,15 +433,8 @@ impl PartitionState {
     }
 
     /// Whether a revocation or a seek has invalidated the messages of `epoch`. Permanent, unlike a pause.
-    fn is_outdated(&self, epoch: u64) -> bool {
+    pub(super) fn is_outdated(&self, epoch: u64) -> bool {
         self.ownership != Ownership::Owned || self.epoch != epoch
-    }
-
-    fn reported_bad_message(&self) -> Option<StoppedAt> {
-        match self.stopped {
-            Some(StopReason::BadMessage { at, is_reported }) if is_reported => Some(at),
-            _ => None,
-        }
     }
 
     /// Moves the fetch offset to the end of the job or to its next range, if the messages before `next` reach that.
@@ -743,11 +449,6 @@ impl PartitionState {
             // The last messages before the end may be missing, so no message would move the consumed offset there.
             self.marker = Some(Marker::Reposition(wanted));
         }
-    }
-
-    fn halt(&mut self, reason: StopReason, error: StreamError) {
-        self.stopped = Some(reason);
-        self.marker = Some(Marker::Halt(Box::new(error)));
     }
 
     /// Continues at a later `offset`. Queued messages stay valid, and the consumed offset follows after them.
@@ -773,15 +474,7 @@ impl PartitionState {
 
     /// Moves all offsets. Only a move backwards lowers the next commit.
     fn move_to(&mut self, offset: i64) {
-        // A seek within the messages that were returned confirms those before it.
-        let is_within = self.end.since() <= Some(offset);
-        let until = if is_within {
-            self.returned.min(Some(offset))
-        } else {
-            self.committable()
-        };
-        let offset = self.end.next_wanted(offset);
-        self.end.restart(until, offset);
+        let offset = self.end.on_move(offset, self.returned, self.committable());
         if self.fetched > Some(offset) {
             self.commits.follow(offset);
         }
@@ -795,48 +488,8 @@ impl PartitionState {
         self.epoch += 1;
         self.returned = self.consumed;
         // The stream drops the report of a bad message together with the messages before it.
-        (self.stopped, self.report) = (None, None);
+        self.stop = Stoppage::default();
         self.end.reopen();
         self.damage.restart_search();
     }
-}
-
-/// How far the revocation of a partition has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Ownership {
-    Owned,
-    /// Nothing is fetched or delivered. The application may still commit, seek and pause.
-    Revoking,
-    Revoked,
-}
-
-/// An entry for the stream's queue, after the messages so far.
-#[derive(Debug)]
-pub(crate) enum Marker {
-    /// The next messages begin at this later offset.
-    Reposition(i64),
-    /// Fetching has stopped.
-    Halt(Box<StreamError>),
-}
-
-/// Where the usable part of a fetched message set begins.
-#[derive(Debug)]
-pub(crate) enum SetStart {
-    /// From this byte on, the set is a response to the ticket.
-    At(Ticket, usize),
-    /// No part is usable. The next fetch continues the search for the end of a skipped entry.
-    Searching,
-    /// The broker has left out a damaged entry at the ticket's offset. The text describes the damage.
-    Misplaced(Ticket, String),
-}
-
-/// The part of the state that the stream needs for each message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StreamView {
-    pub(crate) returned: Option<i64>,
-    pub(crate) consumed: Option<i64>,
-    pub(crate) epoch: u64,
-    pub(crate) ownership: Ownership,
-    pub(crate) is_paused: bool,
-    pub(crate) unacknowledged: usize,
 }

@@ -1,11 +1,68 @@
 //! Why a partition waits for the application.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use crate::events::Event;
 use crate::protocol::EntryHead;
 
 /// The time between two reports, and how long a message may be unacknowledged.
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Whether a partition has stopped, and the report of that. The default is a running partition.
+#[derive(Debug, Default)]
+pub(crate) struct Stoppage {
+    reason: Option<StopReason>,
+    /// The event that reported the stop, and when it was last sent.
+    report: Option<Box<(Event, Instant)>>,
+}
+
+impl Stoppage {
+    pub(super) fn set(&mut self, reason: StopReason) {
+        self.reason = Some(reason);
+    }
+
+    /// Stops before a bad message, which the stream may not have reached yet.
+    pub(super) fn set_bad_message(&mut self, at: StoppedAt, is_reported: bool) {
+        self.set(StopReason::BadMessage { at, is_reported });
+    }
+
+    /// Records that the stream has reached the stop.
+    pub(super) fn reach(&mut self) {
+        if let Some(StopReason::BadMessage { is_reported, .. }) = &mut self.reason {
+            *is_reported = true;
+        }
+    }
+
+    pub(super) fn set_report(&mut self, event: &Event, now: Instant) {
+        self.report = Some(Box::new((event.clone(), now)));
+    }
+
+    /// Returns the report to repeat at `now`, once a minute.
+    pub(crate) fn reminder(&mut self, now: Instant) -> Option<Event> {
+        let (event, sent) = self.report.as_deref_mut()?;
+        (now.duration_since(*sent) >= REPORT_INTERVAL).then(|| {
+            *sent = now;
+            event.clone()
+        })
+    }
+
+    #[inline]
+    pub(super) fn is_set(&self) -> bool {
+        self.reason.is_some()
+    }
+
+    pub(super) fn reason(&self) -> Option<StopReason> {
+        self.reason
+    }
+
+    /// Returns the bad message, once the stream has reached it.
+    pub(super) fn reported_bad_message(&self) -> Option<StoppedAt> {
+        match self.reason? {
+            StopReason::BadMessage { at, is_reported } if is_reported => Some(at),
+            _ => None,
+        }
+    }
+}
 
 /// Why fetching has stopped until the application decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 use std::time::Instant;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{LogOrigin, TopicPartition};
 use crate::config::{AutoOffsetReset, OnBadMessage};
 use crate::error::StreamError;
 use crate::events::Event;
@@ -8,6 +8,25 @@ use crate::protocol::MessageSetBuilder;
 use crate::stats::PartitionStats;
 
 use super::*;
+
+impl PartitionState {
+    /// Makes this a partition of a job that ends at `limit`, if there is one.
+    pub(crate) fn with_limit(mut self, limit: Option<i64>) -> Self {
+        if limit.is_some() {
+            jobs::begin(&mut self, OffsetRanges::default(), None);
+            jobs::set_limit(&mut self, limit);
+        }
+        self
+    }
+
+    pub(crate) fn is_withheld(&self) -> bool {
+        self.gap.is_withheld(self.ticket())
+    }
+
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.gap.is_truncated(self.end.limit())
+    }
+}
 
 #[test]
 fn a_late_response_changes_nothing() {
@@ -27,9 +46,9 @@ fn a_late_response_changes_nothing() {
         assert!(!state.on_no_offset(lookup, StreamError::Timeout));
         assert!(!state.on_truncation(ticket, 2));
         assert!(!state.on_bad_message(ticket, StoppedAt::before(5), StreamError::Timeout));
-        assert!(!state.on_corrupt_response(ticket));
+        assert!(!bad_messages::on_corrupt_response(&mut state, ticket));
         state.on_verified(ticket);
-        state.on_misplaced(ticket, 9, String::new());
+        bad_messages::on_misplaced(&mut state, ticket, 9, String::new());
         assert_eq!(state.on_empty(ticket, EmptyResponse::Complete), None);
         state.on_finding(ticket, Finding::Gap { end: 20 });
         assert_eq!(format!("{state:?}"), before);
@@ -60,8 +79,9 @@ fn a_first_position_counts_as_consumed() {
 
 #[test]
 fn a_pause_does_not_delay_a_start_at_the_end() {
-    let mut state = PartitionState::new(None).with_rule(Some(AutoOffsetReset::Largest));
-    state.set_paused(true);
+    let mut state =
+        PartitionState::new(None).with_origin(LogOrigin::default(), Some(AutoOffsetReset::Largest));
+    state.is_paused = true;
     assert_eq!(state.next(), Next::FindStart(state.ticket()));
     assert!(state.on_start(state.ticket(), 10));
     assert_eq!((state.next(), state.next_commit()), (Next::Wait, Some(10)));
@@ -125,9 +145,19 @@ fn truncation_drops_the_queue_and_bounds_commits() {
 fn a_second_corrupt_fetch_confirms_the_damage() {
     let mut state = PartitionState::new(Some(5));
     receive(&mut state, 9);
-    assert!(!state.on_corrupt_entry(StoppedAt::before(7), 6, 0));
+    assert!(!bad_messages::on_corrupt_entry(
+        &mut state,
+        StoppedAt::before(7),
+        6,
+        0
+    ));
     assert_eq!(position(&mut state), (6, 1), "what was queued is dropped");
-    assert!(state.on_corrupt_entry(StoppedAt::before(7), 6, 1));
+    assert!(bad_messages::on_corrupt_entry(
+        &mut state,
+        StoppedAt::before(7),
+        6,
+        1
+    ));
 }
 
 #[test]
@@ -135,13 +165,13 @@ fn corruption_after_queued_messages_keeps_the_queue() {
     let mut state = PartitionState::new(Some(5));
     receive(&mut state, 9);
     let ticket = fetch(&mut state);
-    assert!(!state.on_corrupt_response(ticket));
+    assert!(!bad_messages::on_corrupt_response(&mut state, ticket));
     assert_eq!(
         position(&mut state),
         (9, 0),
         "5 to 8 are still to be delivered"
     );
-    assert!(state.on_corrupt_response(ticket));
+    assert!(bad_messages::on_corrupt_response(&mut state, ticket));
 }
 
 #[test]
@@ -149,7 +179,7 @@ fn a_bad_message_stops_fetching_until_it_is_skipped() {
     let mut state = stopped_at_5();
     assert_eq!(state.next(), Next::Wait);
     assert_eq!(state.skip(), None, "messages before it may be queued");
-    assert!(state.on_halt(0));
+    assert!(bad_messages::on_halt(&mut state, 0));
     assert_eq!(stats(&state).stopped_at, Some(5));
     assert_eq!(
         state.committable(),
@@ -170,8 +200,13 @@ fn the_report_from_before_a_seek_skips_nothing() {
     receive(&mut state, 5);
     let ticket = fetch(&mut state);
     state.on_bad_message(ticket, StoppedAt::before(5), StreamError::Timeout);
-    assert!(!state.on_halt(0));
-    state.on_report(&Event::NoBrokers, OnBadMessage::Skip, Instant::now());
+    assert!(!bad_messages::on_halt(&mut state, 0));
+    bad_messages::on_report(
+        &mut state,
+        &Event::NoBrokers,
+        OnBadMessage::Skip,
+        Instant::now(),
+    );
     assert_eq!(state.committable(), Some(0));
 }
 
@@ -180,7 +215,7 @@ fn a_pause_does_not_hide_a_misplaced_entry() {
     // The broker does not return the entry again, so the second response looks like a gap of compaction.
     let mut state = PartitionState::new(Some(5));
     let ticket = fetch(&mut state);
-    state.on_misplaced(ticket, 5, String::from("misplaced"));
+    bad_messages::on_misplaced(&mut state, ticket, 5, String::from("misplaced"));
     let mut later = MessageSetBuilder::new();
     later.message(6, None, None).unwrap();
     let later = later.build().unwrap();
@@ -189,9 +224,9 @@ fn a_pause_does_not_hide_a_misplaced_entry() {
         let start = state.pass_damage(ticket, later.as_bytes(), None);
         assert!(matches!(start, SetStart::Misplaced(..)), "{start:?}");
         state.on_bad_message(ticket, StoppedAt::before(5), StreamError::Timeout);
-        state.set_paused(true);
-        assert!(!state.on_halt(ticket.epoch));
-        state.set_paused(false);
+        state.is_paused = true;
+        assert!(!bad_messages::on_halt(&mut state, ticket.epoch));
+        state.is_paused = false;
     }
 }
 
@@ -202,7 +237,7 @@ fn a_skipped_message_does_not_take_back_a_commit() {
     state.on_unacknowledged(MessageId::new(0, 5, 0), Instant::now());
     state.on_marks(Some(6), Some(6));
     state.allow_commit(&partition(), 9).unwrap();
-    while !state.on_corrupt_entry(StoppedAt::before(10), 10, state.ticket().epoch) {}
+    confirm_damage(&mut state, StoppedAt::before(10), 10);
     assert!(state.skip().is_some());
     assert_eq!(state.next_commit(), Some(9));
 }
@@ -238,7 +273,7 @@ fn only_a_gap_up_to_the_end_moves_the_position() {
         assert_eq!(fetch(&mut state), ticket);
         state.on_finding(ticket, finding);
         assert_eq!(state.next_commit(), Some(consumed));
-        assert_eq!(state.is_fetched(), consumed == 10);
+        assert_eq!(jobs::is_fetched(&state), consumed == 10);
         assert_eq!(state.is_withheld(), is_withheld);
     }
 }
@@ -253,7 +288,7 @@ fn an_empty_response_does_not_end_the_search_after_damage() {
     ] {
         let mut state = PartitionState::new(Some(5)).with_limit(Some(20));
         let at = StoppedAt::before_damaged(5, &damaged);
-        while !state.on_corrupt_entry(at, 5, state.ticket().epoch) {}
+        confirm_damage(&mut state, at, 5);
         state.skip().unwrap();
         let mut requested = Vec::new();
         while let (Next::Fetch(ticket), ..20) = (state.next(), requested.len()) {
@@ -285,7 +320,7 @@ fn partition() -> TopicPartition {
 }
 
 fn stats(state: &PartitionState) -> PartitionStats {
-    state.stats(partition(), Instant::now())
+    statistics(state, partition(), Instant::now())
 }
 
 #[track_caller]
@@ -307,6 +342,11 @@ fn position(state: &mut PartitionState) -> (i64, u64) {
 fn receive(state: &mut PartitionState, next: i64) {
     let ticket = fetch(state);
     assert!(state.on_messages(ticket, &[], next));
+}
+
+/// Lets the stream find the same corrupt entry until that counts.
+fn confirm_damage(state: &mut PartitionState, at: StoppedAt, position: i64) {
+    while !bad_messages::on_corrupt_entry(state, at, position, state.ticket().epoch) {}
 }
 
 fn stopped_at_5() -> PartitionState {
@@ -337,21 +377,24 @@ fn a_reset_counts_only_consumed_offsets_as_read() {
     receive(&mut state, 50);
     state.on_marks(Some(10), Some(10));
     assert!(state.on_start(state.ticket(), 80));
-    assert_eq!(state.ranges_read().span(), Some(0..10));
+    assert_eq!(jobs::ranges_read(&state).span(), Some(0..10));
     receive(&mut state, 90);
     state.on_marks(Some(85), Some(85));
-    assert_eq!(Vec::from_iter(state.ranges_read().iter()), [0..50, 80..85]);
+    assert_eq!(
+        Vec::from_iter(jobs::ranges_read(&state).iter()),
+        [0..50, 80..85]
+    );
 }
 
 #[test]
 fn a_late_commit_keeps_the_id_of_the_deleted_topic() {
     let [old, new] = [1, 2].map(crate::cluster::TopicId::new);
-    let origin = crate::cluster::LogOrigin {
+    let origin = LogOrigin {
         leader_epoch: Some(3),
         topic_id: old,
         partitions: Some(2),
     };
-    let mut state = PartitionState::new(Some(50)).with_origin(origin);
+    let mut state = PartitionState::new(Some(50)).with_origin(origin, None);
     assert_eq!(state.origin(50), origin);
     state.on_new_leader();
     assert_eq!(state.next(), Next::Identify);

@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crate::cluster::TopicPartition;
-use crate::partition::{Marker, MessageId, Ownership, PartitionState, StreamView};
+use crate::partition::{
+    Marker, MessageId, Ownership, PartitionState, StreamView, fetcher_view, jobs, statistics,
+};
 use crate::queue::changes::Watcher;
 use crate::queue::chunk_queue::{Chunk, ChunkQueue, Halt, QueueEntry};
 use crate::stats::PartitionStats;
@@ -36,7 +38,7 @@ pub(crate) struct PartitionTopicInfo {
     epoch: AtomicU64,
     /// [`PAUSED`], [`REVOKING`] and [`REVOKED`]. One number, because it is read for each message.
     hold: AtomicU8,
-    /// Is notified when the [`fetcher_view`](PartitionState::fetcher_view) changes.
+    /// Is notified when the [`fetcher_view`] changes.
     pub(crate) watcher: Watcher,
 }
 
@@ -49,7 +51,7 @@ impl PartitionTopicInfo {
         let mut state = self.locked();
         let epoch = state.ticket().epoch;
         state.on_marks(self.returned.in_epoch(epoch), self.consumed.in_epoch(epoch));
-        let (before, of_fetcher) = (state.stream_view(), state.fetcher_view());
+        let (before, of_fetcher) = (state.stream_view(), fetcher_view(&state));
         let result = change(&mut state);
         let after = state.stream_view();
         self.publish(&before, &after);
@@ -57,7 +59,7 @@ impl PartitionTopicInfo {
             self.push_marker(marker, after.epoch);
         }
         self.count_in_flight(before.unacknowledged, after.unacknowledged);
-        let concerns_fetcher = state.fetcher_view() != of_fetcher;
+        let concerns_fetcher = fetcher_view(&state) != of_fetcher;
         drop(state);
         if concerns_fetcher {
             self.watcher.notify(&self.topic_partition);
@@ -68,11 +70,11 @@ impl PartitionTopicInfo {
     /// Puts `chunk` into the queue and moves the fetch offset to `next`. Returns `false` if it did neither.
     pub(crate) fn enqueue(self: &Arc<Self>, mut chunk: Chunk, next: i64) -> bool {
         self.update(|state| {
-            chunk.begins_entry = state.is_entry_start(chunk.ticket.offset);
+            chunk.begins_entry = state.damage.is_entry_start(chunk.ticket.offset);
             if !state.on_messages(chunk.ticket, &chunk.message_set, next) {
                 return false;
             }
-            state.raise_high_watermark(chunk.high_watermark);
+            state.gap.raise_high_watermark(chunk.high_watermark);
             // Under the lock, so that a marker follows the chunk.
             self.queue.push(QueueEntry::Messages(chunk));
             true
@@ -99,8 +101,12 @@ impl PartitionTopicInfo {
 
     /// Creates a partition without an end, whose stored offset is `start`.
     #[cfg(test)]
-    pub(crate) fn at(of: TopicPartition, queue: Arc<ChunkQueue>, start: Option<i64>) -> Arc<Self> {
-        Self::new(of, queue, PartitionState::new(start))
+    pub(crate) fn at(
+        partition: TopicPartition,
+        queue: Arc<ChunkQueue>,
+        start: Option<i64>,
+    ) -> Arc<Self> {
+        Self::new(partition, queue, PartitionState::new(start))
     }
 
     pub(crate) fn topic_partition(&self) -> &TopicPartition {
@@ -117,8 +123,8 @@ impl PartitionTopicInfo {
     }
 
     pub(crate) fn stats(self: &Arc<Self>) -> PartitionStats {
-        let (of, now) = (self.topic_partition.clone(), sync::now());
-        self.update(|state| state.stats(of, now))
+        let (partition, now) = (self.topic_partition.clone(), sync::now());
+        self.update(|state| statistics(state, partition, now))
     }
 
     /// See [`PartitionState::seek`].
@@ -126,18 +132,18 @@ impl PartitionTopicInfo {
         self.update(|state| state.seek(offset))
     }
 
-    /// See [`PartitionState::set_limit`].
+    /// See [`jobs::set_limit`].
     pub(crate) fn set_limit(self: &Arc<Self>, limit: Option<i64>) {
-        self.update(|state| state.set_limit(limit));
+        self.update(|state| jobs::set_limit(state, limit));
     }
 
-    /// See [`PartitionState::set_paused`].
+    /// Stops fetching and delivery until [`resume`](Self::resume).
     pub(crate) fn pause(self: &Arc<Self>) {
-        self.update(|state| state.set_paused(true));
+        self.update(|state| state.is_paused = true);
     }
 
     pub(crate) fn resume(self: &Arc<Self>) {
-        self.update(|state| state.set_paused(false));
+        self.update(|state| state.is_paused = false);
     }
 
     /// Stops delivery and fetching permanently. The application may still commit, seek and pause.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::context::Context;
 use crate::error::StreamError;
 use crate::events::Event;
-use crate::partition::PartitionState;
+use crate::partition::{PartitionState, bad_messages};
 use crate::queue::{Halt, PartitionTopicInfo};
 use crate::stream::chunk_reader::{ChunkReader, CorruptEntry};
 use crate::sync;
@@ -41,11 +41,14 @@ impl Deferred {
         match (self, ended) {
             (Self::AckDisabled, _) => Some(StreamError::AckDisabled),
             (Self::Halt(Halt { info, epoch, error }), _) => {
-                report_stop(&info, *error, context, |state| state.on_halt(epoch))
+                report_stop(&info, *error, context, |state| {
+                    bad_messages::on_halt(state, epoch)
+                })
             }
             (Self::Corrupt(entry), Some((info, position, epoch))) if !info.is_paused() => {
-                let stops =
-                    |state: &mut PartitionState| state.on_corrupt_entry(entry.at, position, epoch);
+                let stops = |state: &mut PartitionState| {
+                    bad_messages::on_corrupt_entry(state, entry.at, position, epoch)
+                };
                 report_stop(&info, *entry.error, context, stops)
             }
             (Self::Corrupt(_) | Self::Paused, ended) => {
@@ -74,7 +77,7 @@ fn report_stop(
     };
     let on_bad_message = context.config.on_bad_message();
     info.update(|state| {
-        stops(state).then(|| state.on_report(&event, on_bad_message, sync::now()))
+        stops(state).then(|| bad_messages::on_report(state, &event, on_bad_message, sync::now()))
     })?;
     context.stats.bad_messages.increment();
     context.events.send(event);

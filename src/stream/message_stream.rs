@@ -118,7 +118,7 @@ impl MessageStream {
         let is_stored = || {
             owned
                 .last_of(queue)
-                .all(|it| it.update(|state| state.is_committed()))
+                .all(|it| it.update(|state| state.committable() == state.commits.stored()))
         };
         match committed {
             Err(_) if parts.closed.is_stopped() && is_stored() => Ok(Offsets::new()),

@@ -23,7 +23,7 @@ pub(super) fn check_topic_ids(
     context: &FetchContext,
 ) -> Failures {
     let has_id =
-        |(info, _): &&(Arc<PartitionTopicInfo>, _)| info.update(|it| it.topic_id().is_some());
+        |(info, _): &&(Arc<PartitionTopicInfo>, _)| info.update(|it| it.identity.id().is_some());
     let wanted: Vec<_> = wanted.iter().filter(has_id).collect();
     if wanted.is_empty() {
         return Failures::new();
@@ -97,7 +97,7 @@ pub(super) fn check_leaders(
 /// Whether `view` has another leader epoch or topic than the partition is fetched from.
 pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, view: &ClusterView) -> bool {
     let of = info.topic_partition();
-    let (epoch, id) = info.update(|it| (it.leaders.epoch(), it.topic_id()));
+    let (epoch, id) = info.update(|it| (it.leaders.epoch(), it.identity.id()));
     TopicId::differ(id, view.topic(of.topic()).and_then(|it| it.id))
         || epoch
             .zip(view.leader_epoch(of))

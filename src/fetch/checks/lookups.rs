@@ -11,7 +11,7 @@ use crate::fetch::checks::log_checks::{check_leaders, check_topic_ids};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::leader_connection::LeaderConnection;
 use crate::fetch::leaders::{Failures, FetchFailure};
-use crate::partition::{LookupTicket, UnverifiedPosition};
+use crate::partition::{LookupTicket, UnverifiedPosition, bad_messages};
 use crate::protocol::{
     EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetTime, Replica,
 };
@@ -186,7 +186,7 @@ impl Lookups<'_> {
         to: i64,
     ) -> Result<(), FetchFailure> {
         let (is_futile, has_moved) = info.update(|state| {
-            let is_futile = state.awaits(ticket) && state.is_futile(to);
+            let is_futile = state.awaits(ticket) && state.reset.is_futile(ticket.offset, to);
             (is_futile, state.on_start(ticket, to))
         });
         if has_moved {
@@ -241,7 +241,9 @@ impl Lookups<'_> {
             };
             let is_stopped = info.update(|state| {
                 let is_stopped = state.on_no_offset(ticket, error);
-                is_stopped.then(|| state.on_report(&event, OnBadMessage::Fail, sync::now()))
+                is_stopped.then(|| {
+                    bad_messages::on_report(state, &event, OnBadMessage::Fail, sync::now())
+                })
             });
             if is_stopped.is_some() {
                 self.context.report(event);

@@ -184,7 +184,7 @@ impl LeaderFinder {
             .and_then(|it| it.error);
         if error == Some(ErrorCode::UnknownTopicOrPartition)
             && self.context.config().group_coordination() == GroupCoordination::Kafka
-            && info.update(|state| state.topic_id().is_none())
+            && info.update(|state| state.identity.id().is_none())
         {
             info.update(|state| state.leaders.forget_batch());
         }

@@ -10,7 +10,13 @@ use crate::queue::PartitionTopicInfo;
 /// Returns the events to send at `now`, each once a minute: stops, overdue acknowledgements and dropped streams.
 pub(crate) fn due_reminders(infos: &[Arc<PartitionTopicInfo>], now: Instant) -> Vec<Event> {
     let of_partition = |info: &Arc<PartitionTopicInfo>| {
-        info.update(|it| it.reminders(info.topic_partition(), now))
+        let (stop, overdue) = info.update(|it| (it.stop.reminder(now), it.acks.overdue(now)));
+        let overdue = overdue.map(|(offset, age)| Event::AckOverdue {
+            topic_partition: info.topic_partition().clone(),
+            offset,
+            age,
+        });
+        [stop, overdue]
     };
     let mut events: Vec<Event> = infos.iter().flat_map(of_partition).flatten().collect();
     let is_due = |sent| now.duration_since(sent) >= REPORT_INTERVAL;

@@ -15,10 +15,10 @@ use crate::fetch::checks::{Lookup, Wanted};
 use crate::fetch::leaders::{Failures, FetchFailure};
 use crate::fetch::request::id_timer::{IdTimer, LastSeen};
 use crate::fetch::request::place::{PartitionResult, Place};
-use crate::fetch::request::request_builder::{FetchNeeds, RequestBuilder, RequestedPartition};
+use crate::fetch::request::request_builder::{RequestBuilder, RequestedPartition};
 use crate::fetch::request::slots::{PartitionKey, Slot, Slots};
 use crate::net::FetchSession;
-use crate::partition::{LookupTicket, Next, Ticket, UnverifiedPosition};
+use crate::partition::{FetchNeeds, LookupTicket, Next, Ticket, UnverifiedPosition};
 use crate::protocol::FetchRequest;
 use crate::queue::{Changes, PartitionTopicInfo};
 use crate::sync;
@@ -357,7 +357,7 @@ impl FetchRound {
     }
 
     pub(crate) fn insert(&mut self, info: Arc<PartitionTopicInfo>) {
-        let has_id = info.update(|state| state.topic_id().is_some());
+        let has_id = info.update(|state| state.identity.id().is_some());
         self.slots.insert(info, LastSeen::new(has_id, sync::now()));
         self.wake();
     }

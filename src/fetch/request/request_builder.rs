@@ -8,7 +8,7 @@ use crossbeam_channel::Sender;
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
-use crate::partition::{FetchSize, Next, PartitionState, Ticket};
+use crate::partition::{FetchNeeds, Ticket};
 use crate::protocol::{FetchPartition, FetchRequest};
 use crate::queue::{Charge, Full, PartitionTopicInfo, QueueId, TURN_RENEWAL};
 use crate::sync;
@@ -47,35 +47,6 @@ pub(crate) struct RequestedPartition {
     pub(crate) fetch_size: i32,
     /// The room for the response.
     pub(crate) charge: Charge,
-}
-
-/// The part of a partition's state that a fetch needs.
-#[derive(Clone, Copy)]
-pub(super) struct FetchNeeds {
-    pub(super) ticket: Ticket,
-    pub(super) is_idle: bool,
-    size: FetchSize,
-    has_backlog: bool,
-    /// The wait that reads of tiered storage need.
-    least_wait: Duration,
-    leader_epoch: Option<i32>,
-}
-
-impl FetchNeeds {
-    /// Returns `None` unless the `next` step is a fetch.
-    pub(super) fn of(next: Next, state: &PartitionState) -> Option<Self> {
-        let Next::Fetch(ticket) = next else {
-            return None;
-        };
-        Some(Self {
-            ticket,
-            is_idle: state.is_idle(),
-            size: state.size,
-            has_backlog: state.has_backlog(),
-            least_wait: state.least_wait(),
-            leader_epoch: state.leaders.epoch(),
-        })
-    }
 }
 
 impl<'a> RequestBuilder<'a> {

@@ -13,6 +13,7 @@ use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
 use crate::net::Absence;
 use crate::partition::{
     EmptyResponse, FullSet, GapStep, SetSize, SetStart, StoppedAt, StreamProgress, Ticket,
+    bad_messages,
 };
 use crate::protocol::{
     AbortedTransaction, AbortedTransactions, Arrival, ArrivingSet, CorruptReason, FetchSink,
@@ -170,7 +171,7 @@ impl<'a> ResponseSink<'a> {
         let steps = self.empty.iter().filter_map(|(info, ticket)| {
             let step = info.update(|state| {
                 // Before the end of the log, other partitions have used up the response.
-                if state.is_caught_up(ticket.offset) {
+                if state.gap.is_caught_up(ticket.offset) {
                     state
                         .size
                         .on_response(SetSize::Empty, self.context.config());
@@ -266,7 +267,7 @@ impl<'a> ResponseSink<'a> {
                 }
             },
         };
-        if info.update(|state| state.on_corrupt_response(ticket)) {
+        if info.update(|state| bad_messages::on_corrupt_response(state, ticket)) {
             stop_at_damage(&info, ticket, set, reason.to_string());
         } else {
             // The partition is fetched again after a pause.
@@ -296,7 +297,9 @@ impl<'a> ResponseSink<'a> {
         if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = end
             && last < expected
         {
-            info.update(|state| state.on_misplaced(*ticket, next, reason.to_string()));
+            info.update(|state| {
+                bad_messages::on_misplaced(state, *ticket, next, reason.to_string())
+            });
         }
     }
 
@@ -362,7 +365,7 @@ impl FetchSink for ResponseSink<'_> {
             return ArrivingSet::default();
         };
         let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
-        let has_damage = requested.info.update(|state| state.has_known_damage());
+        let has_damage = requested.info.update(|state| state.damage.is_known());
         drop(round);
         let configured = self.context.config().fetch_message_max_bytes();
         let [fetch_size, configured] =

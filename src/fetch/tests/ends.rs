@@ -1,6 +1,7 @@
 //! Tests partitions that are read to their end, with `stop.at.end`.
 
 use super::*;
+use crate::partition::jobs;
 
 #[test]
 fn a_tail_without_messages_is_the_end() {
@@ -26,7 +27,7 @@ fn messages_at_the_last_offset_disprove_a_gap() {
     });
     assert!(harness.await_stall().ends_with("a separate fetch at 9"));
     assert_eq!(harness.infos[0].fetched(), Some(4));
-    assert!(harness.infos[0].update(|it| it.is_withheld() && !it.is_fetched()));
+    assert!(harness.infos[0].update(|it| it.is_withheld() && !jobs::is_fetched(it)));
 }
 
 #[test]
@@ -82,7 +83,7 @@ fn requests_exclude_partitions_at_their_end_until_a_seek() {
     harness.await_end();
     assert!(harness.requested(0).is_empty());
     harness.infos[0].seek(8);
-    assert!(!harness.infos[0].update(|it| it.is_fetched()));
+    assert!(!harness.infos[0].update(|it| jobs::is_fetched(it)));
     assert_eq!(harness.next_chunk(0), 8);
     harness.await_end();
     assert_eq!(harness.requested(0), [8]);
@@ -154,7 +155,9 @@ impl FetchHarness {
     /// Waits for the end like a stream, which its queue wakes.
     pub(super) fn await_end(&self) {
         let deadline = Instant::now() + TIMEOUT;
-        while !self.infos[0].update(|it| it.is_fetched()) || self.infos[0].queue().entries() > 0 {
+        while !self.infos[0].update(|it| jobs::is_fetched(it))
+            || self.infos[0].queue().entries() > 0
+        {
             match self.infos[0].queue().take(Some(deadline)) {
                 Taken::Nudged => {}
                 Taken::Entry(QueueEntry::Messages(chunk)) => {

@@ -1,6 +1,7 @@
 //! The setup that these tests share.
 
 use super::*;
+use crate::partition::bad_messages;
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const TOPIC: &str = "orders";
@@ -171,7 +172,7 @@ impl FetchHarness {
     /// Skips a bad message like a stream with `on.bad.message=skip`.
     pub(super) fn skip(&self, partition: usize) {
         let info = &self.infos[partition];
-        assert!(info.update(|state| state.on_halt(state.ticket().epoch)));
+        assert!(info.update(|state| bad_messages::on_halt(state, state.ticket().epoch)));
         assert!(info.skip().is_some());
     }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::*;
 use crate::net::Absence;
-use crate::partition::{SetSize, StoppedAt};
+use crate::partition::{SetSize, StoppedAt, bad_messages};
 use crate::protocol::{Reader, read_fetch_response};
 use crate::queue::Chunk;
 
@@ -167,7 +167,7 @@ fn a_misplaced_entry_is_reported_before_a_large_set() {
     let ticket = fetcher.info.ticket();
     fetcher
         .info
-        .update(|state| state.on_misplaced(ticket, 0, String::from("misplaced")));
+        .update(|state| bad_messages::on_misplaced(state, ticket, 0, String::from("misplaced")));
     fetcher.receive(&response(&set(1..300, ENTRY), false)[..]);
     let taken = fetcher.info.queue().take(Some(Instant::now()));
     assert!(matches!(taken, Taken::Entry(QueueEntry::Halt(_))));

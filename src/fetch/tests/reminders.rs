@@ -20,7 +20,7 @@ fn reports_are_repeated_after_a_minute() {
     stopped.stop_at(StoppedAt::before(7), &bad, a_minute_ago);
     unacknowledged.update(|state| {
         // A message cannot be older than the last check before it.
-        state.reminders(unacknowledged.topic_partition(), a_minute_ago);
+        state.acks.overdue(a_minute_ago);
         state.on_unacknowledged(crate::partition::MessageId::new(0, 5, 0), a_minute_ago)
     });
     unread.queue().set_dropped(a_minute_ago);

@@ -5,7 +5,7 @@ use crate::config::OnBadMessage;
 use crate::fetch::request::{FetchRound, Plan};
 use crate::fetch::response::ResponseSink;
 use crate::net::{Absence, FetchSession};
-use crate::partition::{Next, StoppedAt, Ticket};
+use crate::partition::{Next, StoppedAt, Ticket, bad_messages};
 use crate::protocol::FetchSink;
 use crate::queue::{Chunk, PooledBuffer};
 use crate::sync;
@@ -44,8 +44,8 @@ pub(crate) trait PartitionSteps {
     /// Stops before a bad message, which the stream has found twice and reported with `event`.
     fn stop_at(&self, at: StoppedAt, event: &Event, now: Instant) {
         self.info().update(|state| {
-            while !state.on_corrupt_entry(at, at.offset, state.ticket().epoch) {}
-            state.on_report(event, OnBadMessage::Fail, now);
+            while !bad_messages::on_corrupt_entry(state, at, at.offset, state.ticket().epoch) {}
+            bad_messages::on_report(state, event, OnBadMessage::Fail, now);
         });
     }
 }

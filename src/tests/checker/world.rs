@@ -274,7 +274,7 @@ impl World {
             let Some(info) = self.rig.info(p) else {
                 continue;
             };
-            let (id, consumed) = info.update(|state| (state.topic_id(), state.committable()));
+            let (id, consumed) = info.update(|state| (state.identity.id(), state.committable()));
             book.lock().reach(consumed);
             if book.lock().is_stale && id == book.lock().topic_id() {
                 // The events so far concern the offsets of the deleted topic.

@@ -1,0 +1,81 @@
+//! Takes a partition from damage in its log to the report of a bad message.
+//!
+//! These rules move the position only through [`PartitionState::rewind`] and [`PartitionState::skip`].
+
+use std::time::Instant;
+
+use crate::config::OnBadMessage;
+use crate::events::Event;
+use crate::partition::state::PartitionState;
+use crate::partition::stop::StoppedAt;
+use crate::partition::ticket::Ticket;
+
+/// Records that a response ends at offset `next`, before an entry whose offset is too small.
+pub(crate) fn on_misplaced(state: &mut PartitionState, ticket: Ticket, next: i64, reason: String) {
+    if state.awaits(ticket) {
+        state.damage.set_misplaced(next, reason);
+    }
+}
+
+/// Records that a response begins with damage. Returns whether that is the second time, which confirms it.
+pub(crate) fn on_corrupt_response(state: &mut PartitionState, ticket: Ticket) -> bool {
+    if !state.awaits(ticket) {
+        return false;
+    }
+    state.identity.doubt();
+    state.damage.confirms(ticket.offset)
+}
+
+/// Handles corruption that the stream has found after `position`. Returns whether to report it.
+///
+/// Drops everything from `position` on. The first time, that is fetched again.
+pub(crate) fn on_corrupt_entry(
+    state: &mut PartitionState,
+    at: StoppedAt,
+    position: i64,
+    epoch: u64,
+) -> bool {
+    if state.is_outdated(epoch) {
+        return false;
+    }
+    if at.resume == position {
+        // Otherwise the next response could begin with this entry, and hide that it overlaps the one before.
+        state.damage.set_entry_start(Some(position));
+    }
+    state.rewind(Some(position), epoch);
+    state.identity.doubt();
+    let is_reported = state.damage.confirms(at.offset);
+    if is_reported {
+        state.stop.set_bad_message(at, true);
+    }
+    is_reported
+}
+
+/// Records that the stream has reached the point where fetching stopped. Returns whether to report it.
+///
+/// Not during a pause: the partition is fetched again after the resume, and stops again.
+pub(crate) fn on_halt(state: &mut PartitionState, epoch: u64) -> bool {
+    if state.is_paused {
+        state.rewind(state.ticket().offset, epoch);
+    }
+    let applies = !state.is_outdated(epoch);
+    if applies {
+        state.stop.reach();
+    }
+    applies
+}
+
+/// Records the `event` that reports the stop, to repeat it. Skips a bad message if `on_bad_message` allows that.
+///
+/// Must be in the same update as the stop. Otherwise a seek could come in between.
+pub(crate) fn on_report(
+    state: &mut PartitionState,
+    event: &Event,
+    on_bad_message: OnBadMessage,
+    now: Instant,
+) {
+    state.stop.set_report(event, now);
+    if on_bad_message == OnBadMessage::Skip {
+        state.skip();
+    }
+}

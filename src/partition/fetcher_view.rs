@@ -1,0 +1,56 @@
+//! What a fetcher learns of its partition.
+
+use std::time::Duration;
+
+use crate::partition::fetch_size::FetchSize;
+use crate::partition::state::{Next, PartitionState};
+use crate::partition::ticket::Ticket;
+
+/// The part of a partition's state that a fetch needs.
+#[derive(Clone, Copy)]
+pub(crate) struct FetchNeeds {
+    pub(crate) ticket: Ticket,
+    /// Whether the last response was empty because the log ends at the fetch offset. Another one changes nothing.
+    pub(crate) is_idle: bool,
+    pub(crate) size: FetchSize,
+    /// Whether the log may have messages from the fetch offset on.
+    pub(crate) has_backlog: bool,
+    /// The wait that reads of tiered storage need.
+    pub(crate) least_wait: Duration,
+    pub(crate) leader_epoch: Option<i32>,
+}
+
+impl FetchNeeds {
+    /// Returns `None` unless the `next` step is a fetch.
+    pub(crate) fn of(next: Next, state: &PartitionState) -> Option<Self> {
+        let Next::Fetch(ticket) = next else {
+            return None;
+        };
+        debug_assert!(state.awaits(ticket), "the step is outdated");
+        let high_watermark = state.gap.high_watermark();
+        Some(Self {
+            ticket,
+            is_idle: high_watermark == Some(ticket.offset)
+                && state.gap.is_at_end(state.ticket())
+                && !state.gap.is_truncated(state.end.limit())
+                && !state.damage.is_known(),
+            size: state.size,
+            has_backlog: high_watermark.is_none_or(|end| end > ticket.offset),
+            least_wait: state.gap.least_wait(ticket),
+            leader_epoch: state.leaders.epoch(),
+        })
+    }
+}
+
+/// Returns everything that other threads than the fetcher can change in the result of [`PartitionState::next`].
+#[inline]
+pub(crate) fn fetcher_view(state: &PartitionState) -> impl PartialEq + use<> {
+    let ticket = state.ticket();
+    let holds = [
+        state.is_paused,
+        state.stop.is_set(),
+        state.identity.is_doubted(),
+    ];
+    let end = [state.end.is_unknown(), state.end.is_fetched(ticket.offset)];
+    (ticket, state.stream_view().ownership, holds, end)
+}

@@ -1,0 +1,35 @@
+//! The numbers of a partition, for the application.
+
+use std::time::Instant;
+
+use crate::cluster::TopicPartition;
+use crate::partition::state::PartitionState;
+use crate::partition::stop::StopReason;
+use crate::stats::PartitionStats;
+
+/// Returns the statistics of a partition at `now`.
+pub(crate) fn statistics(
+    state: &PartitionState,
+    topic_partition: TopicPartition,
+    now: Instant,
+) -> PartitionStats {
+    let (fetched, consumed) = (state.ticket().offset, state.committable());
+    PartitionStats {
+        topic_partition,
+        fetched,
+        position: state.stream_view().returned,
+        consumed,
+        committed: state.commits.stored(),
+        high_watermark: state.gap.high_watermark(),
+        unacknowledged: state.acks.len(),
+        oldest_unacknowledged: state.acks.oldest_age(now),
+        stopped_at: match state.stop.reason() {
+            Some(StopReason::NoOffset) => fetched,
+            _ => state.stop.reported_bad_message().map(|at| at.offset),
+        },
+        paused: state.is_paused,
+        start: state.end.start(),
+        end: state.end.offset(),
+        remaining: state.end.remaining(consumed),
+    }
+}
