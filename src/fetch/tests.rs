@@ -27,7 +27,7 @@ use crate::protocol::{
     MetadataResponse, OffsetTime, Outline, PartitionHeader, PartitionMetadata, PartitionOffsets,
     TopicMetadata,
 };
-use crate::queue::{BufferPool, ChunkQueue, PartitionTopicInfo, QueueEntry, Taken};
+use crate::queue::{BufferPool, ChunkQueue, PartitionTopicInfo, QueueEntry};
 use crate::support::{repeat_after_stall, wait_until};
 use crate::thread::{StopSignal, Stopper};
 

@@ -66,8 +66,8 @@ impl ChunkQueue {
 
     /// Removes the first entry, and wakes fetchers that wait for room. Waits for one until `deadline`, or forever.
     ///
-    /// The stream calls this in the application's thread.
-    pub(crate) fn take(&self, deadline: Option<Instant>) -> Taken {
+    /// The stream calls this in the application's thread. It gets `None` after a [`nudge`](Self::nudge).
+    pub(crate) fn take(&self, deadline: Option<Instant>) -> Result<Option<QueueEntry>, NoEntry> {
         self.wait(deadline, |state| {
             let entry = state.entries.pop_front()?;
             state.change_room(|room| room.remove_entry(entry.ends_set()));
@@ -155,29 +155,29 @@ impl ChunkQueue {
     }
 
     /// Waits like [`take`](Self::take), but leaves the entries in the queue.
-    pub(crate) fn await_nudge(&self, deadline: Option<Instant>) -> Taken {
-        self.wait(deadline, |_| None)
+    pub(crate) fn await_nudge(&self, deadline: Option<Instant>) -> Result<(), NoEntry> {
+        self.wait(deadline, |_| None).map(drop)
     }
 
     fn wait(
         &self,
         deadline: Option<Instant>,
         next: impl Fn(&mut QueueState) -> Option<QueueEntry>,
-    ) -> Taken {
+    ) -> Result<Option<QueueEntry>, NoEntry> {
         let mut state = self.state.lock();
         let mut is_late = false;
         loop {
             if state.closed {
-                return Taken::Closed;
+                return Err(NoEntry::Closed);
             }
             if let Some(entry) = next(&mut state) {
-                return Taken::Entry(entry);
+                return Ok(Some(entry));
             }
             if std::mem::take(&mut state.nudged) {
-                return Taken::Nudged;
+                return Ok(None);
             }
             if is_late {
-                return Taken::TimedOut;
+                return Err(NoEntry::TimedOut);
             }
             match deadline {
                 None => self.arrived.wait(&mut state),
@@ -292,13 +292,9 @@ impl QueueState {
     }
 }
 
-/// The result of [`ChunkQueue::take`].
-#[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "only returned, never stored")]
-pub(crate) enum Taken {
-    Entry(QueueEntry),
-    /// There is no entry, but [`ChunkQueue::nudge`] was called.
-    Nudged,
+/// Why a wait for the queue has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NoEntry {
     TimedOut,
     /// The connector was shut down. Permanent.
     Closed,
@@ -505,7 +501,7 @@ mod tests {
             "full since the same time"
         );
         assert!(token.try_recv().is_err());
-        assert!(matches!(queue.take(None), Taken::Entry(_)));
+        assert!(matches!(queue.take(None), Ok(Some(_))));
         assert!(token.try_recv().is_ok());
         assert!(queue.reserve(10, &waiter).is_ok());
     }
@@ -516,7 +512,7 @@ mod tests {
         let (waiter, token) = bounded(1);
         let charge = queue.reserve(60, &waiter).unwrap();
         queue.push(chunk(&queue, charge));
-        let Taken::Entry(QueueEntry::Messages(mut held)) = queue.take(None) else {
+        let Ok(Some(QueueEntry::Messages(mut held))) = queue.take(None) else {
             panic!("a chunk is there");
         };
         assert!(queue.reserve(60, &waiter).is_err(), "60 of 100 are in use");
@@ -579,7 +575,7 @@ mod tests {
         let queue = ChunkQueue::without_acks(2, 1000);
         let waiting = {
             let queue = Arc::clone(&queue);
-            thread::spawn(move || matches!(queue.take(None), Taken::Closed))
+            thread::spawn(move || matches!(queue.take(None), Err(NoEntry::Closed)))
         };
         queue.close();
         assert!(waiting.join().unwrap());
@@ -587,7 +583,7 @@ mod tests {
         let charge = queue.reserve(10, &waiter).unwrap();
         queue.push(chunk(&queue, charge));
         assert_eq!(queue.chunks(), 0);
-        assert!(matches!(queue.take(None), Taken::Closed));
+        assert!(matches!(queue.take(None), Err(NoEntry::Closed)));
         assert_eq!(queue.bytes(), 0);
     }
 
@@ -596,7 +592,7 @@ mod tests {
         let queue = ChunkQueue::without_acks(2, 1000);
         for _ in 0..2 {
             let deadline = Instant::now() + Duration::from_millis(1);
-            assert!(matches!(queue.take(Some(deadline)), Taken::TimedOut));
+            assert!(matches!(queue.take(Some(deadline)), Err(NoEntry::TimedOut)));
         }
     }
 

@@ -29,7 +29,7 @@ mod unpack_ahead;
 
 pub(crate) use buffer_pool::{BufferPool, PooledBuffer};
 pub(crate) use changes::Changes;
-pub(crate) use chunk_queue::{Charge, Chunk, ChunkQueue, Halt, QueueEntry, QueueId, Taken};
+pub(crate) use chunk_queue::{Charge, Chunk, ChunkQueue, Halt, NoEntry, QueueEntry, QueueId};
 pub(crate) use in_flight::Gate;
 pub(crate) use partition_topic_info::PartitionTopicInfo;
 #[cfg(test)]

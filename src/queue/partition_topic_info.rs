@@ -314,7 +314,6 @@ mod tests {
     use crate::fetch::tests::PartitionSteps;
     use crate::partition::Next;
     use crate::queue::buffer_pool::{BufferPool, PooledBuffer};
-    use crate::queue::chunk_queue::Taken;
     use crate::tests::simulation::{explore, interrupt_after, spawn};
 
     use super::*;
@@ -354,9 +353,9 @@ mod tests {
         assert_eq!((info.fetched(), info.consumed()), (Some(20), Some(5)));
         assert!(matches!(
             info.queue.take(None),
-            Taken::Entry(QueueEntry::Messages(_))
+            Ok(Some(QueueEntry::Messages(_)))
         ));
-        let Taken::Entry(QueueEntry::Reposition { offset, .. }) = info.queue.take(None) else {
+        let Ok(Some(QueueEntry::Reposition { offset, .. })) = info.queue.take(None) else {
             panic!("the reset follows the chunk");
         };
         assert_eq!(offset, 20);

@@ -1,6 +1,6 @@
 //! Reads the messages of a chunk, and unpacks compressed ones.
 
-use std::ops::ControlFlow;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -45,20 +45,6 @@ pub(crate) struct ChunkReader {
     pool: Arc<BufferPool>,
     offers: Arc<Offers>,
     offer: Option<Arc<Offer>>,
-}
-
-/// The reaction of a visitor to a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Visit {
-    /// Takes the message and continues.
-    TakeAndContinue,
-    /// Takes the message and ends the visit.
-    TakeAndStop,
-    /// Ends the visit without taking the message, to which the visitor has moved the lent one. The next visit
-    /// begins with it.
-    Leave,
-    /// Ends the visit without taking the message, because a rebalance or a seek has outdated the chunk.
-    Outdated,
 }
 
 /// The reason for the end of a visit.
@@ -160,9 +146,9 @@ impl ChunkReader {
     ///
     /// Checks for a rebalance, seek or pause before each message.
     #[inline]
-    pub(crate) fn visit(
+    pub(super) fn visit(
         &mut self,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> (usize, Rest) {
         let mut count = 0;
         if self.is_left {
@@ -190,17 +176,15 @@ impl ChunkReader {
             let flow = lender.read(&mut level.cursor, &level.buffer.bytes);
             (self.position, count) = (lender.position, lender.count);
             let other = match flow {
-                ControlFlow::Continue(other) => other,
-                ControlFlow::Break(Stop::Before(_)) if self.within_entry == Some(self.position) => {
+                Continue(other) => other,
+                Break(Stop::Before(_)) if self.within_entry == Some(self.position) => {
                     continue;
                 }
-                ControlFlow::Break(Stop::Before(offset)) => {
-                    Some(Err(out_of_order(offset, self.position)))
-                }
-                ControlFlow::Break(Stop::End) => return (count, Rest::End),
-                ControlFlow::Break(Stop::HeldBack) => return (count, self.held_back()),
-                ControlFlow::Break(Stop::Taken) => return (count, Rest::Stopped),
-                ControlFlow::Break(Stop::Left) => {
+                Break(Stop::Before(offset)) => Some(Err(out_of_order(offset, self.position))),
+                Break(Stop::End) => return (count, Rest::End),
+                Break(Stop::HeldBack) => return (count, self.held_back()),
+                Break(Stop::Taken) => return (count, Rest::Stopped),
+                Break(Stop::Left) => {
                     self.is_left = true;
                     return (count, Rest::Stopped);
                 }
@@ -214,24 +198,24 @@ impl ChunkReader {
     /// As [`visit`](Self::visit), with `consumed.on=ack`. Notes each message that it takes as unacknowledged.
     ///
     /// Ends the visit when too many messages are unacknowledged.
-    pub(crate) fn visit_unacknowledged(
+    pub(super) fn visit_unacknowledged(
         &mut self,
         clock: &mut CheapClock,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> (usize, Rest) {
         self.visit(&mut |lent, raw| {
             let id = lent.id_at(&raw);
             // Before the visit, because the visitor may acknowledge the message.
             if !lent.origin().0.add_unacknowledged(id, clock.now()) {
-                return Visit::Outdated;
+                return Break(Stop::HeldBack);
             }
             let is_full = lent.origin().0.queue().in_flight().is_full();
             match visit(lent, raw) {
-                Visit::Leave => {
+                Break(Stop::Left) => {
                     lent.origin().0.acknowledge(id);
-                    Visit::Leave
+                    Break(Stop::Left)
                 }
-                Visit::TakeAndContinue if is_full => Visit::TakeAndStop,
+                Continue(()) if is_full => Break(Stop::Taken),
                 visited => visited,
             }
         })
@@ -241,7 +225,7 @@ impl ChunkReader {
     #[cold]
     fn visit_left(
         &mut self,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> (usize, Option<Rest>) {
         self.is_left = false;
         if !self.info.is_current(self.epoch) {
@@ -252,15 +236,15 @@ impl ChunkReader {
         let offset = raw.offset;
         let visited = visit(&mut level.lent, raw);
         match visited {
-            Visit::TakeAndContinue | Visit::TakeAndStop => {}
-            Visit::Leave => {
+            Continue(()) | Break(Stop::Taken) => {}
+            Break(Stop::Left) => {
                 self.is_left = true;
                 return (0, Some(Rest::Stopped));
             }
-            Visit::Outdated => return (0, Some(Rest::End)),
+            Break(_) => return (0, Some(Rest::End)),
         }
         self.position = offset + level.step();
-        (1, (visited == Visit::TakeAndStop).then_some(Rest::Stopped))
+        (1, visited.is_break().then_some(Rest::Stopped))
     }
 
     fn level(&self) -> &Level {

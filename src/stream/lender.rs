@@ -1,10 +1,9 @@
 //! Lends the messages of one buffer to the application.
 
-use std::ops::ControlFlow;
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use crate::protocol::{CorruptMessage, Entry, EntryCursor, RawMessage, Visitor};
 use crate::queue::PartitionTopicInfo;
-use crate::stream::chunk_reader::Visit;
 use crate::stream::message::Message;
 
 /// The state that each message needs, copied from its `ChunkReader` so that it can stay in registers.
@@ -23,7 +22,8 @@ pub(super) struct Lender<'a, V> {
     pub(super) visit: &'a mut V,
 }
 
-/// The reason why a [`Lender`] stopped at a message.
+/// The reason why a [`Lender`] or its visitor stops at a message. A visitor that continues has taken the message.
+#[derive(Clone, Copy)]
 pub(super) enum Stop {
     /// It has this offset, which is before the position.
     Before(i64),
@@ -33,11 +33,11 @@ pub(super) enum Stop {
     HeldBack,
     /// The visitor took it as its last one.
     Taken,
-    /// The visitor left it for the next visit.
+    /// The visitor has moved the lent message to it, and left it for the next visit.
     Left,
 }
 
-impl<V: FnMut(&mut Message, RawMessage) -> Visit> Lender<'_, V> {
+impl<V: FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>> Lender<'_, V> {
     /// Lends the messages at `cursor`. `Continue` contains the next wrapper or error, or `None` at the end of `set`.
     #[inline(always)]
     pub(super) fn read(
@@ -49,33 +49,31 @@ impl<V: FnMut(&mut Message, RawMessage) -> Visit> Lender<'_, V> {
             cursor.visit(set, self)?;
             match cursor.next(set) {
                 Some(Ok(Entry::Message(message))) => self.visit(message)?,
-                other => return ControlFlow::Continue(other),
+                other => return Continue(other),
             }
         }
     }
 }
 
-impl<V: FnMut(&mut Message, RawMessage) -> Visit> Visitor for Lender<'_, V> {
+impl<V: FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>> Visitor for Lender<'_, V> {
     type Break = Stop;
 
     #[inline(always)]
     fn visit(&mut self, message: RawMessage) -> ControlFlow<Stop> {
         let offset = message.offset;
         if offset < self.position {
-            return ControlFlow::Break(Stop::Before(offset));
+            return Break(Stop::Before(offset));
         }
         if offset >= self.end {
-            return ControlFlow::Break(Stop::End);
+            return Break(Stop::End);
         }
         if !self.info.is_current(self.epoch) {
-            return ControlFlow::Break(Stop::HeldBack);
+            return Break(Stop::HeldBack);
         }
-        let flow = match (self.visit)(self.lent, message) {
-            Visit::TakeAndContinue => ControlFlow::Continue(()),
-            Visit::TakeAndStop => ControlFlow::Break(Stop::Taken),
-            Visit::Leave => return ControlFlow::Break(Stop::Left),
-            Visit::Outdated => return ControlFlow::Break(Stop::HeldBack),
-        };
+        let flow = (self.visit)(self.lent, message);
+        if !matches!(flow, Continue(()) | Break(Stop::Taken)) {
+            return flow;
+        }
         self.position = offset + self.step;
         self.count += 1;
         flow

@@ -1,5 +1,6 @@
 //! Returns messages to the application.
 
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,8 +13,8 @@ use crate::protocol::RawMessage;
 use crate::queue::ChunkQueue;
 use crate::stats::CounterShare;
 use crate::stream::batch_limits::BatchLimits;
-use crate::stream::chunk_reader::Visit;
 use crate::stream::demand::{Demand, Wait};
+use crate::stream::lender::Stop;
 use crate::stream::message::Message;
 use crate::stream::queue_reader::QueueReader;
 use crate::stream::stream_parts::StreamParts;
@@ -51,7 +52,7 @@ impl Iterator for MessageStream {
         self.reader.follow_thread();
         // Most messages come from the chunk that the stream has open. `keep` stops the visit at its next message.
         let mut next = None;
-        let has_message = self.reader.visit_chunk(&mut keep(&mut next)).is_stopped;
+        let has_message = self.reader.visit_chunk(&mut keep(&mut next)).is_break();
         if has_message {
             self.returned.add(1);
             return next.map(Ok);
@@ -86,7 +87,7 @@ impl MessageStream {
             .reader
             .fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
                 lent.move_to(raw);
-                Visit::Leave
+                Break(Stop::Left)
             })?;
         Ok(found.and(self.reader.left()))
     }
@@ -259,11 +260,11 @@ impl MessageStream {
 
 /// Returns a visitor that puts one message into `slot`.
 #[inline]
-fn keep(slot: &mut Option<Message>) -> impl FnMut(&mut Message, RawMessage) -> Visit {
+fn keep(slot: &mut Option<Message>) -> impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop> {
     #[inline(always)]
     |lent, raw| {
         *slot = Some(lent.at(raw));
-        Visit::TakeAndStop
+        Break(Stop::Taken)
     }
 }
 
@@ -272,7 +273,7 @@ fn limited(
     mut messages: usize,
     mut bytes: usize,
     mut visit: impl FnMut(&mut Message, RawMessage) -> bool,
-) -> impl FnMut(&mut Message, RawMessage) -> Visit {
+) -> impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop> {
     #[inline(always)]
     move |lent, raw| {
         // Most batches have no byte limit, and computing each size would slow them down.
@@ -281,9 +282,9 @@ fn limited(
         }
         messages -= 1;
         if !visit(lent, raw) || messages == 0 || bytes == 0 {
-            Visit::TakeAndStop
+            Break(Stop::Taken)
         } else {
-            Visit::TakeAndContinue
+            Continue(())
         }
     }
 }

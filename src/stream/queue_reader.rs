@@ -1,6 +1,7 @@
 //! Takes the entries from a stream's queue, and passes their messages to a visitor.
 
 use std::collections::HashMap;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Instant;
 use std::{mem, vec};
@@ -8,12 +9,13 @@ use std::{mem, vec};
 use crate::config::ConsumedOn;
 use crate::error::StreamError;
 use crate::protocol::RawMessage;
-use crate::queue::{ChunkQueue, Gate, QueueEntry, Taken};
+use crate::queue::{ChunkQueue, Gate, NoEntry, QueueEntry};
 use crate::stream::cheap_clock::CheapClock;
-use crate::stream::chunk_reader::{ChunkReader, Rest, Visit};
+use crate::stream::chunk_reader::{ChunkReader, Rest};
 use crate::stream::deferred::Deferred;
 use crate::stream::demand::{Demand, Wait};
 use crate::stream::handed_out::HandedOut;
+use crate::stream::lender::Stop;
 use crate::stream::message::Message;
 use crate::stream::stream_end::Verdict;
 use crate::stream::stream_parts::StreamParts;
@@ -109,34 +111,29 @@ impl QueueReader {
     pub(super) fn fill(
         &mut self,
         demand: &mut Demand,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> Result<Option<usize>, StreamError> {
-        let filled = match self.take_first(demand, visit) {
-            Ok(Some(Visited { count, is_stopped })) if !is_stopped => {
-                let more = self.take_more(demand, visit);
-                Ok(Some(count.saturating_add(more)))
-            }
-            first => first.map(|first| first.map(|visited| visited.count)),
-        };
+        let filled = self.take_first(demand, visit);
         if self.consumed_on == ConsumedOn::Ack || !matches!(filled, Ok(Some(1..))) {
             self.queue.in_flight().leave();
         }
         filled
     }
 
-    /// Waits for messages, and passes the first ones to `visit`. Returns `None` at the end of the stream.
+    /// Waits for the first messages, and passes them and further ones to `visit`.
     fn take_first(
         &mut self,
         demand: &mut Demand,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
-    ) -> Result<Option<Visited>, StreamError> {
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
+    ) -> Result<Option<usize>, StreamError> {
         loop {
-            let mut opened = self.pass_gate(demand.wait(true));
-            if matches!(opened, Opened::Something) {
+            let mut waited = self.pass_gate(demand.wait(true));
+            if waited.is_ok() {
                 demand.begin(self.queue.entries(), self.queue.interruptions());
-                let visited = self.visit_chunk(visit);
-                if visited.count > 0 || visited.is_stopped {
-                    return Ok(Some(visited));
+                match self.visit_chunk(visit) {
+                    Continue(0) => {}
+                    Continue(count) => return Ok(Some(self.take_more(count, demand, visit))),
+                    Break(count) => return Ok(Some(count)),
                 }
                 if let Some(deferred) = self.deferred.take() {
                     let ended = deferred.ends_chunk().then(|| self.leave_chunk()).flatten();
@@ -145,37 +142,36 @@ impl QueueReader {
                         None => continue,
                     }
                 }
-                opened = match self.current {
-                    Some(_) if demand.has_time_to_unpack(true) => Opened::Something,
-                    Some(_) => Opened::Nothing,
+                waited = match self.current {
+                    Some(_) if demand.has_time_to_unpack(true) => Ok(()),
+                    Some(_) => Err(NoEntry::TimedOut),
                     None => self.open_first(demand.wait(true)),
                 };
             }
-            match opened {
-                Opened::Something => {}
-                Opened::Nothing => return Err(StreamError::Timeout),
-                Opened::Closed => return self.next_unread(),
+            match waited {
+                Ok(()) => {}
+                Err(NoEntry::TimedOut) => return Err(StreamError::Timeout),
+                Err(NoEntry::Closed) => return self.next_unread(),
             }
         }
     }
 
-    /// Passes more messages to `visit`, after the first ones. Returns how many it took.
+    /// Passes more messages to `visit`, after the first `count`. Returns how many it took in all.
     ///
     /// Leaves a problem for the next call, which reports it.
     fn take_more(
         &mut self,
+        mut count: usize,
         demand: &mut Demand,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> usize {
-        let mut count = 0_usize;
-        while self.deferred.is_none()
-            && matches!(self.pass_gate(demand.wait(false)), Opened::Something)
-        {
+        while self.deferred.is_none() && self.pass_gate(demand.wait(false)).is_ok() {
             let visited = self.visit_chunk(visit);
-            count = count.saturating_add(visited.count);
+            let (Continue(more) | Break(more)) = visited;
+            count = count.saturating_add(more);
             let continues = match self.current {
-                _ if visited.is_stopped || self.deferred.is_some() => false,
-                Some(_) => visited.count > 0 || demand.has_time_to_unpack(false),
+                _ if visited.is_break() || self.deferred.is_some() => false,
+                Some(_) => more > 0 || demand.has_time_to_unpack(false),
                 None => self.open_more(demand),
             };
             if !continues {
@@ -186,7 +182,7 @@ impl QueueReader {
     }
 
     /// Waits until the stream may return messages, or must report that acknowledgements are disabled.
-    fn pass_gate(&mut self, wait: Wait) -> Opened {
+    fn pass_gate(&mut self, wait: Wait) -> Result<(), NoEntry> {
         self.clock.expire();
         let in_flight = self.queue.in_flight();
         while self.deferred.is_none() && (in_flight.is_gated() || in_flight.is_full()) {
@@ -195,35 +191,30 @@ impl QueueReader {
             match in_flight.enter(reader) {
                 Gate::Open => {}
                 Gate::AckDisabled => self.deferred = Some(Deferred::AckDisabled),
-                Gate::Full => match self.queue.await_nudge(wait.deadline()) {
-                    Taken::TimedOut => return Opened::Nothing,
-                    Taken::Closed => return Opened::Closed,
-                    Taken::Nudged | Taken::Entry(_) => {}
-                },
+                Gate::Full => self.queue.await_nudge(wait.deadline())?,
             }
         }
-        Opened::Something
+        Ok(())
     }
 
-    /// Passes messages of the current chunk to `visit`.
+    /// Passes messages of the current chunk to `visit`. Returns how many it took, as `Break` if it has stopped.
     #[inline]
     pub(super) fn visit_chunk(
         &mut self,
-        visit: &mut impl FnMut(&mut Message, RawMessage) -> Visit,
-    ) -> Visited {
-        let mut visited = Visited::default();
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
+    ) -> ControlFlow<usize, usize> {
         let Some(reader) = &mut self.current else {
-            return visited;
+            return Continue(0);
         };
         if self.deferred.is_some() {
-            return visited;
+            return Continue(0);
         }
         let (in_flight, before) = (self.queue.in_flight(), reader.position());
         let (count, rest) = match self.consumed_on {
             // The gate is closed between two calls. `next` need not open it: its message is in flight until its ack.
-            ConsumedOn::Ack if in_flight.is_full() => return visited,
+            ConsumedOn::Ack if in_flight.is_full() => return Continue(0),
             ConsumedOn::Ack => reader.visit_unacknowledged(&mut self.clock, visit),
-            _ if in_flight.is_gated() => return visited,
+            _ if in_flight.is_gated() => return Continue(0),
             ConsumedOn::Next | ConsumedOn::Return => reader.visit(visit),
         };
         // The position also passes entries without messages, such as control records. After a revocation, messages
@@ -239,18 +230,17 @@ impl QueueReader {
             }
         }
         match rest {
-            Rest::Stopped => visited.is_stopped = true,
+            Rest::Stopped => return Break(count),
             Rest::More => {}
             Rest::End => drop(self.leave_chunk()),
             Rest::Paused => self.deferred = Some(Deferred::Paused),
             Rest::Corrupt(corrupt) => self.deferred = Some(Deferred::Corrupt(corrupt)),
         }
-        visited.count = count;
-        visited
+        Continue(count)
     }
 
     /// Takes the next entry of the queue, before the first message of a call.
-    fn open_first(&mut self, wait: Wait) -> Opened {
+    fn open_first(&mut self, wait: Wait) -> Result<(), NoEntry> {
         // Entries without messages, such as control records, count as consumed at once.
         self.mark_consumed();
         self.queue.in_flight().leave();
@@ -258,18 +248,18 @@ impl QueueReader {
             return self.open_next(wait.deadline());
         };
         if self.has_ended() {
-            return Opened::Closed;
+            return Err(NoEntry::Closed);
         }
         match end.check(self.number, mem::take(&mut self.has_read)) {
             Verdict::End(errors) => {
                 self.unread = Some(errors.into_iter());
-                Opened::Closed
+                Err(NoEntry::Closed)
             }
             Verdict::Wait(check) if wait.deadline().is_some_and(|it| it < check) => {
                 self.open_next(wait.deadline())
             }
             Verdict::Wait(check) => match self.open_next(Some(check)) {
-                Opened::Nothing => Opened::Something,
+                Err(NoEntry::TimedOut) => Ok(()),
                 opened => opened,
             },
         }
@@ -280,17 +270,18 @@ impl QueueReader {
         demand.takes_more()
             && !demand.is_interrupted(self.queue.interruptions())
             && !self.has_all()
-            && matches!(self.open_next(demand.wait(false).deadline()), Opened::Something)
+            && self.open_next(demand.wait(false).deadline()).is_ok()
             // Check this last, because a seek or the next assignment may have filled the queue again.
             && !demand.is_interrupted(self.queue.interruptions())
     }
 
-    fn open_next(&mut self, deadline: Option<Instant>) -> Opened {
-        let taken = self.queue.take(deadline);
-        self.has_read |= matches!(taken, Taken::Entry(_));
-        match taken {
-            Taken::Nudged => {}
-            Taken::Entry(QueueEntry::Messages(chunk)) => {
+    fn open_next(&mut self, deadline: Option<Instant>) -> Result<(), NoEntry> {
+        let Some(entry) = self.queue.take(deadline)? else {
+            return Ok(());
+        };
+        self.has_read = true;
+        match entry {
+            QueueEntry::Messages(chunk) => {
                 let offers = Arc::clone(&self.parts.offers);
                 self.current = Some(ChunkReader::new(chunk, self.unpacked_limit(), offers));
                 // In a resumed process, the stream can run before the thread that revokes the partitions.
@@ -299,22 +290,20 @@ impl QueueReader {
                     self.deferred = Some(Deferred::Paused);
                 }
             }
-            Taken::Entry(QueueEntry::Reposition {
+            QueueEntry::Reposition {
                 info,
                 epoch,
                 offset,
-            }) => {
+            } => {
                 // Messages before the offset may have been dropped if their generation is over.
                 if !info.is_outdated(epoch) {
                     info.mark_returned(offset, epoch);
                     self.handed_out.reposition(info, epoch, offset);
                 }
             }
-            Taken::Entry(QueueEntry::Halt(halt)) => self.deferred = Some(Deferred::Halt(halt)),
-            Taken::TimedOut => return Opened::Nothing,
-            Taken::Closed => return Opened::Closed,
+            QueueEntry::Halt(halt) => self.deferred = Some(Deferred::Halt(halt)),
         }
-        Opened::Something
+        Ok(())
     }
 
     /// Returns the maximum unpacked size of a compressed message.
@@ -351,20 +340,4 @@ impl QueueReader {
             .get_or_insert_with(|| at_shutdown().unwrap_or_default().into_iter());
         unread.next().map_or(Ok(None), Err)
     }
-}
-
-/// The result of a visit of the current chunk.
-#[derive(Default)]
-pub(super) struct Visited {
-    count: usize,
-    /// The visitor has ended the visit.
-    pub(super) is_stopped: bool,
-}
-
-/// The result of opening the next entry of the queue.
-enum Opened {
-    /// A chunk, a reset or a bad message.
-    Something,
-    Nothing,
-    Closed,
 }

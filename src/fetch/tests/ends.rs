@@ -159,11 +159,11 @@ impl FetchHarness {
             || self.infos[0].queue().entries() > 0
         {
             match self.infos[0].queue().take(Some(deadline)) {
-                Taken::Nudged => {}
-                Taken::Entry(QueueEntry::Messages(chunk)) => {
+                Ok(None) => {}
+                Ok(Some(QueueEntry::Messages(chunk))) => {
                     self.infos[0].mark_consumed(chunk.ticket.offset, chunk.ticket.epoch);
                 }
-                Taken::Entry(QueueEntry::Reposition { offset, epoch, .. }) => {
+                Ok(Some(QueueEntry::Reposition { offset, epoch, .. })) => {
                     self.infos[0].mark_consumed(offset, epoch);
                 }
                 other => panic!("the end is not reached: {other:?}"),

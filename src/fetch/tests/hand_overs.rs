@@ -143,7 +143,7 @@ fn read_until_errors(harness: &FetchHarness, partition: usize, errors: u64) {
     while harness.context.stats().partition_errors.get() < errors {
         assert!(Instant::now() < deadline, "no partition fails");
         let soon = Instant::now() + Duration::from_millis(1);
-        harness.infos[partition].queue().take(Some(soon));
+        _ = harness.infos[partition].queue().take(Some(soon));
     }
 }
 

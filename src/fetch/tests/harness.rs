@@ -154,8 +154,8 @@ impl FetchHarness {
         let deadline = Some(Instant::now() + TIMEOUT);
         loop {
             match self.infos[partition].queue().take(deadline) {
-                Taken::Entry(entry) => return entry,
-                Taken::Nudged => {}
+                Ok(Some(entry)) => return entry,
+                Ok(None) => {}
                 other => panic!("nothing came for partition {partition}: {other:?}"),
             }
         }

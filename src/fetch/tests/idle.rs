@@ -268,7 +268,7 @@ impl Rounds {
     /// Empties the queue. Returns the partition and the offset of each chunk.
     fn take(&self) -> Vec<(i32, i64)> {
         let (queue, mut taken) = (self.infos[0].queue(), Vec::new());
-        while let Taken::Entry(QueueEntry::Messages(Chunk { info, ticket, .. })) =
+        while let Ok(Some(QueueEntry::Messages(Chunk { info, ticket, .. }))) =
             queue.take(Some(Instant::now()))
         {
             taken.push((info.topic_partition().partition(), ticket.offset));

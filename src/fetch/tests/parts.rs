@@ -170,7 +170,7 @@ fn a_misplaced_entry_is_reported_before_a_large_set() {
         .update(|state| bad_messages::on_misplaced(state, ticket, 0, String::from("misplaced")));
     fetcher.receive(&response(&set(1..300, ENTRY), false)[..]);
     let taken = fetcher.info.queue().take(Some(Instant::now()));
-    assert!(matches!(taken, Taken::Entry(QueueEntry::Halt(_))));
+    assert!(matches!(taken, Ok(Some(QueueEntry::Halt(_)))));
 }
 
 /// Requests 8 MiB of one partition with `read_committed`.
@@ -222,7 +222,7 @@ impl OnePartition {
 
     fn chunks(&self) -> impl Iterator<Item = Chunk> {
         std::iter::from_fn(|| match self.info.queue().take(Some(Instant::now())) {
-            Taken::Entry(QueueEntry::Messages(chunk)) => Some(chunk),
+            Ok(Some(QueueEntry::Messages(chunk))) => Some(chunk),
             _ => None,
         })
     }

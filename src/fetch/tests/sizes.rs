@@ -97,8 +97,8 @@ fn a_large_fetch_does_not_change_the_largest_message() {
         });
         sent.unwrap();
         match fetcher.info.queue().take(Some(Instant::now())) {
-            Taken::Entry(QueueEntry::Messages(_)) if is_delivered => {}
-            Taken::Entry(QueueEntry::Halt(halt)) if !is_delivered => {
+            Ok(Some(QueueEntry::Messages(_))) if is_delivered => {}
+            Ok(Some(QueueEntry::Halt(halt))) if !is_delivered => {
                 assert!(matches!(*halt.error, StreamError::TooLarge { .. }));
             }
             _ => panic!("wrong entry in version {version}"),
@@ -203,7 +203,7 @@ impl ManualFetcher {
     fn fetch(&mut self) -> i32 {
         let size = self.send(self.plan());
         let take = || self.info.queue().take(Some(Instant::now()));
-        while let Taken::Entry(QueueEntry::Messages(chunk)) = take() {
+        while let Ok(Some(QueueEntry::Messages(chunk))) = take() {
             for message in MessageSet::from(chunk.message_set.to_vec()).messages() {
                 assert_eq!(message.unwrap().offset, self.next);
                 self.next += 1;

@@ -3,7 +3,6 @@
 use super::*;
 use crate::fetch::due_reminders;
 use crate::partition::MessageId;
-use crate::queue::Taken;
 
 const ACK: (&str, &str) = ("consumed.on", "ack");
 
@@ -247,7 +246,7 @@ fn a_drain_misses_no_message_that_next_returns() {
 fn an_acknowledgement_wakes_only_a_waiting_stream() {
     let mut harness = harness(0..2, &[]);
     let queue = Arc::clone(harness.info.queue());
-    let is_woken = || matches!(queue.await_nudge(Some(Instant::now())), Taken::Nudged);
+    let is_woken = || queue.await_nudge(Some(Instant::now())).is_ok();
     messages(&mut harness, 1)[0].ack();
     assert!(!is_woken());
     let second = messages(&mut harness, 1);
