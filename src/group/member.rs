@@ -68,11 +68,15 @@ impl Member {
     /// Makes one attempt to rebalance. Sets watches before it reads the state, so that no change is missed.
     pub(crate) fn rebalance(&mut self) -> Result<Rebalanced, Error> {
         let session = self.zk.session_id().ok_or(Error::SessionExpired)?;
+
+        // 1. Register, and set the watches.
         self.ensure_registered()?;
         let members = self.group.watch_members()?;
         if self.brokers.is_empty()? && self.brokers.watch()? {
             return Ok(Rebalanced::NoBrokers);
         }
+
+        // 2. Compute the assignment. All members get the same result from the same nodes.
         let assignment = self.view.assign(&self.group, &members)?;
         self.end_renewed_topics();
         self.view.check_partitions(&assignment)?;
@@ -89,13 +93,21 @@ impl Member {
             self.view.settle_renewed();
             return Ok(Rebalanced::Unchanged);
         }
+
+        // 3. Stop the fetchers, and clear the queues.
+        // 4. Wait for the messages in flight.
+        // 5. Call the listener, and commit, so that the next owner continues after these messages.
         self.delivery.revoke()?;
         // Other members get the other partitions even if this attempt fails.
         self.delivery
             .pauses
             .keep_only(mine.iter().map(|(it, _)| it));
+
+        // 6. Replace the owner nodes. The claim fails until the former owner has reached this step.
         self.release_claimed()?;
         self.claim(&mine)?;
+
+        // 7. Read the stored offsets, call the listener, and start the fetchers.
         self.delivery
             .start(&mine, Some(session), self.view.renewed())?;
         self.view.settle_renewed();
