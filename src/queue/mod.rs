@@ -32,7 +32,7 @@ pub(crate) use changes::Changes;
 pub(crate) use chunk_queue::{Charge, Chunk, ChunkQueue, Halt, NoEntry, QueueEntry, QueueId};
 pub(crate) use in_flight::Gate;
 pub(crate) use partition_topic_info::PartitionTopicInfo;
-#[cfg(test)]
-pub(crate) use partition_topic_info::UPDATES;
 pub(crate) use room::{Full, StreamPace, TURN_RENEWAL};
 pub(crate) use unpack_ahead::{Offer, Offers};
+#[cfg(test)]
+pub(crate) use {partition_topic_info::UPDATES, unpack_ahead::HAND_OVERS};

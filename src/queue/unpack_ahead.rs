@@ -9,12 +9,11 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use parking_lot::Mutex;
 
 use crate::protocol::{Entry, EntryCursor, RawWrapper};
 use crate::queue::buffer_pool::{BufferPool, PooledBuffer};
 use crate::queue::chunk_queue::Charge;
-use crate::sync;
+use crate::sync::{self, Mutex};
 
 /// The room that an offer takes in its queue. The contents of the ready batches never exceed it.
 const ROOM: usize = 2 << 20;
@@ -34,12 +33,20 @@ const MOST_READY: usize = 16;
 /// With fewer ready batches, the fetcher leaves every second one to the stream, which would otherwise overtake it.
 const LEAD: usize = 3;
 
+#[cfg(test)]
+thread_local! {
+    /// Counts the unpacked batches that the streams of this thread have taken.
+    pub(crate) static HAND_OVERS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 /// The offers of all streams of a connector.
 #[derive(Debug)]
 pub(crate) struct Offers {
     open: Mutex<Vec<Weak<Offer>>>,
     /// Separate from the fetchers' pool, whose large buffers the ready batches would occupy.
     pub(crate) pool: Arc<BufferPool>,
+    /// [`LEAST_OFFERED`], except in the checker.
+    least_offered: usize,
     /// Wakes one waiting fetcher.
     bell: Sender<()>,
     rung: Receiver<()>,
@@ -65,7 +72,7 @@ impl Offers {
         of_chunk: &mut Charge,
     ) -> Option<Arc<Offer>> {
         let rest = set.len().saturating_sub(cursor.position());
-        if rest < LEAST_OFFERED || of_chunk.queue().max_bytes() < LEAST_QUEUE {
+        if rest < self.least_offered || of_chunk.queue().max_bytes() < LEAST_QUEUE {
             return None;
         }
         let mut charge = of_chunk.split_off(0);
@@ -89,10 +96,16 @@ impl Offers {
     }
 
     pub(crate) fn new() -> Arc<Self> {
+        Self::from_size(LEAST_OFFERED)
+    }
+
+    /// Accepts offers of at least `least_offered` compressed bytes.
+    pub(crate) fn from_size(least_offered: usize) -> Arc<Self> {
         let (bell, rung) = bounded(1);
         Arc::new(Self {
             open: Mutex::default(),
             pool: BufferPool::new(2 * ROOM),
+            least_offered,
             bell,
             rung,
         })
@@ -142,6 +155,8 @@ impl Offer {
             _ = self.bell.try_send(());
         }
         let (_, cursor, bytes) = last.filter(|(start, ..)| *start == at)?;
+        #[cfg(test)]
+        HAND_OVERS.set(HAND_OVERS.get() + 1);
         Some((cursor, bytes))
     }
 

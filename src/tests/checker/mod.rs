@@ -15,11 +15,12 @@
 //! | epoch | a commit stores the leader epoch of the message before its offset, or none |
 //! | origin | a commit stores a topic id, and a number of partitions that excludes an added one without an offset |
 //! | error | no valid message is reported as bad |
+//! | refetch | no queued message is dropped without a seek, a pause, a rebalance or a bad message |
 //! | stall | when the faults end, every message arrives |
 //! | wake | no thread needs a timer to notice what another one has done |
 //! | leak | in the end, no bytes are in a queue, and no message is in flight |
 //!
-//! `Fetcher`, `MessageStream`, `Committer`, `Delivery`, `Job` and everything between them are real.
+//! `Fetcher`, `MessageStream`, `Committer`, `Delivery`, `Job` and everything between them are real, also unpacking ahead.
 //! The brokers, the offset store, the session and the leader finder are models.
 //! With origins, the rules also hold across an unclean election between two owners, in a topic that was created
 //! again, and in an added partition. `gap` and `repeat` are suspended until the member has the id of the new topic.

@@ -18,7 +18,7 @@ use crate::group::Delivery;
 use crate::job::{Job, JobLogs, JobWatcher, Proof};
 use crate::net::OffsetMap;
 use crate::protocol::OffsetTime;
-use crate::queue::PartitionTopicInfo;
+use crate::queue::{Offers, PartitionTopicInfo};
 use crate::stream::{Message, MessageStream, StreamQueues};
 use crate::sync;
 use crate::tests::checker::servers::{ModelBroker, Point, Servers, address, reach};
@@ -51,6 +51,7 @@ impl Rig {
         let fetchers = Arc::new(ModelFetchers {
             context: FetchContext {
                 positions_found: found,
+                offers: Offers::from_size(1),
                 ..unconnected_context(context.clone())
             },
             servers: Arc::clone(&servers),
@@ -296,6 +297,10 @@ impl Fetchers for ModelFetchers {
             .iter()
             .for_each(|round| drop(round.lock().take_partitions()));
         self.context.leaderless.clear();
+    }
+
+    fn offers(&self) -> Arc<Offers> {
+        Arc::clone(&self.context.offers)
     }
 }
 

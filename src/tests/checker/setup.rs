@@ -13,6 +13,9 @@ use crate::support::Random;
 /// `fetch.message.max.bytes`.
 pub(super) const FETCH_SIZE: usize = 1000;
 
+/// A `queued.max.bytes` with which fetchers unpack ahead, also for two streams.
+pub(super) const LARGE_QUEUE: u32 = 64 << 20;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Setup {
     pub(super) settings: Settings,
@@ -122,10 +125,15 @@ impl Setup {
         (self.ranges != 0).then_some(ranges)
     }
 
+    /// Whether fetchers unpack batches for the streams.
+    pub(super) fn unpacks_ahead(&self) -> bool {
+        self.is_compressed && self.settings.bytes == LARGE_QUEUE
+    }
+
     /// Returns how many pairs of messages a log has at the start. A part needs nine entries.
     pub(super) fn appends(&self) -> usize {
         match self.format {
-            _ if !self.has_parts && self.ranges != 0 => 6,
+            _ if !self.has_parts && (self.ranges != 0 || self.unpacks_ahead()) => 6,
             _ if !self.has_parts => 2,
             MessageFormat::V0 if !self.is_compressed => 6,
             _ => 10,

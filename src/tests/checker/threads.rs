@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use crate::error::StreamError;
 use crate::events::Event;
 use crate::protocol::MessageFormat;
+use crate::queue::HAND_OVERS;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::support::Random;
 use crate::sync;
@@ -16,13 +17,29 @@ use crate::tests::checker::book::{Checked, Duty};
 use crate::tests::checker::log::Content;
 use crate::tests::checker::rig::{Rig, id, number, partition};
 use crate::tests::checker::servers::{Reply, Servers};
-use crate::tests::checker::setup::{Settings, Setup};
+use crate::tests::checker::setup::{LARGE_QUEUE, Settings, Setup};
 use crate::tests::search::{seeds, shrink};
 use crate::tests::simulation::{explore, interrupt_after, spawn, switch, wait_for};
 
 #[test]
 fn random_orders_of_threads_break_no_rule() {
     search(1_000, Scenario::random);
+}
+
+#[test]
+fn unpacking_ahead_breaks_no_rule() {
+    search(400, |random| {
+        let mut scenario = Scenario::random(random);
+        let setup = &mut scenario.setup;
+        (setup.is_compressed, setup.has_parts) = (true, false);
+        setup.settings.bytes = LARGE_QUEUE;
+        if random.is_one_in(2) {
+            // Only such a run shows a batch that is ready too late, because nothing else repeats a fetch.
+            (scenario.steps, scenario.has_bad) = (Vec::new(), false);
+        }
+        scenario
+    });
+    assert!(HAND_OVERS.get() > 100, "{} hand-overs", HAND_OVERS.get());
 }
 
 #[test]
@@ -245,6 +262,7 @@ fn run(scenario: &Scenario, seed: u64) -> Checked {
         actors.into_iter().for_each(|actor| actor.join().unwrap());
         if !scenario.has(Action::Shutdown) {
             run.await_end(began);
+            run.check_epochs();
             run.rig.shut_down();
         }
         run.seen.lock().is_over = true;
@@ -282,7 +300,11 @@ struct Seen {
 impl Run {
     fn new(scenario: Scenario) -> (Self, Vec<MessageStream>) {
         let (setup, servers) = (scenario.setup, Servers::new(scenario.setup));
-        servers.faults.lock().reply = Reply::Entries(if setup.has_parts { 4 } else { 1 });
+        servers.faults.lock().reply = Reply::Entries(match setup {
+            _ if setup.unpacks_ahead() => 6,
+            _ if setup.has_parts => 4,
+            _ => 1,
+        });
         for book in &servers.books {
             let mut book = book.lock();
             (1..setup.appends()).for_each(|_| book.append(&setup, Content::Messages));
@@ -483,6 +505,21 @@ impl Run {
             is_prompt || has_timers || can_fail || may_time_out,
             "wake: a thread waited for its timer",
         );
+    }
+
+    /// Checks that no messages were fetched again without a cause. A stream hides the first wrong batch in that way.
+    fn check_epochs(&self) {
+        let has_cause =
+            |step: &Step| matches!(step.action, Action::Rewind(_) | Action::PauseAndResume(_));
+        if self.scenario.has_bad || self.scenario.steps.iter().any(has_cause) {
+            return;
+        }
+        for info in self.rig.delivery.owned().infos() {
+            let epoch = info.update(|state| state.ticket().epoch);
+            self.rig
+                .servers
+                .require(epoch == 0, "refetch: valid messages were dropped");
+        }
     }
 
     /// Checks that the shutdown has committed every message that the application has received.
