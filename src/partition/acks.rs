@@ -88,7 +88,9 @@ impl Unacknowledged {
         // Otherwise, one message that is never acknowledged would keep all later ones in memory.
         if self.ring.len() > 2 * self.len + SLACK {
             self.ring.retain(|it| it.at.is_some());
+            debug_assert_eq!(self.len, self.ring.len());
         }
+        debug_assert_eq!(self.len == 0, self.ring.is_empty());
         true
     }
 

@@ -1,7 +1,7 @@
 //! Confirms damage in a log, and finds the next valid entry after it.
 
 use crate::partition::ticket::Ticket;
-use crate::protocol::{EntryHead, OuterEntries};
+use crate::protocol::{EntryHead, OuterEntries, known_range};
 
 /// Maximum number of checksums per search, which limits the time for a malicious response.
 const MAX_CHECKSUMS: usize = 100;
@@ -54,7 +54,7 @@ impl Damage {
     }
 
     fn start_at(&mut self, ticket: Ticket, set: &[u8], begin: usize) -> SetStart {
-        let rest = set.get(begin..).unwrap_or_default();
+        let rest = known_range(set, begin..);
         match self.misplaced_before(ticket.offset, rest) {
             Some(reason) => SetStart::Misplaced(ticket, reason),
             None => SetStart::At(ticket, begin),

@@ -148,6 +148,7 @@ impl ReadingEnd {
     }
 
     pub(super) fn set_offset(&mut self, offset: i64) {
+        debug_assert!(self.is_unknown(), "the end of a job moves");
         self.offset = Some(offset);
     }
 

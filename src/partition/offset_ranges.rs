@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use crate::protocol::known_range;
+
 /// Ranges of offsets that are sorted, not empty, and do not touch each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct OffsetRanges(Vec<Range<i64>>);
@@ -23,7 +25,7 @@ impl OffsetRanges {
     /// Returns the parts that are within `bounds`.
     pub(crate) fn within(&self, bounds: Range<i64>) -> impl Iterator<Item = Range<i64>> {
         let first = self.0.partition_point(|it| it.end <= bounds.start);
-        let rest = self.0.get(first..).unwrap_or_default().iter();
+        let rest = known_range(&self.0, first..).iter();
         rest.map(move |it| it.start.max(bounds.start)..it.end.min(bounds.end))
             .take_while(|it| !it.is_empty())
     }

@@ -453,6 +453,7 @@ impl PartitionState {
 
     /// Continues at a later `offset`. Queued messages stay valid, and the consumed offset follows after them.
     fn jump_to(&mut self, offset: i64) {
+        debug_assert!(self.fetched <= Some(offset), "a jump goes back");
         // Without a fetch offset, the queue has no valid messages.
         if self.consumed == self.fetched || self.fetched.is_none() {
             (self.returned, self.consumed) = (Some(offset), Some(offset));
@@ -468,6 +469,7 @@ impl PartitionState {
     ///
     /// Drops the queue at once. Otherwise a commit could pass `offset`, and skip the messages that are written there.
     fn go_back_to(&mut self, offset: i64) {
+        debug_assert!(self.fetched > Some(offset), "a rewind skips messages");
         self.commits.replace_until(self.fetched);
         self.move_to(self.consumed.map_or(offset, |it| it.min(offset)));
     }

@@ -9,6 +9,7 @@ use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::fetch::{FetchRequest, PartitionHeader};
 use crate::protocol::field::Field;
+use crate::protocol::known_range::known_range;
 use crate::protocol::message_set::{Arrival, FRAMING, is_one_entry};
 use crate::protocol::reader::{Reader, THROTTLE_TIME};
 use crate::protocol::request::check_decoded;
@@ -58,7 +59,7 @@ pub(crate) struct ArrivingSet {
 
 impl ArrivingSet {
     pub(crate) fn received(&self) -> &[u8] {
-        self.bytes.get(self.range.clone()).unwrap_or_default()
+        known_range(&self.bytes, self.range.clone())
     }
 
     /// Returns the received bytes.
@@ -74,7 +75,7 @@ impl ArrivingSet {
         size: usize,
         mut buffer: Vec<u8>,
     ) -> (Vec<u8>, Range<usize>) {
-        let rest = self.received().get(size..).unwrap_or_default();
+        let rest = known_range(self.received(), size..);
         let (start, end) = (self.range.start, self.range.start + rest.len());
         buffer.resize(buffer.len().max(end), 0);
         if let Some(target) = buffer.get_mut(start..end) {
@@ -96,7 +97,7 @@ impl ArrivingSet {
         self.bytes.resize(self.bytes.len().max(*end), 0);
         let mut check = |front: &[u8]| {
             if let Some(arrival) = &mut self.arrival {
-                arrival.advance(front.get(*start..).unwrap_or_default());
+                arrival.advance(known_range(front, *start..));
             }
         };
         body.fill_from(end, "message_set", size, &mut self.bytes, Some(&mut check))

@@ -39,6 +39,7 @@
 //
 // - `field`: the table of fields, from which encoding and decoding follow
 // - `request`: what all requests and responses have in common, and their frames
+// - `known_range`: a part of a buffer whose range does not depend on a peer
 // - `reader`, `writer`: the fields of a frame, with a check of each length
 // - `decode_error`, `encode_error`: the field that failed, and why
 // - `fetch`, `fetch_metadata`, `fetch_stream`: Fetch, its sessions, and its response while it arrives
@@ -53,6 +54,7 @@
 
 mod decode_error;
 mod encode_error;
+mod known_range;
 mod reader;
 mod writer;
 
@@ -81,6 +83,7 @@ pub(crate) mod sasl;
 pub(crate) mod tests;
 
 pub(crate) use decode_error::DecodeError;
+pub(crate) use known_range::known_range;
 pub(crate) use reader::Reader;
 #[cfg(feature = "embedded")]
 pub(crate) use writer::Writer;

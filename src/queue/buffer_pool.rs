@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::protocol::{Checked, CorruptMessage, EntryCursor, Hints, RawWrapper};
+use crate::protocol::{Checked, CorruptMessage, EntryCursor, Hints, RawWrapper, known_range};
 
 /// The time after which an idle buffer is freed.
 const LONGEST_IDLE: Duration = Duration::from_secs(1);
@@ -189,7 +189,7 @@ impl Deref for PooledBuffer {
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        self.bytes.get(self.range.clone()).unwrap_or_default()
+        known_range(&self.bytes, self.range.clone())
     }
 }
 

@@ -125,6 +125,7 @@ impl InFlight {
     #[inline]
     pub(super) fn remove(&self, messages: usize) -> bool {
         let before = self.unacknowledged.fetch_sub(messages, Ordering::SeqCst);
+        debug_assert!(before >= messages, "a message was not in flight");
         let is_awaited = before == messages && self.is_awaited.load(Ordering::SeqCst);
         if is_awaited {
             let state = self.state.lock();

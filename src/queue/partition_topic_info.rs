@@ -69,6 +69,7 @@ impl PartitionTopicInfo {
 
     /// Puts `chunk` into the queue and moves the fetch offset to `next`. Returns `false` if it did neither.
     pub(crate) fn enqueue(self: &Arc<Self>, mut chunk: Chunk, next: i64) -> bool {
+        debug_assert!(Arc::ptr_eq(&chunk.info, self), "a chunk is misdirected");
         self.update(|state| {
             chunk.begins_entry = state.damage.is_entry_start(chunk.ticket.offset);
             if !state.on_messages(chunk.ticket, &chunk.message_set, next) {
@@ -223,6 +224,7 @@ impl PartitionTopicInfo {
     /// Writes a change of the state to the atomics.
     #[inline]
     fn publish(&self, before: &StreamView, after: &StreamView) {
+        debug_assert!(before.epoch <= after.epoch && before.ownership <= after.ownership);
         if (after.ownership, after.is_paused) != (before.ownership, before.is_paused) {
             self.hold.store(hold(after), Ordering::Release);
         }

@@ -109,6 +109,8 @@ impl Room {
     /// Replaces the bytes of a message set.
     pub(super) fn replace(&mut self, used: &mut UsedBytes, by: UsedBytes) {
         let reserved = |it: UsedBytes| if it.is_reservation { it.bytes } else { 0 };
+        debug_assert!(used.bytes <= self.bytes, "bytes are released twice");
+        debug_assert!(reserved(*used) <= self.reserved && self.reserved <= self.bytes);
         let others = self.bytes.saturating_sub(used.bytes);
         self.bytes = others.saturating_add(by.bytes);
         let others = self.reserved.saturating_sub(reserved(*used));
@@ -131,6 +133,7 @@ impl Room {
 
     /// Records that the stream has taken an entry, which `ends_set` or not.
     pub(super) fn remove_entry(&mut self, ends_set: bool) {
+        debug_assert!(self.chunks > 0 || !ends_set, "a chunk was not counted");
         self.chunks = self.chunks.saturating_sub(usize::from(ends_set));
         self.made_room();
     }

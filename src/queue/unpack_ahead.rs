@@ -169,6 +169,7 @@ impl Offer {
             return false;
         };
         let mut state = self.state.lock();
+        debug_assert!(state.cursor.is_none(), "two fetchers work on one offer");
         state.cursor = Some(cursor);
         state.ready.push_back((wrapper.payload.start, inner, bytes));
         true
@@ -179,6 +180,7 @@ impl OfferState {
     /// Selects the next batch for a fetcher. Also returns the cursor after it, and the room for its content.
     fn claim(&mut self, set: &[u8]) -> Option<(EntryCursor, RawWrapper, usize)> {
         let used: usize = self.ready.iter().map(|(.., bytes)| bytes.len()).sum();
+        debug_assert!(used <= ROOM && self.ready.iter().is_sorted_by_key(|it| it.0));
         self.is_paused |= self.ready.len() >= MOST_READY || used > ROOM / 2;
         let mut cursor = self.cursor.take_if(|_| !self.is_paused)?;
         let room = ROOM.saturating_sub(used);

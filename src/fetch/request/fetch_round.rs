@@ -313,6 +313,16 @@ impl FetchRound {
     /// Omitted partitions come first, and those with messages last. Both the room of a queue and `fetch.max.bytes` go
     /// to the first partitions of a request, and only this order can share the latter.
     pub(crate) fn finish(&mut self) -> Wanted<LookupTicket> {
+        let is_open = |slot: &Slot| {
+            matches!(
+                slot.place(),
+                Place::Requested {
+                    request: Some(_),
+                    ..
+                }
+            )
+        };
+        debug_assert!(!self.slots.due().any(is_open), "a request keeps its room");
         self.slots.rank_requested();
         let out_of_range = |slot: &Slot| match slot.place().result()? {
             PartitionResult::OutOfRange(it) => {

@@ -17,7 +17,7 @@ use crate::partition::{
 };
 use crate::protocol::{
     AbortedTransaction, AbortedTransactions, Arrival, ArrivingSet, CorruptReason, FetchSink,
-    IsolationLevel, PartitionHeader, SetEnd,
+    IsolationLevel, PartitionHeader, SetEnd, known_range,
 };
 use crate::queue::{Chunk, ChunkQueue, PartitionTopicInfo, PooledBuffer, QueueId, StreamPace};
 use crate::sync::{self, Mutex};
@@ -58,11 +58,11 @@ impl<'a> ResponseSink<'a> {
         header: &PartitionHeader,
         set: ArrivingSet,
     ) {
-        let received = set.bytes.get(set.range.clone()).unwrap_or_default();
+        let received = known_range(&set.bytes, set.range.clone());
         let Some((ticket, begin)) = self.usable_start(&requested, header, received) else {
             return;
         };
-        let entries = received.get(begin..).unwrap_or_default();
+        let entries = known_range(received, begin..);
         let unchecked = || {
             Arrival::new(
                 requested.ticket.offset,

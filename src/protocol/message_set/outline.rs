@@ -1,5 +1,6 @@
 //! Reads the framing of a message set without the messages.
 
+use crate::protocol::known_range::known_range;
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::entry::Entry;
@@ -226,7 +227,7 @@ impl<'a> OuterEntries<'a> {
     #[inline]
     pub(super) fn at(set: &'a [u8], position: usize) -> Self {
         Self {
-            rest: set.get(position..).unwrap_or_default(),
+            rest: known_range(set, position..),
             position,
         }
     }
