@@ -18,12 +18,14 @@
 //! - `response`: checks and queues the message sets of a response
 //! - `checks`: the requests between two fetches, for start offsets, topic ids, leader epochs and gaps
 //! - `fetch_context`: the handles that all fetchers share
+//! - `fetch_failure`: why a partition returns to the leader finder
 //! - `leader_connection`: the requests that a fetcher can send
 //!
 //! This layer sends no request to ZooKeeper or to a group's coordinator, and reaches a stream only through its queue.
 
 mod checks;
 mod fetch_context;
+mod fetch_failure;
 mod fetcher_manager;
 mod fetcher_thread;
 mod leader_connection;

@@ -14,7 +14,8 @@ use crate::cluster::{Broker, TopicPartition};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode, StreamError};
 use crate::events::{Event, Events};
-use crate::fetch::leaders::{ELECTION_TIME, LeaderlessPartitions};
+use crate::fetch::fetch_failure::ELECTION_TIME;
+use crate::fetch::leaders::LeaderlessPartitions;
 use crate::fetch::{FetchContext, FetcherManager, Fetchers};
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then, await_hang_up};
 use crate::net::{

@@ -26,7 +26,6 @@ impl FetchNeeds {
         let Next::Fetch(ticket) = next else {
             return None;
         };
-        debug_assert!(state.awaits(ticket), "the step is outdated");
         let high_watermark = state.gap.high_watermark();
         Some(Self {
             ticket,

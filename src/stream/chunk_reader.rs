@@ -17,13 +17,13 @@ use crate::stream::message::{Message, MessageBuffer};
 
 /// A message that cannot be delivered, its position, and the cause.
 #[derive(Debug)]
-pub(crate) struct CorruptEntry {
-    pub(crate) at: StoppedAt,
-    pub(crate) error: Box<StreamError>,
+pub(super) struct CorruptEntry {
+    pub(super) at: StoppedAt,
+    pub(super) error: Box<StreamError>,
 }
 
 /// Checks and unpacks the messages of a chunk, in the application's thread. A fetcher may unpack some ahead.
-pub(crate) struct ChunkReader {
+pub(super) struct ChunkReader {
     info: Arc<PartitionTopicInfo>,
     epoch: u64,
     /// The next offset to deliver. The message set may begin before it.
@@ -49,7 +49,7 @@ pub(crate) struct ChunkReader {
 
 /// The reason for the end of a visit.
 #[derive(Debug)]
-pub(crate) enum Rest {
+pub(super) enum Rest {
     /// The visitor ended it.
     Stopped,
     /// A compressed message was read to its end. More may follow.
@@ -90,7 +90,7 @@ impl Level {
 }
 
 impl ChunkReader {
-    pub(crate) fn new(mut chunk: Chunk, limit: usize, offers: Arc<Offers>) -> Self {
+    pub(super) fn new(mut chunk: Chunk, limit: usize, offers: Arc<Offers>) -> Self {
         // The consumed position would be wrong, because it is older than the returned messages.
         let position = chunk.ticket.offset;
         let fetched_bytes = chunk.bytes();
@@ -121,20 +121,20 @@ impl ChunkReader {
         }
     }
 
-    pub(crate) fn info(&self) -> &Arc<PartitionTopicInfo> {
+    pub(super) fn info(&self) -> &Arc<PartitionTopicInfo> {
         &self.info
     }
 
-    pub(crate) fn epoch(&self) -> u64 {
+    pub(super) fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    pub(crate) fn position(&self) -> i64 {
+    pub(super) fn position(&self) -> i64 {
         self.position
     }
 
     /// Returns the message that the last visit left.
-    pub(crate) fn left(&self) -> Option<&Message> {
+    pub(super) fn left(&self) -> Option<&Message> {
         self.is_left.then(|| &self.level().lent)
     }
 

@@ -22,7 +22,9 @@ pub(super) struct Lender<'a, V> {
     pub(super) visit: &'a mut V,
 }
 
-/// The reason why a [`Lender`] or its visitor stops at a message. A visitor that continues has taken the message.
+/// The reason why a [`Lender`] or its visitor stops at a message.
+///
+/// A visitor returns only the last three. One that continues has taken the message.
 #[derive(Clone, Copy)]
 pub(super) enum Stop {
     /// It has this offset, which is before the position.

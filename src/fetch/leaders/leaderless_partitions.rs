@@ -12,9 +12,6 @@ use crate::queue::PartitionTopicInfo;
 use crate::sync::{self, Mutex};
 use crate::thread::StopSignal;
 
-/// How long an election or a new topic may prevent fetching before it is reported.
-pub(crate) const ELECTION_TIME: Duration = Duration::from_secs(2);
-
 /// Partitions that wait for a leader: all at the start of a generation, later the ones whose fetch failed.
 ///
 /// Adding a partition does not lock the fetchers, so a fetcher can add its own while it is being stopped (KAFKA-916).
@@ -30,26 +27,6 @@ struct LeaderlessState {
     partitions: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
     /// Partitions that have not been fetched since they failed.
     failures: BTreeMap<TopicPartition, Outage>,
-}
-
-/// Partitions that a fetcher releases, with the reasons.
-pub(crate) type Failures = Vec<(Arc<PartitionTopicInfo>, FetchFailure)>;
-
-/// Why a partition could not be fetched.
-#[derive(Clone, Debug)]
-pub(crate) struct FetchFailure {
-    pub(crate) reason: String,
-    /// How long the partition must have failed before this is reported.
-    pub(crate) report_delay: Duration,
-}
-
-impl<T: Into<String>> From<T> for FetchFailure {
-    fn from(reason: T) -> Self {
-        Self {
-            reason: reason.into(),
-            report_delay: Duration::ZERO,
-        }
-    }
 }
 
 /// The failures of a partition since it was last fetched.

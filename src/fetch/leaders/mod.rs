@@ -17,8 +17,6 @@ mod reminders;
 mod silent_brokers;
 
 pub(crate) use leader_finder::LeaderFinder;
-pub(crate) use leaderless_partitions::{
-    ELECTION_TIME, Failures, FetchFailure, LeaderlessPartitions,
-};
+pub(crate) use leaderless_partitions::LeaderlessPartitions;
 #[cfg(test)]
 pub(crate) use reminders::due_reminders;

@@ -12,7 +12,7 @@ use crossbeam_channel::Sender;
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::fetch::checks::{Lookup, Wanted};
-use crate::fetch::leaders::{Failures, FetchFailure};
+use crate::fetch::fetch_failure::{Failures, FetchFailure};
 use crate::fetch::request::id_timer::{IdTimer, LastSeen};
 use crate::fetch::request::place::{PartitionResult, Place};
 use crate::fetch::request::request_builder::{RequestBuilder, RequestedPartition};
@@ -99,8 +99,7 @@ impl FetchRound {
         let now = draft.request.now;
         let fetch = draft.request.build(idle);
         if fetch.is_some() && self.id_timer.on_request(now, draft.wait) {
-            let is_unseen = |slot: &Slot| slot.place().is_idle() && slot.seen.has_id();
-            draft.needs_ids |= self.slots.all().any(is_unseen);
+            draft.needs_ids |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
         let ids = draft.needs_ids.then(|| Lookup::Ids(self.positions()));
         let Some(lookup) = ids.or_else(|| Lookup::first_of(draft.starts, draft.unverified)) else {
@@ -186,23 +185,33 @@ impl FetchRound {
             }
             (next, needs)
         });
-        match next {
-            Next::Fetch(_) | Next::Wait | Next::Leave => {}
-            Next::Identify => draft.needs_ids = true,
-            Next::FindStart(ticket) => draft.starts.push((Arc::clone(info), ticket)),
-            Next::Verify(position) => draft.unverified.push((Arc::clone(info), position)),
-            // This may have been the last partition for which the stream waits.
-            Next::AtEnd => info.queue().nudge(),
-        }
-        match next {
-            Next::Fetch(_) => {}
-            Next::Wait | Next::AtEnd => self.slots.move_to(partition, Place::Parked),
-            Next::Identify | Next::FindStart(_) | Next::Verify(_) => {
-                self.slots.move_to(partition, Place::Due);
+        let place = match next {
+            Next::Fetch(_) => return needs,
+            Next::Leave => {
+                self.slots.remove(partition);
+                return None;
             }
-            Next::Leave => self.slots.remove(partition),
-        }
-        needs
+            Next::Wait => Place::Parked,
+            Next::AtEnd => {
+                // This may have been the last partition for which the stream waits.
+                info.queue().nudge();
+                Place::Parked
+            }
+            Next::Identify => {
+                draft.needs_ids = true;
+                Place::Due
+            }
+            Next::FindStart(ticket) => {
+                draft.starts.push((Arc::clone(info), ticket));
+                Place::Due
+            }
+            Next::Verify(position) => {
+                draft.unverified.push((Arc::clone(info), position));
+                Place::Due
+            }
+        };
+        self.slots.move_to(partition, place);
+        None
     }
 
     /// Moves a partition that may be idle, because another thread or the response has changed it.
@@ -240,7 +249,7 @@ impl FetchRound {
         topic: &str,
         partition: i32,
     ) -> Option<&mut RequestedPartition> {
-        self.slot_in_response(topic, partition)?.request()?.as_mut()
+        self.slot_in_response(topic, partition)?.request()
     }
 
     pub(crate) fn take_request(
@@ -248,7 +257,7 @@ impl FetchRound {
         topic: &str,
         partition: i32,
     ) -> Option<RequestedPartition> {
-        self.slot_in_response(topic, partition)?.request()?.take()
+        self.slot_in_response(topic, partition)?.take_request()
     }
 
     fn slot_in_response(&mut self, topic: &str, partition: i32) -> Option<&mut Slot> {
@@ -265,7 +274,7 @@ impl FetchRound {
             Place::Idle { confirmed, .. } => *confirmed != self.number,
             _ => false,
         };
-        let missing = self.slots.all().filter(is_unconfirmed);
+        let missing = self.slots.all_idle().filter(is_unconfirmed);
         for request in missing.filter_map(standing_request).collect::<Vec<_>>() {
             self.activate(request);
         }
@@ -313,16 +322,7 @@ impl FetchRound {
     /// Omitted partitions come first, and those with messages last. Both the room of a queue and `fetch.max.bytes` go
     /// to the first partitions of a request, and only this order can share the latter.
     pub(crate) fn finish(&mut self) -> Wanted<LookupTicket> {
-        let is_open = |slot: &Slot| {
-            matches!(
-                slot.place(),
-                Place::Requested {
-                    request: Some(_),
-                    ..
-                }
-            )
-        };
-        debug_assert!(!self.slots.due().any(is_open), "a request keeps its room");
+        debug_assert!(!self.slots.due().any(|it| it.place().has_request()));
         self.slots.rank_requested();
         let out_of_range = |slot: &Slot| match slot.place().result()? {
             PartitionResult::OutOfRange(it) => {
@@ -347,15 +347,7 @@ impl FetchRound {
 
     /// Removes the partitions that have failed.
     pub(crate) fn take_failed(&mut self) -> Failures {
-        let failure = |slot: &Slot| match slot.place() {
-            Place::Failed(failure) => Some((Arc::clone(&slot.info), failure.clone())),
-            _ => None,
-        };
-        let failed: Failures = self.slots.due().filter_map(failure).collect();
-        for (info, _) in &failed {
-            self.slots.remove(info.topic_partition());
-        }
-        failed
+        self.slots.take_failed()
     }
 
     // At any time.

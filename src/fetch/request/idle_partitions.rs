@@ -1,6 +1,8 @@
-//! Counts the partitions of a fetcher that have caught up with their logs.
+//! The partitions of a fetcher that have caught up with their logs.
 
 use std::collections::HashMap;
+
+use indexmap::IndexSet;
 
 use crate::cluster::TopicPartition;
 use crate::net::FetchSession;
@@ -9,7 +11,7 @@ use crate::queue::{PartitionTopicInfo, QueueId};
 /// The partitions that are part of each request, through the [`FetchSession`], without any work for them.
 #[derive(Default)]
 pub(super) struct IdlePartitions {
-    count: usize,
+    partitions: IndexSet<TopicPartition>,
     counts: HashMap<QueueId, usize>,
     /// The partitions that are not idle any more, but are still kept by the session.
     removed: Vec<TopicPartition>,
@@ -17,16 +19,17 @@ pub(super) struct IdlePartitions {
 
 impl IdlePartitions {
     pub(super) fn add(&mut self, info: &PartitionTopicInfo) {
-        self.count += 1;
+        self.partitions.insert(info.topic_partition().clone());
         *self.counts.entry(info.queue().id()).or_default() += 1;
     }
 
     pub(super) fn remove(&mut self, info: &PartitionTopicInfo) {
-        let of_queue = self.counts.entry(info.queue().id()).or_default();
-        debug_assert!(*of_queue > 0, "the partition is not idle");
-        *of_queue -= 1;
-        self.count -= 1;
-        self.removed.push(info.topic_partition().clone());
+        let removed = self.partitions.swap_take(info.topic_partition());
+        debug_assert!(removed.is_some(), "the partition is not idle");
+        self.counts
+            .entry(info.queue().id())
+            .and_modify(|it| *it -= 1);
+        self.removed.extend(removed);
     }
 
     /// Passes the removals on to `session`, which other threads cannot use.
@@ -34,8 +37,12 @@ impl IdlePartitions {
         self.removed.drain(..).for_each(|it| session.release(it));
     }
 
+    pub(super) fn names(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.partitions.iter()
+    }
+
     pub(super) fn count(&self) -> usize {
-        self.count
+        self.partitions.len()
     }
 
     pub(super) fn count_of(&self, queue: QueueId) -> usize {

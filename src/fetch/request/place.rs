@@ -4,14 +4,14 @@
 //!            +------------- the next round -------------+
 //!            v                                          |
 //!  new ---> Due ------> InLine ------ room ------> Requested
-//!           ^ |            |                            ^
-//!           | v            v                            |
-//!           | Parked     Idle ---- messages or error ---+
-//!           | |            |
-//!           +-+- a change -+                from any place ---> Failed
+//!            |           |  |                           ^
+//!            v           |  v                           |
+//!          Parked <------+ Idle --- messages or error --+
 //! ```
+//!
+//! From any place, a change by another thread leads to `Due`, and a failure to `Failed`.
 
-use crate::fetch::leaders::FetchFailure;
+use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::request::request_builder::RequestedPartition;
 use crate::partition::Ticket;
 
@@ -59,7 +59,7 @@ impl Place {
         }
     }
 
-    /// Whether the picture has a way from this place to `next`.
+    /// Whether a partition may move from this place to `next`. The next round makes a requested one due first.
     pub(super) fn leads_to(&self, next: &Self) -> bool {
         match next {
             Self::Due | Self::Failed(_) => true,
@@ -71,13 +71,17 @@ impl Place {
         }
     }
 
-    /// Whether the next round must find the next step of the partition.
-    pub(super) fn is_due(&self) -> bool {
-        matches!(self, Self::Due | Self::Requested { .. } | Self::Failed(_))
+    fn is_due(&self) -> bool {
+        matches!(self, Self::Due | Self::Requested { .. })
     }
 
     pub(super) fn is_idle(&self) -> bool {
         matches!(self, Self::Idle { .. })
+    }
+
+    /// Whether the partition is requested, and the response has not reached it.
+    pub(super) fn has_request(&self) -> bool {
+        matches!(self, Self::Requested { request, .. } if request.is_some())
     }
 
     /// Returns `None` unless the partition is requested.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use indexmap::{Equivalent, IndexMap, IndexSet};
 
 use crate::cluster::TopicPartition;
+use crate::fetch::fetch_failure::Failures;
 use crate::fetch::request::id_timer::LastSeen;
 use crate::fetch::request::idle_partitions::IdlePartitions;
 use crate::fetch::request::lines::Lines;
@@ -21,10 +22,12 @@ use crate::queue::PartitionTopicInfo;
 #[derive(Default)]
 pub(super) struct Slots {
     slots: IndexMap<TopicPartition, Slot>,
-    /// The partitions whose place [is due](Place::is_due). May also have removed ones.
+    /// The due and the requested partitions, which the next round visits. May also have removed and failed ones.
     due: IndexSet<TopicPartition>,
     lines: Lines,
     idle: IdlePartitions,
+    /// In the order of their failures. May also have removed ones.
+    failed: Vec<TopicPartition>,
     /// The highest rank so far.
     last_rank: u64,
 }
@@ -50,7 +53,7 @@ impl Equivalent<TopicPartition> for PartitionKey<'_> {
 }
 
 impl Slots {
-    /// Moves a partition to another place, unless it was removed. No other function changes a place.
+    /// Moves a partition to another place, unless it was removed. No other function moves one.
     pub(super) fn move_to(&mut self, partition: &TopicPartition, place: Place) {
         let Some(slot) = self.slots.get_mut(partition) else {
             return;
@@ -65,9 +68,8 @@ impl Slots {
             Place::InLine => self.lines.join(&slot.info, slot.rank),
             Place::Idle { .. } => self.idle.add(&slot.info),
             Place::Parked => {}
-            Place::Due | Place::Requested { .. } | Place::Failed(_) => {
-                self.due.insert(partition.clone());
-            }
+            Place::Due | Place::Requested { .. } => _ = self.due.insert(partition.clone()),
+            Place::Failed(_) => self.failed.push(partition.clone()),
         }
         slot.place = place;
     }
@@ -118,7 +120,21 @@ impl Slots {
     /// Takes the requests that have no response yet.
     pub(super) fn take_requests(&mut self) -> impl Iterator<Item = RequestedPartition> {
         let due = self.due.iter();
-        due.filter_map(|partition| self.slots.get_mut(partition)?.request()?.take())
+        due.filter_map(|partition| self.slots.get_mut(partition)?.take_request())
+    }
+
+    /// Removes the partitions that have failed.
+    pub(super) fn take_failed(&mut self) -> Failures {
+        let mut failed = Vec::new();
+        for partition in mem::take(&mut self.failed) {
+            if let Some(slot) = self.slots.get(&partition)
+                && let Place::Failed(failure) = &slot.place
+            {
+                failed.push((Arc::clone(&slot.info), failure.clone()));
+                self.remove(&partition);
+            }
+        }
+        failed
     }
 
     /// Removes the partitions that have stopped being idle from `session`.
@@ -149,6 +165,10 @@ impl Slots {
         self.due.iter().filter_map(|it| self.slots.get(it))
     }
 
+    pub(super) fn all_idle(&self) -> impl Iterator<Item = &Slot> {
+        self.idle.names().filter_map(|it| self.slots.get(it))
+    }
+
     pub(super) fn lines(&self) -> &Lines {
         &self.lines
     }
@@ -167,10 +187,17 @@ impl Slot {
         self.rank
     }
 
-    /// Returns the request of a requested partition.
-    pub(super) fn request(&mut self) -> Option<&mut Option<RequestedPartition>> {
+    /// Returns the request of a partition that has no response yet.
+    pub(super) fn request(&mut self) -> Option<&mut RequestedPartition> {
         match &mut self.place {
-            Place::Requested { request, .. } => Some(request),
+            Place::Requested { request, .. } => request.as_mut(),
+            _ => None,
+        }
+    }
+
+    pub(super) fn take_request(&mut self) -> Option<RequestedPartition> {
+        match &mut self.place {
+            Place::Requested { request, .. } => request.take(),
             _ => None,
         }
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::error::{ErrorCode, StreamError};
 use crate::fetch::checks::Wanted;
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::leaders::FetchFailure;
+use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::request::{FetchRound, PartitionResult, RequestedPartition};
 use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
 use crate::net::Absence;
@@ -453,7 +453,7 @@ impl FetchSink for ResponseSink<'_> {
 
 /// Creates the chunk for `entries`, which end before offset `next`.
 fn chunk(
-    of: RequestedPartition,
+    requested: RequestedPartition,
     entries: PooledBuffer,
     header: &PartitionHeader,
     next: i64,
@@ -461,7 +461,7 @@ fn chunk(
     Chunk {
         // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
         high_watermark: header.high_watermark.map(|end| end.max(next)),
-        ..Chunk::new(of.info, of.ticket, entries, of.charge)
+        ..Chunk::new(requested.info, requested.ticket, entries, requested.charge)
     }
 }
 

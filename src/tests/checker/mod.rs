@@ -20,7 +20,7 @@
 //! | wake | no thread needs a timer to notice what another one has done |
 //! | leak | in the end, no bytes are in a queue, and no message is in flight |
 //!
-//! `Fetcher`, `MessageStream`, `Committer`, `Delivery`, `Job` and everything between them are real, also unpacking ahead.
+//! `Fetcher`, `MessageStream`, `Committer`, `Delivery`, `Job` and everything between them are real, including unpacking ahead.
 //! The brokers, the offset store, the session and the leader finder are models.
 //! With origins, the rules also hold across an unclean election between two owners, in a topic that was created
 //! again, and in an added partition. `gap` and `repeat` are suspended until the member has the id of the new topic.

@@ -1,0 +1,29 @@
+//! Why a partition returns from its fetcher to the leader finder.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::queue::PartitionTopicInfo;
+
+/// How long an election or a new topic may prevent fetching before it is reported.
+pub(super) const ELECTION_TIME: Duration = Duration::from_secs(2);
+
+/// Partitions that a fetcher releases, with the reasons.
+pub(crate) type Failures = Vec<(Arc<PartitionTopicInfo>, FetchFailure)>;
+
+/// Why a partition could not be fetched.
+#[derive(Clone, Debug)]
+pub(crate) struct FetchFailure {
+    pub(crate) reason: String,
+    /// How long the partition must have failed before this is reported.
+    pub(crate) report_delay: Duration,
+}
+
+impl<T: Into<String>> From<T> for FetchFailure {
+    fn from(reason: T) -> Self {
+        Self {
+            reason: reason.into(),
+            report_delay: Duration::ZERO,
+        }
+    }
+}
