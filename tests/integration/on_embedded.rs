@@ -52,3 +52,7 @@ mod about_messages {
 mod about_groups {
     crate::scenarios::for_one_version!(as_0_8_2);
 }
+
+mod about_members {
+    crate::scenarios::for_any_servers!(as_0_8_2);
+}

@@ -1,14 +1,31 @@
 //! Scenarios and tests with Kafka's tools, on all versions of brokers that use ZooKeeper.
 //!
 //! Scenarios that hardly depend on the brokers run on 0.8.2.2 only, those about messages also on 0.9.0.1.
-//! Tests on later versions are ignored by default and run by `tests/run.sh --all-brokers`.
+//! Repeats on other versions are ignored by default and run by `tests/run.sh --all-brokers`.
+//! So are the scenarios about members, which run by default on embedded clusters.
 
 /// Creates a module for each version, with a test for each function that takes a version.
 macro_rules! on_every_broker {
     ($($folder:ident::$file:ident::$scenario:ident,)*) => {
         on_broker! { on_0_8_2_2, V0_8_2_2, $($folder::$file::$scenario,)* }
+        on_other_broker! { on_0_9_0_1, V0_9_0_1, $($folder::$file::$scenario,)* }
+        on_brokers_from_0_10! { $($folder::$file::$scenario,)* }
+    };
+}
+
+/// Like `on_every_broker`, for tests that expect another result from 0.9.0.1, and so run there by default.
+macro_rules! on_every_broker_and_0_9_by_default {
+    ($($folder:ident::$file:ident::$scenario:ident,)*) => {
+        on_broker! { on_0_8_2_2, V0_8_2_2, $($folder::$file::$scenario,)* }
         on_broker! { on_0_9_0_1, V0_9_0_1, $($folder::$file::$scenario,)* }
-        on_later_broker! { on_0_10_2_2, V0_10_2_2, $($folder::$file::$scenario,)* }
+        on_brokers_from_0_10! { $($folder::$file::$scenario,)* }
+    };
+}
+
+/// Versions with timestamps.
+macro_rules! on_brokers_from_0_10 {
+    ($($folder:ident::$file:ident::$scenario:ident,)*) => {
+        on_other_broker! { on_0_10_2_2, V0_10_2_2, $($folder::$file::$scenario,)* }
         on_brokers_from_0_11! { $($folder::$file::$scenario,)* }
     };
 }
@@ -16,8 +33,8 @@ macro_rules! on_every_broker {
 /// Versions with headers and transactions.
 macro_rules! on_brokers_from_0_11 {
     ($($folder:ident::$file:ident::$scenario:ident,)*) => {
-        on_later_broker! { on_0_11_0_3, V0_11_0_3, $($folder::$file::$scenario,)* }
-        on_later_broker! { on_1_1_1, V1_1_1, $($folder::$file::$scenario,)* }
+        on_other_broker! { on_0_11_0_3, V0_11_0_3, $($folder::$file::$scenario,)* }
+        on_other_broker! { on_1_1_1, V1_1_1, $($folder::$file::$scenario,)* }
         on_brokers_from_2_1! { $($folder::$file::$scenario,)* }
     };
 }
@@ -25,9 +42,9 @@ macro_rules! on_brokers_from_0_11 {
 /// Versions with zstd.
 macro_rules! on_brokers_from_2_1 {
     ($($folder:ident::$file:ident::$scenario:ident,)*) => {
-        on_later_broker! { on_2_3_1, V2_3_1, $($folder::$file::$scenario,)* }
-        on_later_broker! { on_2_8_2, V2_8_2, $($folder::$file::$scenario,)* }
-        on_later_broker! { on_3_9_2, V3_9_2, $($folder::$file::$scenario,)* }
+        on_other_broker! { on_2_3_1, V2_3_1, $($folder::$file::$scenario,)* }
+        on_other_broker! { on_2_8_2, V2_8_2, $($folder::$file::$scenario,)* }
+        on_other_broker! { on_3_9_2, V3_9_2, $($folder::$file::$scenario,)* }
     };
 }
 
@@ -45,7 +62,7 @@ macro_rules! on_broker {
     };
 }
 
-macro_rules! on_later_broker {
+macro_rules! on_other_broker {
     ($module:ident, $version:ident, $($folder:ident::$file:ident::$scenario:ident,)*) => {
         mod $module {
             use crate::*;
@@ -72,12 +89,17 @@ mod own {
         servers::embedded_brokers::embedded_brokers_send_the_same_offset_responses,
         brokers::producing::names_a_broker_port_used_for_zookeeper,
         brokers::newer_formats::timestamps_follow_the_topic_configuration,
-        jvm_members::offsets_in_kafka::uses_the_newest_offset_requests_of_each_broker,
         brokers::producing::kzc_produces_what_the_broker_can_store,
         brokers::kafkas_tools::kafkas_tool_reads_our_offsets,
-        servers::support_itself::broker_registers_in_the_documented_version,
         brokers::topics::recreates_none_of_many_deleted_topics,
         brokers::upgrades::reads_a_log_with_all_formats_of_the_broker,
+    }
+}
+
+mod own_by_version {
+    on_every_broker_and_0_9_by_default! {
+        jvm_members::offsets_in_kafka::uses_the_newest_offset_requests_of_each_broker,
+        servers::support_itself::broker_registers_in_the_documented_version,
     }
 }
 
@@ -100,9 +122,9 @@ mod own_from_2_1 {
 }
 
 mod gaps {
-    on_later_broker! { on_0_8_2_2, V0_8_2_2, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
-    on_later_broker! { on_0_9_0_1, V0_9_0_1, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
-    on_later_broker! { on_0_10_2_2, V0_10_2_2, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
+    on_other_broker! { on_0_8_2_2, V0_8_2_2, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
+    on_other_broker! { on_0_9_0_1, V0_9_0_1, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
+    on_other_broker! { on_0_10_2_2, V0_10_2_2, brokers::gaps::job_ends_at_a_gap_or_a_marker, }
     on_brokers_from_0_11! { brokers::gaps::job_ends_at_a_gap_or_a_marker, }
 
     mod on_4_0_0 {
@@ -128,7 +150,7 @@ mod gaps {
 }
 
 mod own_3_9 {
-    on_later_broker! { on_3_9_2, V3_9_2,
+    on_other_broker! { on_3_9_2, V3_9_2,
         brokers::topics::no_fetch_fails_in_a_minute_at_the_end_of_a_busy_log,
     }
 }
@@ -139,10 +161,16 @@ macro_rules! on_0_8_2_2 {
     };
 }
 
+macro_rules! repeat_on_0_8_2_2 {
+    ($($scenario:tt)*) => {
+        on_other_broker! { on_0_8_2_2, V0_8_2_2, $($scenario)* }
+    };
+}
+
 macro_rules! on_both {
     ($($scenario:tt)*) => {
         on_broker! { on_0_8_2_2, V0_8_2_2, $($scenario)* }
-        on_broker! { on_0_9_0_1, V0_9_0_1, $($scenario)* }
+        on_other_broker! { on_0_9_0_1, V0_9_0_1, $($scenario)* }
     };
 }
 
@@ -150,6 +178,18 @@ mod about_messages {
     crate::scenarios::for_both_versions!(on_both);
 }
 
+mod own_about_messages {
+    on_both! {
+        brokers::positions::pauses_seeks_and_starts_by_time,
+        brokers::positions::next_job_continues_where_the_last_one_ended,
+        servers::embedded_brokers::kafka_tools_produce_and_consume_on_embedded_brokers,
+    }
+}
+
 mod about_groups {
     crate::scenarios::for_one_version!(on_0_8_2_2);
+}
+
+mod about_members {
+    crate::scenarios::for_any_servers!(repeat_on_0_8_2_2);
 }

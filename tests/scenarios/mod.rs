@@ -80,21 +80,29 @@ macro_rules! for_versions_from_0_11 {
     };
 }
 
-/// Passes to `$run` the scenarios that hardly depend on the brokers, for 0.8.2.
+/// Passes to `$run` the scenarios about servers that fail or change roles, for 0.8.2.
 macro_rules! for_one_version {
     ($run:ident) => {
         $run! {
-            scenarios::connector::rebalances_a_thousand_partitions,
-            scenarios::killed_members::restarts_with_another_id_after_a_kill,
-            scenarios::killed_members::suspended_member_rejoins_after_its_session_expired,
             scenarios::leader_change::resets_an_offset_beyond_the_log_of_an_unclean_leader,
             scenarios::leader_change::follows_the_leader_when_a_broker_falls_silent,
             scenarios::leader_change::follows_moved_leadership,
             scenarios::outages::consumes_through_a_short_zookeeper_hang,
             scenarios::outages::consumes_through_a_short_zookeeper_restart,
+            scenarios::outages::reclaims_partitions_after_session_expiry,
+        }
+    };
+}
+
+/// Passes to `$run` the scenarios that hardly depend on the servers, for 0.8.2.
+macro_rules! for_any_servers {
+    ($run:ident) => {
+        $run! {
+            scenarios::connector::rebalances_a_thousand_partitions,
+            scenarios::killed_members::restarts_with_another_id_after_a_kill,
+            scenarios::killed_members::suspended_member_rejoins_after_its_session_expired,
             scenarios::outages::stops_delivery_while_zookeeper_is_down,
             scenarios::outages::stops_delivery_while_zookeeper_hangs,
-            scenarios::outages::reclaims_partitions_after_session_expiry,
             scenarios::positions::writes_an_explicit_offset_again,
             scenarios::positions::consumed_on_decides_if_the_last_message_repeats,
             scenarios::resuming::shutdown_repeats_at_most_one_message_per_stream,
@@ -126,6 +134,7 @@ macro_rules! for_broker_groups {
     };
 }
 
+pub(crate) use for_any_servers;
 pub(crate) use for_both_versions;
 pub(crate) use for_broker_groups;
 pub(crate) use for_every_version;

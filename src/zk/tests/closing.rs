@@ -123,7 +123,7 @@ fn connect_and_close_leak_no_threads_or_files(mut server: Box<dyn TestZooKeeper>
         let scenario = "connect_and_close_leak_no_threads_or_files";
         let name = format!("zk::tests::closing::{}::{scenario}", server.module());
         let status = std::process::Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", &name, "--nocapture"])
+            .args(["--exact", &name, "--include-ignored", "--nocapture"])
             .env(ALONE, "1")
             .status();
         assert!(status.unwrap().success());

@@ -72,8 +72,10 @@ macro_rules! scenarios {
             use crate::support::ZooKeeperVersion;
             use crate::zk::tests::servers::ServerKind;
             const KIND: ServerKind = ServerKind::Real(ZooKeeperVersion::Debian);
-            $(#[test] fn $name() { super::$name($prepare(KIND)); })*
-            $($(#[test] fn $timed() {
+            $(#[test] #[ignore = "for tests/run.sh --all-brokers"] fn $name() {
+                super::$name($prepare(KIND));
+            })*
+            $($(#[test] #[ignore = "for tests/run.sh --all-brokers"] fn $timed() {
                 crate::support::repeat_after_stall(|| super::$timed($prepare(KIND)));
             })*)?
         }

@@ -41,11 +41,13 @@ fn filters_of_0_8_2_2_and_ours_share_topics_by_round_robin() {
 }
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn filters_of_0_9_0_1_and_ours_share_topics_by_range() {
     share(KafkaVersion::V0_9_0_1, Strategy::Range);
 }
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn filters_of_0_9_0_1_and_ours_share_topics_by_round_robin() {
     let rule = Strategy::RoundRobin(RoundRobinVersion::V0_8_2);
     share(KafkaVersion::V0_9_0_1, rule);

@@ -21,6 +21,7 @@ fn members_of_0_8_2_2_share_a_group_with_ours_on_0_9_0_1() {
 }
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn members_of_0_9_0_1_share_a_group_with_ours_on_0_9_0_1() {
     share_a_group(KafkaVersion::V0_9_0_1, KafkaVersion::V0_9_0_1);
 }

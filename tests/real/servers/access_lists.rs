@@ -16,6 +16,7 @@ fn denied_access_names_node_and_permission_on_3_4_6() {
 }
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn denied_access_names_node_and_permission_on_3_8() {
     denied_access_names_node_and_permission(ZooKeeperVersion::Debian);
 }

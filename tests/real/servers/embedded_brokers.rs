@@ -9,42 +9,39 @@ use crate::support::*;
 
 const PER_CODEC: usize = 50;
 
-#[test]
-fn kafka_tools_produce_and_consume_on_embedded_brokers() {
-    for version in [KafkaVersion::V0_8_2_2, KafkaVersion::V0_9_0_1] {
-        let cluster = start(version);
-        let written = produce(&cluster, version);
-        for storage in ["zookeeper", "kafka"] {
-            let group = format!("of-{storage}");
-            let properties = [
-                ("group.id", group.as_str()),
-                ("auto.commit.interval.ms", "500"),
-                ("zookeeper.session.timeout.ms", "4000"),
-                ("offsets.storage", storage),
-                ("dual.commit.enabled", "false"),
-            ];
-            let options = ConsoleConsumerOptions {
-                properties: &properties,
-                from_beginning: true,
-                ..ConsoleConsumerOptions::default()
-            };
-            let zookeeper = cluster.connect_string();
-            let mut consumer =
-                ConsoleConsumer::start(version, &zookeeper, ["--topic", "orders"], &options);
-            let lines = consumer.wait_for_lines(written.len(), LIMIT);
-            assert_eq!(lines.iter().cloned().collect::<BTreeSet<_>>(), written);
-            assert_eq!(lines.len(), written.len(), "a missing or repeated line");
-            consumer.stop();
+pub(crate) fn kafka_tools_produce_and_consume_on_embedded_brokers(version: KafkaVersion) {
+    let cluster = start(version);
+    let written = produce(&cluster, version);
+    for storage in ["zookeeper", "kafka"] {
+        let group = format!("of-{storage}");
+        let properties = [
+            ("group.id", group.as_str()),
+            ("auto.commit.interval.ms", "500"),
+            ("zookeeper.session.timeout.ms", "4000"),
+            ("offsets.storage", storage),
+            ("dual.commit.enabled", "false"),
+        ];
+        let options = ConsoleConsumerOptions {
+            properties: &properties,
+            from_beginning: true,
+            ..ConsoleConsumerOptions::default()
+        };
+        let zookeeper = cluster.connect_string();
+        let mut consumer =
+            ConsoleConsumer::start(version, &zookeeper, ["--topic", "orders"], &options);
+        let lines = consumer.wait_for_lines(written.len(), LIMIT);
+        assert_eq!(lines.iter().cloned().collect::<BTreeSet<_>>(), written);
+        assert_eq!(lines.len(), written.len(), "a missing or repeated line");
+        consumer.stop();
 
-            let checked = ConsumerOffsetChecker::check(version, &zookeeper, &group, "orders");
-            assert_eq!(checked.len(), 4);
-            for line in checked {
-                let partition = line.partition;
-                let description = cluster.describe();
-                let end = description.partition("orders", partition).unwrap().log_end;
-                assert_eq!(line.offset, Some(end), "{storage}, partition {partition}");
-                assert_eq!(line.log_size, Some(end), "{storage}, partition {partition}");
-            }
+        let checked = ConsumerOffsetChecker::check(version, &zookeeper, &group, "orders");
+        assert_eq!(checked.len(), 4);
+        for line in checked {
+            let partition = line.partition;
+            let description = cluster.describe();
+            let end = description.partition("orders", partition).unwrap().log_end;
+            assert_eq!(line.offset, Some(end), "{storage}, partition {partition}");
+            assert_eq!(line.log_size, Some(end), "{storage}, partition {partition}");
         }
     }
 }

@@ -13,6 +13,7 @@ fn isolated_follower_never_has_a_second_owner_on_3_4_6() {
 }
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn isolated_follower_never_has_a_second_owner_on_3_8() {
     isolated_follower_never_has_a_second_owner(ZooKeeperVersion::Debian);
 }
