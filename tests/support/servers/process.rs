@@ -205,12 +205,23 @@ impl JavaCommand {
                 ]
                 .map(str::to_owned),
             );
+            if let Some(archive) = self.class_archive() {
+                options.push(format!("-XX:SharedArchiveFile={}", archive.display()));
+                // The JVM ignores an outdated archive, but would warn on standard output.
+                options.push("-Xlog:disable".to_owned());
+            }
         }
         let file = folder.join(format!("{}.log4j.properties", self.name));
         fs::write(&file, log4j_properties(self.log_level)).expect("write log4j.properties");
         options.push(format!("-Dlog4j.configuration=file:{}", file.display()));
         options.push("-Dzookeeper.jmx.log4j.disable=true".to_owned());
         options
+    }
+
+    /// The file that `tests/archive_classes.sh` has made for the first folder of the class path.
+    fn class_archive(&self) -> Option<PathBuf> {
+        let (jars, _) = self.class_path.split_once("/*")?;
+        Some(Path::new(jars).join("classes.jsa")).filter(|file| file.exists())
     }
 }
 
