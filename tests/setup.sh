@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the packages and jars for the tests on real servers. Verifies what is already installed.
 #
-# With --build, installs only the packages that a build with all features needs.
+# With --build, installs only the packages that a build with all features needs. With --lints, also shellcheck.
 # With --all-brokers, also installs Kafka 0.10 to 4.0. Versions after 0.9 that Maven cannot fetch are
 # reported and listed in the file brokers-not-there beside the jars.
 #
@@ -12,21 +12,29 @@ cd "$(dirname "$0")/.."
 components=${KZC_COMPONENTS:-target/real-components}
 not_there=$components/brokers-not-there
 work=
+# Maven runs too briefly to gain from the optimizing compiler.
+export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"
 trap 'rm -rf "$work"' EXIT
 
 main() {
     local all_brokers=
     case "${1:-}" in
     --all-brokers) all_brokers=yes ;;
-    --build | "") ;;
-    *) fail "usage: tests/setup.sh [--build | --all-brokers]" ;;
+    --build | --lints | "") ;;
+    *) fail "usage: tests/setup.sh [--build | --lints | --all-brokers]" ;;
     esac
 
     debian_package "$(command -v cc)" gcc libc6-dev
     debian_package "$(test -e /usr/include/gssapi/gssapi.h && echo there)" libkrb5-dev
     debian_package "$(command -v pkg-config)" pkg-config
     debian_package "$(compgen -G '/usr/lib/llvm-*/lib/libclang.so')" libclang-dev
-    [ "${1:-}" != --build ] || return 0
+    case "${1:-}" in
+    --build) return ;;
+    --lints)
+        debian_package "$(command -v shellcheck)" shellcheck
+        return
+        ;;
+    esac
 
     debian_package "$(test -e /usr/share/java/zookeeper.jar && echo there)" libzookeeper-java
     debian_package "$(command -v java)" default-jre-headless

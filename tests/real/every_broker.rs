@@ -1,7 +1,7 @@
 //! Scenarios and tests with Kafka's tools, on all versions of brokers that use ZooKeeper.
 //!
 //! Scenarios that hardly depend on the brokers run on 0.8.2.2 only, those about messages also on 0.9.0.1.
-//! Repeats on other versions are ignored by default and run by `tests/run.sh --all-brokers`.
+//! Repeats on a second version are ignored by default and run by `tests/run.sh --all-brokers`.
 //! So are the scenarios about members, which run by default on embedded clusters.
 
 /// Creates a module for each version, with a test for each function that takes a version.

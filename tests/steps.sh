@@ -1,0 +1,51 @@
+# shellcheck shell=bash
+# Functions that time the steps of a script, and run them in parallel.
+
+# Incremental data and line tables slow down a first build. All scripts need the same values to share one build.
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0} CARGO_PROFILE_DEV_DEBUG=${CARGO_PROFILE_DEV_DEBUG:-0}
+
+# step COMMAND...: runs a command and prints its seconds.
+step() {
+    local began=$SECONDS
+    echo "=== $*"
+    "$@"
+    echo "=== $((SECONDS - began)) s: $*"
+}
+
+# together FUNCTION...: runs the functions in parallel, prints their output in order, and exits if one has failed.
+together() {
+    local name failed=()
+    declare -gA running=()
+    logs=$(mktemp -d)
+    trap stop_running EXIT
+    # Job control gives each function its own process group, which includes the servers of its tests.
+    set -m
+    for name; do
+        : >"$logs/$name"
+        "$name" >"$logs/$name" 2>&1 </dev/null &
+        running[$name]=$!
+    done
+    set +m
+    for name; do
+        # Only `wait` lets a signal end the script at once.
+        tail --lines=+1 --follow --sleep-interval=0.1 --pid="${running[$name]}" "$logs/$name" &
+        wait $!
+        wait "${running[$name]}" || failed+=("$name")
+        unset "running[$name]"
+    done
+    rm -r "$logs"
+    trap - EXIT
+    [ ${#failed[@]} -eq 0 ] || {
+        echo "=== failed: ${failed[*]}" >&2
+        exit 1
+    }
+}
+
+stop_running() {
+    local group
+    for group in "${running[@]}"; do
+        kill -- "-$group" 2>/dev/null || true
+    done
+    wait
+    rm -r "$logs"
+}
