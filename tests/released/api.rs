@@ -22,7 +22,7 @@ const IGNORED_TRAITS: [&str; 5] = [
 ];
 
 #[test]
-#[ignore = "runs rustdoc, which first checks all dependencies; tests/run.sh includes it"]
+#[ignore = "runs rustdoc, which first checks all dependencies; .ci/run includes it"]
 fn released_api_is_unchanged() {
     let document = rustdoc_json();
     let mut api = Api {
