@@ -149,3 +149,14 @@ fn the_start_of_a_new_topic_does_not_undo_a_later_reset() {
     let ops = [Recreate(4), fetch, fetch, Expire(0), fetch, Next(0), Commit];
     assert_eq!(run(setup, &ops), Ok(()));
 }
+
+#[test]
+fn a_job_confirms_a_late_commit_while_another_stream_stalls() {
+    let setup = Setup {
+        partitions: 2,
+        streams: 2,
+        ..JOB
+    };
+    let ops = [Watch, Append(0, Messages), Cut(1), CommitAt(0, 6)];
+    assert_eq!(run(setup, &ops), Ok(()));
+}

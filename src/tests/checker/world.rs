@@ -591,6 +591,11 @@ impl World {
         if !self.servers().setup.settings.has_origins || round.is_multiple_of(4) {
             simulation::sleep(Duration::from_millis(250));
         }
+        // As the thread `job` does every three seconds, also if no stream waits for the group.
+        if round % 12 == 11 {
+            self.rig
+                .with_watcher(|watcher, stop| watcher.step(true, stop));
+        }
         // As the leader finder does after `metadata.max.age.ms`.
         for (p, book) in self.servers().books.iter().enumerate() {
             if round == 20 && book.lock().is_stale {
