@@ -9,7 +9,7 @@ use crate::partition::{OffsetRanges, Progress};
 pub(super) struct JobPartition {
     /// `None` until the leaders of all partitions have responded.
     pub(super) ends: Option<LogEnds>,
-    /// The group's offset, from the last poll or commit.
+    /// The group's offset, from the last poll or commit. `None` also after a lower commit without a response.
     pub(super) stored: Option<i64>,
     /// The stream that reads it in the last assignment. `None` if that assignment lacks it.
     pub(super) stream: Option<usize>,
@@ -82,7 +82,7 @@ impl JobPartition {
         }
         // The offset that a commit stores for a deleted topic belongs to its successor.
         if !progress.is_deleted {
-            self.stored = progress.stored;
+            self.stored = progress.stored.filter(|_| !progress.is_in_doubt);
         }
         self.progress = progress;
         self.reach(position)

@@ -12,6 +12,8 @@ pub(crate) struct Progress {
     pub(crate) position: Option<i64>,
     /// The last offset that is known to be stored.
     pub(crate) stored: Option<i64>,
+    /// Whether a commit without a response may have replaced that offset by a lower one.
+    pub(crate) is_in_doubt: bool,
     /// The number of offsets between the position and the end.
     pub(crate) remaining: Option<u64>,
     /// Whether everything up to the end is consumed.
@@ -30,6 +32,7 @@ impl Progress {
         Self {
             position,
             stored: state.commits.stored(),
+            is_in_doubt: state.commits.is_in_doubt(),
             remaining: state.end.remaining(position),
             is_read,
             is_committed: state.commits.covers(position),

@@ -160,3 +160,12 @@ fn a_job_confirms_a_late_commit_while_another_stream_stalls() {
     let ops = [Watch, Append(0, Messages), Cut(1), CommitAt(0, 6)];
     assert_eq!(run(setup, &ops), Ok(()));
 }
+
+#[test]
+fn a_job_fails_if_a_lost_commit_may_have_gone_back() {
+    // The store has written offset 0. The position is at the end again, but no commit follows.
+    let read = [Fetch(0, Entries(4)), Batch(0, 4), StreamCommit(0)];
+    let back = [Seek(0, 0), RefuseCommits(2), Commit];
+    let end = [Seek(0, 4), Lease(false), Shutdown];
+    assert_eq!(run(JOB, &[read, back, end].concat()), Ok(()));
+}
