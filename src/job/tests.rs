@@ -113,6 +113,7 @@ fn at(position: i64, stored: i64) -> Progress {
     Progress {
         position: Some(position),
         stored: Some(stored),
+        goes_back: position < stored,
         ..Progress::default()
     }
 }

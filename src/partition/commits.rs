@@ -111,6 +111,11 @@ impl CommitHistory {
         !self.is_in_doubt && consumed.max(self.least(consumed)) == self.stored
     }
 
+    /// Whether a commit for `consumed` would lower the stored offset.
+    pub(super) fn goes_back(&self, consumed: Option<i64>) -> bool {
+        consumed.max(self.least(consumed)) < self.stored
+    }
+
     /// Whether a commit of a lower offset may have replaced the [stored](Self::stored) one.
     pub(super) fn is_in_doubt(&self) -> bool {
         self.is_in_doubt

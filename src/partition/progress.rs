@@ -20,6 +20,8 @@ pub(crate) struct Progress {
     pub(crate) is_read: bool,
     /// Whether a commit would change nothing.
     pub(crate) is_committed: bool,
+    /// Whether a commit would lower the stored offset, as after a seek back.
+    pub(crate) goes_back: bool,
     pub(crate) is_deleted: bool,
     /// What keeps the partition from its end, if that is known.
     pub(crate) obstacle: Option<Shortfall>,
@@ -36,6 +38,7 @@ impl Progress {
             remaining: state.end.remaining(position),
             is_read,
             is_committed: state.commits.covers(position),
+            goes_back: state.commits.goes_back(position),
             is_deleted: state.commits.is_deleted(),
             obstacle: obstacle(state).filter(|_| !is_read),
         }

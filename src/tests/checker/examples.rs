@@ -169,3 +169,9 @@ fn a_job_fails_if_a_lost_commit_may_have_gone_back() {
     let end = [Seek(0, 4), Lease(false), Shutdown];
     assert_eq!(run(JOB, &[read, back, end].concat()), Ok(()));
 }
+
+#[test]
+fn a_job_does_not_take_a_commit_ahead_for_a_seek_back() {
+    let ops = [CommitAt(0, 2), RefuseCommits(3), CommitAt(0, 4), Lose];
+    assert_eq!(run(JOB, &ops), Ok(()));
+}
