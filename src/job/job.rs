@@ -74,7 +74,8 @@ impl StreamEnd for Job {
             self.wake_watcher();
         }
         let deadline = shared.state.deadline(stream, now);
-        if !is_waiting && now < deadline {
+        // The application can seek back in an assignment that is being started.
+        if (!is_waiting || shared.is_starting) && now < deadline {
             return Verdict::Wait(deadline);
         }
         if let Some(queue) = self
@@ -251,7 +252,8 @@ impl Job {
         if shared.state.phase == JobPhase::Assigned {
             shared.state.phase = JobPhase::Released;
         } else if owned.partitions.is_empty() {
-            return;
+            let has_failed = std::mem::take(&mut shared.is_starting);
+            return self.wake_streams_after(&shared, has_failed);
         }
         // Before the progress is copied, because the application can finish these messages at any moment.
         let in_flight: BTreeMap<_, _> = owned.infos().filter_map(in_flight_until).collect();

@@ -175,3 +175,15 @@ fn a_job_does_not_take_a_commit_ahead_for_a_seek_back() {
     let ops = [CommitAt(0, 2), RefuseCommits(3), CommitAt(0, 4), Lose];
     assert_eq!(run(JOB, &ops), Ok(()));
 }
+
+#[test]
+fn a_seek_back_in_on_assign_keeps_a_finished_job_open() {
+    let read = [
+        Fetch(0, Entries(4)),
+        Batch(0, 4),
+        StreamCommit(0),
+        Rebalance,
+    ];
+    let listener = [WaitAt(Point::Listener), Rebalance, Seek(0, 1), Next(0)];
+    assert_eq!(run(JOB, &[read, listener].concat()), Ok(()));
+}
