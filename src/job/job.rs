@@ -65,6 +65,8 @@ impl StreamEnd for Job {
         let mut shared = self.shared.lock();
         let now = sync::now();
         let is_busy = |queue: &Arc<ChunkQueue>| queue.in_flight().is_any(&[]);
+        let interruptions = || self.queues.get(stream).map(|it| it.interruptions());
+        let before = interruptions();
         let has_all = self.has_taken_all(&mut shared, stream)
             && !self.queues.get(stream).is_some_and(is_busy);
         let is_waiting = has_all || shared.state.phase != JobPhase::Assigned;
@@ -86,6 +88,8 @@ impl StreamEnd for Job {
             let owned = Arc::clone(&shared.owned);
             shared.copy_progress_of(owned.infos_of(queue));
         }
+        // After a seek, the progress can show a bad message that the stream has not reached yet.
+        let has_all = has_all && interruptions() == before;
         let verdict = shared.state.decide(stream, has_all, now);
         self.wake_streams_after(&shared, matches!(verdict, Verdict::End(_)));
         verdict

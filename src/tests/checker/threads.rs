@@ -62,6 +62,36 @@ fn a_seek_is_not_undone_by_the_skip_of_a_bad_message() {
 }
 
 #[test]
+fn a_seek_does_not_fail_a_job_at_a_skipped_message() {
+    let settings = Settings {
+        consumed_on: "return",
+        on_bad: "skip",
+        chunks: 2,
+        pending_acks: 3,
+        stops_at_end: true,
+        ..Settings::PLAIN
+    };
+    let step = Step {
+        thread: 1,
+        after: 3,
+        delay: 19,
+        action: Action::Rewind(0),
+    };
+    let scenario = Scenario {
+        setup: Setup {
+            settings,
+            has_large: true,
+            ..Setup::PLAIN
+        },
+        reading: Reading::Batch,
+        has_bad: true,
+        steps: vec![step],
+    };
+    // In this order, the seek and two fetches come within one check for the end.
+    assert_eq!(run(&scenario, 20996), Ok(()));
+}
+
+#[test]
 fn a_resume_or_a_seek_wakes_the_fetcher_at_any_moment() {
     search(100, |random| {
         let action = [Action::PauseAndResume(0), Action::Rewind(0)][random.below(2)];
