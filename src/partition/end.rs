@@ -11,6 +11,8 @@ pub(crate) struct ReadingEnd {
     is_wanted: bool,
     /// The offset where reading ends. `None` until the job has found it.
     offset: Option<i64>,
+    /// Whether the log is newer than the job, so that no message is delivered, even after a seek back.
+    is_newer: bool,
     /// The only offsets to read. Empty unless the application has chosen them.
     ranges: OffsetRanges,
     /// What was consumed before `since`.
@@ -78,6 +80,9 @@ impl ReadingEnd {
         };
         let offset = self.next_wanted(offset);
         self.restart(until, offset);
+        if self.is_newer {
+            self.offset = self.offset.min(Some(offset));
+        }
         offset
     }
 
@@ -147,9 +152,9 @@ impl ReadingEnd {
         self.cut_short.is_some() || self.is_reached(fetched)
     }
 
-    pub(super) fn set_offset(&mut self, offset: i64) {
+    pub(super) fn set_offset(&mut self, offset: i64, is_newer: bool) {
         debug_assert!(self.is_unknown(), "the end of a job moves");
-        self.offset = Some(offset);
+        (self.offset, self.is_newer) = (Some(offset), is_newer);
     }
 
     /// Records a response at `offset`. Returns whether that is at or after the end, where fetching ends.

@@ -19,14 +19,12 @@ pub(crate) fn set_limit(state: &mut PartitionState, limit: Option<i64>) {
     if !state.end.is_unknown() {
         return;
     }
-    let limit = limit.or(state.ticket().offset);
-    if limit.is_none() {
+    if limit.is_none() && state.ticket().offset.is_none() {
         // The partition is newer than the job. Without a stored offset, the next job could skip its messages.
         state.seek(0);
     }
-    state
-        .end
-        .set_offset(limit.or(state.ticket().offset).unwrap_or(0));
+    let offset = limit.or(state.ticket().offset).unwrap_or(0);
+    state.end.set_offset(offset, limit.is_none());
 }
 
 /// Whether the job has nothing more to fetch, unless the application acts.

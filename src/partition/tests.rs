@@ -406,3 +406,12 @@ fn a_late_commit_keeps_the_id_of_the_deleted_topic() {
         ([new, old, new], None)
     );
 }
+
+#[test]
+fn a_log_that_is_newer_than_its_job_delivers_nothing() {
+    let mut state = PartitionState::new(Some(5));
+    jobs::begin(&mut state, OffsetRanges::default(), None);
+    jobs::set_limit(&mut state, None);
+    assert!(state.seek(3));
+    assert_eq!((state.next(), state.next_commit()), (Next::AtEnd, Some(3)));
+}
