@@ -72,7 +72,7 @@ impl Rebalancer for ZooKeeperRebalancer {
         while !self.stop.is_stopped() {
             self.wait();
             if self.is_pending() && self.delivery.release_after_job() {
-                return self.leave();
+                return self.leave_after_job();
             }
             if self.turn().is_err() {
                 self.attempts.report_repeated_failure();
@@ -119,19 +119,32 @@ impl ZooKeeperRebalancer {
     }
 
     /// Leaves the group after a failed start or a job, so that other members get its partitions.
-    fn leave(&mut self) {
-        let left = self
-            .member
-            .release_claimed()
-            .and_then(|()| self.member.group.unregister(&self.member.id));
-        if let Err(error) = left {
+    ///
+    /// Returns `false` if nodes may be left.
+    fn leave(&mut self) -> bool {
+        let left = self.delete_nodes().inspect_err(|error| {
             log::warn!(
                 "member {} could not leave: {}",
                 self.member.id,
                 error.chain()
             );
-        }
+        });
         self.delivery.state.set(ConnectorState::Created);
+        left.is_ok()
+    }
+
+    /// Leaves, and retries until the shutdown. A node that is left would block the group as long as the session lasts.
+    fn leave_after_job(&mut self) {
+        let backoff = self.context.config.rebalance_backoff();
+        let mut has_left = self.leave();
+        while !has_left && self.stop.pause(backoff.max(SHORTEST_BACKOFF)) {
+            has_left = self.delete_nodes().is_ok();
+        }
+    }
+
+    fn delete_nodes(&mut self) -> Result<(), Error> {
+        self.member.release_claimed()?;
+        self.member.group.unregister(&self.member.id)
     }
 
     /// Does what is due after a wait. Fails if an attempt to rebalance fails.

@@ -210,6 +210,29 @@ fn commit_fails_if_its_partition_moved_during_the_batch() {
     );
 }
 
+#[test]
+fn an_ended_worker_leaves_after_a_failed_release() {
+    let first = [
+        Join(2),
+        Wait(400),
+        Consume(2),
+        Wait(400),
+        Consume(2),
+        Wait(1),
+    ];
+    let next = [
+        Append(1),
+        arm(2, Target::Delete, Fault::Reject),
+        Join(1),
+        Wait(400),
+    ];
+    let history = History {
+        lingers: true,
+        ..job(2, &[&first[..], &next].concat())
+    };
+    assert_eq!(errors(history), [""; 0]);
+}
+
 /// Members 0 and 1 get one of two partitions each.
 const TWO_WORKERS: [Step; 4] = [Join(0), Wait(1), Join(1), Wait(400)];
 
