@@ -216,6 +216,26 @@ impl Job {
         Arc::clone(open.unwrap_or(queue))
     }
 
+    /// Records the ends of the logs, which can come after the first assignment.
+    pub(super) fn on_ends(&self, ends: BTreeMap<TopicPartition, LogEnds>) {
+        let shared = &mut *self.shared.lock();
+        // An owned partition can be newer than the job. Without its stream, the job would not commit it.
+        for info in shared.owned.infos() {
+            let partition = info.topic_partition();
+            if ends.contains_key(partition) && !shared.state.partitions.contains_key(partition) {
+                let added = shared
+                    .state
+                    .partitions
+                    .entry(partition.clone())
+                    .or_default();
+                added.set_stream(self.number_of(info.queue()));
+            }
+        }
+        shared.state.on_ends(ends);
+        shared.set_limits(&shared.owned);
+        self.wake_streams();
+    }
+
     /// Sets the start and the end of each partition of a new assignment.
     pub(crate) fn prepare(&self, owned: &OwnedPartitions, deleted_topics: &BTreeSet<String>) {
         self.on_deleted(deleted_topics);
@@ -378,7 +398,7 @@ impl Job {
         let _ = self.bell.0.try_send(());
     }
 
-    pub(super) fn wake_streams(&self) {
+    fn wake_streams(&self) {
         self.queues.iter().for_each(|queue| queue.nudge());
     }
 
@@ -428,7 +448,7 @@ impl SharedJob {
     }
 
     /// Passes the limits to the partitions, once they are known.
-    pub(super) fn set_limits(&self, owned: &OwnedPartitions) {
+    fn set_limits(&self, owned: &OwnedPartitions) {
         let set_limit = |info: &Arc<PartitionTopicInfo>| {
             let partition = self.state.partitions.get(info.topic_partition());
             let ends = partition.filter(|it| !it.is_deleted).and_then(|it| it.ends);

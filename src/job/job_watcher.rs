@@ -99,10 +99,7 @@ impl JobWatcher {
                 }
                 self.job.shared.lock().state.lookup_failure = Some(reason);
             })?;
-        let mut shared = self.job.shared.lock();
-        shared.state.on_ends(ends);
-        shared.set_limits(&shared.owned);
-        self.job.wake_streams();
+        self.job.on_ends(ends);
         Ok(())
     }
 

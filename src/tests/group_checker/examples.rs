@@ -233,6 +233,19 @@ fn an_ended_worker_leaves_after_a_failed_release() {
     assert_eq!(errors(history), [""; 0]);
 }
 
+#[test]
+fn a_worker_commits_a_partition_that_came_before_its_ends() {
+    // Member 2 owns the added partition before it has its ends. Its goal is after the limit of member 0.
+    let start = [WriteDuringLookups(12), Join(2), FailLookups(3), Wait(1)];
+    let steps = [&start[..], &[AddPartition, Join(0), Wait(400)]].concat();
+    let history = History {
+        latency: 10,
+        is_round_robin: true,
+        ..job(1, &steps)
+    };
+    assert_eq!(run(&history, 18434).map(|it| it.errors), Ok(Vec::new()));
+}
+
 /// Members 0 and 1 get one of two partitions each.
 const TWO_WORKERS: [Step; 4] = [Join(0), Wait(1), Join(1), Wait(400)];
 
