@@ -9,7 +9,7 @@ use crate::partition::{OffsetRanges, Progress};
 pub(super) struct JobPartition {
     /// `None` until the leaders of all partitions have responded.
     pub(super) ends: Option<LogEnds>,
-    /// The group's offset, from the last poll or commit. `None` also after a lower commit without a response.
+    /// The group's offset, from the last poll or commit.
     pub(super) stored: Option<i64>,
     /// The stream that reads it in the last assignment. `None` if that assignment lacks it.
     pub(super) stream: Option<usize>,
@@ -23,6 +23,8 @@ pub(super) struct JobPartition {
     pub(super) lost_by: Option<usize>,
     /// Set once the topic is deleted. Later offsets belong to another topic.
     pub(super) is_deleted: bool,
+    /// Whether a failed commit may have lowered the group's offset since it was last known.
+    is_in_doubt: bool,
     /// The offset where this worker continues if it gets the partition back.
     resume: Option<i64>,
     /// Whether an assignment that has not started yet follows a seek back without a commit.
@@ -38,7 +40,7 @@ impl JobPartition {
             return false;
         };
         let offset = self.resume.filter(|_| self.is_rewound()).or(self.stored);
-        let offset = offset.filter(|_| !self.is_rewinding);
+        let offset = offset.filter(|_| !self.is_rewinding && !self.is_in_doubt);
         ends.start >= ends.goal
             || offset.is_some_and(|it| (ends.goal..=ends.highest).contains(&it))
             || (self.is_deleted && self.progress.is_read)
@@ -60,7 +62,7 @@ impl JobPartition {
         if self.is_deleted {
             return false;
         }
-        self.stored = offset;
+        (self.stored, self.is_in_doubt) = (offset, false);
         self.reach(offset)
     }
 
@@ -82,7 +84,7 @@ impl JobPartition {
         }
         // The offset that a commit stores for a deleted topic belongs to its successor.
         if !progress.is_deleted {
-            self.stored = progress.stored.filter(|_| !progress.is_in_doubt);
+            (self.stored, self.is_in_doubt) = (progress.stored, progress.is_in_doubt);
         }
         self.progress = progress;
         self.reach(position)

@@ -68,6 +68,23 @@ fn a_seek_back_without_a_commit_voids_the_stored_offset() {
 }
 
 #[test]
+fn a_seek_back_outlasts_its_failed_commit() {
+    let (mut state, began) = waiting_job(false);
+    partition(&mut state).set_stream(Some(0));
+    let doubted = Progress {
+        is_in_doubt: true,
+        ..at(3, 10)
+    };
+    state.on_progress(&orders(), doubted, began);
+    partition(&mut state).on_release(&OffsetRanges::default(), None, true);
+    partition(&mut state).repeat_uncommitted();
+    state.phase = JobPhase::Released;
+    state.on_stored(&orders(), Some(10), began);
+    assert_eq!(reasons(state.decide(0, true, began)), None);
+    assert_eq!(partition(&mut state).take_resume(Some(10)), Some(3));
+}
+
+#[test]
 fn a_commit_of_another_member_replaces_a_seek_back() {
     let (mut state, began) = job_after_seek_back();
     partition(&mut state).on_log_end(12);
