@@ -105,7 +105,8 @@ impl JobPartition {
         let is_processing = returned > position.max(stored) && !self.is_deleted;
         let is_lost = !commits && (has_consumed || is_processing);
         self.lost_by = self.stream.filter(|_| is_lost);
-        self.resume = position.filter(|_| is_open && (!commits || self.progress.goes_back));
+        let is_ahead = !commits && position >= stored;
+        self.resume = position.filter(|_| is_open && (is_ahead || self.progress.goes_back));
     }
 
     /// Returns where to continue instead of the `stored` offset, in a new assignment.

@@ -85,6 +85,19 @@ fn a_seek_back_outlasts_its_failed_commit() {
 }
 
 #[test]
+fn a_failed_commit_ahead_of_the_position_is_no_seek_back() {
+    for commits in [false, true] {
+        let mut partition = JobPartition::default();
+        partition.on_progress(Progress {
+            goes_back: false,
+            ..at(0, 2)
+        });
+        partition.on_release(&OffsetRanges::default(), None, commits);
+        assert_eq!(partition.take_resume(Some(2)), None);
+    }
+}
+
+#[test]
 fn a_commit_of_another_member_replaces_a_seek_back() {
     let (mut state, began) = job_after_seek_back();
     partition(&mut state).on_log_end(12);
