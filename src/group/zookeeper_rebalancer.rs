@@ -120,7 +120,7 @@ impl ZooKeeperRebalancer {
 
     /// Leaves the group after a failed start or a job, so that other members get its partitions.
     ///
-    /// Returns `false` if nodes may be left.
+    /// Returns `false` if nodes may remain.
     fn leave(&mut self) -> bool {
         let left = self.delete_nodes().inspect_err(|error| {
             log::warn!(
@@ -133,7 +133,7 @@ impl ZooKeeperRebalancer {
         left.is_ok()
     }
 
-    /// Leaves, and retries until the shutdown. A node that is left would block the group as long as the session lasts.
+    /// Leaves, and retries until the shutdown. A remaining node would block the group as long as the session lasts.
     fn leave_after_job(&mut self) {
         let backoff = self.context.config.rebalance_backoff();
         let mut has_left = self.leave();

@@ -11,7 +11,7 @@ pub(crate) struct ReadingEnd {
     is_wanted: bool,
     /// The offset where reading ends. `None` until the job has found it.
     offset: Option<i64>,
-    /// Whether the log is newer than the job, so that no message is delivered, even after a seek back.
+    /// Whether the log is newer than the job. Even a seek back then delivers nothing.
     is_newer: bool,
     /// The only offsets to read. Empty unless the application has chosen them.
     ranges: OffsetRanges,

@@ -12,7 +12,7 @@ pub(crate) struct Progress {
     pub(crate) position: Option<i64>,
     /// The last offset that is known to be stored.
     pub(crate) stored: Option<i64>,
-    /// Whether a commit without a response may have replaced that offset by a lower one.
+    /// Whether a failed commit may have replaced that offset by a lower one.
     pub(crate) is_in_doubt: bool,
     /// The number of offsets between the position and the end.
     pub(crate) remaining: Option<u64>,

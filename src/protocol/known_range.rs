@@ -2,7 +2,7 @@
 
 use std::slice::SliceIndex;
 
-/// Returns `range` of `items`. No input must be able to put it outside them.
+/// Returns `range` of `items`. The caller must ensure that it is in bounds for any input.
 ///
 /// A wrong range is empty in a release build, and panics in tests, so that the checkers find it.
 #[inline]
