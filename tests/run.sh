@@ -12,7 +12,7 @@ main() {
     --quick)
         features=()
         step tests/setup.sh --build
-        build
+        together build
         together common_tests checkers
         ;;
     --all-brokers | "")
@@ -22,7 +22,7 @@ main() {
         step tests/setup.sh --build
         together install build
         together all_tests checkers
-        [ -z "${1:-}" ] || other_versions
+        [ -z "${1:-}" ] || together other_versions
         ;;
     *)
         echo "usage: tests/run.sh [--quick | --all-brokers]" >&2

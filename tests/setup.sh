@@ -187,7 +187,7 @@ $(
   </dependencies>
 </project>
 POM
-    attempt timeout 600 mvn --quiet --batch-mode --file "$work/pom.xml" \
+    attempt timeout --foreground 600 mvn --quiet --batch-mode --file "$work/pom.xml" \
         dependency:copy-dependencies -DoutputDirectory=jars || return
     # One move, so that an interrupted run leaves no incomplete folder.
     rm -rf "$target"

@@ -47,5 +47,12 @@ stop_running() {
         kill -- "-$group" 2>/dev/null || true
     done
     wait
+    # Servers need a moment to end.
+    for group in "${running[@]}"; do
+        for _ in {1..50}; do
+            kill -0 -- "-$group" 2>/dev/null || break
+            sleep 0.1
+        done
+    done
     rm -r "$logs"
 }
