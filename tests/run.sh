@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 source tests/steps.sh
 
 main() {
-    case "${1:-}" in
+    case "$*" in
     --quick)
         features=()
         step tests/setup.sh --build
