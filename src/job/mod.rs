@@ -9,7 +9,7 @@
 //!
 //! - `job`: shares the state of a worker between threads
 //! - `job_state`: the rules, without a lock or a clock
-//! - `job_partition`: what they know of one partition
+//! - `job_partition`: the job's state of one partition
 //! - `job_watcher`: sends the requests
 //! - `log_ends`: finds the goals and limits
 

@@ -14,8 +14,8 @@
 //! - `acks`: unacknowledged messages
 //! - `commits`: the offset that a commit may store
 //! - `damage`: damaged entries of the log
-//! - `end`: where a job reads, and where it has read
-//! - `offset_ranges`: the sets of offsets for that
+//! - `end`: the ranges that a job must read and has read
+//! - `offset_ranges`: sets of offset ranges
 //! - `fetch_size`: the size of the next response
 //! - `gap`: the end of the log, and empty responses before it
 //! - `identity`: the id of the topic, which may be created again

@@ -1,4 +1,4 @@
-//! What the fetchers and the streams share.
+//! Connects the fetchers to the streams.
 //!
 //! ```text
 //!  fetcher ---> PartitionTopicInfo::enqueue ---> ChunkQueue, one per stream ---> stream
@@ -13,8 +13,8 @@
 //!
 //! Refinements:
 //!
-//! - `room`: the limits of a queue, and the turns of its partitions
-//! - `in_flight`: messages that were returned but not consumed
+//! - `room`: the limits of a queue, and which partition of all fetchers is next
+//! - `in_flight`: counts the messages for which a rebalance waits
 //! - `changes`: notifies a fetcher when another thread changes a partition
 //! - `buffer_pool`: reuses the buffers of message sets
 //! - `unpack_ahead`: a fetcher without room decompresses for the streams

@@ -8,7 +8,7 @@
 //!
 //! - `lookups`: requests where partitions start, and compares the logs of leaders
 //! - `log_checks`: checks topic ids and leader epochs
-//! - `gap_checks`: finds out why responses are empty
+//! - `gap_checks`: diagnoses empty responses
 
 mod gap_checks;
 mod log_checks;

@@ -1,7 +1,7 @@
 //! Finds the leader of each partition, and gives the partition to the fetcher of that broker.
 //!
 //! ```text
-//!  LeaderlessPartitions ---> LeaderFinder, thread leader-finder ---> FetcherThread
+//!  LeaderlessPartitions ---> LeaderFinder, thread leader-finder ---> Fetcher
 //!           ^                                                             |
 //!           +------------ a fetch failed, or SilentBrokers ---------------+
 //! ```

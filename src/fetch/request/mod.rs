@@ -9,8 +9,8 @@
 //! - `fetch_round`: chooses the partitions of a request, and records their results
 //! - `place`: where a partition can be in a round
 //! - `slots`: moves the partitions between these places
-//! - `lines`: the order in which partitions get room
-//! - `idle_partitions`: the partitions at the end of their logs
+//! - `lines`: the partitions of this fetcher that wait for room
+//! - `idle_partitions`: the partitions at the end of their logs, until a response or `queue::Changes` ends that
 //! - `request_builder`: reserves the room, and chooses the wait
 //! - `id_timer`: when topic ids need a check
 

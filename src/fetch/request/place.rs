@@ -6,7 +6,7 @@
 //!  new ---> Due ------> InLine ------ room ------> Requested
 //!            |           |  |                           ^
 //!            v           |  v                           |
-//!          Parked <------+ Idle --- messages or error --+
+//!          Parked <------+ Idle -- a changed response --+
 //! ```
 //!
 //! From any place, a change by another thread leads to `Due`, and a failure to `Failed`.
