@@ -51,10 +51,9 @@ impl JobPartition {
         !self.is_deleted && self.ends.is_some_and(|it| self.stored > Some(it.highest))
     }
 
-    /// Records the stream that reads the partition in a new assignment, whose commits cover it again.
+    /// Records the stream that reads the partition in a new assignment.
     pub(super) fn set_stream(&mut self, stream: Option<usize>) {
         (self.stream, self.is_rewinding) = (stream, false);
-        self.lost_by = self.lost_by.filter(|_| stream.is_none());
     }
 
     /// Records the group's offset. Returns whether that is progress.
@@ -104,7 +103,8 @@ impl JobPartition {
         let has_consumed = is_open && position > stored && !self.read.is_empty();
         let is_processing = returned > position.max(stored) && !self.is_deleted;
         let is_lost = !commits && (has_consumed || is_processing);
-        self.lost_by = self.stream.filter(|_| is_lost);
+        // An assignment that has failed to start keeps the loss of the one before.
+        self.lost_by = self.stream.filter(|_| is_lost).or(self.lost_by);
         let is_ahead = !commits && position >= stored;
         self.resume = position.filter(|_| is_open && (is_ahead || self.progress.goes_back));
     }

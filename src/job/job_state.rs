@@ -144,6 +144,12 @@ impl JobState {
     /// Records that the delivery of an assignment has started.
     pub(super) fn on_assign(&mut self) {
         self.phase = JobPhase::Assigned;
+        // Commits cover these partitions again.
+        let owned = self
+            .partitions
+            .values_mut()
+            .filter(|it| it.stream.is_some());
+        owned.for_each(|it| it.lost_by = None);
         // A stream can have read everything already. Its next wait is for a commit, and must wake the watcher.
         for stream in &mut self.streams {
             stream.is_waiting = false;

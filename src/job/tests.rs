@@ -98,6 +98,20 @@ fn a_failed_commit_ahead_of_the_position_is_no_seek_back() {
 }
 
 #[test]
+fn a_loss_outlasts_an_assignment_that_fails_to_start() {
+    let (mut state, began) = waiting_job(false);
+    // Two messages are in flight at the first release, and none at the second.
+    for returned in [Some(2), None] {
+        partition(&mut state).set_stream(Some(0));
+        state.on_progress(&orders(), at(0, 0), began);
+        partition(&mut state).on_release(&OffsetRanges::default(), returned, false);
+        assert_eq!(partition(&mut state).lost_by, Some(0));
+    }
+    state.on_assign();
+    assert_eq!(partition(&mut state).lost_by, None);
+}
+
+#[test]
 fn a_commit_of_another_member_replaces_a_seek_back() {
     let (mut state, began) = job_after_seek_back();
     partition(&mut state).on_log_end(12);
