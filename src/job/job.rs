@@ -144,7 +144,7 @@ impl StreamEnd for Job {
 }
 
 impl Job {
-    /// Creates a job for `partitions`. Its [`JobWatcher`] finds their ends.
+    /// Creates a job for `partitions`. Its `JobWatcher` finds their ends.
     pub(crate) fn new(
         proof: Proof,
         partitions: Vec<TopicPartition>,
