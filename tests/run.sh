@@ -2,7 +2,7 @@
 # Installs missing packages, runs the tests, and prints the seconds of each step.
 #
 # --quick        skips the tests that need Java
-# --all-brokers  also runs the tests on Kafka 0.10 to 4.0, and the repeats on Kafka 0.8, 0.9 and ZooKeeper 3.8
+# --all-brokers  also runs the tests on Kafka 0.10 to 4.0, and the repeats of scenarios on further servers
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source tests/steps.sh
@@ -64,7 +64,7 @@ checkers() {
 # Only two of those with brokers run at a time, because these JVMs are larger.
 other_versions() {
     KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60} step cargo test "${features[@]}" --test integration random_run::
-    step cargo test "${features[@]}" --lib -- --ignored --test-threads=4
+    step cargo test "${features[@]}" --lib --test integration -- --ignored --test-threads=4
     installed_brokers --test-threads=2 --ignored --skip readme::
 }
 

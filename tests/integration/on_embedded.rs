@@ -1,11 +1,13 @@
 //! The scenarios of `tests/scenarios` on embedded clusters.
 
+/// Creates a module with a test for each scenario. A repeat is ignored by default.
 macro_rules! on_embedded {
-    ($module:ident, $version:ident, $($folder:ident::$file:ident::$scenario:ident,)*) => {
+    ($is_repeat:tt, $module:ident, $version:ident, $($folder:ident::$file:ident::$scenario:ident,)*) => {
         mod $module {
             use crate::scenarios;
             $(
                 #[test]
+                #[cfg_attr($is_repeat, ignore = "for tests/run.sh --all-brokers")]
                 fn $scenario() {
                     $folder::$file::$scenario(
                         kafka_zk_consumer::embedded::BrokerVersion::$version,
@@ -18,27 +20,31 @@ macro_rules! on_embedded {
 
 macro_rules! as_0_8_2 {
     ($($scenario:tt)*) => {
-        on_embedded! { as_0_8_2, V0_8_2, $($scenario)* }
+        on_embedded! { false, as_0_8_2, V0_8_2, $($scenario)* }
     };
 }
 
 macro_rules! as_each {
     ($($scenario:tt)*) => {
-        on_embedded! { as_0_8_2, V0_8_2, $($scenario)* }
-        on_embedded! { as_0_9_0, V0_9_0, $($scenario)* }
-        on_embedded! { as_0_10_2, V0_10_2, $($scenario)* }
-        on_embedded! { as_2_3, V2_3, $($scenario)* }
+        on_embedded! { false, as_0_8_2, V0_8_2, $($scenario)* }
+        on_embedded! { true, as_0_9_0, V0_9_0, $($scenario)* }
+        on_embedded! { true, as_0_10_2, V0_10_2, $($scenario)* }
+        on_embedded! { false, as_2_3, V2_3, $($scenario)* }
     };
 }
 
 macro_rules! from_0_11 {
     ($($scenario:tt)*) => {
-        on_embedded! { as_2_3, V2_3, $($scenario)* }
+        on_embedded! { false, as_2_3, V2_3, $($scenario)* }
     };
 }
 
 mod about_brokers {
     crate::scenarios::for_every_version!(as_each);
+}
+
+mod slow {
+    crate::scenarios::slow_for_every_version!(as_each);
 }
 
 mod about_leader_epochs {
@@ -51,8 +57,4 @@ mod about_messages {
 
 mod about_groups {
     crate::scenarios::for_one_version!(as_0_8_2);
-}
-
-mod about_members {
-    crate::scenarios::for_any_servers!(as_0_8_2);
 }

@@ -2,7 +2,7 @@
 //!
 //! Scenarios that hardly depend on the brokers run on 0.8.2.2 only, those about messages also on 0.9.0.1.
 //! Repeats on a second version are ignored by default and run by `tests/run.sh --all-brokers`.
-//! So are the scenarios about members, which run by default on embedded clusters.
+//! So are the slow scenarios and those about groups and messages, which run by default on embedded clusters.
 
 /// Creates a module for each version, with a test for each function that takes a version.
 macro_rules! on_every_broker {
@@ -10,6 +10,21 @@ macro_rules! on_every_broker {
         on_broker! { on_0_8_2_2, V0_8_2_2, $($folder::$file::$scenario,)* }
         on_other_broker! { on_0_9_0_1, V0_9_0_1, $($folder::$file::$scenario,)* }
         on_brokers_from_0_10! { $($folder::$file::$scenario,)* }
+    };
+}
+
+/// Like `on_every_broker`, but no version runs by default.
+macro_rules! repeat_on_every_broker {
+    ($($scenario:tt)*) => {
+        repeat_on_both! { $($scenario)* }
+        on_brokers_from_0_10! { $($scenario)* }
+    };
+}
+
+macro_rules! repeat_on_both {
+    ($($scenario:tt)*) => {
+        on_other_broker! { on_0_8_2_2, V0_8_2_2, $($scenario)* }
+        on_other_broker! { on_0_9_0_1, V0_9_0_1, $($scenario)* }
     };
 }
 
@@ -79,6 +94,10 @@ macro_rules! on_other_broker {
 
 mod shared {
     crate::scenarios::for_every_version!(on_every_broker);
+}
+
+mod slow {
+    crate::scenarios::slow_for_every_version!(repeat_on_every_broker);
 }
 
 mod own {
@@ -155,12 +174,6 @@ mod own_3_9 {
     }
 }
 
-macro_rules! on_0_8_2_2 {
-    ($($scenario:tt)*) => {
-        on_broker! { on_0_8_2_2, V0_8_2_2, $($scenario)* }
-    };
-}
-
 macro_rules! repeat_on_0_8_2_2 {
     ($($scenario:tt)*) => {
         on_other_broker! { on_0_8_2_2, V0_8_2_2, $($scenario)* }
@@ -175,7 +188,7 @@ macro_rules! on_both {
 }
 
 mod about_messages {
-    crate::scenarios::for_both_versions!(on_both);
+    crate::scenarios::for_both_versions!(repeat_on_both);
 }
 
 mod own_about_messages {
@@ -187,9 +200,5 @@ mod own_about_messages {
 }
 
 mod about_groups {
-    crate::scenarios::for_one_version!(on_0_8_2_2);
-}
-
-mod about_members {
-    crate::scenarios::for_any_servers!(repeat_on_0_8_2_2);
+    crate::scenarios::for_one_version!(repeat_on_0_8_2_2);
 }

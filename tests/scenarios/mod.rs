@@ -41,20 +41,28 @@ macro_rules! for_every_version {
             scenarios::busy_logs::no_fetch_fails_at_the_end_of_a_busy_log,
             scenarios::connector::shares_partitions_between_members_with_topics,
             scenarios::consuming::delivers_every_codec_once_and_in_order,
-            scenarios::killed_members::restarts_with_the_same_id_after_a_kill,
-            scenarios::leader_change::survives_a_rolling_restart_without_rebalance,
             scenarios::leader_change::follows_new_leaders_without_loss_or_rebalance,
-            scenarios::positions::resets_the_offset_when_the_log_start_moves_past_it,
             scenarios::positions::resets_missing_and_out_of_range_offsets,
             scenarios::resuming::next_member_continues_after_a_shutdown,
             scenarios::resuming::repeats_only_uncommitted_messages_after_a_kill,
-            scenarios::resuming::continues_from_kafka_offsets_after_coordinator_restart,
             scenarios::topics::consumes_a_topic_again_after_its_recreation,
-            scenarios::topics::starts_each_partition_once_its_leader_is_up,
             scenarios::topics::consumes_topics_and_partitions_created_later,
             scenarios::topics::next_job_reads_an_added_partition_from_its_start,
             scenarios::topics::reads_a_recreated_topic_from_its_first_message,
             scenarios::topics::filter_follows_created_and_deleted_topics,
+        }
+    };
+}
+
+/// Passes to `$run` the scenarios for brokers of any version that take long on real ones.
+macro_rules! slow_for_every_version {
+    ($run:ident) => {
+        $run! {
+            scenarios::killed_members::restarts_with_the_same_id_after_a_kill,
+            scenarios::leader_change::survives_a_rolling_restart_without_rebalance,
+            scenarios::positions::resets_the_offset_when_the_log_start_moves_past_it,
+            scenarios::resuming::continues_from_kafka_offsets_after_coordinator_restart,
+            scenarios::topics::starts_each_partition_once_its_leader_is_up,
         }
     };
 }
@@ -80,27 +88,19 @@ macro_rules! for_versions_from_0_11 {
     };
 }
 
-/// Passes to `$run` the scenarios about servers that fail or change roles, for 0.8.2.
+/// Passes to `$run` the scenarios that hardly depend on the version, for 0.8.2.
 macro_rules! for_one_version {
     ($run:ident) => {
         $run! {
+            scenarios::connector::rebalances_a_thousand_partitions,
+            scenarios::killed_members::restarts_with_another_id_after_a_kill,
+            scenarios::killed_members::suspended_member_rejoins_after_its_session_expired,
             scenarios::leader_change::resets_an_offset_beyond_the_log_of_an_unclean_leader,
             scenarios::leader_change::follows_the_leader_when_a_broker_falls_silent,
             scenarios::leader_change::follows_moved_leadership,
             scenarios::outages::consumes_through_a_short_zookeeper_hang,
             scenarios::outages::consumes_through_a_short_zookeeper_restart,
             scenarios::outages::reclaims_partitions_after_session_expiry,
-        }
-    };
-}
-
-/// Passes to `$run` the scenarios that hardly depend on the servers, for 0.8.2.
-macro_rules! for_any_servers {
-    ($run:ident) => {
-        $run! {
-            scenarios::connector::rebalances_a_thousand_partitions,
-            scenarios::killed_members::restarts_with_another_id_after_a_kill,
-            scenarios::killed_members::suspended_member_rejoins_after_its_session_expired,
             scenarios::outages::stops_delivery_while_zookeeper_is_down,
             scenarios::outages::stops_delivery_while_zookeeper_hangs,
             scenarios::positions::writes_an_explicit_offset_again,
@@ -134,9 +134,9 @@ macro_rules! for_broker_groups {
     };
 }
 
-pub(crate) use for_any_servers;
 pub(crate) use for_both_versions;
 pub(crate) use for_broker_groups;
 pub(crate) use for_every_version;
 pub(crate) use for_one_version;
 pub(crate) use for_versions_from_0_11;
+pub(crate) use slow_for_every_version;

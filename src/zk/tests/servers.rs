@@ -60,53 +60,52 @@ fn start_embedded() -> crate::embedded::EmbeddedZooKeeper {
     crate::embedded::EmbeddedZooKeeper::start(options).unwrap()
 }
 
-/// Generates one test for each scenario and available server.
+/// Generates one test for each scenario and available server. Those on real servers are ignored by default.
 ///
 /// A scenario is a function of the surrounding module. It takes the result of `$prepare` for a [`ServerKind`].
 /// Those after `[timed]` test a short timeout, and run again if a stall of the machine fails them.
 macro_rules! scenarios {
-    ($prepare:expr; $($name:ident,)* $([timed] $($timed:ident,)*)?) => {
-        crate::zk::tests::servers::scenarios_of_3_4! { $prepare; $($name,)* $([timed] $($timed,)*)? }
+    ($($scenarios:tt)*) => {
+        #[cfg(feature = "embedded")]
+        crate::zk::tests::servers::on_server! { on_embedded, false, Embedded; $($scenarios)* }
         #[cfg(feature = "real-brokers")]
-        mod on_3_8 {
-            use crate::support::ZooKeeperVersion;
-            use crate::zk::tests::servers::ServerKind;
-            const KIND: ServerKind = ServerKind::Real(ZooKeeperVersion::Debian);
-            $(#[test] #[ignore = "for tests/run.sh --all-brokers"] fn $name() {
-                super::$name($prepare(KIND));
-            })*
-            $($(#[test] #[ignore = "for tests/run.sh --all-brokers"] fn $timed() {
-                crate::support::repeat_after_stall(|| super::$timed($prepare(KIND)));
-            })*)?
+        crate::zk::tests::servers::on_server! {
+            on_3_4_6, true, Real(crate::support::ZooKeeperVersion::V3_4_6); $($scenarios)*
+        }
+        #[cfg(feature = "real-brokers")]
+        crate::zk::tests::servers::on_server! {
+            on_3_8, true, Real(crate::support::ZooKeeperVersion::Debian); $($scenarios)*
         }
     };
 }
 pub(crate) use scenarios;
 
-/// Like [`scenarios`], but without servers newer than ZooKeeper 3.4.
-macro_rules! scenarios_of_3_4 {
-    ($prepare:expr; $($name:ident,)* $([timed] $($timed:ident,)*)?) => {
-        #[cfg(feature = "embedded")]
-        mod on_embedded {
-            use crate::zk::tests::servers::ServerKind;
-            $(#[test] fn $name() { super::$name($prepare(ServerKind::Embedded)); })*
-            $($(#[test] fn $timed() {
-                crate::support::repeat_after_stall(|| super::$timed($prepare(ServerKind::Embedded)));
-            })*)?
-        }
-        #[cfg(feature = "real-brokers")]
-        mod on_3_4_6 {
-            use crate::support::ZooKeeperVersion;
-            use crate::zk::tests::servers::ServerKind;
-            const KIND: ServerKind = ServerKind::Real(ZooKeeperVersion::V3_4_6);
-            $(#[test] fn $name() { super::$name($prepare(KIND)); })*
-            $($(#[test] fn $timed() {
-                crate::support::repeat_after_stall(|| super::$timed($prepare(KIND)));
-            })*)?
+/// Generates a module with the tests of [`scenarios`] for one server. A repeat is ignored by default.
+macro_rules! on_server {
+    (
+        $module:ident, $is_repeat:tt, $kind:expr;
+        $prepare:expr; $($name:ident,)* $([timed] $($timed:ident,)*)?
+    ) => {
+        mod $module {
+            use crate::zk::tests::servers::ServerKind::*;
+            $(
+                #[test]
+                #[cfg_attr($is_repeat, ignore = "for tests/run.sh --all-brokers")]
+                fn $name() {
+                    super::$name($prepare($kind));
+                }
+            )*
+            $($(
+                #[test]
+                #[cfg_attr($is_repeat, ignore = "for tests/run.sh --all-brokers")]
+                fn $timed() {
+                    crate::support::repeat_after_stall(|| super::$timed($prepare($kind)));
+                }
+            )*)?
         }
     };
 }
-pub(crate) use scenarios_of_3_4;
+pub(crate) use on_server;
 
 #[cfg(feature = "embedded")]
 impl TestZooKeeper for crate::embedded::EmbeddedZooKeeper {

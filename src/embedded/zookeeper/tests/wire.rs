@@ -9,9 +9,20 @@ use crate::embedded::zookeeper::tests::wire_client::{
 };
 use crate::embedded::zookeeper::wire::jute::{RecordReader, RecordWriter};
 use crate::embedded::zookeeper::wire::request::op_code;
-use crate::zk::tests::servers::{TestZooKeeper, scenarios_of_3_4};
+use crate::zk::tests::servers::{TestZooKeeper, on_server};
 
-scenarios_of_3_4! {
+/// Runs each scenario also on ZooKeeper 3.4.6, which the embedded server imitates.
+macro_rules! on_both_servers {
+    ($($scenarios:tt)*) => {
+        on_server! { on_embedded, false, Embedded; $($scenarios)* }
+        #[cfg(feature = "real-brokers")]
+        on_server! {
+            on_3_4_6, false, Real(crate::support::ZooKeeperVersion::V3_4_6); $($scenarios)*
+        }
+    };
+}
+
+on_both_servers! {
     crate::zk::tests::servers::ServerKind::start;
     each_error_has_its_code,
     an_unknown_request_closes_the_connection,
