@@ -8,13 +8,19 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::cluster::{BrokerAddress, TopicPartition};
+use crate::cluster::{BrokerAddress, OFFSETS_TOPIC, TopicPartition};
 use crate::embedded::broker::broker_server::BrokerServer;
-use crate::embedded::broker::control::cluster_state::SharedState;
+use crate::embedded::broker::control::cluster_state::{
+    ClusterState, SharedState, missing_partition,
+};
 use crate::embedded::broker::control::controller::Controller;
 use crate::embedded::broker::control::registry::Registry;
-use crate::embedded::broker::control::replica_assignment::{checked, spread};
+use crate::embedded::broker::control::replica_assignment::{checked, offsets_topic, spread};
+use crate::embedded::broker::log::append_rules::AppendOrigin;
 use crate::embedded::broker::log::partition::Partition;
+use crate::embedded::broker::log::transaction_batch::TransactionMarker;
+use crate::embedded::broker::requests::offset_expiry::{age_groups, delete_unused_groups};
+use crate::embedded::broker::requests::offset_record::OffsetKey;
 use crate::embedded::broker::requests::request_handler::RequestHandler;
 use crate::embedded::broker_settings::BrokerSettings;
 use crate::embedded::broker_version::BrokerVersion;
@@ -22,16 +28,15 @@ use crate::embedded::clock::milliseconds_now;
 use crate::embedded::cluster_builder::ClusterBuilder;
 use crate::embedded::cluster_description::ClusterDescription;
 use crate::embedded::faults::{Api, ConnectionFault, ResponseFault};
+use crate::embedded::local_producer::LocalProducer;
+use crate::embedded::transactions::{TransactionId, Transactions};
 use crate::embedded::zookeeper::EmbeddedZooKeeper;
-use crate::error::{Error, ErrorCode};
+use crate::error::Error;
 use crate::protocol::{MessageSet, MessageSetBuilder, NewMessage, RequiredAcks};
-use crate::thread::{ShutdownableThread, Stopper};
+use crate::thread::ShutdownableThread;
 
 /// Interval of the controller's periodic tasks.
 const TICK: Duration = Duration::from_millis(20);
-
-/// Longest wait of `produce` for the replicas.
-const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A Kafka cluster with ZooKeeper, on loopback ports of this process.
 ///
@@ -55,6 +60,8 @@ pub struct EmbeddedCluster {
     _ticker: ShutdownableThread,
     shared: Arc<SharedState>,
     controller: Arc<Controller>,
+    producer: LocalProducer,
+    transactions: Transactions,
     brokers: Mutex<BTreeMap<i32, BrokerServer>>,
     /// Dropped after the brokers, which have sessions.
     zookeeper: Arc<EmbeddedZooKeeper>,
@@ -84,10 +91,13 @@ impl EmbeddedCluster {
                 ticking.tick();
             }
         })?;
+        let producer = LocalProducer::new(Arc::clone(&shared));
         let cluster = Self {
             _ticker: ticker,
             shared,
             controller,
+            transactions: Transactions::new(producer.clone()),
+            producer,
             brokers: Mutex::default(),
             zookeeper,
         };
@@ -204,31 +214,105 @@ impl EmbeddedCluster {
         set: &MessageSet,
         acks: RequiredAcks,
     ) -> Result<i64, Error> {
-        let leader = self.shared.read(|state| {
-            let leader = state.partition(topic_partition)?.leader?;
-            state.is_running(leader).then_some(leader)
-        });
-        let appended = match leader {
-            Some(leader) => {
-                let stop = Stopper::new();
-                let handler = self.handler(leader);
-                let timeout = REPLICATION_TIMEOUT;
-                handler.append_and_wait(topic_partition, set, acks, timeout, &stop.signal())
-            }
-            None => Err(ErrorCode::LeaderNotAvailable),
+        let sets = vec![(topic_partition.clone(), set.clone())];
+        self.producer
+            .append(AppendOrigin::Producer, acks, |_| Ok(sets))
+    }
+
+    /// Begins a transaction. It stays open until it is committed or aborted, and never times out.
+    ///
+    /// Fails unless all brokers are [`BrokerVersion::V0_11_0`] or later, and store [message format 2].
+    ///
+    /// ```
+    /// # fn main() -> Result<(), kafka_zk_consumer::Error> {
+    /// use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+    /// use kafka_zk_consumer::protocol::NewMessage;
+    ///
+    /// let cluster = EmbeddedCluster::builder().version(BrokerVersion::V4_4).topic("orders", 1, 1).start()?;
+    /// let order = NewMessage { value: Some(b"order 1"), ..NewMessage::default() };
+    /// let id = cluster.begin_transaction()?;
+    /// assert_eq!(cluster.produce_in_transaction(id, "orders", 0, [order])?, 0);
+    /// cluster.abort_transaction(id)?;
+    /// // The marker has offset 1.
+    /// assert_eq!(cluster.produce("orders", 0, ["order 2"])?, 2);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [message format 2]: crate::protocol::MessageFormat::V2
+    pub fn begin_transaction(&self) -> Result<TransactionId, Error> {
+        self.shared.read(|state| self.transactions.begin(state))
+    }
+
+    /// Like [`produce_messages`](Self::produce_messages), in a transaction. Fails if the transaction has ended.
+    pub fn produce_in_transaction<'a>(
+        &self,
+        id: TransactionId,
+        topic: &str,
+        partition: i32,
+        messages: impl IntoIterator<Item = NewMessage<'a>>,
+    ) -> Result<i64, Error> {
+        let tp = TopicPartition::new(topic, partition);
+        self.transactions.produce(id, tp, messages)
+    }
+
+    /// Stores an offset of a group, which is pending until the transaction ends.
+    ///
+    /// While it is pending, a request for stable offsets gets an error for the partition (KIP-447).
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Partition`] if the group has no live coordinator, or replication times out.
+    pub fn commit_offset_in_transaction(
+        &self,
+        id: TransactionId,
+        group: &str,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Result<(), Error> {
+        let key = OffsetKey {
+            group: group.to_owned(),
+            topic_partition: TopicPartition::new(topic, partition),
         };
-        appended.map_err(|code| Error::Partition {
-            address: self
-                .shared
-                .read(|state| {
-                    let leader = state.partition(topic_partition)?.leader?;
-                    Some(state.brokers.get(&leader)?.address.clone())
-                })
-                .unwrap_or_else(|| BrokerAddress::new("embedded", 0)),
-            api: "Produce",
-            topic_partition: topic_partition.clone(),
-            code,
-        })
+        self.controller.create_topic(OFFSETS_TOPIC, offsets_topic)?;
+        self.transactions.commit_offset(id, key, offset)
+    }
+
+    /// Commits a transaction with its messages and offsets. Fails if it was aborted.
+    ///
+    /// Appends a marker with the current time to each partition in which the transaction is open.
+    ///
+    /// # Errors
+    ///
+    /// As [`produce`](Self::produce). Another call appends the missing markers, also those that a truncation removed.
+    pub fn commit_transaction(&self, id: TransactionId) -> Result<(), Error> {
+        self.transactions.end(id, TransactionMarker::Commit)
+    }
+
+    /// Like [`commit_transaction`](Self::commit_transaction), but aborts the transaction. Fails if it was committed.
+    pub fn abort_transaction(&self, id: TransactionId) -> Result<(), Error> {
+        self.transactions.end(id, TransactionMarker::Abort)
+    }
+
+    /// Simulates that `time` passes for all groups, and deletes the offsets that expire.
+    ///
+    /// Offsets expire seven days after the last member has left, or after their commit if there never was a member.
+    /// Real time does not count. Fails unless all brokers are [`BrokerVersion::V4_4`].
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Partition`] if a coordinator cannot delete an offset. The time has passed, so retry with zero.
+    pub fn age_offsets(&self, time: Duration) -> Result<(), Error> {
+        let tombstones = |state: &mut ClusterState| {
+            state.check_version(BrokerVersion::V4_4, "simulated expiry of offsets")?;
+            Ok(age_groups(state, time))
+        };
+        let deleted = self
+            .producer
+            .append(AppendOrigin::Producer, RequiredAcks::All, tombstones);
+        self.shared.change(delete_unused_groups);
+        deleted.map(drop)
     }
 
     /// Creates a topic, and spreads its replicas over the registered brokers. Fails if the topic exists.
@@ -427,6 +511,7 @@ impl EmbeddedCluster {
     /// Removes the messages at `offsets`, as compaction does. The log keeps its end, so it can end with a gap.
     ///
     /// A batch or compressed set is removed as a whole, if its last offset is among them.
+    /// The marker of a transaction stays while one of its messages does.
     pub fn compact(&self, topic: &str, partition: i32, offsets: Range<i64>) -> Result<(), Error> {
         self.change(topic, partition, |it| it.compact(&offsets))
     }
@@ -442,15 +527,8 @@ impl EmbeddedCluster {
         offset: i64,
         time: Duration,
     ) -> Result<(), Error> {
-        let oldest = self
-            .shared
-            .read(|state| state.settings.versions.values().min().copied());
-        if let Some(version) = oldest.filter(|it| *it < BrokerVersion::V4_4) {
-            return Err(Error::InvalidArgument {
-                name: "version",
-                reason: format!("Kafka {version} has no tiered storage; use BrokerVersion::V4_4"),
-            });
-        }
+        self.shared
+            .read(|state| state.check_version(BrokerVersion::V4_4, "tiered storage"))?;
         self.change(topic, partition, |it| {
             (it.local_start, it.remote_read_time) = (offset.min(it.high_watermark), time);
         })
@@ -466,10 +544,7 @@ impl EmbeddedCluster {
         let changed = self
             .shared
             .change(|state| state.change_partition(&tp, |partition, _| change(partition)));
-        changed.ok_or_else(|| Error::InvalidArgument {
-            name: "partition",
-            reason: format!("{tp} does not exist"),
-        })
+        changed.ok_or_else(|| missing_partition(&tp))
     }
 
     fn set_connection_fault(&self, id: i32, fault: Option<ConnectionFault>) -> Result<(), Error> {

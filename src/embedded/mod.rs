@@ -31,6 +31,7 @@
 //! |---|---|
 //! | choose brokers, topics and the Kafka version | [`ClusterBuilder`], [`BrokerVersion`] |
 //! | write messages, stop brokers or move leaders | [`EmbeddedCluster`] |
+//! | write transactions | [`EmbeddedCluster::begin_transaction`], [`TransactionId`] |
 //! | break connections or responses | [`ConnectionFault`], [`ResponseFault`] |
 //! | inspect leaders and logs | [`ClusterDescription`] |
 //! | run only ZooKeeper, or read and write its nodes | [`EmbeddedZooKeeper`], [`LocalSession`] |
@@ -44,6 +45,7 @@
 // - `embedded_cluster`, `cluster_builder`, `cluster_description`: starts, changes and describes a cluster
 // - `broker`, `zookeeper`: the servers
 // - `broker_settings`, `broker_version`: the configuration of the brokers, and the Kafka versions that they emulate
+// - `local_producer`, `transactions`: append messages and transactions without a connection
 // - `faults`: the faults that a broker can cause
 // - `acceptor`, `reserved_port`: listen for connections
 // - `listener_security`: the certificate and the users of the brokers
@@ -60,7 +62,9 @@ mod embedded_cluster;
 mod faults;
 #[cfg(feature = "security")]
 mod listener_security;
+mod local_producer;
 mod reserved_port;
+mod transactions;
 pub(crate) mod zookeeper;
 
 pub use zookeeper::{
@@ -76,3 +80,4 @@ pub use cluster_builder::ClusterBuilder;
 pub use cluster_description::{BrokerDescription, ClusterDescription, PartitionDescription};
 pub use embedded_cluster::EmbeddedCluster;
 pub use faults::{Api, ConnectionFault, ResponseFault};
+pub use transactions::TransactionId;

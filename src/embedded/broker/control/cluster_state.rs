@@ -7,12 +7,13 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::cluster::{Broker, BrokerAddress, OFFSETS_TOPIC, TopicPartition, java_hash};
 use crate::embedded::broker::control::consumer_group::ConsumerGroup;
-use crate::embedded::broker::log::append_rules::AppendRules;
+use crate::embedded::broker::control::group_age::GroupAge;
+use crate::embedded::broker::log::append_rules::{AppendOrigin, AppendRules};
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker_settings::BrokerSettings;
 use crate::embedded::broker_version::{Behaviour, BrokerVersion};
 use crate::embedded::faults::Api;
-use crate::error::ErrorCode;
+use crate::error::{Error, ErrorCode};
 use crate::protocol::MessageFormat;
 use crate::thread::StopSignal;
 
@@ -30,6 +31,8 @@ pub(crate) struct ClusterState {
     pub(crate) topics: BTreeMap<String, Vec<Partition>>,
     /// All brokers share the groups, so a new coordinator knows their members.
     pub(crate) groups: BTreeMap<String, ConsumerGroup>,
+    /// By group. Unlike `groups`, it includes those without members.
+    pub(crate) ages: BTreeMap<String, GroupAge>,
     /// The state of each isolated broker, by id. For the other brokers, it is not running.
     pub(crate) isolated: BTreeMap<i32, ClusterState>,
 }
@@ -58,6 +61,7 @@ impl ClusterState {
             brokers: BTreeMap::new(),
             topics: BTreeMap::new(),
             groups: BTreeMap::new(),
+            ages: BTreeMap::new(),
             isolated: BTreeMap::new(),
         }
     }
@@ -69,6 +73,7 @@ impl ClusterState {
             brokers: self.brokers.clone(),
             topics: self.topics.clone(),
             groups: self.groups.clone(),
+            ages: BTreeMap::new(),
             isolated: BTreeMap::new(),
         };
         for other in copy.brokers.values_mut() {
@@ -107,6 +112,18 @@ impl ClusterState {
         versions.min().unwrap_or_default()
     }
 
+    /// Fails if a broker is older than `least`, the first version with `feature`.
+    pub(crate) fn check_version(&self, least: BrokerVersion, feature: &str) -> Result<(), Error> {
+        let version = self.common_version();
+        if version >= least {
+            return Ok(());
+        }
+        Err(Error::InvalidArgument {
+            name: "version",
+            reason: format!("Kafka {version} has no {feature}; use BrokerVersion::{least:?}"),
+        })
+    }
+
     pub(crate) fn message_format(&self, broker: i32) -> MessageFormat {
         let broker = self.brokers.get(&broker);
         let protocol = broker.map(|broker| broker.protocol).unwrap_or_default();
@@ -115,7 +132,7 @@ impl ClusterState {
     }
 
     /// Returns the rules by which a broker stores sets at the time `now`, in milliseconds since 1970.
-    pub(crate) fn append_rules(&self, broker: i32, now: i64) -> AppendRules {
+    pub(crate) fn append_rules(&self, broker: i32, origin: AppendOrigin, now: i64) -> AppendRules {
         let behaviour = self.behaviour(broker);
         let format = self.message_format(broker);
         let stamps = self.settings.has_log_append_time && format > MessageFormat::V0;
@@ -126,6 +143,7 @@ impl ClusterState {
             has_zstd: behaviour.has_zstd,
             flattens: behaviour.flattens_produced_sets,
             log_append_time: stamps.then_some(now),
+            origin,
         }
     }
 
@@ -242,6 +260,13 @@ pub(crate) fn partition_of(state: &ClusterState, group: &str) -> TopicPartition 
     let partitions = u32::try_from(partitions).unwrap_or(u32::MAX);
     let partition = java_hash(group).checked_abs().unwrap_or(0).unsigned_abs() % partitions;
     TopicPartition::new(OFFSETS_TOPIC, i32::try_from(partition).unwrap_or(0))
+}
+
+pub(crate) fn missing_partition(tp: &TopicPartition) -> Error {
+    Error::InvalidArgument {
+        name: "partition",
+        reason: format!("{tp} does not exist"),
+    }
 }
 
 /// Saves a partition. After a failure, the next change tries again.

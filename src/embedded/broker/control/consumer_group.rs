@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use crate::embedded::broker::control::group_age::GroupActivity;
 use crate::error::ErrorCode;
 use crate::protocol::FullCommitRequest;
+use crate::protocol::group::consumer_protocol::decode_subscription;
 use crate::protocol::group::describe_groups::{DescribedGroup, DescribedMember};
 use crate::protocol::group::{JoinGroupRequest, JoinGroupResponse, JoinedMember, SyncGroupRequest};
 
@@ -64,6 +66,22 @@ impl ConsumerGroup {
 
     pub(crate) fn is_unused(&self) -> bool {
         self.members.is_empty() && self.reserved.is_empty()
+    }
+
+    pub(crate) fn has_members(&self) -> bool {
+        !self.members.is_empty()
+    }
+
+    pub(crate) fn activity(&self) -> GroupActivity {
+        match self.describe() {
+            None => GroupActivity::Empty,
+            Some(group) if self.phase == Phase::Stable => {
+                let members = group.members.iter();
+                let topics = members.flat_map(|it| decode_subscription(&it.subscription));
+                GroupActivity::Stable(topics.flatten().collect())
+            }
+            Some(_) => GroupActivity::Rebalancing,
+        }
     }
 
     /// Describes the group, except for its name. `None` without members.

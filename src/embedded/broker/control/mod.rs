@@ -7,6 +7,7 @@
 //! ```
 //!
 //! - `consumer_group`: the members and generations of a group
+//! - `group_age`: decides when the offsets of a group expire
 //! - `controller`: changes the state when a broker starts or dies, and when a topic changes
 //! - `cluster_state`: brokers and topics, shared by all threads
 //! - `broker_view`: that state, or the old copy of an isolated broker
@@ -20,6 +21,7 @@ pub(crate) mod broker_view;
 pub(crate) mod cluster_state;
 pub(crate) mod consumer_group;
 pub(crate) mod controller;
+pub(crate) mod group_age;
 pub(crate) mod registry;
 pub(crate) mod replica_assignment;
 mod stored_topic;

@@ -34,6 +34,15 @@ pub(crate) fn spread(
         .collect())
 }
 
+/// Assigns the replicas of the offsets topic, with at most one on each registered broker.
+pub(crate) fn offsets_topic(state: &ClusterState) -> Result<Vec<Vec<i32>>, Error> {
+    let settings = &state.settings;
+    let replicas = settings
+        .offsets_topic_replicas
+        .min(state.registered().len());
+    spread(state, settings.offsets_topic_partitions, replicas, 0)
+}
+
 /// Returns the assignment, unless it has unknown brokers, or a broker twice in a partition.
 pub(crate) fn checked(
     state: &ClusterState,

@@ -24,6 +24,15 @@ pub(crate) struct AppendRules {
     pub(crate) flattens: bool,
     /// The new timestamp of the messages, in milliseconds since 1970. `None` keeps those of the producer.
     pub(crate) log_append_time: Option<i64>,
+    pub(crate) origin: AppendOrigin,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AppendOrigin {
+    /// Messages, which the broker checks.
+    Producer,
+    /// The control batch that ends a transaction.
+    Marker,
 }
 
 #[derive(Debug)]
@@ -44,7 +53,7 @@ impl AppendRules {
     /// Checks the messages of `set`, and assigns their offsets from `next_offset` on.
     ///
     /// From 0.10 on, an entry in the right format whose messages count from 0 only gets a new offset (KIP-31). Other
-    /// entries are encoded again. An incomplete last entry is dropped, and control batches are rejected.
+    /// entries are encoded again. An incomplete last entry is dropped, and a producer's control batch is rejected.
     pub(crate) fn assign(
         &self,
         set: &MessageSet,
@@ -54,6 +63,10 @@ impl AppendRules {
             entries: Vec::new(),
             log_end: next_offset,
         };
+        if self.origin == AppendOrigin::Marker {
+            self.keep(set.as_bytes(), MessageFormat::V2, 1, &mut assigned);
+            return Ok(assigned);
+        }
         if self.flattens {
             let codec = self.inspect_flat(set)?;
             self.rebuild(set.clone(), codec, &mut assigned)?;
@@ -265,6 +278,7 @@ mod tests {
             known: MessageFormat::V0,
             has_zstd: true,
             flattens: true,
+            origin: AppendOrigin::Producer,
             log_append_time: None,
         };
         rules.assign(set, next)

@@ -349,12 +349,15 @@ fn follow(log: &mut ReplicaLog, leader: &ReplicaLog) {
     let missing = leader.entries_from(log.log_end());
     if !missing.is_empty() || log.log_end() < leader.log_end() {
         log.append(&missing, leader.log_end());
+        // Entries that the leader has deleted may have begun or ended transactions.
+        log.copy_transactions(leader);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::embedded::broker::log::append_rules::AppendOrigin;
     use crate::embedded::broker::log::replica_log::Oversize;
     use crate::protocol::{MessageFormat, MessageSetBuilder};
 
@@ -364,6 +367,7 @@ mod tests {
         known: MessageFormat::V0,
         has_zstd: false,
         flattens: true,
+        origin: AppendOrigin::Producer,
         log_append_time: None,
     };
 

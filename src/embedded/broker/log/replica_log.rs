@@ -1,11 +1,13 @@
 //! The log of one replica.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 
+use crate::embedded::broker::log::transaction_batch::TransactionBatch;
+use crate::embedded::broker::log::transaction_index::TransactionIndex;
 use crate::protocol::{MessageFormat, OffsetTime, OuterEntries};
 
 /// A log of message set entries, divided into segments.
@@ -19,6 +21,7 @@ pub(crate) struct ReplicaLog {
     log_end: i64,
     /// Largest size of a segment with several appends.
     segment_bytes: usize,
+    transactions: TransactionIndex,
 }
 
 /// One outer entry of a message set, with its final offset.
@@ -80,6 +83,7 @@ impl ReplicaLog {
             log_start: offset,
             log_end: offset,
             segment_bytes,
+            transactions: TransactionIndex::default(),
         }
     }
 
@@ -101,11 +105,16 @@ impl ReplicaLog {
             return Self::starting_at(0, segment_bytes);
         };
         let end = last.entries.last().map(|entry| entry.last_offset);
+        let mut transactions = TransactionIndex::default();
+        for entry in segments.iter().flat_map(|segment| &segment.entries) {
+            transactions.append(&entry.bytes);
+        }
         Self {
             log_start: first.base_offset,
             log_end: end.map_or(last.base_offset, |end| end.saturating_add(1)),
             segments,
             segment_bytes,
+            transactions,
         }
     }
 
@@ -121,6 +130,22 @@ impl ReplicaLog {
 
     pub(crate) fn log_end(&self) -> i64 {
         self.log_end
+    }
+
+    pub(crate) fn transactions(&self) -> &TransactionIndex {
+        &self.transactions
+    }
+
+    pub(crate) fn copy_transactions(&mut self, leader: &Self) {
+        self.transactions.clone_from(&leader.transactions);
+    }
+
+    /// Returns the offset below which all transactions have ended, at most `high_watermark`.
+    pub(crate) fn last_stable_offset(&self, high_watermark: i64) -> i64 {
+        let unstable = self.transactions.first_unstable(high_watermark);
+        unstable.map_or(high_watermark, |first| {
+            first.max(self.log_start).min(high_watermark)
+        })
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -140,6 +165,9 @@ impl ReplicaLog {
             active.entries.extend_from_slice(entries);
             active.bytes = active.bytes.saturating_add(bytes);
             active.modified = SystemTime::now();
+        }
+        for entry in entries {
+            self.transactions.append(&entry.bytes);
         }
         self.log_end = log_end;
     }
@@ -173,10 +201,9 @@ impl ReplicaLog {
     }
 
     pub(crate) fn entries_from(&self, offset: i64) -> Vec<StoredEntry> {
-        let all = self.segments.iter().flat_map(|segment| &segment.entries);
-        all.filter(|entry| entry.last_offset >= offset)
-            .cloned()
-            .collect()
+        let segments = self.segments.iter();
+        let entries = segments.flat_map(|segment| segment.entries_from(offset));
+        entries.cloned().collect()
     }
 
     /// Returns up to `max_count` start offsets of segments, and the end of the log, newest first.
@@ -224,6 +251,7 @@ impl ReplicaLog {
             active.entries.retain(|entry| entry.last_offset < offset);
             active.count_bytes();
         }
+        self.transactions.truncate(offset);
         self.log_end = offset;
         self.log_start = self.log_start.min(offset);
     }
@@ -231,7 +259,7 @@ impl ReplicaLog {
     /// Deletes all entries before `offset`. If it is past the end, the log becomes empty and continues there.
     pub(crate) fn set_log_start(&mut self, offset: i64) {
         if offset >= self.log_end {
-            *self = Self::starting_at(offset, self.segment_bytes);
+            self.clear(offset);
             return;
         }
         self.log_start = offset.max(self.log_start);
@@ -257,10 +285,20 @@ impl ReplicaLog {
         if self.segments.back().is_some_and(|active| active.bytes > 0) {
             self.segments.push_back(Segment::starting_at(self.log_end));
         }
+        // As in Kafka, a marker stays while its transaction has messages. A restart would otherwise reopen it.
+        let mut with_messages = BTreeSet::new();
         for segment in &mut self.segments {
-            segment
-                .entries
-                .retain(|entry| !offsets.contains(&entry.last_offset));
+            segment.entries.retain(|entry| {
+                let batch =
+                    TransactionBatch::of(&entry.bytes).map(|it| (it.producer_id, it.marker));
+                let is_kept = !offsets.contains(&entry.last_offset);
+                match batch {
+                    Some((id, Some(_))) => return with_messages.remove(&id) || is_kept,
+                    Some((id, None)) if is_kept => drop(with_messages.insert(id)),
+                    _ => (),
+                }
+                is_kept
+            });
             segment.count_bytes();
         }
     }
@@ -278,7 +316,7 @@ impl ReplicaLog {
                 return;
             }
             if is_last {
-                *self = Self::starting_at(self.log_end, self.segment_bytes);
+                self.clear(self.log_end);
                 return;
             }
             self.segments.pop_front();
@@ -304,6 +342,12 @@ impl ReplicaLog {
         }
         entry.bytes = Bytes::from(bytes);
         true
+    }
+
+    /// Deletes all entries, and continues at `offset`. Open transactions stay open.
+    fn clear(&mut self, offset: i64) {
+        self.segments = VecDeque::from([Segment::starting_at(offset)]);
+        (self.log_start, self.log_end) = (offset, offset);
     }
 }
 

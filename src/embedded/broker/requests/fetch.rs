@@ -12,13 +12,17 @@ use crate::embedded::broker::requests::request_handler::{RequestContext, Request
 use crate::embedded::broker_version::BrokerVersion;
 use crate::error::ErrorCode;
 use crate::protocol::{
-    ConversionError, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, IsolationLevel,
-    MessageFormat, MessageSet, OuterEntries, PartitionHeader, Replica, down_convert,
+    AbortedTransaction, ConversionError, FetchPartition, FetchRequest, FetchResponse,
+    FetchedPartition, IsolationLevel, MessageFormat, MessageSet, OuterEntries, PartitionHeader,
+    Replica, down_convert,
 };
 
 struct LogRead {
     high_watermark: i64,
+    last_stable_offset: i64,
     log_start: i64,
+    /// `None` for `read_uncommitted`.
+    aborted: Option<Vec<AbortedTransaction>>,
     /// One piece per entry.
     set: Vec<Bytes>,
 }
@@ -34,7 +38,7 @@ impl RequestHandler {
             let partitions = request.partitions.iter();
             return FetchResponse {
                 partitions: partitions
-                    .map(|wanted| fetched(wanted, Err(code), request.isolation))
+                    .map(|wanted| fetched(wanted, Err(code)))
                     .collect(),
                 ..FetchResponse::default()
             };
@@ -57,7 +61,7 @@ impl RequestHandler {
         let mut partitions: Vec<FetchedPartition> = parts
             .map(|(wanted, found)| {
                 let readable = found.and_then(|found| found.readable(context.version, wanted));
-                fetched(wanted, readable, request.isolation)
+                fetched(wanted, readable)
             })
             .collect();
         self.sessions.lock().end(&fetch, &mut partitions);
@@ -163,9 +167,12 @@ impl RequestHandler {
             ),
         };
         let is_too_slow = partition.remote_read_time(wanted.fetch_offset) > Some(request.max_wait);
+        let last_stable_offset = log.last_stable_offset(high_watermark);
+        let is_read_committed = request.isolation == IsolationLevel::ReadCommitted;
         // Only other brokers may read above the high watermark.
         let limit = match request.replica {
             Replica::Broker(_) => None,
+            _ if is_read_committed => Some(last_stable_offset),
             Replica::Consumer | Replica::Debugging => Some(high_watermark),
         };
         let fails_above = state.behaviour(self.id).fails_above_high_watermark;
@@ -179,8 +186,15 @@ impl RequestHandler {
                 return Err(ErrorCode::UnknownServerError);
             }
         };
+        // As in Kafka, the list can include transactions that begin after the returned messages.
+        let aborted = is_read_committed.then(|| match set.as_slice() {
+            [] => Vec::new(),
+            _ => log.transactions().aborted_from(wanted.fetch_offset),
+        });
         Ok(LogRead {
             high_watermark,
+            last_stable_offset,
+            aborted,
             log_start: log.log_start(),
             set,
         })
@@ -243,18 +257,14 @@ pub(crate) fn readable(
     }
 }
 
-/// Builds the response for one partition. There are no transactions, so none is open or aborted.
-fn fetched(
-    wanted: &FetchPartition,
-    found: Result<LogRead, ErrorCode>,
-    isolation: IsolationLevel,
-) -> FetchedPartition {
+/// Builds the response for one partition.
+fn fetched(wanted: &FetchPartition, found: Result<LogRead, ErrorCode>) -> FetchedPartition {
     let header = match &found {
         Ok(found) => PartitionHeader {
             high_watermark: Some(found.high_watermark),
-            last_stable_offset: Some(found.high_watermark),
+            last_stable_offset: Some(found.last_stable_offset.min(found.high_watermark)),
             log_start_offset: Some(found.log_start),
-            aborted_transactions: (isolation == IsolationLevel::ReadCommitted).then(Vec::new),
+            aborted_transactions: found.aborted.clone(),
             ..PartitionHeader::default()
         },
         Err(code) => PartitionHeader {

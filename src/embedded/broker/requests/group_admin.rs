@@ -102,7 +102,9 @@ impl RequestHandler {
             if !self.described(name, context)?.members.is_empty() {
                 return Err(ErrorCode::NonEmptyGroup);
             }
-            self.delete_offsets(name, &self.stored_partitions(name)?, context.stop)
+            self.delete_offsets(name, &self.stored_partitions(name)?, context.stop)?;
+            self.shared.change(|state| state.ages.remove(name));
+            Ok(())
         };
         let groups = request.groups.iter().map(|name| DeletedGroup {
             group: name.clone(),

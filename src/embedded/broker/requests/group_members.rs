@@ -127,7 +127,12 @@ impl RequestHandler {
             self.coordinated(state, name)?;
             let now = Instant::now();
             let group = state.groups.entry(name.to_owned());
-            change(group.or_insert_with(|| ConsumerGroup::new(now)), now)
+            let group = group.or_insert_with(|| ConsumerGroup::new(now));
+            let changed = change(group, now);
+            if group.has_members() {
+                state.ages.entry(name.to_owned()).or_default().on_member();
+            }
+            changed
         })
     }
 

@@ -1,18 +1,19 @@
 //! Responses about group offsets, which are in ZooKeeper or in the offsets topic.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::embedded::broker::control::cluster_state::{ClusterState, partition_of};
-use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue};
+use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
+use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue, record_set};
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::clock::milliseconds_now;
 use crate::error::ErrorCode;
 use crate::protocol::{
     CommittedOffset, FindCoordinatorRequest, FindCoordinatorResponse, FullCommitPartition,
     FullCommitRequest, FullCommitResponse, FullFetchedOffset, FullOffsetFetchRequest,
-    FullOffsetFetchResponse, MessageSet, MessageSetBuilder, OffsetFetchRequest, RequiredAcks,
+    FullOffsetFetchResponse, MessageSetBuilder, OffsetFetchRequest, RequiredAcks,
 };
 use crate::thread::StopSignal;
 
@@ -24,14 +25,6 @@ const RETENTION: i64 = 24 * 60 * 60 * 1000;
 
 /// The first version of OffsetFetch whose response has an error for the whole group.
 const GROUP_ERROR_VERSION: i16 = 2;
-
-/// The offsets in one partition of the offsets topic, loaded when this broker became its leader.
-#[derive(Debug, Default)]
-pub(crate) struct LoadedOffsets {
-    term: u64,
-    /// Each with its position in the log, which orders concurrent commits.
-    offsets: BTreeMap<OffsetKey, (i64, OffsetValue)>,
-}
 
 impl RequestHandler {
     /// Finds the leader of the group's partition. The first request creates the topic, and must be retried.
@@ -74,32 +67,36 @@ impl RequestHandler {
 
     pub(crate) fn offset_fetch(
         &self,
-        FullOffsetFetchRequest { basic: request, .. }: &FullOffsetFetchRequest,
+        request: &FullOffsetFetchRequest,
         context: &RequestContext<'_>,
     ) -> FullOffsetFetchResponse {
         match context.version {
-            0 => self.offsets_of_zookeeper(request, context),
+            0 => self.offsets_of_zookeeper(&request.basic, context),
             _ => self.offsets_of_log(request, context),
         }
     }
 
     /// Returns the groups with offsets in this broker's replicas of the offsets topic.
     pub(super) fn groups_with_offsets(&self) -> BTreeSet<String> {
-        let mut loaded = LoadedOffsets::default();
+        let mut groups = BTreeSet::new();
         self.shared.read(|state| {
-            for (number, _) in (0..).zip(state.topics.get(OFFSETS_TOPIC).into_iter().flatten()) {
-                loaded.read(&replicated(
-                    state,
-                    &TopicPartition::new(OFFSETS_TOPIC, number),
-                    self.id,
-                ));
+            for partition in state.topics.get(OFFSETS_TOPIC).into_iter().flatten() {
+                if let Some(log) = partition.log(self.id) {
+                    let loaded = LoadedOffsets::of(log, partition.high_watermark);
+                    groups.extend(loaded.keys().map(|key| key.group.clone()));
+                }
             }
         });
-        loaded.offsets.into_keys().map(|key| key.group).collect()
+        groups
     }
 
+    /// Returns the partitions for which a group has a committed or a pending offset.
     pub(super) fn stored_partitions(&self, group: &str) -> Result<Vec<TopicPartition>, ErrorCode> {
-        self.with_loaded(group, |it| it.of_group(group).into_keys().collect())
+        self.with_loaded(group, |loaded| {
+            let mut partitions = loaded.pending_of(group);
+            partitions.extend(loaded.of_group(group).into_keys());
+            partitions.into_iter().collect()
+        })
     }
 
     /// Appends tombstones, so that the next coordinator does not load the offsets.
@@ -190,12 +187,12 @@ impl RequestHandler {
 
     fn offsets_of_log(
         &self,
-        request: &OffsetFetchRequest,
+        request: &FullOffsetFetchRequest,
         context: &RequestContext<'_>,
     ) -> FullOffsetFetchResponse {
         let behaviour = self.behaviour();
-        let group = &request.group;
-        let loaded = |()| self.with_loaded(group, |loaded| loaded.of_group(group));
+        let group = &request.basic.group;
+        let loaded = |()| self.with_loaded(group, |it| (it.of_group(group), it.pending_of(group)));
         let stored = match context.check().and_then(loaded) {
             Err(code) if context.version >= GROUP_ERROR_VERSION && concerns_group(code) => {
                 return FullOffsetFetchResponse {
@@ -205,9 +202,10 @@ impl RequestHandler {
             }
             stored => stored,
         };
-        let all = stored.iter().flat_map(BTreeMap::keys);
+        let all = stored.iter().flat_map(|(offsets, _)| offsets.keys());
         let is_all = |named: &Vec<_>| named.is_empty() && behaviour.returns_all_without_partitions;
-        let wanted = match request.partitions.as_ref().filter(|named| !is_all(named)) {
+        let named = request.basic.partitions.as_ref();
+        let wanted = match named.filter(|named| !is_all(named)) {
             Some(partitions) => partitions.iter().collect::<Vec<_>>(),
             None => all.collect(),
         };
@@ -216,7 +214,11 @@ impl RequestHandler {
             if behaviour.checks_topics_first {
                 self.check_known(tp)?;
             }
-            let stored = stored.as_ref().map_err(|code| *code)?.get(tp);
+            let (offsets, pending) = stored.as_ref().map_err(|code| *code)?;
+            if request.require_stable && pending.contains(tp) {
+                return Err(ErrorCode::UnstableOffsetCommit);
+            }
+            let stored = offsets.get(tp).map(|(_, stored)| stored);
             Ok(stored.map(|stored| (stored.offset, stored.leader_epoch, stored.metadata.clone())))
         })
     }
@@ -227,74 +229,56 @@ impl RequestHandler {
         records: Vec<(OffsetKey, Option<OffsetValue>)>,
         stop: &StopSignal,
     ) -> Result<(), ErrorCode> {
-        let tp = self.shared.read(|state| self.coordinated(state, group))?.0;
+        let tp = self.shared.read(|state| self.coordinated(state, group))?;
         if records.is_empty() {
             return Ok(());
         }
-        let set = self.set_of(&records)?;
+        let schema = self.behaviour().offset_record;
+        let set = record_set(MessageSetBuilder::new(), &records, schema);
+        let set = set.ok_or(ErrorCode::InvalidCommitOffsetSize)?;
         let first = self
             .append_and_wait(&tp, &set, RequiredAcks::All, COMMIT_TIMEOUT, stop)
             .map_err(coordinator_error)?;
         self.with_loaded(group, |loaded| {
             for ((key, stored), position) in records.into_iter().zip(first..) {
-                match stored {
-                    Some(stored) => loaded.put(key, position, stored),
-                    None => drop(loaded.offsets.remove(&key)),
+                if stored.is_some_and(|stored| stored.metadata.is_none()) {
+                    loaded.clear_metadata(&key, position);
                 }
             }
         })
     }
 
-    fn set_of(
-        &self,
-        records: &[(OffsetKey, Option<OffsetValue>)],
-    ) -> Result<MessageSet, ErrorCode> {
-        let too_large = ErrorCode::InvalidCommitOffsetSize;
-        let schema = self.behaviour().offset_record;
-        let mut set = MessageSetBuilder::new();
-        for (key, stored) in records {
-            let key = key.encode(schema).ok_or(too_large)?;
-            let value = stored.as_ref().map(|it| it.encode(schema).ok_or(too_large));
-            let added = set.message(0, Some(&key), value.transpose()?.as_deref());
-            added.map_err(|_| too_large)?;
-        }
-        set.build().map_err(|_| too_large)
-    }
-
-    /// Returns the group's partition and its term, or an error if this broker is not the coordinator.
+    /// Returns the group's partition, or an error if this broker is not the coordinator.
     pub(super) fn coordinated(
         &self,
         state: &ClusterState,
         group: &str,
-    ) -> Result<(TopicPartition, u64), ErrorCode> {
+    ) -> Result<TopicPartition, ErrorCode> {
         let tp = partition_of(state, group);
         let partition = state.known(&tp).map_err(coordinator_error)?;
         partition.led_by(self.id).map_err(coordinator_error)?;
-        let (term, since) = partition.term();
+        let (_, since) = partition.term();
         if since.elapsed() < state.settings.offsets_load_time {
             Err(ErrorCode::CoordinatorLoadInProgress)
         } else {
-            Ok((tp, term))
+            Ok(tp)
         }
     }
 
-    /// Calls `run` with the offsets of the group's partition. Loads them from the log first, once per term.
+    /// Calls `run` with the offsets of the group's partition. Reads the new messages of the log first.
     fn with_loaded<T>(
         &self,
         group: &str,
         run: impl FnOnce(&mut LoadedOffsets) -> T,
     ) -> Result<T, ErrorCode> {
-        let (tp, term) = self.shared.read(|state| self.coordinated(state, group))?;
         let mut partitions = self.offsets.lock();
-        let loaded = partitions.entry(tp.partition()).or_default();
-        if loaded.term != term {
-            *loaded = LoadedOffsets {
-                term,
-                offsets: BTreeMap::new(),
-            };
-            let set = self.shared.read(|state| replicated(state, &tp, self.id));
-            loaded.read(&set);
-        }
+        let loaded = self.shared.read(|state| {
+            let tp = self.coordinated(state, group)?;
+            let partition = state.known(&tp)?;
+            let loaded = partitions.entry(tp.partition()).or_default();
+            loaded.catch_up(partition);
+            Ok::<_, ErrorCode>(loaded)
+        })?;
         Ok(run(loaded))
     }
 
@@ -311,58 +295,6 @@ impl RequestHandler {
         let fits = metadata.encode_utf16().count() <= limit;
         fits.then_some(()).ok_or(ErrorCode::OffsetMetadataTooLarge)
     }
-}
-
-impl LoadedOffsets {
-    fn put(&mut self, key: OffsetKey, position: i64, stored: OffsetValue) {
-        // A load and a commit can both put the same position. The commit, which keeps a missing metadata, must win.
-        let is_newer = |(known, _): &(i64, OffsetValue)| position >= *known;
-        if self.offsets.get(&key).is_none_or(is_newer) {
-            self.offsets.insert(key, (position, stored));
-        }
-    }
-
-    fn of_group(&self, group: &str) -> BTreeMap<TopicPartition, OffsetValue> {
-        let offsets = self.offsets.iter().filter(|(key, _)| key.group == group);
-        offsets
-            .map(|(key, (_, stored))| (key.topic_partition.clone(), stored.clone()))
-            .collect()
-    }
-
-    /// Applies the messages of the offsets topic, and skips unreadable ones.
-    fn read(&mut self, set: &MessageSet) {
-        for message in set.messages() {
-            let Ok(message) = message else {
-                log::warn!("skipped an unreadable message in {OFFSETS_TOPIC}");
-                continue;
-            };
-            let key = OffsetKey::decode(message.key.as_deref().unwrap_or_default());
-            let Ok(Some(key)) = key else {
-                continue;
-            };
-            match message.value.as_deref().map(OffsetValue::decode) {
-                None => {
-                    self.offsets.remove(&key);
-                }
-                Some(Ok(Some(stored))) => self.put(key, message.offset, stored),
-                Some(_) => log::warn!("skipped an unreadable offset of {}", key.topic_partition),
-            }
-        }
-    }
-}
-
-fn replicated(state: &ClusterState, tp: &TopicPartition, broker: i32) -> MessageSet {
-    let mut bytes = Vec::new();
-    if let Some(partition) = state.partition(tp)
-        && let Some(log) = partition.log(broker)
-    {
-        for entry in log.entries_from(log.log_start()) {
-            if entry.last_offset < partition.high_watermark {
-                bytes.extend_from_slice(&entry.bytes);
-            }
-        }
-    }
-    MessageSet::from(bytes)
 }
 
 /// Converts an error of the offsets topic to one about the group.
@@ -456,7 +388,6 @@ fn node(group: &str, tp: &TopicPartition) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::cluster::java_hash;
 
     #[test]
@@ -469,26 +400,5 @@ mod tests {
             let name = group["group"].as_str().unwrap();
             assert_eq!(java_hash(name), group["java_hash"], "{name}");
         }
-    }
-
-    #[test]
-    fn an_earlier_commit_does_not_replace_a_later_one() {
-        let key = OffsetKey {
-            group: "g".into(),
-            topic_partition: TopicPartition::new("orders", 0),
-        };
-        let stored = |offset| OffsetValue {
-            offset,
-            leader_epoch: None,
-            metadata: None,
-            commit_timestamp: 0,
-            expire_timestamp: 0,
-        };
-        let mut loaded = LoadedOffsets::default();
-        loaded.put(key.clone(), 5, stored(50));
-        loaded.put(key.clone(), 4, stored(40));
-        assert_eq!(loaded.offsets[&key].1.offset, 50);
-        loaded.put(key.clone(), 6, stored(10));
-        assert_eq!(loaded.offsets[&key].1.offset, 10);
     }
 }

@@ -3,12 +3,15 @@
 use std::cmp::Reverse;
 
 use crate::embedded::broker::control::cluster_state::ClusterState;
+use crate::embedded::broker::log::partition::Partition;
+use crate::embedded::broker::log::replica_log::{ReplicaLog, StoredEntry};
+use crate::embedded::broker::log::transaction_batch::TransactionBatch;
 use crate::embedded::broker::requests::fetch::readable;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, MessageFormat, MessageSet,
-    OffsetTime, PartitionOffsets, Replica,
+    IsolationLevel, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, MessageFormat,
+    MessageSet, OffsetTime, PartitionOffsets, Replica,
 };
 
 /// The time that requests the message with the highest timestamp, from version 7 on (KIP-734).
@@ -40,10 +43,10 @@ impl RequestHandler {
                     (_, OffsetTime::Timestamp(time))
                         if wanted.time != OffsetTime::EARLIEST_LOCAL =>
                     {
-                        self.first_from(time, replica, wanted)
+                        self.first_from(time, request, wanted)
                     }
                     _ => self.shared.read(|state| {
-                        let end = end_at(state, self.id, replica, wanted)?;
+                        let end = end_at(state, self.id, request, wanted)?;
                         Ok((vec![end], None))
                     }),
                 });
@@ -63,56 +66,67 @@ impl RequestHandler {
         }
     }
 
-    /// Returns offset and timestamp of the first message at or after `time`, or of the newest. Skips damaged messages.
+    /// Returns offset and timestamp of the first record at or after `time`, or of the newest. Skips damaged messages.
     fn first_from(
         &self,
         time: i64,
-        replica: Replica,
+        request: &ListOffsetsRequest,
         wanted: &ListOffsetsPartition,
     ) -> Result<(Vec<i64>, Option<i64>), ErrorCode> {
         // Decompresses without the lock of the state.
         let (entries, range) = self.shared.read(|state| {
             let partition = state.known(&wanted.topic_partition)?;
-            let log = readable(partition, self.id, replica)?;
+            let log = readable(partition, self.id, request.replica)?;
             if state.message_format(self.id) == MessageFormat::V0 {
                 return Err(ErrorCode::UnsupportedForMessageFormat);
             }
-            let end = match replica {
-                Replica::Consumer => partition.high_watermark,
-                Replica::Debugging | Replica::Broker(_) => log.log_end(),
-            };
+            let end = visible_end(partition, log, request);
             Ok((log.entries_from(log.log_start()), log.log_start()..end))
         })?;
-        let sets = entries
-            .into_iter()
-            .map(|entry| MessageSet::from(entry.bytes));
-        let messages = sets.flat_map(|set| set.messages()).flatten();
-        let visible = messages
-            .skip_while(|message| message.offset < range.start)
-            .take_while(|message| message.offset < range.end);
-        let mut times = visible.filter_map(|it| Some((it.offset, it.timestamp?.millis)));
+        let times = entries.into_iter().flat_map(timestamps);
+        let mut times = times.skip_while(|(offset, _)| *offset < range.start);
         let found = match time {
             MAX_TIMESTAMP => times.min_by_key(|(_, timestamp)| Reverse(*timestamp)),
             _ => times.find(|(_, timestamp)| *timestamp >= time),
         };
-        let (offset, timestamp) = found.unzip();
+        // As in Kafka: if the client may not read the newest record, it gets no other one.
+        let (offset, timestamp) = found.filter(|(offset, _)| *offset < range.end).unzip();
         Ok((offset.into_iter().collect(), timestamp))
+    }
+}
+
+/// Returns offset and timestamp of each record. As in Kafka, the marker of a transaction counts.
+fn timestamps(entry: StoredEntry) -> impl Iterator<Item = (i64, i64)> {
+    let marker = TransactionBatch::of(&entry.bytes).filter(|batch| batch.marker.is_some());
+    let messages = MessageSet::from(entry.bytes).messages().flatten();
+    messages
+        .filter_map(|it| Some((it.offset, it.timestamp?.millis)))
+        .chain(marker.map(|it| (it.first_offset, it.max_timestamp)))
+}
+
+/// Returns the offset after the last record that the client may read.
+fn visible_end(partition: &Partition, log: &ReplicaLog, request: &ListOffsetsRequest) -> i64 {
+    match request.replica {
+        Replica::Consumer if request.isolation == IsolationLevel::ReadCommitted => {
+            log.last_stable_offset(partition.high_watermark)
+        }
+        Replica::Consumer => partition.high_watermark,
+        Replica::Debugging | Replica::Broker(_) => log.log_end(),
     }
 }
 
 fn end_at(
     state: &ClusterState,
     broker: i32,
-    replica: Replica,
+    request: &ListOffsetsRequest,
     wanted: &ListOffsetsPartition,
 ) -> Result<i64, ErrorCode> {
     let partition = state.known(&wanted.topic_partition)?;
-    let log = readable(partition, broker, replica)?;
-    Ok(match (wanted.time, replica) {
-        (OffsetTime::Earliest, _) => log.log_start(),
-        (OffsetTime::EARLIEST_LOCAL, _) => log.log_start().max(partition.local_start),
-        (_, Replica::Consumer) => partition.high_watermark,
-        (_, Replica::Debugging | Replica::Broker(_)) => log.log_end(),
+    let log = readable(partition, broker, request.replica)?;
+    Ok(match wanted.time {
+        OffsetTime::Earliest => log.log_start(),
+        OffsetTime::EARLIEST_LOCAL => log.log_start().max(partition.local_start),
+        _ => visible_end(partition, log, request),
     })
 }
 

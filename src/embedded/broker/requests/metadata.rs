@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{Broker, OFFSETS_TOPIC, TopicPartition};
 use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::control::replica_assignment::spread;
+use crate::embedded::broker::control::replica_assignment::{offsets_topic, spread};
 use crate::embedded::broker::control::topic_name;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
@@ -75,28 +75,22 @@ impl RequestHandler {
 
     /// Creates a missing topic if it may be created automatically. Returns `true` if it was created.
     pub(crate) fn create_when_missing(&self, topic: &str) -> Result<bool, ErrorCode> {
-        let (is_known, settings) = self.shared.read(|state| {
-            let settings = &state.settings;
-            let shape = match topic {
-                OFFSETS_TOPIC => Some((
-                    settings.offsets_topic_partitions,
-                    settings
-                        .offsets_topic_replicas
-                        .min(state.registered().len()),
-                )),
-                _ => settings.auto_create_topics,
-            };
+        let (is_known, shape) = self.shared.read(|state| {
+            let shape = state.settings.auto_create_topics;
             (state.topics.contains_key(topic), shape)
         });
-        let Some((partitions, replicas)) =
-            settings.filter(|_| !is_known && !self.shared.is_isolated())
-        else {
+        if is_known || self.shared.is_isolated() {
             return Ok(false);
+        }
+        let created = match (topic, shape) {
+            (OFFSETS_TOPIC, _) => self.controller.create_topic(topic, offsets_topic),
+            (_, None) => return Ok(false),
+            (_, Some((partitions, replicas))) => {
+                topic_name::check(topic).map_err(|_| ErrorCode::InvalidTopic)?;
+                let assign = |state: &_| spread(state, partitions, replicas, 0);
+                self.controller.create_topic(topic, assign)
+            }
         };
-        topic_name::check(topic).map_err(|_| ErrorCode::InvalidTopic)?;
-        let created = self
-            .controller
-            .create_topic(topic, |state| spread(state, partitions, replicas, 0));
         match created {
             Ok(is_new) => Ok(is_new),
             Err(error) => {

@@ -10,6 +10,8 @@
 //! - `group_members`: lets members join and leave groups
 //! - `group_offsets`: stores the offsets of groups in ZooKeeper or in the offsets topic
 //! - `offset_record`: the encoding of these offsets in the topic
+//! - `loaded_offsets`: the committed and pending offsets that a coordinator has read from the topic
+//! - `offset_expiry`: finds the expired ones
 
 #[cfg(feature = "security")]
 pub(crate) mod authenticator;
@@ -20,8 +22,10 @@ mod group_members;
 mod group_offsets;
 mod leader_epochs;
 mod list_offsets;
+mod loaded_offsets;
 mod metadata;
-mod offset_record;
-mod produce;
+pub(crate) mod offset_expiry;
+pub(crate) mod offset_record;
+pub(crate) mod produce;
 mod quota;
 pub(crate) mod request_handler;

@@ -1,7 +1,7 @@
 //! Keys and values of the messages in the offsets topic.
 
 use crate::cluster::TopicPartition;
-use crate::protocol::{DecodeError, Reader, Writer};
+use crate::protocol::{DecodeError, MessageSet, MessageSetBuilder, Reader, Writer};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct OffsetKey {
@@ -93,6 +93,25 @@ impl OffsetValue {
             },
         }))
     }
+}
+
+/// Builds a set with keys and values in version `schema`. Returns `None` if a text is too long.
+///
+/// A key without a value deletes its offset.
+pub(crate) fn record_set(
+    mut set: MessageSetBuilder,
+    records: &[(OffsetKey, Option<OffsetValue>)],
+    schema: i16,
+) -> Option<MessageSet> {
+    for ((key, value), offset) in records.iter().zip(0..) {
+        let value = match value {
+            Some(value) => Some(value.encode(schema)?),
+            None => None,
+        };
+        set.message(offset, Some(&key.encode(schema)?), value.as_deref())
+            .ok()?;
+    }
+    set.build().ok()
 }
 
 /// Removes the length field, which only frames have.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::embedded::broker::control::cluster_state::ClusterState;
+use crate::embedded::broker::log::append_rules::AppendOrigin;
 use crate::embedded::broker::log::partition::Appended;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::clock::milliseconds_now;
@@ -65,7 +66,7 @@ impl RequestHandler {
     }
 
     /// Appends a message set to any topic, even an internal one. Returns the first offset once the replicas have it.
-    pub(crate) fn append_and_wait(
+    pub(super) fn append_and_wait(
         &self,
         tp: &TopicPartition,
         set: &MessageSet,
@@ -74,14 +75,8 @@ impl RequestHandler {
         stop: &StopSignal,
     ) -> Result<i64, ErrorCode> {
         let appended = self.append_set(tp, set, acks)?;
-        self.shared.wait_for(timeout, stop, |state| {
-            match self.is_replicated(state, tp, appended.log_end, acks) {
-                Ok(true) => Ok(Ok(())),
-                Ok(false) => Err(Err(ErrorCode::RequestTimedOut)),
-                Err(code) => Ok(Err(code)),
-            }
-        })?;
-        Ok(appended.base_offset.unwrap_or(appended.log_end))
+        let check = |state: &_| replication(state, self.id, tp, appended, acks);
+        self.shared.wait_for(timeout, stop, check)
     }
 
     fn append_set(
@@ -90,14 +85,8 @@ impl RequestHandler {
         set: &MessageSet,
         acks: RequiredAcks,
     ) -> Result<Appended, ErrorCode> {
-        self.shared.change(|state| {
-            check(state, tp, set, acks)?;
-            let rules = state.append_rules(self.id, milliseconds_now());
-            let appended = state.change_partition(tp, |partition, keeps_up| {
-                partition.append(self.id, set, &rules, keeps_up)
-            });
-            appended.unwrap_or(Err(ErrorCode::UnknownTopicOrPartition))
-        })
+        self.shared
+            .change(|state| append_set(state, self.id, tp, set, acks, AppendOrigin::Producer))
     }
 
     /// Waits for the replicas. Returns the index and error code of each failed append.
@@ -111,7 +100,7 @@ impl RequestHandler {
             let mut is_complete = true;
             let mut late = Vec::new();
             for (index, tp, log_end) in ends {
-                match self.is_replicated(state, tp, *log_end, request.acks) {
+                match is_replicated(state, self.id, tp, *log_end, request.acks) {
                     Ok(true) => (),
                     Ok(false) => {
                         is_complete = false;
@@ -123,27 +112,59 @@ impl RequestHandler {
             if is_complete { Ok(late) } else { Err(late) }
         })
     }
+}
 
-    /// Returns whether the replicas that `acks` requires have all messages before `log_end`.
-    fn is_replicated(
-        &self,
-        state: &ClusterState,
-        tp: &TopicPartition,
-        log_end: i64,
-        acks: RequiredAcks,
-    ) -> Result<bool, ErrorCode> {
-        if matches!(acks, RequiredAcks::None | RequiredAcks::Leader) {
-            return Ok(true);
-        }
-        let partition = state.known(tp)?;
-        // Fails after a change of leader, which can lose the messages.
-        partition.led_by(self.id)?;
-        Ok(match acks {
-            RequiredAcks::Replicas(replicas) => usize::try_from(replicas)
-                .is_ok_and(|replicas| partition.replicas_with(log_end) >= replicas),
-            _ => partition.high_watermark >= log_end,
-        })
+/// Appends a message set to a partition that `broker` leads.
+pub(crate) fn append_set(
+    state: &mut ClusterState,
+    broker: i32,
+    tp: &TopicPartition,
+    set: &MessageSet,
+    acks: RequiredAcks,
+    origin: AppendOrigin,
+) -> Result<Appended, ErrorCode> {
+    check(state, tp, set, acks)?;
+    let rules = state.append_rules(broker, origin, milliseconds_now());
+    let appended = state.change_partition(tp, |partition, keeps_up| {
+        partition.append(broker, set, &rules, keeps_up)
+    });
+    appended.unwrap_or(Err(ErrorCode::UnknownTopicOrPartition))
+}
+
+/// Checks an append for `wait_for`. The outcome is its first offset or an error, and is final inside `Ok`.
+pub(crate) fn replication(
+    state: &ClusterState,
+    broker: i32,
+    tp: &TopicPartition,
+    appended: Appended,
+    acks: RequiredAcks,
+) -> Result<Result<i64, ErrorCode>, Result<i64, ErrorCode>> {
+    match is_replicated(state, broker, tp, appended.log_end, acks) {
+        Ok(true) => Ok(Ok(appended.base_offset.unwrap_or(appended.log_end))),
+        Ok(false) => Err(Err(ErrorCode::RequestTimedOut)),
+        Err(code) => Ok(Err(code)),
     }
+}
+
+/// Returns whether the replicas that `acks` requires have all messages before `log_end`.
+fn is_replicated(
+    state: &ClusterState,
+    broker: i32,
+    tp: &TopicPartition,
+    log_end: i64,
+    acks: RequiredAcks,
+) -> Result<bool, ErrorCode> {
+    if matches!(acks, RequiredAcks::None | RequiredAcks::Leader) {
+        return Ok(true);
+    }
+    let partition = state.known(tp)?;
+    // Fails after a change of leader, which can lose the messages.
+    partition.led_by(broker)?;
+    Ok(match acks {
+        RequiredAcks::Replicas(replicas) => usize::try_from(replicas)
+            .is_ok_and(|replicas| partition.replicas_with(log_end) >= replicas),
+        _ => partition.high_watermark >= log_end,
+    })
 }
 
 fn check(

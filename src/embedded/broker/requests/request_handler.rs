@@ -12,7 +12,7 @@ use crate::embedded::broker::control::broker_view::BrokerView;
 use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
-use crate::embedded::broker::requests::group_offsets::LoadedOffsets;
+use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
 use crate::embedded::broker_version::{Behaviour, Unreadable};
 use crate::embedded::faults::{Api, BrokerFaults, ResponseFault};
 use crate::error::ErrorCode;
