@@ -183,6 +183,13 @@ pub(crate) struct ConsumeArguments {
     #[arg(long)]
     pub(crate) exit_at_end: bool,
 
+    /// Fail if messages have expired unread
+    ///
+    /// The run first reads and commits all that exists, so the next one succeeds. Without this option it only warns.
+    /// Requires --exit-at-end, --until-time or --ranges.
+    #[arg(long)]
+    pub(crate) fail_on_data_loss: bool,
+
     /// Write the ranges that were printed, for --ranges
     ///
     /// Requires --exit-at-end, --until-time or --ranges. The file is also written after a failure or a signal.

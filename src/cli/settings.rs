@@ -77,6 +77,9 @@ impl Settings {
         if arguments.exit_at_end || arguments.until_time.is_some() || has_ranges {
             builder = builder.stop_at_end(true);
         }
+        if arguments.fail_on_data_loss {
+            builder = fail_on_data_loss(builder)?;
+        }
         let mut settings = Self::build(builder, &arguments.common, is_temporary)?;
         settings.joins_group = !arguments.chooses_partitions();
         settings.check_end(arguments)?;
@@ -134,6 +137,7 @@ impl Settings {
         }
         // With --from-latest, the run measures messages that are written during it.
         builder = builder.stop_at_end(!arguments.from_latest);
+        builder = builder.fail_on_data_loss(false);
         Self::build(builder, &arguments.common, is_temporary)
     }
 
@@ -171,6 +175,20 @@ impl Settings {
             joins_group: true,
         })
     }
+}
+
+/// Applies `--fail-on-data-loss`. Fails for a run without an end.
+fn fail_on_data_loss(builder: ConsumerConfigBuilder) -> Result<ConsumerConfigBuilder, ExitError> {
+    if builder
+        .get("stop.at.end")
+        .or(builder.get(STOP_AT_TIME))
+        .is_none()
+    {
+        return Err(ExitError::Usage(String::from(
+            "--fail-on-data-loss requires a run with an end; pass --exit-at-end or --until-time",
+        )));
+    }
+    Ok(builder.fail_on_data_loss(true))
 }
 
 /// Fails for an `--offset` that only makes sense in one partition, without `--partition`.

@@ -296,6 +296,11 @@ keys! {
         /// streams fails if a topic does not exist.
         stop_at_end("stop.at.end"): bool = (stop_at_time.is_some(), "`false`; `true` with `stop.at.time`");
 
+        /// Makes a job fail if messages have expired before the group has read them.
+        ///
+        /// The job first reads and commits all that exists, so the next run succeeds. Without this key, it only warns.
+        fail_on_data_loss("fail.on.data.loss"): bool = "false";
+
         /// Time without progress of the group after which a waiting stream of a job fails.
         ///
         /// Must be longer than other members need for a commit, and than the session of a crashed one lasts. Unless
@@ -397,6 +402,10 @@ impl Values {
         if self.stop_at_time.is_some() && !self.stop_at_end {
             let reason = "has no effect with stop.at.end=false; remove one of the two keys";
             return Err(invalid("stop.at.time", reason));
+        }
+        if self.fail_on_data_loss && !self.stop_at_end {
+            let reason = "is only for jobs; set stop.at.end=true, or use auto.offset.reset=none";
+            return Err(invalid("fail.on.data.loss", reason));
         }
         let (queued, message) = (self.queued_max_bytes, self.fetch_message_max_bytes);
         if queued < i64::from(message) {

@@ -1,6 +1,7 @@
 //! Why a job has not finished a partition.
 
 use std::fmt;
+use std::ops::Range;
 
 /// The cause of a [`StreamError::Incomplete`](crate::StreamError::Incomplete).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -35,6 +36,8 @@ pub(crate) enum Shortfall {
     NoOffset,
     UnusableOffset,
     Expired,
+    /// With the offsets that had expired unread before the job, for `fail.on.data.loss`.
+    Skipped(Range<i64>),
     Truncated,
     Deleted,
     Withheld,
@@ -96,6 +99,11 @@ impl fmt::Display for Shortfall {
             Self::NoOffset => write!(f, "{NO_OFFSET}, and auto.offset.reset is none"),
             Self::UnusableOffset => write!(f, "{UNUSABLE}; correct or delete its znode"),
             Self::Expired => write!(f, "{LOST} a part of the range"),
+            Self::Skipped(lost) => write!(
+                f,
+                "{LOST} {} before the group has read them; run the job more often, or raise the retention",
+                offsets(lost)
+            ),
             Self::Truncated => write!(f, "{LOST} its last messages"),
             Self::Deleted => f.write_str(DELETED),
             Self::Withheld => write!(
@@ -115,6 +123,11 @@ impl fmt::Display for Shortfall {
     }
 }
 
+fn offsets(range: &Range<i64>) -> String {
+    let last = range.end.saturating_sub(1);
+    format!("the offsets {} to {last}", range.start)
+}
+
 #[cfg(test)]
 mod tests {
     use super::IncompleteReason as Reason;
@@ -131,6 +144,7 @@ mod tests {
             (Shortfall::NoOffset, Reason::NoOffset),
             (Shortfall::UnusableOffset, Reason::NoOffset),
             (Shortfall::Expired, Reason::MissingMessages),
+            (Shortfall::Skipped(2..6), Reason::MissingMessages),
             (Shortfall::Truncated, Reason::MissingMessages),
             (Shortfall::Deleted, Reason::TopicDeleted),
             (Shortfall::Withheld, Reason::Stalled),

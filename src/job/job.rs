@@ -216,8 +216,12 @@ impl Job {
         Arc::clone(open.unwrap_or(queue))
     }
 
-    /// Records the ends of the logs, which can come after the first assignment.
-    pub(super) fn on_ends(&self, ends: BTreeMap<TopicPartition, LogEnds>) {
+    /// Records the ends of the logs, which can come after the first assignment, and the `expired` offsets to report.
+    pub(super) fn on_ends(
+        &self,
+        ends: BTreeMap<TopicPartition, LogEnds>,
+        expired: Vec<(TopicPartition, Range<i64>)>,
+    ) {
         let shared = &mut *self.shared.lock();
         // An owned partition can be newer than the job. Without its stream, the job would not commit it.
         for info in shared.owned.infos() {
@@ -232,6 +236,14 @@ impl Job {
             }
         }
         shared.state.on_ends(ends);
+        for (partition, lost) in expired {
+            shared
+                .state
+                .partitions
+                .entry(partition)
+                .or_default()
+                .expired = Some(lost);
+        }
         shared.set_limits(&shared.owned);
         self.wake_streams();
     }

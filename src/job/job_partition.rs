@@ -1,5 +1,7 @@
 //! What a job knows of one partition, also if another member owns it.
 
+use std::ops::Range;
+
 use crate::error::Shortfall;
 use crate::job::log_ends::LogEnds;
 use crate::partition::{OffsetRanges, Progress};
@@ -17,6 +19,8 @@ pub(super) struct JobPartition {
     pub(super) progress: Progress,
     /// What this worker has consumed in earlier assignments.
     pub(super) read: OffsetRanges,
+    /// The offsets that had expired unread at the start, until a stream reports them. Only with `fail.on.data.loss`.
+    pub(super) expired: Option<Range<i64>>,
     /// Whether a stream has returned an error for it.
     pub(super) is_reported: bool,
     /// The stream that had consumed uncommitted messages when the worker released the partition.

@@ -225,14 +225,34 @@ impl JobState {
             }
         };
         let short = self.of_stream(stream).filter(|(_, it)| is_short(it));
-        let (names, errors): (Vec<_>, _) = short
+        let (names, mut errors): (Vec<_>, Vec<_>) = short
             .map(|(of, it)| (of.clone(), self.incomplete(of, it, cause)))
             .unzip();
         for name in names {
             self.partitions.entry(name).or_default().is_reported = true;
         }
+        if is_last {
+            errors.extend(self.take_expired(stream));
+        }
         self.close(stream);
         errors
+    }
+
+    /// Returns an error for each expired range, also beside another error, because the next run may not find it.
+    fn take_expired(&mut self, stream: usize) -> Vec<StreamError> {
+        let topic = self.streams.get(stream).and_then(|it| it.topic.as_deref());
+        let partitions = self.partitions.iter_mut();
+        let meant = partitions.filter(|(name, _)| topic.is_none_or(|it| it == name.topic()));
+        let errors = meant.filter_map(|(name, partition)| {
+            let lost = partition.expired.take()?;
+            Some(StreamError::Incomplete {
+                topic_partition: name.clone(),
+                position: Some(lost.start),
+                end: Some(lost.end),
+                reason: Shortfall::Skipped(lost).to_string(),
+            })
+        });
+        errors.collect()
     }
 
     pub(super) fn close(&mut self, stream: usize) {

@@ -1,15 +1,18 @@
 //! Sends the requests of a job.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, IsolationLevel};
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::ReportedReasons;
 use crate::job::job::Job;
 use crate::job::job_state::{JobPhase, Proof};
-use crate::job::log_ends::{JobLogs, find_ends};
+use crate::job::log_ends::{JobLogs, LogEnds, find_ends};
 use crate::offsets::offset_store::{StartOffset, StoredOffsets};
 use crate::offsets::{Committer, Offsets};
 use crate::protocol::OffsetTime;
@@ -91,16 +94,45 @@ impl JobWatcher {
         }
         let partitions: Vec<_> = shared.state.partitions.keys().cloned().collect();
         drop(shared);
-        let ends =
-            find_ends(&*self.logs, &partitions, &self.context, stop).inspect_err(|error| {
-                let reason = error.chain();
-                if error.is_retriable() && self.reported.is_new(&reason) {
-                    log::warn!("cannot find the ends of the logs, retrying: {reason}");
-                }
-                self.job.shared.lock().state.lookup_failure = Some(reason);
-            })?;
-        self.job.on_ends(ends);
+        self.look_up(&partitions, stop).inspect_err(|error| {
+            let reason = error.chain();
+            if error.is_retriable() && self.reported.is_new(&reason) {
+                log::warn!("cannot find the ends of the logs, retrying: {reason}");
+            }
+            self.job.shared.lock().state.lookup_failure = Some(reason);
+        })
+    }
+
+    fn look_up(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
+        let ends = find_ends(&*self.logs, partitions, &self.context, stop)?;
+        // Before the worker fetches, because its first commit passes the expired offsets.
+        let expired = self.find_expired(&ends, stop)?;
+        self.job.on_ends(ends, expired);
         Ok(())
+    }
+
+    /// Returns the offsets between the group's offset and the start of each log, with `fail.on.data.loss`.
+    fn find_expired(
+        &self,
+        ends: &BTreeMap<TopicPartition, LogEnds>,
+        stop: &StopSignal,
+    ) -> Result<Vec<(TopicPartition, Range<i64>)>, Error> {
+        let shortened = ends.iter().filter(|(_, it)| it.start > 0);
+        let partitions: Vec<_> = shortened.map(|(name, _)| name.clone()).collect();
+        if !self.context.config.fail_on_data_loss() || partitions.is_empty() {
+            return Ok(Vec::new());
+        }
+        let stored = self.committer.peek(&partitions, stop)?.offsets.into_iter();
+        let expired = stored.filter_map(|(partition, offset)| {
+            let next = match offset {
+                StartOffset::At(offset) => offset,
+                StartOffset::First => 0,
+                StartOffset::Unusable => return None,
+            };
+            let lost = next..ends.get(&partition)?.start;
+            (!lost.is_empty()).then_some((partition, lost))
+        });
+        Ok(expired.collect())
     }
 
     /// Returns whether the group has committed everything already, so that the worker need not join.

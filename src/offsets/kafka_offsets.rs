@@ -333,11 +333,12 @@ impl OffsetStore for KafkaOffsets {
         call: &OffsetCall,
     ) -> Result<StoredOffsets, Error> {
         let topics = self.topics(partitions, true, call)?;
-        Ok(start_offsets(
-            partitions,
-            &topics,
-            &self.fetch_once(partitions, call)?.offsets,
-        ))
+        let Fetched { offsets, open } = self.fetch_once(partitions, call)?;
+        // A coordinator that loads its log must not look like a group without offsets.
+        match open.into_iter().find(|(_, error)| !is_unknown(error)) {
+            Some((_, error)) => Err(error),
+            None => Ok(start_offsets(partitions, &topics, &offsets)),
+        }
     }
 
     fn commit(

@@ -1,6 +1,7 @@
 //! When does a batch job succeed, and what does it read?
 
 mod guarantee;
+mod lost_data;
 mod manual_commits;
 mod nothing_to_do;
 mod one_worker;

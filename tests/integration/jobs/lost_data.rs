@@ -1,0 +1,71 @@
+//! A job reports messages that it cannot read any more.
+
+use kafka_zk_consumer::AutoOffsetReset;
+use kafka_zk_consumer::IncompleteReason::MissingMessages;
+
+use super::*;
+
+#[test]
+fn expired_messages_fail_one_run_after_it_has_read_the_rest() {
+    for (start, rule) in [
+        (6, AutoOffsetReset::Largest),
+        (10, AutoOffsetReset::Smallest),
+    ] {
+        in_both_modes(2, 10, |cluster| {
+            let config = || {
+                cluster
+                    .config()
+                    .fail_on_data_loss(true)
+                    .auto_offset_reset(rule)
+            };
+            commit(cluster, [2, 2]);
+            cluster
+                .servers
+                .set_log_start(TOPIC, 1, start.into())
+                .unwrap();
+            let reader = Reader::read_to_the_end([worker(config()).1]);
+            assert_eq!(reader.values(TOPIC, 0), values(0, 2..10));
+            assert_eq!(reader.values(TOPIC, 1), values(1, start..10));
+            assert_eq!(incomplete(&reader), [(1, MissingMessages)]);
+            let text = reader.errors()[0].to_string();
+            assert!(
+                text.contains(&format!("offsets 2 to {}", start - 1)),
+                "{text}"
+            );
+            assert_eq!(cluster.committed(), [Some(10); 2]);
+            read_all([worker(config()).1]);
+        });
+    }
+}
+
+#[test]
+fn a_worker_reports_expired_messages_of_any_partition() {
+    in_both_modes(2, 10, |cluster| {
+        commit(cluster, [2, 2]);
+        for partition in 0..2 {
+            cluster.servers.set_log_start(TOPIC, partition, 6).unwrap();
+        }
+        let [(_, first), (_, second)] = cluster.pair(cluster.config().fail_on_data_loss(true));
+        let reader = Reader::read_to_the_end([first, second]);
+        assert_eq!(
+            incomplete(&reader),
+            [(0, MissingMessages), (1, MissingMessages)]
+        );
+    });
+}
+
+#[test]
+fn a_new_group_has_lost_nothing() {
+    in_both_modes(1, 10, |cluster| {
+        cluster.servers.set_log_start(TOPIC, 0, 6).unwrap();
+        let (_, stream) = worker(cluster.config().fail_on_data_loss(true));
+        assert_eq!(read_all([stream]).all_values(), values(0, 6..10));
+    });
+}
+
+fn commit(cluster: &JobCluster, offsets: [i64; 2]) {
+    let offsets = (0..).map(orders).zip(offsets);
+    connect(cluster.config())
+        .commit_offsets_for(offsets)
+        .unwrap();
+}
