@@ -38,6 +38,8 @@ pub(crate) enum Shortfall {
     Expired,
     /// With the offsets that had expired unread before the job, for `fail.on.data.loss`.
     Skipped(Range<i64>),
+    /// With the offsets that the log has deleted during the job.
+    Overtaken(Range<i64>),
     Truncated,
     Deleted,
     Withheld,
@@ -82,10 +84,10 @@ impl IncompleteReason {
 impl Shortfall {
     /// Whether waiting cannot help.
     pub(crate) fn is_final(&self) -> bool {
-        use Shortfall::{BadMessage, Deleted, Expired, NoOffset, UnusableOffset};
+        use Shortfall::{BadMessage, Deleted, Expired, NoOffset, Overtaken, UnusableOffset};
         matches!(
             self,
-            BadMessage(_) | NoOffset | UnusableOffset | Expired | Deleted
+            BadMessage(_) | NoOffset | UnusableOffset | Expired | Overtaken(_) | Deleted
         )
     }
 }
@@ -102,6 +104,11 @@ impl fmt::Display for Shortfall {
             Self::Skipped(lost) => write!(
                 f,
                 "{LOST} {} before the group has read them; run the job more often, or raise the retention",
+                offsets(lost)
+            ),
+            Self::Overtaken(lost) => write!(
+                f,
+                "{LOST} {} during the job; the next run continues after them",
                 offsets(lost)
             ),
             Self::Truncated => write!(f, "{LOST} its last messages"),
@@ -145,6 +152,7 @@ mod tests {
             (Shortfall::UnusableOffset, Reason::NoOffset),
             (Shortfall::Expired, Reason::MissingMessages),
             (Shortfall::Skipped(2..6), Reason::MissingMessages),
+            (Shortfall::Overtaken(2..6), Reason::MissingMessages),
             (Shortfall::Truncated, Reason::MissingMessages),
             (Shortfall::Deleted, Reason::TopicDeleted),
             (Shortfall::Withheld, Reason::Stalled),

@@ -464,7 +464,7 @@ impl SharedJob {
         let set_limit = |info: &Arc<PartitionTopicInfo>| {
             let partition = self.state.partitions.get(info.topic_partition());
             let ends = partition.filter(|it| !it.is_deleted).and_then(|it| it.ends);
-            info.set_limit(ends.map(|it| it.limit));
+            info.update(|state| jobs::set_span(state, ends.map(|it| it.start..it.limit)));
         };
         if self.state.lookup_failure.is_none() {
             owned.infos().for_each(set_limit);

@@ -11,8 +11,8 @@ pub(crate) struct ReadingEnd {
     is_wanted: bool,
     /// The offset where reading ends. `None` until the job has found it.
     offset: Option<i64>,
-    /// Whether the log is newer than the job. Even a seek back then delivers nothing.
-    is_newer: bool,
+    /// The first offset of the log when the job started. `None` for a newer log, where even a seek delivers nothing.
+    log_start: Option<i64>,
     /// The only offsets to read. Empty unless the application has chosen them.
     ranges: OffsetRanges,
     /// What was consumed before `since`.
@@ -39,6 +39,11 @@ impl ReadingEnd {
     /// Returns the offset where reading ends.
     pub(crate) fn offset(&self) -> Option<i64> {
         self.offset
+    }
+
+    /// Returns the offsets that the log had when the job started, up to the end.
+    pub(super) fn span(&self) -> Option<Range<i64>> {
+        Some(self.log_start?..self.offset?)
     }
 
     /// Returns the offset before which messages are delivered. `i64::MAX` without an end.
@@ -80,7 +85,7 @@ impl ReadingEnd {
         };
         let offset = self.next_wanted(offset);
         self.restart(until, offset);
-        if self.is_newer {
+        if self.log_start.is_none() {
             self.offset = self.offset.min(Some(offset));
         }
         offset
@@ -152,9 +157,9 @@ impl ReadingEnd {
         self.cut_short.is_some() || self.is_reached(fetched)
     }
 
-    pub(super) fn set_offset(&mut self, offset: i64, is_newer: bool) {
+    pub(super) fn set_offset(&mut self, offset: i64, log_start: Option<i64>) {
         debug_assert!(self.is_unknown(), "the end of a job moves");
-        (self.offset, self.is_newer) = (Some(offset), is_newer);
+        (self.offset, self.log_start) = (Some(offset), log_start);
     }
 
     /// Records a response at `offset`. Returns whether that is at or after the end, where fetching ends.

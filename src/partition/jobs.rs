@@ -2,9 +2,13 @@
 //!
 //! These rules move the position only through [`PartitionState::seek`].
 
+use std::ops::Range;
+
 use crate::partition::end::ReadingEnd;
 use crate::partition::offset_ranges::OffsetRanges;
 use crate::partition::state::PartitionState;
+use crate::partition::stop::StopReason;
+use crate::partition::ticket::LookupTicket;
 
 /// Begins a job, which reads only `ranges` if there are any. `resume` replaces the stored offset.
 pub(crate) fn begin(state: &mut PartitionState, ranges: OffsetRanges, resume: Option<i64>) {
@@ -14,17 +18,44 @@ pub(crate) fn begin(state: &mut PartitionState, ranges: OffsetRanges, resume: Op
     state.end = ReadingEnd::new(ranges, state.stream_view().consumed);
 }
 
-/// Sets where reading ends, once. `None` leaves all messages to the next job.
-pub(crate) fn set_limit(state: &mut PartitionState, limit: Option<i64>) {
+/// Sets the offsets from the start of the log to the limit, once. `None` leaves all messages to the next job.
+pub(crate) fn set_span(state: &mut PartitionState, span: Option<Range<i64>>) {
     if !state.end.is_unknown() {
         return;
     }
-    if limit.is_none() && state.ticket().offset.is_none() {
+    if span.is_none() && state.ticket().offset.is_none() {
         // The partition is newer than the job. Without a stored offset, the next job could skip its messages.
         state.seek(0);
     }
+    let (start, limit) = span.map(|it| (it.start, it.end)).unzip();
     let offset = limit.or(state.ticket().offset).unwrap_or(0);
-    state.end.set_offset(offset, limit.is_none());
+    state.end.set_offset(offset, start);
+}
+
+/// Returns where a reset to the `start` of the log continues. `None` if the partition stays where it is.
+///
+/// A job passes only offsets that had expired before it started. A commit after others would hide their loss.
+pub(crate) fn limit_reset(
+    state: &mut PartitionState,
+    ticket: LookupTicket,
+    start: i64,
+) -> Option<i64> {
+    let is_forward = state.awaits(ticket) && ticket.offset < Some(start);
+    let Some(span) = state.end.span().filter(|_| is_forward) else {
+        return Some(start);
+    };
+    let first = span.start.max(ticket.offset.unwrap_or(0));
+    if start <= first {
+        return Some(start);
+    }
+    if first < span.end {
+        let end = start.min(span.end);
+        state.stop.set(StopReason::Overtaken { start: first, end });
+        return None;
+    }
+    // The deleted messages belong to the next job.
+    let is_after_end = ticket.offset.is_some_and(|it| state.end.ends_before(it));
+    (!is_after_end).then_some(first)
 }
 
 /// Whether the job has nothing more to fetch, unless the application acts.

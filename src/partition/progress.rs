@@ -49,10 +49,13 @@ impl Progress {
 fn obstacle(state: &PartitionState) -> Option<Shortfall> {
     let is_unusable = state.rule(AutoOffsetReset::Smallest) == AutoOffsetReset::None;
     let deleted = state.commits.is_deleted().then_some(StopReason::Deleted);
+    let position = state.end.span().zip(state.ticket().offset);
+    let has_existed = position.is_some_and(|(span, offset)| span.contains(&offset));
     Some(match deleted.or(state.stop.reason()) {
         Some(StopReason::Deleted) => Shortfall::Deleted,
         Some(StopReason::BadMessage { at, .. }) => Shortfall::BadMessage(at.offset),
-        Some(StopReason::NoOffset) if state.end.has_ranges() => Shortfall::Expired,
+        Some(StopReason::Overtaken { start, end }) => Shortfall::Overtaken(start..end),
+        Some(StopReason::NoOffset) if state.end.has_ranges() || has_existed => Shortfall::Expired,
         Some(StopReason::NoOffset) if is_unusable => Shortfall::UnusableOffset,
         Some(StopReason::NoOffset) => Shortfall::NoOffset,
         None if state.is_paused => Shortfall::Paused,

@@ -74,6 +74,8 @@ pub(super) enum StopReason {
     },
     /// There is no usable offset, and `auto.offset.reset=none` chooses none.
     NoOffset,
+    /// The log has deleted these offsets of a job during the job.
+    Overtaken { start: i64, end: i64 },
     /// The topic of a chosen partition was deleted, with `stop.at.end`.
     Deleted,
 }

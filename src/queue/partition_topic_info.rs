@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::partition::{
-    Marker, MessageId, Ownership, PartitionState, StreamView, fetcher_view, jobs, statistics,
+    Marker, MessageId, Ownership, PartitionState, StreamView, fetcher_view, statistics,
 };
 use crate::queue::changes::Watcher;
 use crate::queue::chunk_queue::{Chunk, ChunkQueue, Halt, QueueEntry};
@@ -131,11 +131,6 @@ impl PartitionTopicInfo {
     /// See [`PartitionState::seek`].
     pub(crate) fn seek(self: &Arc<Self>, offset: i64) -> bool {
         self.update(|state| state.seek(offset))
-    }
-
-    /// See [`jobs::set_limit`].
-    pub(crate) fn set_limit(self: &Arc<Self>, limit: Option<i64>) {
-        self.update(|state| jobs::set_limit(state, limit));
     }
 
     /// Stops fetching and delivery until [`resume`](Self::resume).

@@ -11,7 +11,7 @@ use crate::fetch::checks::log_checks::{check_leaders, check_topic_ids};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::{Failures, FetchFailure};
 use crate::fetch::leader_connection::LeaderConnection;
-use crate::partition::{LookupTicket, UnverifiedPosition, bad_messages};
+use crate::partition::{LookupTicket, UnverifiedPosition, bad_messages, jobs};
 use crate::protocol::{
     EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetTime, Replica,
 };
@@ -129,7 +129,7 @@ impl Lookups<'_> {
             AutoOffsetReset::Smallest => {
                 let starts = self.list_offsets(wanted, OffsetTime::Earliest);
                 self.apply(wanted, starts, |info, ticket, start| {
-                    self.reset(info, ticket, start?)
+                    self.reset_to_start(info, ticket, start?)
                 })
             }
             AutoOffsetReset::Largest => self.find_largest(wanted),
@@ -154,11 +154,12 @@ impl Lookups<'_> {
                 Ok(ends.into_iter().map(|end| (starts.next(), end)).collect())
             });
         self.apply(wanted, found, |info, ticket, (start, end)| {
-            let to = match (ticket.offset, start.transpose()?) {
-                (Some(offset), Some(start)) if offset < start => start,
-                _ => end?.min(limit_of(info).unwrap_or(i64::MAX)),
-            };
-            self.reset(info, ticket, to)
+            if let (Some(offset), Some(start)) = (ticket.offset, start.transpose()?)
+                && offset < start
+            {
+                return self.reset_to_start(info, ticket, start);
+            }
+            self.reset(info, ticket, end?.min(limit_of(info).unwrap_or(i64::MAX)))
         })
     }
 
@@ -176,6 +177,20 @@ impl Lookups<'_> {
                 .try_into()
                 .unwrap_or(0),
         )
+    }
+
+    /// Continues at the `start` of the log, unless that skips messages of a job.
+    fn reset_to_start(
+        &self,
+        info: &Arc<PartitionTopicInfo>,
+        ticket: LookupTicket,
+        start: i64,
+    ) -> Result<(), FetchFailure> {
+        let Some(to) = info.update(|state| jobs::limit_reset(state, ticket, start)) else {
+            info.queue().nudge();
+            return Ok(());
+        };
+        self.reset(info, ticket, to)
     }
 
     /// Continues at the offset `to`, which `auto.offset.reset` has chosen.

@@ -63,6 +63,31 @@ fn a_new_group_has_lost_nothing() {
     });
 }
 
+#[test]
+fn no_commit_passes_messages_that_expire_during_the_job() {
+    use AutoOffsetReset::{Largest, None, Smallest};
+    for rule in [Smallest, Largest, None] {
+        in_both_modes(2, 100, |cluster| {
+            commit(cluster, [0, 100]);
+            let config = cluster.config().auto_offset_reset(rule);
+            let (connector, mut stream) = worker(config.fetch_message_max_bytes(100));
+            connector.pause(&[orders(0)]).unwrap();
+            cluster.servers.set_log_start(TOPIC, 0, 90).unwrap();
+            connector.seek(&orders(0), 3).unwrap();
+            connector.resume(&[orders(0)]).unwrap();
+            let errors: Vec<_> = stream.by_ref().map(Result::unwrap_err).collect();
+            let last = errors.last().unwrap();
+            assert_eq!(last.incomplete_reason(), Some(MissingMessages));
+            assert!(
+                rule == None || last.to_string().contains("offsets 3 to 89"),
+                "{last}"
+            );
+            drop(stream);
+            assert_eq!(cluster.committed(), [Some(3), Some(100)]);
+        });
+    }
+}
+
 fn commit(cluster: &JobCluster, offsets: [i64; 2]) {
     let offsets = (0..).map(orders).zip(offsets);
     connect(cluster.config())
