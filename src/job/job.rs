@@ -13,6 +13,7 @@ use crate::error::{Error, StreamError, Truncated};
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
 use crate::job::log_ends::LogEnds;
+use crate::job::passed_over::warn_of_passed_over;
 use crate::offsets::{Offsets, OwnedPartitions};
 use crate::partition::{OffsetRanges, Progress, jobs};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
@@ -91,7 +92,11 @@ impl StreamEnd for Job {
         // After a seek, the progress can show a bad message that the stream has not reached yet.
         let has_all = has_all && interruptions() == before;
         let verdict = shared.state.decide(stream, has_all, now);
-        self.wake_streams_after(&shared, matches!(verdict, Verdict::End(_)));
+        let has_ended = matches!(verdict, Verdict::End(_));
+        if has_ended && !shared.state.has_open_stream() {
+            warn_of_passed_over(&mut shared.state);
+        }
+        self.wake_streams_after(&shared, has_ended);
         verdict
     }
 
@@ -109,6 +114,10 @@ impl StreamEnd for Job {
     fn on_drop(&self, stream: usize) {
         let mut shared = self.shared.lock();
         shared.state.close(stream);
+        if !shared.state.has_open_stream() {
+            shared.refresh();
+            warn_of_passed_over(&mut shared.state);
+        }
         self.wake_streams_after(&shared, shared.state.is_bounded);
     }
 

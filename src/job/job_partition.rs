@@ -27,6 +27,10 @@ pub(super) struct JobPartition {
     pub(super) lost_by: Option<usize>,
     /// Set once the topic is deleted. Later offsets belong to another topic.
     pub(super) is_deleted: bool,
+    /// The offsets that `largest` has skipped in earlier assignments.
+    passed_over: u64,
+    /// Whether a warning has counted them.
+    is_passing_reported: bool,
     /// Whether a failed commit may have lowered the group's offset since it was last known.
     is_in_doubt: bool,
     /// The offset where this worker continues if it gets the partition back.
@@ -102,6 +106,7 @@ impl JobPartition {
             position, stored, ..
         } = self.progress;
         self.read.extend(read.iter());
+        self.passed_over = self.passed_over.max(self.progress.passed_over);
         self.is_deleted = self.progress.is_deleted;
         let is_open = !self.progress.is_committed && !self.is_deleted;
         let has_consumed = is_open && position > stored && !self.read.is_empty();
@@ -129,6 +134,14 @@ impl JobPartition {
     /// Delivers the uncommitted messages again, because the application may have discarded their results.
     pub(super) fn repeat_uncommitted(&mut self) {
         self.resume = self.resume.filter(|_| self.is_rewound());
+    }
+
+    /// Returns the number of offsets that `largest` has skipped, once.
+    pub(super) fn take_passed_over(&mut self) -> Option<u64> {
+        let count = self.passed_over.max(self.progress.passed_over);
+        let is_new = count > 0 && !self.is_passing_reported;
+        self.is_passing_reported |= is_new;
+        is_new.then_some(count)
     }
 
     /// Returns the obstacle that no wait removes.

@@ -13,6 +13,7 @@ use crate::events::ReportedReasons;
 use crate::job::job::Job;
 use crate::job::job_state::{JobPhase, Proof};
 use crate::job::log_ends::{JobLogs, LogEnds, find_ends};
+use crate::job::passed_over::warn_of_passed_over;
 use crate::offsets::offset_store::{StartOffset, StoredOffsets};
 use crate::offsets::{Committer, Offsets};
 use crate::protocol::OffsetTime;
@@ -183,6 +184,7 @@ impl JobWatcher {
     fn commit_finished(&mut self, stop: &StopSignal) {
         let mut shared = self.job.shared.lock();
         shared.refresh();
+        warn_of_passed_over(&mut shared.state);
         let (is_due, owned) = (shared.state.needs_commit(), Arc::clone(&shared.owned));
         drop(shared);
         if !is_due {

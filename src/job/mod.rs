@@ -12,12 +12,14 @@
 //! - `job_partition`: the job's state of one partition
 //! - `job_watcher`: sends the requests
 //! - `log_ends`: finds the goals and limits
+//! - `passed_over`: warns of a start at the end of a log
 
 mod job;
 mod job_partition;
 mod job_state;
 mod job_watcher;
 mod log_ends;
+mod passed_over;
 
 #[cfg(test)]
 mod tests;

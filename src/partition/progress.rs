@@ -16,6 +16,8 @@ pub(crate) struct Progress {
     pub(crate) is_in_doubt: bool,
     /// The number of offsets between the position and the end.
     pub(crate) remaining: Option<u64>,
+    /// The number of offsets that `auto.offset.reset=largest` has skipped.
+    pub(crate) passed_over: u64,
     /// Whether everything up to the end is consumed.
     pub(crate) is_read: bool,
     /// Whether a commit would change nothing.
@@ -36,6 +38,7 @@ impl Progress {
             stored: state.commits.stored(),
             is_in_doubt: state.commits.is_in_doubt(),
             remaining: state.end.remaining(position),
+            passed_over: state.end.passed_over(),
             is_read,
             is_committed: state.commits.covers(position),
             goes_back: state.commits.goes_back(position),

@@ -143,23 +143,26 @@ impl Lookups<'_> {
         let limit_of = |info: &Arc<PartitionTopicInfo>| info.update(|state| state.end.offset());
         let may_have_expired =
             |(info, ticket): &(_, LookupTicket)| ticket.offset.and(limit_of(info)).is_some();
-        let found = self
-            .list_offsets(wanted, self.largest_time())
-            .and_then(|ends| {
-                let mut starts = Vec::new();
-                if wanted.iter().any(may_have_expired) {
-                    starts = self.list_offsets(wanted, OffsetTime::Earliest)?;
-                }
-                let mut starts = starts.into_iter();
-                Ok(ends.into_iter().map(|end| (starts.next(), end)).collect())
-            });
+        let time = self.largest_time();
+        let found = self.list_offsets(wanted, time).and_then(|ends| {
+            let mut starts = Vec::new();
+            if wanted.iter().any(may_have_expired) {
+                starts = self.list_offsets(wanted, OffsetTime::Earliest)?;
+            }
+            let mut starts = starts.into_iter();
+            Ok(ends.into_iter().map(|end| (starts.next(), end)).collect())
+        });
         self.apply(wanted, found, |info, ticket, (start, end)| {
             if let (Some(offset), Some(start)) = (ticket.offset, start.transpose()?)
                 && offset < start
             {
                 return self.reset_to_start(info, ticket, start);
             }
-            self.reset(info, ticket, end?.min(limit_of(info).unwrap_or(i64::MAX)))
+            let to = end?.min(limit_of(info).unwrap_or(i64::MAX));
+            if ticket.offset.is_none() && time == OffsetTime::Latest {
+                info.update(|state| state.awaits(ticket).then(|| state.end.pass_over(to)));
+            }
+            self.reset(info, ticket, to)
         })
     }
 

@@ -285,6 +285,30 @@ fn summarizes_many_partitions_with_the_same_reason() {
 }
 
 #[test]
+fn warns_once_of_the_messages_that_a_first_run_passes_over() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    let run = || run_words(&cluster, "--whitelist .* --group g --exit-at-end");
+    let warnings = |(status, _, text): (i32, String, String)| {
+        assert_eq!(status, 0, "{text}");
+        let lines = text.lines().filter(|it| it.contains("--from-beginning"));
+        lines.map(str::to_owned).collect::<Vec<_>>()
+    };
+    let first = warnings(run());
+    assert!(
+        matches!(&first[..], [it] if it.contains("passes over 12 messages")),
+        "{first:?}"
+    );
+    assert_eq!(warnings(run()), [""; 0]);
+    cluster.create_topic("bills", 1, 1).unwrap();
+    cluster.produce("bills", 0, ["a", "b"]).unwrap();
+    let later = warnings(run());
+    assert!(
+        matches!(&later[..], [it] if it.contains("over 2 messages")),
+        "{later:?}"
+    );
+}
+
+#[test]
 fn a_job_with_nothing_to_do_does_not_join() {
     let cluster = three_days(BrokerVersion::V4_4);
     let words = format!("--topic orders {}", JOB.join(" "));
