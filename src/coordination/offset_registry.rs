@@ -178,15 +178,6 @@ impl OffsetRegistry {
         stored.map(|result| result.map_err(Error::from)).collect()
     }
 
-    /// Stores the offsets of partitions that have no node, and returns the results in the same order.
-    pub(crate) fn store_missing(
-        &self,
-        offsets: &[(TopicPartition, i64)],
-    ) -> Vec<Result<(), Error>> {
-        let created = create_all(&self.zk, &self.nodes_of(offsets), NodeLifetime::Persistent);
-        created.into_iter().map(|it| Ok(it.map(drop)?)).collect()
-    }
-
     fn nodes_of(&self, offsets: &[(TopicPartition, i64)]) -> Vec<(String, Vec<u8>)> {
         let node =
             |(partition, offset): &(_, i64)| (self.path_of(partition), offset.to_string().into());

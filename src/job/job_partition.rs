@@ -54,6 +54,12 @@ impl JobPartition {
             || (self.is_deleted && self.progress.is_read)
     }
 
+    /// Whether the group has an offset from the goal to the end of the log, even if the log is empty.
+    pub(super) fn is_stored(&self) -> bool {
+        let both = self.ends.zip(self.stored);
+        both.is_some_and(|(ends, it)| (ends.goal..=ends.highest).contains(&it))
+    }
+
     /// Whether the stored offset is after the known end of the log. The log has grown, or the offset is wrong.
     pub(super) fn is_doubtful(&self) -> bool {
         !self.is_deleted && self.ends.is_some_and(|it| self.stored > Some(it.highest))

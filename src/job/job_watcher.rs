@@ -6,16 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
-use crate::config::{AutoOffsetReset, IsolationLevel};
+use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::ReportedReasons;
 use crate::job::job::Job;
+use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, Proof};
 use crate::job::log_ends::{JobLogs, LogEnds, find_ends};
 use crate::job::passed_over::warn_of_passed_over;
-use crate::offsets::offset_store::{StartOffset, StoredOffsets};
-use crate::offsets::{Committer, Offsets};
+use crate::offsets::Committer;
+use crate::offsets::offset_store::StartOffset;
 use crate::protocol::OffsetTime;
 use crate::sync;
 use crate::thread::StopSignal;
@@ -138,46 +139,25 @@ impl JobWatcher {
 
     /// Returns whether the group has committed everything already, so that the worker need not join.
     ///
-    /// Stores the offsets of empty partitions, whose first messages the next job could skip otherwise. The same
-    /// commit renews offsets in Kafka, for a group in ZooKeeper.
+    /// A broker deletes the offsets of a group that has no member for too long, so such a group is always joined. So
+    /// is one that lacks the offset of an empty partition, whose first messages the next job could skip.
     pub(crate) fn skips_join(&self, stop: &StopSignal) -> bool {
-        let Some((offsets, stored)) = self.final_offsets(stop) else {
-            return false;
-        };
-        // A coordinator rejects this while the group has members.
-        let is_all_stored = stored.offsets.len() == offsets.len();
-        let skips = self.committer.keep(&offsets, stored.origins, stop).is_ok() || is_all_stored;
-        if skips {
-            self.job.shared.lock().state.phase = JobPhase::Idle;
-        }
-        skips
-    }
-
-    /// Returns the offset of each partition, and what is stored. `None` if there may be something to do.
-    fn final_offsets(&self, stop: &StopSignal) -> Option<(Offsets, StoredOffsets)> {
         let shared = self.job.shared.lock();
-        if shared.state.proof() != Proof::GroupCommitted || shared.state.lookup_failure.is_some() {
-            return None;
+        if self.context.config.stores_offsets_in_kafka()
+            || shared.state.proof() != Proof::GroupCommitted
+            || shared.state.lookup_failure.is_some()
+        {
+            return false;
         }
         let partitions: Vec<_> = shared.state.partitions.keys().cloned().collect();
         drop(shared);
-        let stored = self.committer.peek(&partitions, stop).ok()?;
-        let may_start = self.context.config.auto_offset_reset() != AutoOffsetReset::None;
-        let (state, now) = (&mut self.job.shared.lock().state, sync::now());
-        for (partition, offset) in &stored.offsets {
-            state.on_stored(partition, offset.number(), now);
+        let is_read = self.read_offsets(&partitions, stop).is_ok();
+        let state = &mut self.job.shared.lock().state;
+        let skips = is_read && state.partitions.values().all(JobPartition::is_stored);
+        if skips {
+            state.phase = JobPhase::Idle;
         }
-        let offsets = state.partitions.iter().map(|(of, partition)| {
-            let ends = partition.ends?;
-            let offset = match stored.offsets.get(of) {
-                Some(offset) => offset.number()?,
-                None => (may_start && ends.start >= ends.goal).then_some(ends.goal)?,
-            };
-            let is_final = (ends.goal..=ends.highest).contains(&offset);
-            is_final.then(|| (of.clone(), offset))
-        });
-        let offsets: Offsets = offsets.collect::<Option<_>>()?;
-        Some((offsets, stored))
+        skips
     }
 
     /// Commits once if a partition has reached its limit. The next round repeats a commit that has failed.
@@ -206,18 +186,21 @@ impl JobWatcher {
 
     /// Reads the group's offsets of the partitions that this worker does not own.
     fn poll(&self, stop: &StopSignal) -> Result<(), Error> {
-        let shared = self.job.shared.lock();
-        let (partitions, changes) = (shared.state.partitions_to_poll(), shared.changes);
-        drop(shared);
+        let partitions = self.job.shared.lock().state.partitions_to_poll();
+        self.read_offsets(&partitions, stop)
+    }
+
+    fn read_offsets(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
         if partitions.is_empty() {
             return Ok(());
         }
-        let stored = self.committer.peek(&partitions, stop)?;
+        let changes = self.job.shared.lock().changes;
+        let stored = self.committer.peek(partitions, stop)?;
         let (mut shared, now) = (self.job.shared.lock(), sync::now());
         if shared.changes != changes {
             return Ok(());
         }
-        for partition in &partitions {
+        for partition in partitions {
             let offset = stored
                 .offsets
                 .get(partition)

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::cluster::{LogOrigin, TopicPartition};
+use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::Event;
@@ -73,20 +73,6 @@ impl Committer {
             .offsets
             .retain(|_, offset| *offset >= StartOffset::At(0));
         Ok(offsets)
-    }
-
-    /// Ensures from outside the group that `offsets` exist and do not expire.
-    pub(crate) fn keep(
-        &self,
-        offsets: &[(TopicPartition, i64)],
-        origins: HashMap<TopicPartition, LogOrigin>,
-        stop: &StopSignal,
-    ) -> Result<(), Error> {
-        let _writing = self.writing.lock();
-        let mut call = OffsetCall::new(None, stop);
-        call.origins = origins;
-        let results = self.store.keep(offsets, &call)?;
-        results.into_iter().collect()
     }
 
     /// As [`commit_owned`](Self::commit_owned), but leaves revoked partitions to the commit after `on_revoke`.

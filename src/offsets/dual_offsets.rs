@@ -29,16 +29,6 @@ impl<K: OffsetStore, Z: OffsetStore> OffsetStore for DualOffsets<K, Z> {
         Ok(of_kafka.merged(self.zookeeper.peek(partitions, call)?))
     }
 
-    fn keep(
-        &self,
-        offsets: &[(TopicPartition, i64)],
-        call: &OffsetCall,
-    ) -> Result<Vec<Result<(), Error>>, Error> {
-        let of_kafka = self.kafka.keep(offsets, call)?.into_iter();
-        let both = of_kafka.zip(self.zookeeper.keep(offsets, call)?);
-        Ok(both.map(|(first, second)| first.and(second)).collect())
-    }
-
     /// Commits to ZooKeeper only the offsets that Kafka has stored.
     fn commit(
         &self,

@@ -36,15 +36,6 @@ pub(crate) trait OffsetStore: Send + Sync {
     ) -> Result<StoredOffsets, Error> {
         self.fetch(partitions, call)
     }
-
-    /// As [`commit`](Self::commit), but only so that the offsets exist and do not expire.
-    fn keep(
-        &self,
-        offsets: &[(TopicPartition, i64)],
-        call: &OffsetCall,
-    ) -> Result<Vec<Result<(), Error>>, Error> {
-        self.commit(offsets, call)
-    }
 }
 
 /// The context of one call to an [`OffsetStore`].

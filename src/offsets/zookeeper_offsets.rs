@@ -270,15 +270,6 @@ impl OffsetStore for ZooKeeperOffsets {
             .filter_map(|(of, seen)| Some((of, start_of(&seen)?)))
             .collect())
     }
-
-    /// Leaves existing nodes alone, because a member may own them.
-    fn keep(
-        &self,
-        offsets: &[(TopicPartition, i64)],
-        _call: &OffsetCall,
-    ) -> Result<Results, Error> {
-        Ok(self.nodes.store_missing(offsets))
-    }
 }
 
 fn start_of(seen: &SeenOffset) -> Option<StartOffset> {

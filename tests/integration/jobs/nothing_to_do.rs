@@ -1,11 +1,11 @@
-//! A worker does not join if the group has committed everything.
+//! A worker does not join if the group has committed everything, unless its offsets can expire.
 
-use kafka_zk_consumer::AutoOffsetReset;
+use kafka_zk_consumer::{AutoOffsetReset, OffsetsStorage};
 
 use super::*;
 
 #[test]
-fn a_finished_job_ends_without_joining() {
+fn a_finished_job_joins_only_if_its_offsets_are_on_a_broker() {
     in_both_modes(2, 5, |cluster| {
         let (connector, stream) = worker(cluster.config());
         read_all([stream]);
@@ -15,9 +15,28 @@ fn a_finished_job_ends_without_joining() {
             read_all(streams(&connector, TOPIC, 2)).all_values(),
             [""; 0]
         );
-        assert_eq!(connector.stats().rebalances, 0);
+        assert_eq!(connector.stats().rebalances == 0, cluster.has_zookeeper);
+        assert_eq!(connector.stats().zookeeper_commits, 0);
         assert_eq!(connector.stats().remaining, Some(0));
     });
+}
+
+#[test]
+fn a_finished_job_in_zookeeper_renews_offsets_in_kafka() {
+    let cluster = quick_cluster().offsets_topic(1, 1).topic(TOPIC, 2, 1);
+    let cluster = cluster.start().unwrap();
+    produce_numbers(&cluster, TOPIC, 2, 0..5);
+    for count in [10, 0] {
+        let config = steady_config(&cluster, "g").offsets_storage(OffsetsStorage::Kafka);
+        let (connector, stream) = worker(config.stop_at_end(true));
+        assert_eq!(read_all([stream]).all_values().len(), count);
+        connector.shutdown();
+        let stats = connector.stats();
+        assert!(
+            stats.rebalances > 0 && stats.kafka_commits >= 2,
+            "{stats:?}"
+        );
+    }
 }
 
 #[test]

@@ -309,14 +309,14 @@ fn warns_once_of_the_messages_that_a_first_run_passes_over() {
 }
 
 #[test]
-fn a_job_with_nothing_to_do_does_not_join() {
+fn a_job_with_nothing_to_do_joins_its_group_on_a_broker() {
     let cluster = three_days(BrokerVersion::V4_4);
     let words = format!("--topic orders {}", JOB.join(" "));
-    for joins in [true, false] {
-        assert_eq!(printed(&cluster, &words).is_empty(), !joins);
+    for is_idle in [false, true] {
+        assert_eq!(printed(&cluster, &words).is_empty(), is_idle);
         let requests = cluster.take_requests();
         let has_joined = requests.iter().any(|(api, _)| *api == Api::JoinGroup);
-        assert_eq!(has_joined, joins, "{requests:?}");
+        assert!(has_joined, "{requests:?}");
     }
 }
 
