@@ -160,7 +160,7 @@ impl JobWatcher {
         skips
     }
 
-    /// Commits once if a partition has reached its limit. The next round repeats a commit that has failed.
+    /// Commits the partitions that have reached their limits, once. The next round repeats a commit that has failed.
     fn commit_finished(&mut self, stop: &StopSignal) {
         let mut shared = self.job.shared.lock();
         shared.refresh();
@@ -170,7 +170,7 @@ impl JobWatcher {
         if !is_due {
             return;
         }
-        let outcome = self.committer.commit_unrevoked(1, stop);
+        let outcome = self.committer.commit_changed(1, stop, |it| it.is_read);
         let failure = outcome.as_ref().err().map(Error::chain);
         // The last commit of a shutdown reports its own outcome.
         if failure

@@ -1,7 +1,7 @@
 //! Commits at regular intervals.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, select};
 
@@ -26,14 +26,24 @@ pub(crate) struct AutoCommit {
 impl AutoCommit {
     pub(crate) fn run(&self, stop: &StopSignal) {
         let mut reported = ReportedReasons::default();
+        let mut due = Instant::now() + self.interval;
         loop {
-            let attempts = select! {
+            let is_periodic = select! {
                 recv(stop.receiver()) -> _ => return,
-                recv(self.positions_found) -> _ => self.all_attempts,
-                default(self.interval) => 1,
+                recv(self.positions_found) -> _ => false,
+                default(due.saturating_duration_since(Instant::now())) => true,
             };
             let owned = self.committer.owned();
-            let outcome = self.committer.commit_unrevoked(attempts, stop);
+            // A periodic commit is complete, because old brokers expire single offsets.
+            let outcome = if is_periodic {
+                self.committer.commit_unrevoked(1, stop)
+            } else {
+                self.committer
+                    .commit_changed(self.all_attempts, stop, |_| true)
+            };
+            if is_periodic {
+                due = Instant::now() + self.interval;
+            }
             // The last commit of a shutdown reports its own outcome.
             match &outcome {
                 Ok(_) => reported = ReportedReasons::default(),

@@ -9,6 +9,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
+use crate::partition::Progress;
 use crate::queue::ChunkQueue;
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
@@ -82,6 +83,16 @@ impl Committer {
         stop: &StopSignal,
     ) -> Result<Offsets, Error> {
         self.commit_consumed(attempts, stop, OwnedPartitions::to_commit_unrevoked)
+    }
+
+    /// As [`commit_unrevoked`](Self::commit_unrevoked), for the offsets that are not stored and that `is_due` selects.
+    pub(crate) fn commit_changed(
+        &self,
+        attempts: u32,
+        stop: &StopSignal,
+        is_due: impl Fn(&Progress) -> bool,
+    ) -> Result<Offsets, Error> {
+        self.commit_consumed(attempts, stop, |owned| owned.to_commit_changed(&is_due))
     }
 
     /// Commits the consumed offsets of all owned partitions. Each attempt reads them again.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::cluster::TopicPartition;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
+use crate::partition::Progress;
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
 /// The partitions of one generation (the original's topic registry). Empty between two generations.
@@ -91,6 +92,17 @@ impl OwnedPartitions {
     /// As [`to_commit`](Self::to_commit), without revoked partitions.
     pub(crate) fn to_commit_unrevoked(&self) -> Vec<(TopicPartition, i64)> {
         to_commit(self.infos().filter(|info| !info.is_revoked()))
+    }
+
+    /// As [`to_commit_unrevoked`](Self::to_commit_unrevoked), for changed partitions that `is_due` selects.
+    pub(crate) fn to_commit_changed(
+        &self,
+        is_due: impl Fn(&Progress) -> bool,
+    ) -> Vec<(TopicPartition, i64)> {
+        to_commit(self.infos().filter(|info| {
+            let progress = info.update(|state| Progress::of(state));
+            !info.is_revoked() && !progress.is_committed && is_due(&progress)
+        }))
     }
 
     /// As [`to_commit`](Self::to_commit), for the partitions of one stream.

@@ -135,6 +135,29 @@ fn the_last_commit_outlasts_the_usual_attempts() {
 }
 
 #[test]
+fn the_commit_of_a_finished_partition_omits_the_others() {
+    let cluster = quick_cluster()
+        .version(BrokerVersion::V4_4)
+        .offsets_topic(1, 1);
+    let cluster = cluster.topic(TOPIC, 5, 1).start().unwrap();
+    produce_numbers(&cluster, TOPIC, 5, 0..2);
+    let config = broker_config(&cluster.servers(), "g").auto_commit_interval(10 * LIMIT);
+    let connector = connect(config.stop_at_end(true));
+    connector
+        .commit_offsets_for((0..5).map(|it| (orders(it), 0)))
+        .unwrap();
+    let mut stream = only_stream(&connector, TOPIC);
+    for finished in 1..=5 {
+        take(&mut stream, 2);
+        consume(&mut stream);
+        wait_until(LIMIT, "one more commit", || {
+            connector.stats().kafka_commits >= 5 + finished
+        });
+    }
+    assert_eq!(connector.stats().kafka_commits, 10);
+}
+
+#[test]
 fn a_slow_application_does_not_start_the_timer() {
     repeat_after_stall(|| {
         let cluster = cluster_with_orders(1, 2);
