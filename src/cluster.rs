@@ -10,6 +10,7 @@ use crate::error::Error;
 
 pub(crate) use log_origin::{LogOrigin, TopicId, partition_counts};
 pub use topic_partition::TopicPartition;
+pub(crate) use topic_partition::topic_names;
 
 /// The topic in which brokers store the offsets of groups.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";

@@ -1,5 +1,6 @@
 //! The name of a partition.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -34,4 +35,12 @@ impl fmt::Display for TopicPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.topic, self.partition)
     }
+}
+
+/// Returns the topics of `partitions`, sorted and each once.
+pub(crate) fn topic_names<'a>(
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
+) -> Vec<String> {
+    let topics: BTreeSet<_> = partitions.into_iter().map(TopicPartition::topic).collect();
+    topics.into_iter().map(str::to_owned).collect()
 }

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::TopicPartition;
-use crate::coordination::{
-    ConsumerThreadId, MAX_STREAMS, TopicPartitions, check_topic, unknown_topic,
-};
+use crate::cluster::{TopicPartition, topic_names};
+use crate::coordination::{ConsumerThreadId, MAX_STREAMS, check_topic, unknown_topic};
 use crate::error::Error;
 use crate::group::ThreadPartition;
 use crate::offsets::GroupSession;
@@ -74,10 +72,8 @@ impl ChosenPartitions {
         &self,
         session: &dyn GroupSession,
         stop: &StopSignal,
-    ) -> Result<TopicPartitions, Error> {
-        let topics: BTreeSet<&str> = self.partitions.iter().map(|it| it.topic()).collect();
-        let topics: Vec<String> = topics.into_iter().map(String::from).collect();
-        let existing = session.partitions(&topics, stop)?;
+    ) -> Result<(), Error> {
+        let existing = session.partitions(&topic_names(&self.partitions), stop)?;
         for partition in &self.partitions {
             let topic = partition.topic();
             let of_topic = existing.partitions.get(topic);
@@ -101,7 +97,7 @@ impl ChosenPartitions {
                 reason,
             });
         }
-        Ok(existing)
+        Ok(())
     }
 
     /// Assigns the partitions to the streams in turn.

@@ -1,5 +1,6 @@
 //! The logs of a job, as the cluster reports them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
@@ -7,7 +8,7 @@ use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::coordination::{TopicCount, TopicRegistry, invalid_filter, unknown_topic};
 use crate::error::Error;
-use crate::job::JobLogs;
+use crate::job::{JobLogs, TopicStamp};
 use crate::net::{ClusterMetadata, OffsetMap, SimpleConsumerOptions};
 use crate::offsets::GroupSession;
 use crate::protocol::OffsetTime;
@@ -36,7 +37,7 @@ impl JobLogs for ClusterLogs {
             JobSelection::Topics {
                 topic_count,
                 ignores_missing,
-            } => self.topics(topic_count, *ignores_missing, stop)?,
+            } => self.selected_topics(topic_count, *ignores_missing, stop)?,
             JobSelection::Partitions(partitions) => return Ok(partitions.clone()),
         };
         let found = self.session.partitions(&topics, stop)?;
@@ -53,6 +54,21 @@ impl JobLogs for ClusterLogs {
             }
         }
         Ok(all)
+    }
+
+    fn topics(
+        &self,
+        topics: &[String],
+        stop: &StopSignal,
+    ) -> Result<BTreeMap<String, TopicStamp>, Error> {
+        let found = self.session.partitions(topics, stop)?;
+        let stamp = |topic: &String| {
+            let created = found.created.get(topic).copied().map(TopicStamp::Created);
+            let id = found.ids.get(topic).copied().map(TopicStamp::Id);
+            (topic.clone(), created.or(id).unwrap_or(TopicStamp::Unknown))
+        };
+        let existing = topics.iter().filter(|it| !found.missing.contains(it));
+        Ok(existing.map(stamp).collect())
     }
 
     fn offsets(
@@ -73,7 +89,7 @@ impl ClusterLogs {
     /// Returns the topics by name. Fails if one does not exist, or if none passes the filter.
     ///
     /// Otherwise a job with a misspelt topic would end at once, without an error.
-    fn topics(
+    fn selected_topics(
         &self,
         topic_count: &TopicCount,
         ignores_missing: bool,

@@ -148,7 +148,7 @@ impl ConnectorCore {
     ) -> Result<(), Error> {
         self.start(queues, |backend| {
             let Delivery { session, stop, .. } = &*self.delivery;
-            let topics = chosen
+            chosen
                 .check_existence(&**session, stop)
                 .map_err(|error| self.metadata.or_denied(error, stop))?;
             let selection = JobSelection::Partitions(chosen.partitions.clone());
@@ -158,12 +158,14 @@ impl ConnectorCore {
                     let logs = self.logs(selection);
                     let ranges = ranges.check(&logs, self.config(), stop)?;
                     chosen.partitions.retain(|it| ranges.contains_key(it));
-                    Some(self.watched(Job::of_ranges(ranges, queues, self.config()), logs))
+                    let job = Job::of_ranges(ranges, queues, self.config());
+                    let (job, mut watcher) = self.watched(job, logs);
+                    watcher.watch_topics(stop)?;
+                    Some((job, watcher))
                 }
             };
             let assignment = FixedAssignment {
                 partitions: chosen.threads(&self.member_id),
-                topics,
                 delivery: Arc::clone(&self.delivery),
                 zk_events: backend.zk_events(),
             };

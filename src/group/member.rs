@@ -109,6 +109,8 @@ impl Member {
 
         // 7. Read the stored offsets, call the listener, and start the fetchers.
         self.delivery
+            .with_job(|job| job.on_stamps(self.view.stamps()));
+        self.delivery
             .start(&mine, Some(session), self.view.renewed())?;
         self.view.settle_renewed();
         Ok(Rebalanced::Changed)

@@ -12,6 +12,7 @@ use crate::config::ConsumerConfig;
 use crate::error::{Error, StreamError, Truncated};
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
+use crate::job::job_topics::{JobTopics, TopicStamp};
 use crate::job::log_ends::LogEnds;
 use crate::job::passed_over::warn_of_passed_over;
 use crate::offsets::{Offsets, OwnedPartitions};
@@ -39,6 +40,7 @@ pub(crate) struct Job {
 
 pub(super) struct SharedJob {
     pub(super) state: JobState,
+    pub(super) topics: JobTopics,
     /// The last assignment, also after its release.
     pub(super) owned: Arc<OwnedPartitions>,
     /// Counts assignments and releases. A poll or a commit that spans one is outdated.
@@ -168,6 +170,7 @@ impl Job {
         Self {
             shared: Mutex::new(SharedJob {
                 state,
+                topics: JobTopics::default(),
                 owned: Arc::default(),
                 changes: 0,
                 unfinished: Vec::new(),
@@ -260,13 +263,19 @@ impl Job {
     /// Sets the start and the end of each partition of a new assignment.
     pub(crate) fn prepare(&self, owned: &OwnedPartitions, deleted_topics: &BTreeSet<String>) {
         self.on_deleted(deleted_topics);
+        self.on_stamps(owned.infos().filter_map(|info| {
+            let id = info.update(|state| state.identity.id())?;
+            Some((info.topic_partition().topic(), TopicStamp::Id(id)))
+        }));
         let mut shared = self.shared.lock();
         shared.is_starting = true;
         for info in owned.infos() {
             let of = info.topic_partition();
             let ranges = self.ranges.as_ref().and_then(|all| all.get(of));
+            let id = shared.topics.id(of.topic());
             let partition = shared.state.partitions.get_mut(of);
             info.update(|state| {
+                state.identity.expect(id);
                 let resume = partition.and_then(|it| it.take_resume(state.commits.stored()));
                 jobs::begin(state, ranges.cloned().unwrap_or_default(), resume);
             });
@@ -331,6 +340,35 @@ impl Job {
             partition.is_deleted |= topics.contains(of.topic());
         }
         self.wake_streams_after(&shared, !topics.is_empty());
+    }
+
+    /// Records the topics that a rebalance has found. The worker must own none of their partitions.
+    pub(crate) fn on_stamps<'a>(&self, stamps: impl Iterator<Item = (&'a str, TopicStamp)>) {
+        let mut shared = self.shared.lock();
+        let replaced = stamps.filter(|(topic, stamp)| shared.topics.is_replaced(topic, *stamp));
+        let replaced = replaced.map(|(topic, _)| topic.to_owned()).collect();
+        drop(shared);
+        self.on_deleted(&replaced);
+    }
+
+    /// Stops the partitions of deleted `topics`, whichever member owns them.
+    pub(super) fn stop_deleted(&self, topics: &BTreeSet<String>) {
+        let shared = &mut *self.shared.lock();
+        // The partitions that are being started are unknown here. The next check finds the same topics.
+        if topics.is_empty() || shared.is_starting {
+            return;
+        }
+        let is_assigned = shared.state.phase == JobPhase::Assigned;
+        let all = shared.state.partitions.iter_mut();
+        for (name, partition) in
+            all.filter(|(name, it)| !it.is_deleted && topics.contains(name.topic()))
+        {
+            match shared.owned.info(name).filter(|_| is_assigned) {
+                Some(info) => info.update(|state| state.on_deleted()),
+                None => partition.is_deleted = true,
+            }
+        }
+        self.wake_streams();
     }
 
     /// Returns whether a worker that had nothing to do must join after all. Its streams then wait for that.

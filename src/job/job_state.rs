@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicPartition, topic_names};
 use crate::error::{Error, Shortfall, StreamError};
 use crate::job::job_partition::JobPartition;
 use crate::job::log_ends::LogEnds;
@@ -302,6 +302,19 @@ impl JobState {
             .iter()
             .filter(|(_, it)| self.is_shared() && is_open(it));
         open.map(|(of, _)| of.clone()).collect()
+    }
+
+    /// Returns the topics whose deletion would fail the job, sorted.
+    pub(super) fn unfinished_topics(&self) -> Vec<String> {
+        let is_open = |it: &JobPartition| {
+            let is_short = match it.stream {
+                Some(_) => !it.progress.is_read,
+                None => !it.has_reached_goal(),
+            };
+            is_short && !it.is_deleted && !it.progress.is_deleted
+        };
+        let open = self.partitions.iter().filter(|(_, it)| is_open(it));
+        topic_names(open.map(|(name, _)| name))
     }
 
     /// Returns the number of offsets that the job has not passed. `None` while the ends are unknown.

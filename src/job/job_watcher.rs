@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::error::Error;
@@ -27,6 +27,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Rounds between two polls while no stream waits for the group. These polls only update the statistics.
 const ROUNDS_WHILE_READING: u32 = 10;
 
+/// Least pause between two checks, for each topic of the job. Each topic can take a request to ZooKeeper.
+const PAUSE_PER_TOPIC: Duration = Duration::from_millis(10);
+
 /// Finds the ends of a job, commits finished partitions, and polls the offsets of the other members.
 pub(crate) struct JobWatcher {
     job: Arc<Job>,
@@ -34,6 +37,7 @@ pub(crate) struct JobWatcher {
     committer: Arc<Committer>,
     context: Context,
     reported: ReportedReasons,
+    next_topic_check: Instant,
 }
 
 impl JobWatcher {
@@ -57,6 +61,9 @@ impl JobWatcher {
             return;
         }
         self.commit_finished(stop);
+        if let Err(error) = self.watch_topics(stop) {
+            log::debug!("topics not checked: {}", error.chain());
+        }
         let is_awaited = self
             .job
             .shared
@@ -85,6 +92,7 @@ impl JobWatcher {
             committer,
             context,
             reported: ReportedReasons::default(),
+            next_topic_check: sync::now(),
         }
     }
 
@@ -106,11 +114,40 @@ impl JobWatcher {
     }
 
     fn look_up(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
+        // First, so that any later topic of the same name differs from that of the ends.
+        self.check_topics(&topic_names(partitions), stop)?;
         let ends = find_ends(&*self.logs, partitions, &self.context, stop)?;
         // Before the worker fetches, because its first commit passes the expired offsets.
         let expired = self.find_expired(&ends, stop)?;
         self.job.on_ends(ends, expired);
         Ok(())
+    }
+
+    /// Looks for deleted topics at intervals, also those that only other members read.
+    pub(crate) fn watch_topics(&mut self, stop: &StopSignal) -> Result<(), Error> {
+        if sync::now() < self.next_topic_check {
+            return Ok(());
+        }
+        let topics = self.job.shared.lock().state.unfinished_topics();
+        let least = PAUSE_PER_TOPIC.saturating_mul(topics.len().try_into().unwrap_or(u32::MAX));
+        self.next_topic_check = sync::now() + least.max(self.context.config.rebalance_backoff());
+        self.check_topics(&topics, stop).map(drop)
+    }
+
+    /// Stops the partitions of deleted topics. Returns whether all `topics` are still those of the job.
+    fn check_topics(&self, topics: &[String], stop: &StopSignal) -> Result<bool, Error> {
+        if topics.is_empty() {
+            return Ok(true);
+        }
+        let found = self.logs.topics(topics, stop)?;
+        let patience = self.context.config.rebalance_backoff();
+        let mut shared = self.job.shared.lock();
+        let deleted = shared
+            .topics
+            .find_deleted(topics, &found, patience, sync::now());
+        drop(shared);
+        self.job.stop_deleted(&deleted);
+        Ok(deleted.is_empty() && found.len() == topics.len())
     }
 
     /// Returns the offsets between the group's offset and the start of each log, with `fail.on.data.loss`.
@@ -196,16 +233,24 @@ impl JobWatcher {
         }
         let changes = self.job.shared.lock().changes;
         let stored = self.committer.peek(partitions, stop)?;
-        let (mut shared, now) = (self.job.shared.lock(), sync::now());
-        if shared.changes != changes {
-            return Ok(());
-        }
-        for partition in partitions {
-            let offset = stored
-                .offsets
+        let offset = |partition| stored.offsets.get(partition).and_then(|it| it.number());
+        let shared = self.job.shared.lock();
+        let known = |partition| {
+            shared
+                .state
+                .partitions
                 .get(partition)
-                .and_then(|it| StartOffset::number(*it));
-            shared.state.on_stored(partition, offset, now);
+                .and_then(|it| it.stored)
+        };
+        let changed = topic_names(partitions.iter().filter(|it| offset(*it) != known(*it)));
+        drop(shared);
+        // A new offset can belong to the next topic of the same name.
+        let is_valid = self.check_topics(&changed, stop)?;
+        let (mut shared, now) = (self.job.shared.lock(), sync::now());
+        if is_valid && shared.changes == changes {
+            for partition in partitions {
+                shared.state.on_stored(partition, offset(partition), now);
+            }
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::Event;
+use crate::job::job_topics::TopicStamp;
 use crate::net::OffsetMap;
 use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
@@ -17,6 +18,13 @@ use crate::thread::StopSignal;
 pub(crate) trait JobLogs: Send {
     /// Returns the partitions that exist now. Fails if a topic is missing or unusable.
     fn partitions(&self, stop: &StopSignal) -> Result<Vec<TopicPartition>, Error>;
+
+    /// Returns those of `topics` that exist.
+    fn topics(
+        &self,
+        topics: &[String],
+        stop: &StopSignal,
+    ) -> Result<BTreeMap<String, TopicStamp>, Error>;
 
     /// Returns the offset at `time` of each partition. Fails for a timestamp if a log has none.
     fn offsets(
@@ -146,6 +154,17 @@ mod tests {
     impl JobLogs for GrowingLogs {
         fn partitions(&self, _: &StopSignal) -> Result<Vec<TopicPartition>, Error> {
             Ok(vec![partition(0), partition(1)])
+        }
+
+        fn topics(
+            &self,
+            topics: &[String],
+            _: &StopSignal,
+        ) -> Result<BTreeMap<String, TopicStamp>, Error> {
+            Ok(topics
+                .iter()
+                .map(|it| (it.clone(), TopicStamp::Unknown))
+                .collect())
         }
 
         fn offsets(

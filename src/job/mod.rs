@@ -10,6 +10,7 @@
 //! - `job`: shares the state of a worker between threads
 //! - `job_state`: the rules, without a lock or a clock
 //! - `job_partition`: the job's state of one partition
+//! - `job_topics`: detects deleted topics
 //! - `job_watcher`: sends the requests
 //! - `log_ends`: finds the goals and limits
 //! - `passed_over`: warns of a start at the end of a log
@@ -17,6 +18,7 @@
 mod job;
 mod job_partition;
 mod job_state;
+mod job_topics;
 mod job_watcher;
 mod log_ends;
 mod passed_over;
@@ -26,5 +28,6 @@ mod tests;
 
 pub(crate) use job::{Job, WorkerPartition};
 pub(crate) use job_state::Proof;
+pub(crate) use job_topics::TopicStamp;
 pub(crate) use job_watcher::JobWatcher;
 pub(crate) use log_ends::JobLogs;

@@ -28,6 +28,11 @@ impl TopicIdentity {
         self.id
     }
 
+    /// Sets the id if the stored offset has not, so that the fetcher detects another topic.
+    pub(crate) fn expect(&mut self, id: Option<TopicId>) {
+        self.id = self.id.or(id);
+    }
+
     /// Records something that another topic of the same name would explain.
     pub(super) fn doubt(&mut self) {
         self.is_doubted = self.id.is_some();

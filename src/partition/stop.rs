@@ -76,7 +76,7 @@ pub(super) enum StopReason {
     NoOffset,
     /// The log has deleted these offsets of a job during the job.
     Overtaken { start: i64, end: i64 },
-    /// The topic of a chosen partition was deleted, with `stop.at.end`.
+    /// The topic of a job was deleted.
     Deleted,
 }
 

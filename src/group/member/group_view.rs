@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::group::idle_threads::idle_threads;
 use crate::group::reported_problems::ReportedProblems;
+use crate::job::TopicStamp;
 use crate::partition::Successor;
 use crate::thread::StopSignal;
 
@@ -132,6 +133,12 @@ impl GroupView {
     /// Returns the topics that were deleted since the last assignment.
     pub(super) fn renewed(&self) -> &BTreeSet<String> {
         &self.renewed
+    }
+
+    /// Returns the topics of the last assignment, which can be newer than the ends of a job.
+    pub(super) fn stamps(&self) -> impl Iterator<Item = (&str, TopicStamp)> {
+        let all = self.created.iter();
+        all.map(|(topic, created)| (topic.as_str(), TopicStamp::Created(*created)))
     }
 
     /// Returns what has replaced a topic. `None` unless it was deleted since the last assignment.

@@ -1,5 +1,6 @@
 //! The logs of a job, which grow while a worker requests their ends.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::config::IsolationLevel;
 use crate::error::{Error, ErrorCode};
 use crate::fetch::tests::PartitionSteps;
-use crate::job::JobLogs;
+use crate::job::{JobLogs, TopicStamp};
 use crate::net::OffsetMap;
 use crate::partition::Next;
 use crate::protocol::{MessageSetBuilder, OffsetTime};
@@ -33,6 +34,17 @@ impl JobLogs for ModelLogs {
         sleep(self.latency);
         let numbers = (0..).take(self.ledger.lock().partitions);
         Ok(numbers.map(|it| TopicPartition::new(TOPIC, it)).collect())
+    }
+
+    fn topics(
+        &self,
+        topics: &[String],
+        _: &StopSignal,
+    ) -> Result<BTreeMap<String, TopicStamp>, Error> {
+        Ok(topics
+            .iter()
+            .map(|it| (it.clone(), TopicStamp::Unknown))
+            .collect())
     }
 
     fn offsets(

@@ -1,5 +1,6 @@
 //! When does a batch job succeed, and what does it read?
 
+mod deleted_topics;
 mod guarantee;
 mod lost_data;
 mod manual_commits;

@@ -1,0 +1,67 @@
+//! The ends of a job belong to the topics that existed at its start.
+
+use kafka_zk_consumer::Event;
+use kafka_zk_consumer::IncompleteReason::TopicDeleted;
+
+use super::*;
+
+#[test]
+fn a_waiting_worker_fails_at_once_for_the_topic_of_another() {
+    for is_created_again in [false, true] {
+        in_both_modes(1, 10, |cluster| {
+            let config = |id| {
+                cluster
+                    .config()
+                    .consumer_id(id)
+                    .client_id(id)
+                    .stop_wait(10 * LIMIT)
+            };
+            let (owner, _unread) = worker(config("a"));
+            let (waiting, stream) = worker(config("b"));
+            wait_until(LIMIT, "one owner", || {
+                (
+                    owner.owned_partitions().len(),
+                    waiting.owned_partitions().len(),
+                ) == (1, 0)
+            });
+            cluster.servers.delete_topic(TOPIC).unwrap();
+            if is_created_again {
+                create_again(&cluster.servers);
+                owner.shutdown();
+            }
+            let reader = Reader::read_to_the_end([stream]);
+            assert_eq!(incomplete(&reader), [(0, TopicDeleted)]);
+            assert_eq!(reader.all_values(), [""; 0]);
+        });
+    }
+}
+
+#[test]
+fn a_topic_that_is_replaced_before_the_join_is_not_read() {
+    in_both_modes(1, 10, |cluster| {
+        // The message in flight keeps the partition, and so the next worker in its first rebalance.
+        let (first, mut blocked) = worker(cluster.config().consumer_id("z").client_id("z"));
+        take(&mut blocked, 1);
+        let rebalances = || {
+            events_so_far(&first)
+                .filter(|it| matches!(it, Event::RebalanceStarted { .. }))
+                .count()
+        };
+        rebalances();
+        let config = cluster.config().consumer_id("a").client_id("a");
+        let joining = std::thread::spawn(|| worker(config.rebalance_max_retries(1000)));
+        wait_until(LIMIT, "the join of the next worker", || rebalances() > 0);
+        cluster.servers.delete_topic(TOPIC).unwrap();
+        create_again(&cluster.servers);
+        drop(blocked);
+        let reader = Reader::read_to_the_end([joining.join().unwrap().1]);
+        assert_eq!(incomplete(&reader), [(0, TopicDeleted)]);
+        assert_eq!(reader.all_values(), [""; 0]);
+    });
+}
+
+/// Creates the topic with more messages than the first one had.
+fn create_again(servers: &EmbeddedCluster) {
+    servers.create_topic(TOPIC, 1, 1).unwrap();
+    produce_numbers(servers, TOPIC, 1, 100..120);
+}
