@@ -71,6 +71,10 @@ impl JobLogs for ClusterLogs {
         Ok(existing.map(stamp).collect())
     }
 
+    fn confirm_leaders(&self, topics: &[String], stop: &StopSignal) -> Result<(), Error> {
+        self.metadata.confirm_leaders(topics, stop)
+    }
+
     fn offsets(
         &self,
         partitions: &[TopicPartition],

@@ -115,7 +115,9 @@ impl JobWatcher {
 
     fn look_up(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
         // First, so that any later topic of the same name differs from that of the ends.
-        self.check_topics(&topic_names(partitions), stop)?;
+        let topics = topic_names(partitions);
+        self.check_topics(&topics, stop)?;
+        self.logs.confirm_leaders(&topics, stop)?;
         let ends = find_ends(&*self.logs, partitions, &self.context, stop)?;
         // Before the worker fetches, because its first commit passes the expired offsets.
         let expired = self.find_expired(&ends, stop)?;

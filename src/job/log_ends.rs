@@ -26,6 +26,11 @@ pub(crate) trait JobLogs: Send {
         stop: &StopSignal,
     ) -> Result<BTreeMap<String, TopicStamp>, Error>;
 
+    /// Ensures that later requests do not go to leaders that were replaced before this call.
+    fn confirm_leaders(&self, _topics: &[String], _stop: &StopSignal) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Returns the offset at `time` of each partition. Fails for a timestamp if a log has none.
     fn offsets(
         &self,

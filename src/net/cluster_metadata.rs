@@ -186,7 +186,10 @@ impl ClusterMetadata {
         state.is_stale |= epochs
             .keys()
             .any(|of| state.view.leader_epoch(of).is_some());
-        state.least_epochs.extend(epochs);
+        for (partition, epoch) in epochs {
+            let least = state.least_epochs.entry(partition).or_insert(epoch);
+            *least = epoch.max(*least);
+        }
     }
 
     /// Sends requests to broker `id` only if no other broker responds.
@@ -337,6 +340,37 @@ impl ClusterMetadata {
             stop,
         )?;
         Ok(full.basic)
+    }
+
+    /// Makes the next view of `topics` reach the leader epochs that two brokers report.
+    ///
+    /// A leader that is cut off from its cluster still names itself, and its log lacks the newest messages.
+    /// A single response suffices if no other broker responds.
+    pub(crate) fn confirm_leaders(
+        &self,
+        topics: &[String],
+        stop: &StopSignal,
+    ) -> Result<(), Error> {
+        // A broker before 0.11 would create a missing topic.
+        let is_deleting = self.directory.is_deleting(topics, stop)?;
+        let existing = self.directory.existing_topics(topics, stop)?;
+        if existing.is_empty() {
+            return Ok(());
+        }
+        let (mut expectation, canceller) = (Expectation::NONE, Canceller::observing(stop));
+        for _ in 0..2 {
+            let (_, response) =
+                self.request(&existing, is_deleting, expectation, &canceller, stop)?;
+            if response.leader_epochs.is_empty() {
+                break;
+            }
+            self.expect_epochs(response.leader_epochs.into_iter().collect());
+            expectation.avoided = self.order.latest();
+            if response.basic.brokers.len() < 2 {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the `topics` that an ACL hides. Only a request by name reveals them.

@@ -213,6 +213,24 @@ fn an_expired_offset_continues_at_the_start_of_the_log() {
 }
 
 #[test]
+fn a_leader_that_is_cut_off_does_not_set_the_end() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4).brokers(2);
+    let cluster = cluster.start().unwrap();
+    cluster.create_assigned_topic(TOPIC, &[vec![0, 1]]).unwrap();
+    produce_numbers(&cluster, TOPIC, 1, 0..5);
+    // These connectors know both brokers, and each chooses one at random.
+    let config = || broker_config(&cluster.servers(), "g").stop_at_end(true);
+    let connectors = [(); 10]
+        .map(|()| ConsumerConnector::connect_without_group(config().build().unwrap()).unwrap());
+    cluster.set_isolated(0, true).unwrap();
+    produce_numbers(&cluster, TOPIC, 1, 5..8);
+    for connector in connectors {
+        let streams = connector.create_message_streams_for([orders(0)], 1);
+        assert_eq!(read_all(streams.unwrap()).all_values(), values(0, 0..8));
+    }
+}
+
+#[test]
 fn a_new_partition_is_left_whole_for_the_next_job() {
     let cluster = cluster_with_orders(1, 5);
     let config = || steady_config(&cluster, "g").stop_at_end(true);
