@@ -1,6 +1,6 @@
 //! The subscriptions of a member and their registration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
@@ -157,6 +157,19 @@ impl TopicCount {
             "timestamp": unix_millis.to_string(),
         })
         .to_string()
+    }
+
+    /// Returns the subscription without `topics`. `None` if that removes none, or all.
+    pub(crate) fn without(&self, topics: &BTreeSet<String>) -> Option<Self> {
+        let Self::Static(counts) = self else {
+            return None;
+        };
+        if !topics.iter().any(|it| counts.contains_key(it)) {
+            return None;
+        }
+        let mut rest = counts.clone();
+        rest.retain(|topic, _| !topics.contains(topic));
+        (!rest.is_empty()).then_some(Self::Static(rest))
     }
 
     /// Returns the regular expression of a filter, or `None` for topics by name.

@@ -12,6 +12,7 @@ use crate::coordination::{
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::delivery::{Delivery, ThreadPartition};
+use crate::group::job_release::{JobRelease, unfinished};
 use crate::group::member::group_view::GroupView;
 use crate::zk::ZkClient;
 
@@ -25,6 +26,7 @@ pub(crate) struct Member {
     pub(crate) group: GroupRegistry,
     pub(crate) view: GroupView,
     pub(crate) delivery: Arc<Delivery>,
+    pub(super) release: JobRelease,
     brokers: BrokerRegistry,
     /// Partitions whose owner nodes this member may hold, including those of failed attempts. The release skips
     /// nodes of other sessions.
@@ -61,6 +63,7 @@ impl Member {
             id,
             zk,
             delivery,
+            release: JobRelease::default(),
             claimed: BTreeSet::new(),
         }
     }
@@ -70,8 +73,10 @@ impl Member {
         let session = self.zk.session_id().ok_or(Error::SessionExpired)?;
 
         // 1. Register, and set the watches.
+        self.drop_finished_topics()?;
         self.ensure_registered()?;
         let members = self.group.watch_members()?;
+        self.release.has_peers = members.len() > 1;
         if self.brokers.is_empty()? && self.brokers.watch()? {
             return Ok(Rebalanced::NoBrokers);
         }
@@ -114,6 +119,21 @@ impl Member {
             .start(&mine, Some(session), self.view.renewed())?;
         self.view.settle_renewed();
         Ok(Rebalanced::Changed)
+    }
+
+    /// Returns whether a job has finished topics that other members may need.
+    pub(super) fn must_release(&self) -> bool {
+        self.release.is_due(&self.delivery, self.view.topic_count())
+    }
+
+    /// Unsubscribes from the topics that a job has finished.
+    fn drop_finished_topics(&mut self) -> Result<(), Error> {
+        if let Some(rest) = unfinished(&self.delivery, self.view.topic_count()) {
+            // Members on the JVM notice only a new node, not new data.
+            self.group.unregister(&self.id)?;
+            self.view.reduce_topics(rest);
+        }
+        Ok(())
     }
 
     /// Registers the member, unless its node exists and is unchanged.

@@ -19,6 +19,7 @@
 //! - `application_code`: catches panics of the application
 //! - `connector_state`: the state that the application sees
 //! - `idle_threads`: finds streams without partitions
+//! - `job_release`: when a worker of a job releases its topics
 //! - `reported_problems`: reports each problem of an assignment once
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
 //! - `fixed_assignment`: replaces them for partitions that the application chooses
@@ -30,6 +31,7 @@ mod connector_state;
 mod delivery;
 mod fixed_assignment;
 mod idle_threads;
+mod job_release;
 mod listener_calls;
 mod member;
 mod pauses;

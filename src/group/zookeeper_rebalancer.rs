@@ -12,6 +12,7 @@ use crate::events::Event;
 use crate::group::attempts::Attempts;
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
+use crate::group::job_release::STREAMS_ENDED;
 use crate::group::member::{Member, Rebalanced};
 use crate::group::rebalance_schedule::{Retry, SHORTEST_BACKOFF};
 use crate::group::rebalancer::Rebalancer;
@@ -71,6 +72,9 @@ impl Rebalancer for ZooKeeperRebalancer {
     fn run(mut self: Box<Self>) {
         while !self.stop.is_stopped() {
             self.wait();
+            if !self.is_pending() && self.member.must_release() {
+                self.trigger(STREAMS_ENDED);
+            }
             if self.is_pending() && self.delivery.release_after_job() {
                 return self.leave_after_job();
             }
@@ -173,6 +177,7 @@ impl ZooKeeperRebalancer {
         let zk = &self.zk;
         let next_attempt = self.attempts.schedule.next_attempt();
         let mut until = next_attempt.unwrap_or(self.next_check);
+        until = self.member.release.next_check(&self.delivery, until);
         if !zk.is_connected() {
             until = until
                 .max(sync::now() + SHORTEST_BACKOFF)

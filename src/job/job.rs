@@ -212,11 +212,23 @@ impl Job {
     /// Whether all streams have ended, and the application has nothing left to commit.
     pub(crate) fn is_over(&self) -> bool {
         let shared = self.shared.lock();
-        let is_committed =
-            |info: &Arc<PartitionTopicInfo>| info.update(|it| Progress::of(it).is_committed);
-        !shared.state.has_open_stream()
-            && (shared.state.proof() == Proof::GroupCommitted
-                || shared.owned.infos().all(is_committed))
+        !shared.state.has_open_stream() && shared.uncommitted().next().is_none()
+    }
+
+    /// Returns the topics whose own streams have ended, and in which the application has nothing left to commit.
+    pub(crate) fn finished_topics(&self) -> BTreeSet<String> {
+        let shared = self.shared.lock();
+        let mut topics = shared.state.ended_topics();
+        if !topics.is_empty() {
+            shared
+                .uncommitted()
+                .for_each(|it| _ = topics.remove(it.topic()));
+        }
+        topics
+    }
+
+    pub(crate) fn is_bounded(&self) -> bool {
+        self.shared.lock().state.is_bounded
     }
 
     /// Returns `queue`, or that of another stream for `topic` if its own stream has ended.
@@ -291,9 +303,9 @@ impl Job {
         shared.set_limits(owned);
         shared.state.on_assign();
         let partitions = shared.state.unread_of_ended_streams();
-        if !partitions.is_empty() {
+        if !partitions.is_empty() && shared.state.proof() == Proof::OwnConsumed {
             log::warn!(
-                "the streams of this worker have ended, so {} stay unread until it leaves",
+                "the streams of this worker have ended, so {} stay unread until it commits or leaves",
                 Truncated(&partitions)
             );
         }
@@ -470,6 +482,14 @@ impl Job {
 }
 
 impl SharedJob {
+    /// Returns the owned partitions that the application may still commit.
+    fn uncommitted(&self) -> impl Iterator<Item = &TopicPartition> {
+        let is_manual = self.state.proof() != Proof::GroupCommitted;
+        let infos = self.owned.infos().filter(move |_| is_manual);
+        let open = infos.filter(|info| !info.update(|it| Progress::of(it).is_committed));
+        open.map(|info| info.topic_partition())
+    }
+
     /// Whether no partition of a stream has more to fetch.
     ///
     /// The search begins where the last one ended. Otherwise each wait would pass all finished partitions.

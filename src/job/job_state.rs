@@ -283,6 +283,18 @@ impl JobState {
         unread.map(|(of, _)| of.clone()).collect()
     }
 
+    /// Returns the topics that have their own streams, all of which have ended.
+    pub(super) fn ended_topics(&self) -> BTreeSet<String> {
+        let topics = |is_open| {
+            let streams = self.streams.iter().filter(move |it| it.is_open == is_open);
+            streams
+                .filter_map(|it| it.topic.as_ref())
+                .collect::<BTreeSet<_>>()
+        };
+        let (ended, open) = (topics(false), topics(true));
+        ended.difference(&open).map(|it| (*it).clone()).collect()
+    }
+
     pub(super) fn has_open_stream(&self) -> bool {
         self.streams.iter().any(|it| it.is_open)
     }

@@ -17,6 +17,7 @@ use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
 use crate::group::delivery::Delivery;
 use crate::group::idle_threads::idle_threads;
+use crate::group::job_release::{JobRelease, unfinished};
 use crate::group::reported_problems::ReportedProblems;
 use crate::net::CallEnd;
 use crate::offsets::{GroupSession, KnownTopics};
@@ -36,6 +37,7 @@ pub(super) struct BrokerMember {
     subscribed: TopicCount,
     /// The partitions of the whole group. Empty unless this member is the leader.
     assigned: Partitions,
+    pub(super) release: JobRelease,
     problems: ReportedProblems,
 }
 
@@ -61,6 +63,7 @@ impl BrokerMember {
             joined_as: String::new(),
             subscribed: TopicCount::empty(),
             assigned: Partitions::new(),
+            release: JobRelease::default(),
             problems: ReportedProblems::default(),
         }
     }
@@ -68,6 +71,9 @@ impl BrokerMember {
     /// Makes one attempt to rebalance. Revokes first, because new owners start as soon as all have joined.
     pub(super) fn rebalance(&mut self) -> Result<(), Error> {
         self.revoke()?;
+        if let Some(rest) = unfinished(&self.delivery, &self.topic_count) {
+            self.topic_count = rest;
+        }
         let end = CallEnd::at(&self.delivery.stop);
         let membership = Arc::clone(&self.session.membership);
         self.subscribed = self.resolve_filter(&end)?;
@@ -83,6 +89,7 @@ impl BrokerMember {
             self.assignor = assignor(strategy);
         }
         // Only the leader receives subscriptions, so the others request and assign nothing.
+        self.release.has_peers = joined.members.len() != 1;
         let subscriptions = Subscriptions::of(&joined.members);
         self.assigned = self.partitions(&subscriptions.topics(), &end)?;
         let assignments = subscriptions.assign(&*self.assignor, &self.assigned)?;
@@ -98,6 +105,11 @@ impl BrokerMember {
             Some(session_id),
             &BTreeSet::new(),
         )
+    }
+
+    /// Returns whether a job has finished topics that other members may need.
+    pub(super) fn must_release(&self) -> bool {
+        self.release.is_due(&self.delivery, &self.topic_count)
     }
 
     /// Records the partitions that exist before the first join. Only `largest` treats later ones differently.

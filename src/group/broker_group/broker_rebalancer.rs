@@ -16,6 +16,7 @@ use crate::group::broker_group::membership::{MemberStatus, Membership, code_of};
 use crate::group::broker_group::migration_guard::await_zookeeper_members;
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
+use crate::group::job_release::STREAMS_ENDED;
 use crate::group::rebalance_schedule::{Retry, SHORTEST_BACKOFF};
 use crate::group::rebalancer::Rebalancer;
 use crate::sync;
@@ -93,6 +94,9 @@ impl BrokerRebalancer {
                     );
                 }
             };
+            if self.member.must_release() {
+                return Some(STREAMS_ENDED);
+            }
             self.show_consuming();
             let mut next_check = checked + usual_pause;
             if !is_settled || self.member.lacks_topic() {
@@ -117,6 +121,7 @@ impl BrokerRebalancer {
                     Ok(None) | Err(_) => deleted_since = None,
                 }
             }
+            let next_check = self.member.release.next_check(&self.delivery, next_check);
             select! {
                 recv(self.membership.changes) -> _ => {}
                 recv(stop.receiver()) -> _ => {}

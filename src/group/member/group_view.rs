@@ -130,6 +130,13 @@ impl GroupView {
         &self.topic_count
     }
 
+    /// Replaces the subscription by one with fewer topics.
+    pub(super) fn reduce_topics(&mut self, rest: TopicCount) {
+        // Otherwise the other topics would count as deleted.
+        self.created.retain(|topic, _| rest.streams(topic) > 0);
+        self.topic_count = rest;
+    }
+
     /// Returns the topics that were deleted since the last assignment.
     pub(super) fn renewed(&self) -> &BTreeSet<String> {
         &self.renewed

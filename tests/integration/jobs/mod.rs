@@ -8,6 +8,7 @@ mod nothing_to_do;
 mod one_worker;
 mod ranges;
 mod times;
+mod waiting;
 
 use std::time::Duration;
 
