@@ -307,13 +307,31 @@ impl JobState {
 
     /// Returns the partitions whose offsets only a poll can show.
     pub(super) fn partitions_to_poll(&self) -> Vec<TopicPartition> {
+        self.to_poll(self.partitions.iter())
+    }
+
+    /// As [`partitions_to_poll`](Self::partitions_to_poll), for the topics of each waiting stream.
+    pub(super) fn awaited_partitions(&self) -> Vec<Vec<TopicPartition>> {
+        let topic = |stream: usize| Some((&self.streams.get(stream)?.topic, stream));
+        let by_topic: BTreeMap<_, usize> = self.waiting_streams().filter_map(topic).collect();
+        let streams = by_topic.into_values();
+        streams.map(|it| self.to_poll(self.of_stream(it))).collect()
+    }
+
+    /// Returns when the next waiting stream gives up.
+    pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
+        let deadlines = self.waiting_streams().map(|it| self.deadline(it, now));
+        deadlines.filter(|it| *it > now).min()
+    }
+
+    fn to_poll<'a>(
+        &self,
+        partitions: impl Iterator<Item = (&'a TopicPartition, &'a JobPartition)>,
+    ) -> Vec<TopicPartition> {
         let is_owned = |it: &JobPartition| self.phase == JobPhase::Assigned && it.stream.is_some();
         let is_open = |it: &JobPartition| !is_owned(it) && !it.is_deleted && !it.has_reached_goal();
-        let open = self
-            .partitions
-            .iter()
-            .filter(|(_, it)| self.is_shared() && is_open(it));
-        open.map(|(of, _)| of.clone()).collect()
+        let open = partitions.filter(|(_, it)| self.is_shared() && is_open(it));
+        open.map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns the topics whose deletion would fail the job, sorted.

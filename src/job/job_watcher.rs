@@ -15,6 +15,7 @@ use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, Proof};
 use crate::job::log_ends::{JobLogs, LogEnds, find_ends};
 use crate::job::passed_over::warn_of_passed_over;
+use crate::job::poll_schedule::PollSchedule;
 use crate::offsets::Committer;
 use crate::offsets::offset_store::StartOffset;
 use crate::protocol::OffsetTime;
@@ -23,9 +24,6 @@ use crate::thread::StopSignal;
 
 /// Pause between two rounds of requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
-
-/// Rounds between two polls while no stream waits for the group. These polls only update the statistics.
-const ROUNDS_WHILE_READING: u32 = 10;
 
 /// Least pause between two checks, for each topic of the job. Each topic can take a request to ZooKeeper.
 const PAUSE_PER_TOPIC: Duration = Duration::from_millis(10);
@@ -37,26 +35,27 @@ pub(crate) struct JobWatcher {
     committer: Arc<Committer>,
     context: Context,
     reported: ReportedReasons,
+    polls: PollSchedule,
     next_topic_check: Instant,
 }
 
 impl JobWatcher {
     /// The body of the thread `job`.
     pub(crate) fn run(mut self, stop: &StopSignal) {
-        let mut round = 0;
         loop {
             let next = sync::now() + POLL_INTERVAL;
-            let _ = sync::receive_or_stop(&self.job.bell.1, &[stop.receiver()], next);
+            if sync::receive_or_stop(&self.job.bell.1, &[stop.receiver()], next).is_ok() {
+                self.polls.restart(sync::now());
+            }
             if stop.is_stopped() {
                 return;
             }
-            round = (round + 1) % ROUNDS_WHILE_READING;
-            self.step(round == 0, stop);
+            self.step(false, stop);
         }
     }
 
-    /// Runs one round. Polls only while a stream waits, unless `always_polls`.
-    pub(crate) fn step(&mut self, always_polls: bool, stop: &StopSignal) {
+    /// Runs one round. `polls_all` reads all offsets of other members, even if that is not due.
+    pub(crate) fn step(&mut self, polls_all: bool, stop: &StopSignal) {
         if !self.job.shared.lock().state.has_open_stream() || self.find_ends(stop).is_err() {
             return;
         }
@@ -64,17 +63,7 @@ impl JobWatcher {
         if let Err(error) = self.watch_topics(stop) {
             log::debug!("topics not checked: {}", error.chain());
         }
-        let is_awaited = self
-            .job
-            .shared
-            .lock()
-            .state
-            .waiting_streams()
-            .next()
-            .is_some();
-        if (is_awaited || always_polls)
-            && let Err(error) = self.poll(stop).and_then(|()| self.update_log_ends(stop))
-        {
+        if let Err(error) = self.poll(polls_all, stop) {
             log::debug!("offsets of the group not read: {}", error.chain());
         }
         self.job.wake_streams_after(&self.job.shared.lock(), true);
@@ -92,6 +81,7 @@ impl JobWatcher {
             committer,
             context,
             reported: ReportedReasons::default(),
+            polls: PollSchedule::new(sync::now()),
             next_topic_check: sync::now(),
         }
     }
@@ -224,9 +214,44 @@ impl JobWatcher {
     }
 
     /// Reads the group's offsets of the partitions that this worker does not own.
-    fn poll(&self, stop: &StopSignal) -> Result<(), Error> {
-        let partitions = self.job.shared.lock().state.partitions_to_poll();
-        self.read_offsets(&partitions, stop)
+    fn poll(&mut self, polls_all: bool, stop: &StopSignal) -> Result<(), Error> {
+        let (shared, now) = (self.job.shared.lock(), sync::now());
+        let (all, deadline) = (
+            shared.state.partitions_to_poll(),
+            shared.state.next_deadline(now),
+        );
+        drop(shared);
+        if polls_all || self.polls.take_complete(all.len(), deadline, now) {
+            self.read_offsets(&all, stop)?;
+        }
+        if self.polls.take_probe(now) {
+            let awaited = self.job.shared.lock().state.awaited_partitions();
+            awaited.iter().try_for_each(|it| self.probe(it, stop))?;
+        }
+        self.update_log_ends(stop)
+    }
+
+    /// Reads the offsets of more and more `partitions`, until one is short. A stream that needs all must wait then.
+    fn probe(&self, mut partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
+        let mut count = 1;
+        while !partitions.is_empty() {
+            let some;
+            (some, partitions) = partitions.split_at(count.min(partitions.len()));
+            self.read_offsets(some, stop)?;
+            self.update_log_ends(stop)?;
+            let state = &self.job.shared.lock().state;
+            let is_done = |it| {
+                state
+                    .partitions
+                    .get(it)
+                    .is_some_and(JobPartition::has_reached_goal)
+            };
+            if !some.iter().all(is_done) {
+                break;
+            }
+            count *= 2;
+        }
+        Ok(())
     }
 
     fn read_offsets(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {

@@ -14,6 +14,7 @@
 //! - `job_watcher`: sends the requests
 //! - `log_ends`: finds the goals and limits
 //! - `passed_over`: warns of a start at the end of a log
+//! - `poll_schedule`: when to read the offsets of other members
 
 mod job;
 mod job_partition;
@@ -22,6 +23,7 @@ mod job_topics;
 mod job_watcher;
 mod log_ends;
 mod passed_over;
+mod poll_schedule;
 
 #[cfg(test)]
 mod tests;
