@@ -42,6 +42,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         .group_id("reports")
         .auto_offset_reset(AutoOffsetReset::Smallest)
         .stop_at_end(true)
+        .fail_on_data_loss(true)
         .build()?;
     // Another worker gets half of the partitions, and fails. Ours waits for it, and then reads that half too.
     let unread = ConsumerConnector::connect(config.clone())?.create_message_stream("orders")?;

@@ -43,6 +43,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .max_poll_records(8)
         // Ends the example. A service leaves it out.
         .stop_at_end(true)
+        .fail_on_data_loss(true)
         .build()?;
     let connector = ConsumerConnector::connect(config)?;
     let mut database = Database::default();

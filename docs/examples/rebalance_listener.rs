@@ -42,7 +42,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .group_id("rows")
         .auto_offset_reset(AutoOffsetReset::Smallest)
         .auto_commit_enable(false)
-        .stop_at_end(true); // Ends the example. A service leaves it out.
+        // These two end the example. A service leaves them out.
+        .stop_at_end(true)
+        .fail_on_data_loss(true);
     let connector = ConsumerConnector::connect(config.build()?)?;
     let rows = Rows::default();
     connector.set_rebalance_listener(rows.clone())?;

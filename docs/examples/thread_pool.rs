@@ -20,6 +20,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .consumed_on(ConsumedOn::Ack)
         // Ends the example. A service leaves it out.
         .stop_at_end(true)
+        .fail_on_data_loss(true)
         .build()?;
     let stream = ConsumerConnector::connect(config)?.create_message_stream("orders")?;
 

@@ -16,6 +16,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .auto_offset_reset(AutoOffsetReset::Smallest)
         // Ends the example. A service leaves it out.
         .stop_at_end(true)
+        .fail_on_data_loss(true)
         .build()?;
     let connector = ConsumerConnector::connect(config)?;
     let streams = connector.create_message_streams([("orders", 2)])?;

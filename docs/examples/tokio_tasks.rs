@@ -21,6 +21,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .ack_max_pending(8)
         // Ends the example. A service leaves it out.
         .stop_at_end(true)
+        .fail_on_data_loss(true)
         .build()?;
     // Connecting, reading and dropping the stream block.
     task::spawn_blocking(|| read(config)).await??;

@@ -33,7 +33,8 @@ Examples:
   kzc consume --topic orders --group billing --print partition,offset,value
   kzc consume --topic orders --from-time 2026-12-17T08:30:00Z
   kzc consume --topic orders --from-time 2026-12-24 --until-time 2026-12-25
-  kzc consume --topic orders --group nightly --exit-at-end --ranges-out run.csv
+  kzc consume --topic orders --group nightly --from-beginning \\
+      --exit-at-end --fail-on-data-loss --ranges-out run.csv
   kzc consume --ranges run.csv
   kzc consume --topic orders --partition 3 --offset 1200 --max-messages 1
   kzc consume --topic orders --offset -10 --exit-at-end
