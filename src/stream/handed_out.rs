@@ -34,6 +34,14 @@ impl HandedOut {
         }
     }
 
+    /// Forgets the offsets of a partition and epoch, except in the current chunk. Returns whether there were any.
+    pub(crate) fn forget(&mut self, info: &Arc<PartitionTopicInfo>, epoch: u64) -> bool {
+        let count = self.before.len();
+        self.before
+            .retain(|(of, at, _)| !(Arc::ptr_eq(of, info) && *at == epoch));
+        self.before.len() < count
+    }
+
     /// Marks all returned messages as consumed.
     #[inline]
     pub(crate) fn mark_consumed(&mut self, present: Option<&ChunkReader>) {

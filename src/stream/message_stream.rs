@@ -179,6 +179,29 @@ impl MessageStream {
         }
     }
 
+    /// Consumes the last batch except for `rest`, whose messages are delivered again.
+    ///
+    /// `rest` is the end of the batch, in its order. Unlike a [`seek`](crate::ConsumerConnector::seek), the call cannot
+    /// move a partition that a rebalance has assigned again, or whose log was replaced, since the batch was returned.
+    ///
+    /// Has an effect only with `consumed.on=next`, the default.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use kafka_zk_consumer::{Message, MessageStream, StreamError};
+    /// # fn send(_: &Message) -> bool { true }
+    /// # fn forward(mut stream: MessageStream) -> Result<(), StreamError> {
+    /// while let Some(batch) = stream.next_batch(Duration::from_secs(1))? {
+    ///     let sent = batch.iter().take_while(|message| send(message)).count();
+    ///     stream.put_back(&batch[sent..]);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn put_back(&mut self, rest: &[Message]) {
+        self.reader.put_back(rest);
+    }
+
     /// As [`next_batch`](Self::next_batch), but lends the messages to `visit` one by one and returns their number.
     ///
     /// Saves the allocation of the batch and a reference count for each message. Clone the messages to keep.

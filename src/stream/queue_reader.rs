@@ -67,6 +67,24 @@ impl QueueReader {
         self.handed_out.mark_consumed(self.current.as_ref());
     }
 
+    /// Consumes the returned messages, except for each of `rest` and those after it in its partition.
+    pub(super) fn put_back(&mut self, rest: &[Message]) {
+        if let Some(chunk) = &self.current {
+            self.handed_out.leave(chunk);
+        }
+        for message in rest {
+            let (info, epoch) = message.origin();
+            if self.handed_out.forget(info, epoch) {
+                // A message of an earlier batch must not move the consumed offset back.
+                let consumed = info.update(|state| state.stream_view().consumed);
+                let offset = message.offset().max(consumed.unwrap_or(0));
+                info.mark_consumed(offset, epoch);
+                info.update(|state| state.rewind(Some(offset), epoch));
+            }
+        }
+        self.mark_consumed();
+    }
+
     /// Closes the gate if the stream has moved to another thread, so that a shutdown waits for that thread.
     #[inline]
     pub(super) fn follow_thread(&self) {

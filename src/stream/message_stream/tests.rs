@@ -33,6 +33,7 @@ mod damaged_logs;
 mod draining;
 mod harness;
 mod panics;
+mod putting_back;
 mod unpacking;
 
 use harness::*;
