@@ -83,7 +83,7 @@ pub(crate) fn run(
     join: impl FnOnce(&ConsumerConnector) -> Result<Vec<MessageStream>, ExitError>,
     ending: &Ending,
     progress: &MessageProgress,
-    read: impl Fn(&ConsumerConnector, usize, &mut MessageStream) -> bool + Sync,
+    read: impl Fn(usize, &mut MessageStream) -> bool + Sync,
 ) -> Result<(), ExitError> {
     let connector = if settings.joins_group {
         ConsumerConnector::connect(settings.config.clone())?
@@ -130,7 +130,7 @@ impl ConnectorRun<'_> {
     fn join_and_read(
         &self,
         join: impl FnOnce(&ConsumerConnector) -> Result<Vec<MessageStream>, ExitError>,
-        read: &(impl Fn(&ConsumerConnector, usize, &mut MessageStream) -> bool + Sync),
+        read: &(impl Fn(usize, &mut MessageStream) -> bool + Sync),
     ) -> Vec<MessageStream> {
         let made = join(&self.connector);
         self.joined.store(true, Ordering::SeqCst);
@@ -148,7 +148,7 @@ impl ConnectorRun<'_> {
             for (number, stream) in streams.iter_mut().enumerate() {
                 let thread = thread::Builder::new().name(format!("stream-{number}"));
                 let body = move || {
-                    if read(&self.connector, number, stream) {
+                    if read(number, stream) {
                         self.ended_streams.fetch_add(1, Ordering::SeqCst);
                     }
                     // Consumes the last batch. Otherwise the shutdown would wait for it, and the next run repeat it.

@@ -80,6 +80,10 @@ impl Settings {
         if arguments.fail_on_data_loss {
             builder = fail_on_data_loss(builder)?;
         }
+        if consumed_on(&builder) == Some(ConsumedOn::Return) {
+            // A commit would cover messages that are not written yet.
+            builder = builder.consumed_on(ConsumedOn::Next);
+        }
         let mut settings = Self::build(builder, &arguments.common, is_temporary)?;
         settings.joins_group = !arguments.chooses_partitions();
         settings.check_end(arguments)?;
@@ -156,11 +160,7 @@ impl Settings {
         arguments: &CommonArguments,
         is_temporary: bool,
     ) -> Result<Self, ExitError> {
-        if builder
-            .get("consumed.on")
-            .and_then(|it| it.trim().parse().ok())
-            == Some(ConsumedOn::Ack)
-        {
+        if consumed_on(&builder) == Some(ConsumedOn::Ack) {
             // The file can belong to an application that acknowledges messages. This tool does not.
             builder = builder.consumed_on(ConsumedOn::Next);
         }
@@ -189,6 +189,10 @@ fn fail_on_data_loss(builder: ConsumerConfigBuilder) -> Result<ConsumerConfigBui
         )));
     }
     Ok(builder.fail_on_data_loss(true))
+}
+
+fn consumed_on(builder: &ConsumerConfigBuilder) -> Option<ConsumedOn> {
+    builder.get("consumed.on")?.trim().parse().ok()
 }
 
 /// Fails for an `--offset` that only makes sense in one partition, without `--partition`.
@@ -359,9 +363,12 @@ mod tests {
     }
 
     #[test]
-    fn ignores_acknowledgements_in_the_file() {
-        let settings = settings("consume", &["--property", "consumed.on=Ack "]).unwrap();
-        assert_eq!(settings.config.consumed_on(), ConsumedOn::Next);
+    fn consume_ignores_a_valid_consumed_on() {
+        for property in ["consumed.on=Ack ", "consumed.on=return"] {
+            let settings = settings("consume", &["--property", property]).unwrap();
+            assert_eq!(settings.config.consumed_on(), ConsumedOn::Next);
+        }
+        refused("consume", &["--property", "consumed.on=never"]);
     }
 
     #[test]

@@ -75,9 +75,7 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
         }
         Ok(streams)
     };
-    let read = |_: &ConsumerConnector, number, stream: &mut MessageStream| {
-        measurement.read(number, stream)
-    };
+    let read = |number, stream: &mut MessageStream| measurement.read(number, stream);
     let result = session::run(&settings, join, ending, &measurement.progress, read);
     let summary = measurement.counters().summary();
     if result.is_err() && summary.volume == Volume::default() {

@@ -13,8 +13,8 @@ use super::running::{Running, cluster, run};
 use crate::members::*;
 use crate::support::*;
 
-const HEADER: &str = "topic,partition,start,end\n";
-const JOB: [&str; 4] = ["--group", "g", "--from-beginning", "--exit-at-end"];
+pub(super) const HEADER: &str = "topic,partition,start,end\n";
+pub(super) const JOB: [&str; 4] = ["--group", "g", "--from-beginning", "--exit-at-end"];
 
 #[test]
 fn prints_one_day_with_and_without_zookeeper() {
@@ -347,7 +347,7 @@ fn three_days(version: BrokerVersion) -> EmbeddedCluster {
 }
 
 /// Creates a file in a new folder, and returns both.
-fn ranges_file(text: &str) -> (TempDir, String) {
+pub(super) fn ranges_file(text: &str) -> (TempDir, String) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("ranges.csv").display().to_string();
     fs::write(&file, text).unwrap();

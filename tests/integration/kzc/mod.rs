@@ -14,6 +14,8 @@ mod ending;
 #[cfg(feature = "embedded")]
 mod jobs;
 #[cfg(feature = "embedded")]
+mod output;
+#[cfg(feature = "embedded")]
 mod produce;
 #[cfg(feature = "embedded")]
 mod reports;

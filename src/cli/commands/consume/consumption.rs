@@ -1,6 +1,5 @@
 //! Prints the messages of all streams until the run ends.
 
-use std::collections::HashSet;
 use std::io;
 use std::io::{IsTerminal, Stdout};
 use std::path::Path;
@@ -92,9 +91,7 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
             .store(streams.len(), Ordering::Relaxed);
         Ok(streams)
     };
-    let read = |connector: &ConsumerConnector, _, stream: &mut MessageStream| {
-        consumption.read(connector, stream)
-    };
+    let read = |_, stream: &mut MessageStream| consumption.read(stream);
     let mut result = session::run(&settings, join, ending, &consumption.progress, read)
         .and_then(|()| consumption.check_complete())
         .map_err(|failure| name_time_option(arguments, failure));
@@ -230,7 +227,7 @@ impl Consumption<'_> {
     }
 
     /// Returns whether the stream has ended.
-    fn read(&self, connector: &ConsumerConnector, stream: &mut MessageStream) -> bool {
+    fn read(&self, stream: &mut MessageStream) -> bool {
         let mut piece = Vec::new();
         self.idle.restart();
         while !self.ending.is_due() {
@@ -252,7 +249,7 @@ impl Consumption<'_> {
                     }
                 }
                 Ok(Some(batch)) => {
-                    let write = || self.deliver(connector, &batch, &mut piece);
+                    let write = || self.deliver(stream, &batch, &mut piece);
                     self.idle.while_busy(write);
                 }
                 Err(error) => self.report(error),
@@ -270,24 +267,15 @@ impl Consumption<'_> {
     }
 
     /// Writes as much of the batch as the limit and the output allow, and returns the rest to its partitions.
-    fn deliver(&self, connector: &ConsumerConnector, batch: &[Message], piece: &mut Vec<u8>) {
+    fn deliver(&self, stream: &mut MessageStream, batch: &[Message], piece: &mut Vec<u8>) {
         let granted = self.message_limit.claim(batch.len());
         let records = batch.iter().take(granted).map(Record::from);
         let (written, result) = self.output.write(records, piece);
         self.progress
             .add(u64::try_from(written).unwrap_or(u64::MAX));
-        if written < batch.len() {
+        if let Some(rest @ [_, ..]) = batch.get(written..) {
+            stream.put_back(rest);
             self.ending.end();
-        }
-        let mut returned = HashSet::new();
-        for message in batch.iter().skip(written) {
-            let partition = message.topic_partition();
-            if returned.insert(partition)
-                && let Err(error) = connector.seek(partition, message.offset())
-            {
-                // A rebalance revoked the partition. Its next owner reads the rest.
-                log::debug!("{error}");
-            }
         }
         match result {
             Ok(()) => {}

@@ -1,0 +1,79 @@
+//! Outputs that block, close or fail: only written messages are consumed.
+
+use std::fs;
+
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+
+use super::jobs::{HEADER, JOB, ranges_file};
+use super::running::{Running, cluster, consume};
+use crate::members::*;
+use crate::support::*;
+
+/// Number of messages that fill a pipe several times, in one batch.
+const COUNT: i64 = 500;
+
+#[test]
+fn a_closed_pipe_after_a_rebalance_keeps_the_group() {
+    let cluster = cluster(1);
+    fill(&cluster);
+    let (_folder, file) = ranges_file("");
+    let more = "--property consumer.id=z --property drain.timeout.ms=50 --ranges-out";
+    let more = Vec::from_iter(JOB.into_iter().chain(more.split(' ')).chain([&*file]));
+    let mut blocked = Running::on(&cluster, "consume", &more);
+    let mut lines = blocked.lines();
+    lines.next().unwrap().unwrap();
+    // Sorted before the first worker, so it gets the partition.
+    consume(
+        &cluster,
+        &[&JOB[..], &["--property", "consumer.id=a"]].concat(),
+    );
+    let shell = cluster.shell();
+    wait_until(LIMIT, "the first worker as the owner", || {
+        shell.exists(&owner_path(0))
+    });
+    // More than one block is written after the rebalance.
+    lines.by_ref().take(100).for_each(drop);
+    drop(lines);
+    assert_eq!(blocked.end(), 0);
+    assert_eq!(stored(&cluster, 0), Some(COUNT));
+    let written = processed(&blocked.stderr());
+    assert!((1..COUNT).contains(&written), "{written}");
+    let ranges = format!("{HEADER}orders,0,0,{written}\n");
+    assert_eq!(fs::read_to_string(&file).unwrap(), ranges);
+}
+
+#[test]
+fn a_closed_pipe_skips_nothing_of_a_recreated_topic() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster.topic(TOPIC, 1, 1).offsets_topic(1, 1);
+    let cluster = cluster.start().unwrap();
+    fill(&cluster);
+    let servers = cluster.servers();
+    let words = format!(
+        "consume --bootstrap-server {} --topic orders --group g --from-beginning \
+         --property auto.commit.interval.ms=50 --property metadata.max.age.ms=100",
+        servers[0]
+    );
+    let mut blocked = Running::start(&Vec::from_iter(words.split(' ')));
+    let mut lines = blocked.lines();
+    lines.by_ref().take(100).for_each(drop);
+    cluster.delete_topic(TOPIC).unwrap();
+    cluster.create_topic(TOPIC, 1, 1).unwrap();
+    fill(&cluster);
+    blocked.wait_for_error("created again");
+    drop(lines);
+    assert_eq!(blocked.end(), 0);
+    let committed = coordinated_offsets(&servers, "g", TOPIC, 1);
+    assert_eq!(committed[0].unwrap_or(0), 0);
+}
+
+fn fill(cluster: &EmbeddedCluster) {
+    let values = (0..COUNT).map(|number| format!("{number:01000}"));
+    cluster.produce(TOPIC, 0, values).unwrap();
+}
+
+/// Returns the number in the last line of standard error.
+fn processed(stderr: &str) -> i64 {
+    let (_, rest) = stderr.split_once("Processed a total of ").unwrap();
+    rest.split(' ').next().unwrap().parse().unwrap()
+}
