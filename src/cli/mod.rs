@@ -19,6 +19,7 @@
 //! - `restart`: replaces the process if Kerberos needs other environment variables
 //! - `session`: joins the group, and leaves it at the end
 //! - `limits`: the maximum number of messages, and the maximum time without one
+//! - `standard_output`: writes results, and reports every failure
 //! - `message_progress`, `status_line`: the progress bar, and other lines on standard error
 //! - `printable`: encodes control characters for the terminal
 //! - `files`: the files that options name
@@ -40,6 +41,7 @@ mod restart;
 mod run;
 mod session;
 mod settings;
+mod standard_output;
 mod start_position;
 mod status_line;
 #[cfg(test)]

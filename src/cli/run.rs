@@ -1,9 +1,9 @@
 //! Runs a command line and returns its exit status.
 
+use std::env;
 use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
-use std::{env, io};
 
 use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
@@ -23,6 +23,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::suspend_bar;
 use crate::cli::printable::printable;
+use crate::cli::standard_output;
 use crate::cli::status_line::print_status;
 
 /// Runs the tool with these arguments. The first one is the name of the program.
@@ -68,12 +69,7 @@ fn dispatch(command: &Command) -> Result<(), ExitError> {
 fn completions(shell: Shell) -> Result<(), ExitError> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "kzc", &mut script);
-    match io::stdout().write_all(&script) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(ExitError::runtime("writing to standard output", &error))
-        }
-        _ => Ok(()),
-    }
+    standard_output::write(script).map(drop)
 }
 
 /// Logs one printable line per record, without damage to the progress bar.

@@ -10,6 +10,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKee
 use crate::cli::embedded_arguments::DevClusterArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::standard_output;
 use crate::cli::status_line::print_status;
 
 /// Default number of replicas, if there are enough brokers.
@@ -28,11 +29,9 @@ pub(crate) fn dev_cluster(
         consume,
     } = ClientSetup::new(&cluster, arguments);
     // One write, because a script can read the file as soon as it is not empty.
-    let mut output = io::stdout();
-    output
+    standard_output::open()?
         .write_all(text.as_bytes())
-        .and_then(|()| output.flush())
-        .map_err(|error| ExitError::runtime("writing to standard output", &error))?;
+        .map_err(|error| standard_output::failure(&error))?;
     let topic = arguments
         .topics
         .first()

@@ -1,9 +1,8 @@
 //! `kzc perf`.
 
-use std::io::Write;
+use std::slice;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
-use std::{io, slice};
 
 use kafka_zk_consumer::{
     BatchLimits, ConsumerConnector, GroupAdmin, Message, MessageStream, OnBadMessage, StreamError,
@@ -17,9 +16,9 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::limits::IdleTimeout;
 use crate::cli::message_progress::{MessageProgress, suspend_bar};
-use crate::cli::session;
 use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
+use crate::cli::{session, standard_output};
 
 /// Maximum number of messages that a stream reads before it updates the shared counters.
 const BATCH: usize = 8_192;
@@ -206,9 +205,9 @@ impl StreamCounts {
 
 /// Prints a line on standard output. A closed pipe ends the run, and other errors fail it.
 fn print(line: &str, ending: &Ending) {
-    match suspend_bar(|| writeln!(io::stdout(), "{line}")) {
-        Ok(()) => {}
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ending.end(),
-        Err(error) => ending.fail(ExitError::runtime("writing to standard output", &error)),
+    match suspend_bar(|| standard_output::write(format!("{line}\n"))) {
+        Ok(true) => {}
+        Ok(false) => ending.end(),
+        Err(failure) => ending.fail(failure),
     }
 }

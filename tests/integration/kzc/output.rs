@@ -5,7 +5,7 @@ use std::fs;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
 use super::jobs::{HEADER, JOB, ranges_file};
-use super::running::{Running, cluster, consume};
+use super::running::{Running, cluster, consume, words};
 use crate::members::*;
 use crate::support::*;
 
@@ -65,6 +65,32 @@ fn a_closed_pipe_skips_nothing_of_a_recreated_topic() {
     assert_eq!(blocked.end(), 0);
     let committed = coordinated_offsets(&servers, "g", TOPIC, 1);
     assert_eq!(committed[0].unwrap_or(0), 0);
+}
+
+#[test]
+fn an_unwritable_output_fails_and_commits_nothing() {
+    let cluster = cluster_with_orders(1, 3);
+    let (_folder, file) = ranges_file("");
+    for (redirection, reason) in [
+        (&*format!("1< {file}"), "open only for reading"),
+        #[cfg(target_os = "linux")]
+        ("> /dev/full", "No space left"),
+    ] {
+        for (command, more) in [("consume", &JOB[..]), ("perf", &[]), ("topics", &[])] {
+            let mut running = redirected(&cluster, command, more, redirection);
+            assert_eq!(running.end(), 1, "{command} {redirection}");
+            let stderr = running.stderr();
+            assert!(stderr.contains(reason), "{command}: {stderr}");
+        }
+        assert_eq!(stored(&cluster, 0).unwrap_or(0), 0);
+    }
+}
+
+/// Starts a command with a redirection of the shell.
+fn redirected(cluster: &EmbeddedCluster, command: &str, more: &[&str], to: &str) -> Running {
+    let words = words(cluster, command, more);
+    let shell = ["sh", "-c", &format!(r#"exec "$0" "$@" {to}"#)];
+    Running::start_within(&shell, &Vec::from_iter(words.iter().map(String::as_str)))
 }
 
 fn fill(cluster: &EmbeddedCluster) {

@@ -12,10 +12,11 @@ use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsComma
 use crate::cli::commands::admin::changes::{print_changes, print_notes, result};
 use crate::cli::commands::admin::check::check;
 use crate::cli::commands::admin::reset_offsets::reset_offsets;
-use crate::cli::commands::admin::table::{print_lines, print_table, word, write};
+use crate::cli::commands::admin::table::{print_lines, print_table, word};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::offsets_file::{format_csv, format_znodes};
+use crate::cli::standard_output::write;
 use crate::cli::status_line::print_status;
 
 const LIST: &str = "group members partitions unowned lag last_commit";

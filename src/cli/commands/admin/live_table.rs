@@ -5,8 +5,8 @@ use std::env;
 use console::{Term, truncate_str};
 use jiff::Timestamp;
 
-use crate::cli::commands::admin::table::write;
 use crate::cli::exit_error::ExitError;
+use crate::cli::standard_output::write;
 
 /// Prints events, and on a terminal redraws a table below them.
 ///

@@ -5,9 +5,10 @@ use serde_json::{Value, json};
 
 use crate::cli::commands::admin::arguments::ResetArguments;
 use crate::cli::commands::admin::changes::{print_changes, print_notes, result};
-use crate::cli::commands::admin::table::{word, write};
+use crate::cli::commands::admin::table::word;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::offsets_file::{OffsetsFile, format_csv};
+use crate::cli::standard_output::write;
 
 pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError> {
     let (admin, plans) = plan(arguments)?;

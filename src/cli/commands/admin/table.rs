@@ -1,7 +1,6 @@
 //! Prints rows as aligned columns or as JSON objects.
 
 use std::fmt::Display;
-use std::io::{self, Write};
 
 use console::{Alignment, measure_text_width, pad_str};
 use jiff::Timestamp;
@@ -10,6 +9,7 @@ use serde_json::Value;
 use crate::cli::commands::admin::arguments::Format;
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::percent_encode;
+use crate::cli::standard_output::write;
 
 /// Prints JSON objects, or a table of their `columns`.
 ///
@@ -46,19 +46,10 @@ pub(super) fn table(columns: &str, rows: &[Value]) -> Vec<String> {
 
 /// Prints lines on standard output. A closed pipe is no error.
 pub(super) fn print_lines(lines: impl IntoIterator<Item = impl Display>) -> Result<(), ExitError> {
-    write(&String::from_iter(
+    write(String::from_iter(
         lines.into_iter().map(|it| format!("{it}\n")),
     ))
     .map(drop)
-}
-
-/// Writes to standard output. Returns `false` if the pipe is closed.
-pub(super) fn write(text: &str) -> Result<bool, ExitError> {
-    match io::stdout().write_all(text.as_bytes()) {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
-        Err(error) => Err(ExitError::runtime("writing to standard output", &error)),
-    }
 }
 
 /// Encodes spaces and control characters as in a URL.

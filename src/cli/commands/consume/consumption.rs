@@ -1,7 +1,8 @@
 //! Prints the messages of all streams until the run ends.
 
+use std::fs::File;
 use std::io;
-use std::io::{IsTerminal, Stdout};
+use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -25,14 +26,14 @@ use crate::cli::printable::printable;
 use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
-use crate::cli::{session, start_position};
+use crate::cli::{session, standard_output, start_position};
 
 /// Maximum number of messages in a batch.
 const BATCH: usize = 1_000;
 
 /// State that the threads of all streams share.
 struct Consumption<'a> {
-    output: Output<Stdout>,
+    output: Output<File>,
     message_limit: MessageLimit,
     idle: IdleTimeout,
     on_bad_message: OnBadMessage,
@@ -54,6 +55,7 @@ struct RangesOut<'a> {
 
 /// Prints messages until the run ends.
 pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(), ExitError> {
+    let output = standard_output::open()?;
     let settings = Settings::for_consume(arguments)?;
     let (console, config) = (&arguments.console, &settings.config);
     console.check((!settings.is_temporary).then(|| config.group_id()))?;
@@ -66,7 +68,7 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
     let ranges_out = arguments.ranges_out.as_deref();
     let ranges_out = ranges_out.map(RangesOut::check).transpose()?;
     let consumption = Consumption {
-        output: Output::new(io::stdout(), format, config.on_bad_message()),
+        output: Output::new(output, format, config.on_bad_message()),
         message_limit: MessageLimit::new(arguments.max_messages.flatten()),
         idle: IdleTimeout::new(settings.config.consumer_timeout()),
         on_bad_message: settings.config.on_bad_message(),
@@ -284,9 +286,7 @@ impl Consumption<'_> {
                 let text = format!("{error}; to skip bad messages, pass --skip-message-on-error");
                 self.ending.fail(ExitError::Runtime(text));
             }
-            Err(error) => self
-                .ending
-                .fail(ExitError::runtime("writing to standard output", &error)),
+            Err(error) => self.ending.fail(standard_output::failure(&error)),
         }
     }
 

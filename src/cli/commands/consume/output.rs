@@ -1,7 +1,9 @@
 //! Writes messages to standard output.
 
+use std::fs::File;
 use std::io;
-use std::io::{Stdout, Write};
+use std::io::Write;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kafka_zk_consumer::OnBadMessage;
@@ -17,13 +19,15 @@ const PIECE: usize = 64 * 1024;
 #[derive(Debug)]
 pub(crate) struct Output<W> {
     sink: Mutex<W>,
+    /// The error of the first failed write. A later write would continue an incomplete line.
+    failure: OnceLock<io::Error>,
     format: OutputFormat,
     /// Applies to messages that the format cannot print.
     on_bad_message: OnBadMessage,
     written: AtomicU64,
 }
 
-impl Output<Stdout> {
+impl Output<File> {
     /// Returns whether the reader has closed the pipe. Without messages, no write would detect it.
     pub(crate) fn is_closed(&self) -> bool {
         let sink = self.sink.lock();
@@ -40,6 +44,7 @@ impl<W: Write> Output<W> {
     pub(crate) fn new(sink: W, format: OutputFormat, on_bad_message: OnBadMessage) -> Self {
         Self {
             sink: Mutex::new(sink),
+            failure: OnceLock::new(),
             format,
             on_bad_message,
             written: AtomicU64::new(0),
@@ -50,7 +55,7 @@ impl<W: Write> Output<W> {
         self.written.load(Ordering::SeqCst)
     }
 
-    /// Writes and flushes the messages. Returns the number of written ones, and the error that stopped the rest.
+    /// Writes the messages. Returns the number of written ones, and the error that stopped the rest.
     ///
     /// `piece` is a buffer that the thread reuses. A message that cannot be printed is `InvalidData`.
     pub(crate) fn write<'a>(
@@ -95,8 +100,14 @@ impl<W: Write> Output<W> {
     /// Writes a piece with this number of messages, and returns the number.
     fn flush(&self, piece: &mut Vec<u8>, messages: usize) -> io::Result<usize> {
         let mut sink = self.sink.lock();
-        sink.write_all(piece)?;
-        sink.flush()?;
+        if self.failure.get().is_none()
+            && let Err(error) = sink.write_all(piece)
+        {
+            self.failure.get_or_init(|| error);
+        }
+        if let Some(error) = self.failure.get() {
+            return Err(io::Error::new(error.kind(), error.to_string()));
+        }
         drop(sink);
         piece.clear();
         let count = u64::try_from(messages).unwrap_or(u64::MAX);
@@ -115,7 +126,6 @@ mod tests {
     /// Accepts `room` bytes, then fails like a closed pipe.
     struct Pipe {
         room: usize,
-        flushed: usize,
         bytes: Vec<u8>,
     }
 
@@ -131,7 +141,6 @@ mod tests {
         }
 
         fn flush(&mut self) -> io::Result<()> {
-            self.flushed = self.bytes.len();
             Ok(())
         }
     }
@@ -139,7 +148,6 @@ mod tests {
     fn output(room: usize) -> Output<Pipe> {
         let pipe = Pipe {
             room,
-            flushed: 0,
             bytes: Vec::new(),
         };
         let format = OutputFormat::Fields(FieldFormat::of(&[OutputField::Value]));
@@ -159,14 +167,13 @@ mod tests {
     }
 
     #[test]
-    fn flushes_one_line_per_message() {
+    fn writes_one_line_per_message() {
         let output = output(usize::MAX);
         let (written, result) = output.write(records(10, b"abc"), &mut Vec::new());
         assert!(result.is_ok());
         assert_eq!((written, output.written()), (10, 10));
         let pipe = output.sink.into_inner();
         assert_eq!(pipe.bytes, b"abc\n".repeat(10));
-        assert_eq!(pipe.flushed, 40);
     }
 
     #[test]
@@ -176,5 +183,14 @@ mod tests {
         let (written, result) = output.write(records(10, &value), &mut Vec::new());
         assert_eq!(result.unwrap_err().kind(), io::ErrorKind::BrokenPipe);
         assert_eq!((written, output.written()), (2, 2));
+    }
+
+    #[test]
+    fn writes_nothing_after_an_incomplete_line() {
+        let output = output(2);
+        assert!(output.write(records(1, b"abc"), &mut Vec::new()).1.is_err());
+        output.sink.lock().room = 100;
+        assert!(output.write(records(1, b"def"), &mut Vec::new()).1.is_err());
+        assert_eq!(output.sink.into_inner().bytes, b"ab");
     }
 }

@@ -1,9 +1,8 @@
 //! The schedule of the demo.
 
-use std::io::Write;
 use std::sync::Arc;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use log::LevelFilter;
 
@@ -15,6 +14,7 @@ use crate::cli::commands::demo::status::Status;
 use crate::cli::embedded_arguments::DemoArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::standard_output;
 
 /// Time between two updates of the screen.
 const TICK: Duration = Duration::from_millis(200);
@@ -47,8 +47,8 @@ pub(crate) fn demo(arguments: &DemoArguments, ending: &Ending) -> Result<(), Exi
     result?;
     let report = ledger.report();
     // If the pipe is closed, the exit status still reports a failure.
-    let _ = writeln!(io::stdout(), "\n{report}");
-    report.check()
+    let printed = standard_output::write(format!("\n{report}\n"));
+    report.check().and(printed.map(drop))
 }
 
 fn run(
