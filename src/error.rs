@@ -242,6 +242,14 @@ pub enum Error {
         source: Source,
     },
 
+    /// The [commit hook](crate::ConsumerConnector::set_commit_hook) failed, so nothing was committed.
+    #[error("commit hook failed")]
+    #[non_exhaustive]
+    CommitHook {
+        /// The error of the hook, or the text of its panic.
+        source: Source,
+    },
+
     /// An offset store of the application failed.
     #[doc(hidden)]
     #[deprecated = "occurs only with `connect_with_offset_store`"]
@@ -435,6 +443,7 @@ impl Error {
             | Self::MemberIdTaken { .. }
             | Self::OffsetFenced { .. }
             | Self::PartitionLost { .. }
+            | Self::CommitHook { .. }
             | Self::UnknownGroup { .. }
             | Self::GroupRunning { .. }
             | Self::UnknownTopic { .. }

@@ -42,6 +42,7 @@
 //! | commit manually | [`MessageStream::commit`] |
 //! | change the position | [`seek`](ConsumerConnector::seek), [`offsets_for_times`](ConsumerConnector::offsets_for_times) |
 //! | store results before partitions are revoked | [`RebalanceListener`] |
+//! | sync a file before each commit | [`set_commit_hook`](ConsumerConnector::set_commit_hook) |
 //! | monitor the consumer | [`events`](ConsumerConnector::events), [`stats`](ConsumerConnector::stats), the `log` crate |
 //! | export metrics | [`prometheus_text`] |
 //! | inspect, reset or delete groups | [`GroupAdmin`] |

@@ -17,7 +17,7 @@ use crate::consumer::topics::{Selection, Topics};
 use crate::coordination::{TopicCount, TopicFilter, check_topic};
 use crate::error::Error;
 use crate::events::Events;
-use crate::group::ConnectorState;
+use crate::group::{ConnectorState, ListenerResult, guarded};
 use crate::net::SimpleConsumerOptions;
 use crate::offsets::Offsets;
 use crate::protocol::OffsetTime;
@@ -94,6 +94,32 @@ impl ConsumerConnector {
         listener: impl RebalanceListener + 'static,
     ) -> Result<(), Error> {
         self.core.set_listener(with_connector(listener, &self.core))
+    }
+
+    /// Sets a function that runs before each commit, for example to sync a file. Replaces an earlier one.
+    ///
+    /// The commit covers only messages that were consumed before the call. `hook` receives the
+    /// [`ranges_read`](Self::ranges_read) at that time. An error or a panic fails the commit with
+    /// [`Error::CommitHook`].
+    ///
+    /// The calls come one at a time, from the thread that commits. Other commits, rebalances and the shutdown wait for
+    /// the hook, so it must not call the connector or wait for a thread that does. Its time counts towards the two
+    /// seconds that a shutdown allows for the last commit.
+    pub fn set_commit_hook(
+        &self,
+        hook: impl Fn(&[(TopicPartition, Range<i64>)]) -> ListenerResult + Send + Sync + 'static,
+    ) {
+        // Weak, because the delivery owns the hook.
+        let delivery = Arc::downgrade(&self.core.delivery);
+        self.core
+            .delivery
+            .committer
+            .hook
+            .set(Some(Arc::new(move || {
+                let job = delivery.upgrade().and_then(|it| it.job());
+                let ranges = job.map(|job| job.ranges_read()).unwrap_or_default();
+                guarded(|| hook(&ranges)).map_err(|source| Error::CommitHook { source })
+            })));
     }
 
     /// Joins the group with one stream for one topic, several topics, or a filter.

@@ -218,6 +218,8 @@ impl ConnectorCore {
             drop(mem::take(threads));
         }
         self.delivery.shut_down();
+        // The hook may hold a clone of the connector, and neither would ever be freed.
+        self.delivery.committer.hook.set(None);
     }
 
     /// Starts to fetch the partitions of a rebalancer into `queues`. Succeeds only once.

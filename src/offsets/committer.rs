@@ -7,6 +7,7 @@ use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::Event;
+use crate::offsets::commit_hook::CommitHook;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::Progress;
@@ -28,6 +29,7 @@ pub(crate) struct Committer {
     context: Context,
     store: Arc<dyn OffsetStore>,
     session: PresentSession,
+    pub(crate) hook: CommitHook,
     owned: Mutex<Arc<OwnedPartitions>>,
     /// Held while writing to the store. Taken before the lock of `owned`.
     writing: Mutex<()>,
@@ -43,6 +45,7 @@ impl Committer {
             context,
             store,
             session,
+            hook: CommitHook::default(),
             owned: Mutex::default(),
             writing: Mutex::default(),
         }
@@ -304,7 +307,9 @@ impl Committer {
             };
             call.origins = offsets.iter().filter_map(origin).collect();
         }
-        let results = self.store.commit(offsets, &call);
+        let results = self
+            .call_hook(&owned, offsets)
+            .and_then(|()| self.store.commit(offsets, &call));
         let results = results.inspect_err(|_| self.count_failures(offsets.len()))?;
         let mut committed = Offsets::new();
         for ((partition, offset), result) in offsets.iter().zip(results) {
@@ -323,6 +328,19 @@ impl Committer {
         }
         self.count_failures(failed.len());
         Err(Error::CommitFailed { committed, failed })
+    }
+
+    /// Calls the hook after the offsets are chosen, so that it covers all their messages.
+    fn call_hook(
+        &self,
+        owned: &OwnedPartitions,
+        offsets: &[(TopicPartition, i64)],
+    ) -> Result<(), Error> {
+        if offsets.is_empty() || !self.hook.call()? {
+            return Ok(());
+        }
+        // The session can end during a slow call, and not every store fences the commit.
+        self.check_session(owned)
     }
 
     fn count_failures(&self, count: usize) {

@@ -1,6 +1,7 @@
 //! Exact ranges, and the ranges that were read.
 
 use std::ops::Range;
+use std::sync::mpsc;
 
 use kafka_zk_consumer::{Error, TopicPartition};
 
@@ -135,4 +136,22 @@ fn a_message_that_outlasts_a_rebalance_counts_as_read() {
         connector.ranges_read(),
         of_orders(&[(message.partition(), 0, 1)])
     );
+}
+
+#[test]
+fn the_commit_hook_gets_the_ranges_and_can_prevent_a_commit() {
+    in_both_modes(1, 5, |cluster| {
+        let (connector, mut stream) = worker(cluster.config().auto_commit_enable(false));
+        take(&mut stream, 2);
+        connector.set_commit_hook(|_| Err("disk full".into()));
+        let error = stream.commit().unwrap_err();
+        assert_eq!(error.chain(), "commit hook failed: disk full");
+        assert_eq!(cluster.committed(), [None]);
+
+        let (sender, calls) = mpsc::channel();
+        connector.set_commit_hook(move |ranges| Ok(sender.send(ranges.to_vec())?));
+        stream.commit().unwrap();
+        assert_eq!(Vec::from_iter(calls.try_iter()), [of_orders(&[(0, 0, 2)])]);
+        assert_eq!(cluster.committed(), [Some(2)]);
+    });
 }
