@@ -193,7 +193,8 @@ pub(crate) struct ConsumeArguments {
 
     /// Write the ranges that were printed, for --ranges
     ///
-    /// Requires --exit-at-end, --until-time or --ranges. The file is also written after a failure or a signal.
+    /// Requires --exit-at-end, --until-time or --ranges. The file is written before each commit, and also after a
+    /// failure or a signal.
     #[arg(long, value_name = "FILE")]
     pub(crate) ranges_out: Option<PathBuf>,
 

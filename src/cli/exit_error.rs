@@ -71,6 +71,14 @@ impl ExitError {
         Self::Runtime(format!("{doing}: {}", chain(error)))
     }
 
+    /// Returns the failure of a last step, after that of the run if there is one.
+    pub(crate) fn after(run: Result<(), Self>, text: String) -> Self {
+        Self::Runtime(match run {
+            Ok(()) => text,
+            Err(first) => format!("{}\n{text}", first.text()),
+        })
+    }
+
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
             Self::Usage(_) => ExitCode::from(2),

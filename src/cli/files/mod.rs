@@ -5,7 +5,7 @@
 //! - `ranges_file`: the format of `--ranges` and `--ranges-out`
 //! - `text_table`: reads a table as editors and spreadsheets save it
 //! - `table_header`, `table_line`: the columns of such a table, and the kinds of its lines
-//! - `result_file`: replaces a file at the end of a run, in one step
+//! - `result_file`: replaces a file with the results of a run, in one step
 
 pub(crate) mod class_properties;
 pub(crate) mod offsets_file;

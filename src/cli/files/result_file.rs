@@ -1,15 +1,25 @@
-//! Replaces a file at the end of a run, in one step.
+//! Replaces a file with the results of a run, in one step.
 
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use rustix::fs::fstat;
 use uuid::Uuid;
+
+use crate::cli::exit_error::ExitError;
 
 /// A file that was writable before the run.
 #[derive(Debug)]
-pub(crate) enum ResultFile {
+pub(crate) struct ResultFile {
+    /// The option and its value, for errors.
+    name: String,
+    destination: Destination,
+}
+
+#[derive(Debug)]
+enum Destination {
     /// The path of a regular file, which need not exist.
     Regular(PathBuf),
     /// A pipe, a device or an inherited descriptor, which a rename would destroy.
@@ -17,54 +27,82 @@ pub(crate) enum ResultFile {
 }
 
 impl ResultFile {
-    /// Fails unless the file can be written. Does not create or change it.
-    pub(crate) fn check(path: &Path) -> io::Result<Self> {
-        let name = path.as_os_str().as_encoded_bytes();
-        if name == b"-" {
-            return Err(io::Error::other(
-                "standard output has the messages; name a file",
-            ));
+    /// Fails unless the file of `option` can be written. Does not create or change it.
+    pub(crate) fn check(option: &str, path: &Path) -> Result<Self, ExitError> {
+        let name = format!("{option} {}", path.display());
+        match find_destination(path) {
+            Ok(destination) => Ok(Self { name, destination }),
+            Err(error) => Err(ExitError::Usage(format!("cannot write {name}: {error}"))),
         }
-        let path = match File::options().append(true).open(path) {
-            Ok(file) if is_descriptor(path) || !file.metadata()?.is_file() => {
-                return Ok(Self::Open(file));
-            }
-            // Keeps a symbolic link.
-            Ok(_) => fs::canonicalize(path)?,
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            Err(error) if name.ends_with(b"/") || path.file_name().is_none() => return Err(error),
-            Err(_) => path.to_owned(),
-        };
-        let temporary = temporary_beside(&path);
-        File::create_new(&temporary)?;
-        fs::remove_file(temporary)?;
-        Ok(Self::Regular(path))
+    }
+
+    /// Returns whether each write replaces the one before.
+    pub(crate) fn is_regular(&self) -> bool {
+        matches!(self.destination, Destination::Regular(_))
     }
 
     /// Returns whether a write would replace an earlier file.
     pub(crate) fn exists(&self) -> bool {
-        matches!(self, Self::Regular(path) if path.exists())
+        matches!(&self.destination, Destination::Regular(path) if path.exists())
     }
 
     /// Writes the text. A regular file has either all of it or its earlier content.
-    pub(crate) fn write(self, text: &str) -> io::Result<()> {
-        let path = match self {
-            Self::Open(mut file) => return file.write_all(text.as_bytes()),
-            Self::Regular(path) => path,
+    pub(crate) fn write(&self, text: &str) -> Result<(), String> {
+        let written = match &self.destination {
+            Destination::Open(file) => (&*file).write_all(text.as_bytes()),
+            Destination::Regular(path) => replace(path, text),
         };
-        let temporary = temporary_beside(&path);
-        let mut file = File::create_new(&temporary)?;
-        let mut replace = || {
-            if let Ok(earlier) = fs::metadata(&path) {
-                // Some file systems have no permissions.
-                let _ = file.set_permissions(earlier.permissions());
-            }
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&temporary, &path)
-        };
-        replace().inspect_err(|_| drop(fs::remove_file(&temporary)))
+        written.map_err(|error| format!("cannot write {}: {error}", self.name))
     }
+}
+
+fn find_destination(path: &Path) -> io::Result<Destination> {
+    let name = path.as_os_str().as_encoded_bytes();
+    let taken = || io::Error::other("standard output has the messages; name a file of its own");
+    if name == b"-" {
+        return Err(taken());
+    }
+    let path = match File::options().append(true).open(path) {
+        Ok(file) if is_descriptor(path) || !file.metadata()?.is_file() => {
+            return Ok(Destination::Open(file));
+        }
+        // The rename would delete the committed messages.
+        Ok(file) if is_standard_output(&file)? => return Err(taken()),
+        // Keeps a symbolic link.
+        Ok(_) => fs::canonicalize(path)?,
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        Err(error) if name.ends_with(b"/") || path.file_name().is_none() => return Err(error),
+        Err(_) => std::path::absolute(path)?,
+    };
+    let temporary = temporary_beside(&path);
+    File::create_new(&temporary)?;
+    fs::remove_file(temporary)?;
+    Ok(Destination::Regular(path))
+}
+
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let temporary = temporary_beside(path);
+    let mut file = File::create_new(&temporary)?;
+    let mut fill_and_rename = || {
+        if let Ok(earlier) = fs::metadata(path) {
+            // Some file systems have no permissions.
+            let _ = file.set_permissions(earlier.permissions());
+        }
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&temporary, path)
+    };
+    fill_and_rename().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    // A crash of the machine could undo the rename. Not every folder can be opened or synced.
+    if let Some(Ok(folder)) = path.parent().map(File::open) {
+        let _ = folder.sync_all();
+    }
+    Ok(())
+}
+
+fn is_standard_output(file: &File) -> io::Result<bool> {
+    let (file, output) = (fstat(file)?, fstat(io::stdout())?);
+    Ok((file.st_dev, file.st_ino) == (output.st_dev, output.st_ino))
 }
 
 /// Returns whether the path names a descriptor of the process, which can refer to its log file.
@@ -86,7 +124,7 @@ mod tests {
     #[test]
     fn a_check_leaves_nothing_in_the_folder() {
         let folder = tempfile::tempdir().unwrap();
-        let file = ResultFile::check(&folder.path().join("new")).unwrap();
+        let file = ResultFile::check("--out", &folder.path().join("new")).unwrap();
         assert!(!file.exists());
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
     }
@@ -98,7 +136,8 @@ mod tests {
         fs::write(&target, "earlier").unwrap();
         fs::set_permissions(&target, fs::Permissions::from_mode(0o640)).unwrap();
         symlink(&target, &link).unwrap();
-        ResultFile::check(&link).unwrap().write("new").unwrap();
+        let file = ResultFile::check("--out", &link).unwrap();
+        file.write("new").unwrap();
         assert!(link.is_symlink());
         assert_eq!(fs::read_to_string(&target).unwrap(), "new");
         let mode = fs::metadata(&target).unwrap().permissions().mode();

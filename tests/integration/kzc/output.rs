@@ -3,6 +3,7 @@
 use std::fs;
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use rustix::process::Signal;
 
 use super::jobs::{HEADER, JOB, ranges_file};
 use super::running::{Running, cluster, consume, words};
@@ -84,6 +85,59 @@ fn an_unwritable_output_fails_and_commits_nothing() {
         }
         assert_eq!(stored(&cluster, 0).unwrap_or(0), 0);
     }
+}
+
+#[test]
+fn the_ranges_of_a_killed_worker_cover_its_commits() {
+    let cluster = cluster(1);
+    (0..6).for_each(|_| fill(&cluster));
+    let (_folder, file) = ranges_file("earlier");
+    let more = [
+        "--ranges-out",
+        &file,
+        "--property",
+        "auto.commit.interval.ms=20",
+    ];
+    let mut running = Running::on(&cluster, "consume", &[&JOB[..], &more].concat());
+    let mut lines = running.lines();
+    lines.by_ref().take(1_001).for_each(drop);
+    wait_until(LIMIT, "a commit", || stored(&cluster, 0) > Some(0));
+    running.signal(Signal::KILL);
+    let printed = i64::try_from(1_001 + lines.count()).unwrap();
+    let ranges = fs::read_to_string(&file).unwrap();
+    let end = ranges.strip_prefix(&format!("{HEADER}orders,0,0,"));
+    let end: i64 = end.unwrap().trim().parse().unwrap();
+    assert!(
+        (stored(&cluster, 0).unwrap()..=printed).contains(&end),
+        "{end}"
+    );
+}
+
+#[test]
+fn unwritable_ranges_prevent_the_commit() {
+    let cluster = cluster(1);
+    fill(&cluster);
+    let (folder, file) = ranges_file("earlier");
+    let more = [&JOB[..], &["--ranges-out", &file]].concat();
+    let mut running = Running::on(&cluster, "consume", &more);
+    let mut lines = running.lines();
+    lines.next().unwrap().unwrap();
+    // The first commit may be writing its file.
+    wait_until(LIMIT, "the start", || stored(&cluster, 0) == Some(0));
+    drop(folder);
+    lines.for_each(drop);
+    assert_eq!(running.end(), 1);
+    assert!(running.stderr().contains("kzc: cannot write --ranges-out"));
+    assert_eq!(stored(&cluster, 0), Some(0));
+}
+
+#[test]
+fn ranges_out_does_not_replace_the_output() {
+    let cluster = cluster_with_orders(1, 3);
+    let (_folder, file) = ranges_file("");
+    let more = [&JOB[..], &["--ranges-out", &file]].concat();
+    let mut running = redirected(&cluster, "consume", &more, &format!("> {file}"));
+    assert_eq!(running.end(), 2);
 }
 
 /// Starts a command with a redirection of the shell.

@@ -1,12 +1,17 @@
 //! `kzc consume` prints messages.
 //!
+//! - `command`: prepares a run, and reports its result
+//! - `selection`: the topics, partitions or ranges to read
 //! - `consumption`: reads the streams until the run ends
 //! - `console_options`: the options of `kafka-console-consumer`
 //! - `output_format`, `deserializer`, `json_string`: turn a message into a line
 //! - `output`: writes the lines
+//! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
 //! - `kcat_options`: names the replacements of kcat's options
 //! - `incomplete_report`: lists the partitions that a job has not finished
 
+mod checkpoint;
+mod command;
 pub(crate) mod console_options;
 mod consumption;
 mod deserializer;
@@ -14,6 +19,9 @@ mod incomplete_report;
 mod json_string;
 pub(crate) mod kcat_options;
 mod output;
+mod output_file;
 pub(crate) mod output_format;
+mod ranges_out;
+mod selection;
 
-pub(crate) use consumption::consume;
+pub(crate) use command::consume;

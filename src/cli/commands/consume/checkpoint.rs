@@ -1,0 +1,73 @@
+//! Stores the files of a run before each commit.
+
+use std::sync::{Arc, OnceLock};
+
+use kafka_zk_consumer::ConsumerConnector;
+use parking_lot::Mutex;
+
+use crate::cli::commands::consume::output_file::OutputFile;
+use crate::cli::commands::consume::ranges_out::{PrintedRanges, RangesOut};
+use crate::cli::exit_error::ExitError;
+
+/// The files that must cover the messages of each commit, also after a crash.
+#[derive(Debug)]
+pub(super) struct Checkpoint {
+    output: Option<OutputFile>,
+    /// Also locked during a sync, because only one of two concurrent ones would report a failure.
+    ranges_out: Mutex<Option<RangesOut>>,
+    /// Prevents all later commits, because a second sync succeeds although the first has lost data.
+    failure: OnceLock<String>,
+}
+
+impl Checkpoint {
+    pub(super) fn new(output: Option<OutputFile>, ranges_out: Option<RangesOut>) -> Self {
+        Self {
+            output,
+            ranges_out: Mutex::new(ranges_out),
+            failure: OnceLock::new(),
+        }
+    }
+
+    /// Stores the files before each commit of `connector`.
+    pub(super) fn precede_commits_of(self: &Arc<Self>, connector: &ConsumerConnector) {
+        let this = Arc::clone(self);
+        connector.set_commit_hook(move |ranges| Ok(this.save(Some(ranges))?));
+    }
+
+    /// Syncs the output. Also fails after an earlier failure.
+    pub(super) fn sync(&self) -> Result<(), ExitError> {
+        self.save(None).map_err(ExitError::Runtime)
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.failure.get().is_some()
+    }
+
+    /// Writes the ranges of a run with this result, and adds a failure to it.
+    pub(super) fn finish(
+        &self,
+        ranges: &PrintedRanges,
+        result: Result<(), ExitError>,
+    ) -> Result<(), ExitError> {
+        match &*self.ranges_out.lock() {
+            Some(ranges_out) => ranges_out.finish(ranges, result),
+            None => result,
+        }
+    }
+
+    fn save(&self, ranges: Option<&PrintedRanges>) -> Result<(), String> {
+        let mut ranges_out = self.ranges_out.lock();
+        if let Some(failure) = self.failure.get() {
+            return Err(failure.clone());
+        }
+        // The output comes first, so that the ranges list no message that a crash can remove.
+        let synced = self.output.as_ref().map_or(Ok(()), OutputFile::sync);
+        synced
+            .map_err(|error| format!("cannot sync standard output: {error}"))
+            .and_then(|()| match ranges_out.as_mut().zip(ranges) {
+                Some((ranges_out, ranges)) => ranges_out.update(ranges),
+                None => Ok(()),
+            })
+            .map_err(|failure| self.failure.get_or_init(|| failure).clone())
+    }
+}

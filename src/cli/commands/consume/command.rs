@@ -1,0 +1,79 @@
+//! Prepares a run of `kzc consume`, and reports its result.
+
+use std::sync::Arc;
+
+use kafka_zk_consumer::{ConsumerConnector, MessageStream};
+
+use crate::cli::commands::consume::checkpoint::Checkpoint;
+use crate::cli::commands::consume::consumption::Consumption;
+use crate::cli::commands::consume::output::Output;
+use crate::cli::commands::consume::output_file::OutputFile;
+use crate::cli::commands::consume::ranges_out::RangesOut;
+use crate::cli::commands::consume::selection::subscription;
+use crate::cli::consume_arguments::ConsumeArguments;
+use crate::cli::ending::Ending;
+use crate::cli::exit_error::ExitError;
+use crate::cli::settings::Settings;
+use crate::cli::status_line::print_status;
+use crate::cli::{session, standard_output, start_position};
+
+/// Prints messages until the run ends.
+pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(), ExitError> {
+    // First, because a restart for Kerberos would hide that it was closed.
+    let sink = standard_output::open()?;
+    let settings = Settings::for_consume(arguments)?;
+    let (console, config) = (&arguments.console, &settings.config);
+    console.check((!settings.is_temporary).then(|| config.group_id()))?;
+    let properties = &arguments.common.properties;
+    let format = console.format(properties, &arguments.print, arguments.json)?;
+    let subscription = subscription(arguments, config)?;
+    let ranges_out = arguments.ranges_out.as_deref();
+    let ranges_out = ranges_out.map(RangesOut::check).transpose()?;
+    let file = OutputFile::of(&sink).map_err(|error| standard_output::failure(&error))?;
+    // The offsets of a temporary group end with the run, so no file must outlast them.
+    let moves_group = !settings.is_temporary && config.auto_commit_enable();
+    let checkpoint = Arc::new(Checkpoint::new(file.filter(|_| moves_group), ranges_out));
+    let output = Output::new(sink, format, config.on_bad_message());
+    let consumption = Consumption::new(arguments, &settings, &output, &checkpoint, ending);
+    let mut reader = None;
+    let join = |connector: &ConsumerConnector| {
+        if moves_group {
+            checkpoint.precede_commits_of(connector);
+        }
+        let streams = subscription.join(connector)?;
+        start_position::seek(connector, arguments, config.stop_at_time())?;
+        reader = Some(connector.clone());
+        consumption.set_streams(streams.len());
+        Ok(streams)
+    };
+    let read = |_, stream: &mut MessageStream| consumption.read(stream);
+    let mut result = session::run(&settings, join, ending, &consumption.progress, read)
+        .and_then(|()| consumption.check_complete())
+        .map_err(|failure| name_time_option(arguments, failure));
+    if let Some(connector) = &reader {
+        result = checkpoint.finish(&connector.ranges_read(), result);
+    }
+    if result.is_ok() || output.written() > 0 {
+        print_total(output.written(), settings.starts_at_end(arguments));
+    }
+    result
+}
+
+fn print_total(written: u64, starts_at_end: bool) {
+    if written == 0 && starts_at_end {
+        print_status(
+            "kzc: the run began after the newest message; --from-beginning reads the old ones",
+        );
+    }
+    print_status(&format!("Processed a total of {written} messages"));
+}
+
+/// Replaces the key in an error of the library with the option that has set it.
+fn name_time_option(arguments: &ConsumeArguments, failure: ExitError) -> ExitError {
+    let named = |text: String| text.replace("configuration `stop.at.time`", "--until-time");
+    match (arguments.until_time, failure) {
+        (Some(_), ExitError::Usage(text)) => ExitError::Usage(named(text)),
+        (Some(_), ExitError::Runtime(text)) => ExitError::Runtime(named(text)),
+        (_, failure) => failure,
+    }
+}

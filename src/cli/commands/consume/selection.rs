@@ -1,0 +1,51 @@
+//! Finds the topics, partitions or ranges that the options select.
+
+use kafka_zk_consumer::{ConsumerConfig, GroupAdmin, TopicFilter, TopicPartition};
+
+use crate::cli::consume_arguments::ConsumeArguments;
+use crate::cli::exit_error::ExitError;
+use crate::cli::files::ranges_file::RangesFile;
+use crate::cli::printable::printable;
+use crate::cli::session::Subscription;
+
+/// Returns the topics, partition or ranges to read. Fails if a regular expression or the file is invalid.
+pub(super) fn subscription(
+    arguments: &ConsumeArguments,
+    config: &ConsumerConfig,
+) -> Result<Subscription, ExitError> {
+    let streams = arguments.common.streams;
+    let topics = &arguments.topics;
+    if let Some(path) = &topics.ranges {
+        return Ok(Subscription::Ranges(RangesFile::read(path)?, streams));
+    }
+    let filter = match (&topics.whitelist, &topics.blacklist) {
+        (Some(regex), _) => TopicFilter::whitelist(regex),
+        (None, Some(regex)) => TopicFilter::blacklist(regex),
+        (None, None) => return of_topic(arguments, config),
+    };
+    filter
+        .map(|filter| Subscription::Filter(filter, streams))
+        .map_err(|error| ExitError::usage(&error))
+}
+
+fn of_topic(
+    arguments: &ConsumeArguments,
+    config: &ConsumerConfig,
+) -> Result<Subscription, ExitError> {
+    let topic = arguments.topics.topic.clone().unwrap_or_default();
+    if topic.contains([',', '|', '*']) {
+        return Err(ExitError::Usage(format!(
+            "invalid topic name `{}`: --topic takes one name; for several topics, pass --include",
+            printable(&topic)
+        )));
+    }
+    let streams = arguments.common.streams;
+    Ok(match arguments.partition {
+        Some(number) => Subscription::Partitions(vec![TopicPartition::new(topic, number)], 1),
+        None if arguments.chooses_partitions() => {
+            let logs = GroupAdmin::connect(config)?.topics(&[topic])?;
+            Subscription::Partitions(logs.into_keys().collect(), streams)
+        }
+        None => Subscription::Topic(topic, streams),
+    })
+}
