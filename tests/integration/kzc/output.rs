@@ -140,6 +140,23 @@ fn ranges_out_does_not_replace_the_output() {
     assert_eq!(running.end(), 2);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn appending_to_half_a_line_ends_it_with_a_warning() {
+    let cluster = cluster(1);
+    cluster.produce(TOPIC, 0, ["whole"]).unwrap();
+    let (_folder, file) = ranges_file("who");
+    let mut running = redirected(&cluster, "consume", &JOB, &format!(">> {file}"));
+    assert_eq!(running.end(), 0);
+    assert!(
+        running
+            .stderr()
+            .contains("warning: the output file ended within a line")
+    );
+    assert_eq!(fs::read_to_string(&file).unwrap(), "who\nwhole\n");
+    assert_eq!(stored(&cluster, 0), Some(1));
+}
+
 /// Starts a command with a redirection of the shell.
 fn redirected(cluster: &EmbeddedCluster, command: &str, more: &[&str], to: &str) -> Running {
     let words = words(cluster, command, more);

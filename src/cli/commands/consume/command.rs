@@ -1,5 +1,7 @@
 //! Prepares a run of `kzc consume`, and reports its result.
 
+use std::fs::File;
+use std::io;
 use std::sync::Arc;
 
 use kafka_zk_consumer::{ConsumerConnector, MessageStream};
@@ -8,6 +10,7 @@ use crate::cli::commands::consume::checkpoint::Checkpoint;
 use crate::cli::commands::consume::consumption::Consumption;
 use crate::cli::commands::consume::output::Output;
 use crate::cli::commands::consume::output_file::OutputFile;
+use crate::cli::commands::consume::output_format::OutputFormat;
 use crate::cli::commands::consume::ranges_out::RangesOut;
 use crate::cli::commands::consume::selection::subscription;
 use crate::cli::consume_arguments::ConsumeArguments;
@@ -29,7 +32,7 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
     let subscription = subscription(arguments, config)?;
     let ranges_out = arguments.ranges_out.as_deref();
     let ranges_out = ranges_out.map(RangesOut::check).transpose()?;
-    let file = OutputFile::of(&sink).map_err(|error| standard_output::failure(&error))?;
+    let file = prepare_file(&sink, &format).map_err(|error| standard_output::failure(&error))?;
     // The offsets of a temporary group end with the run, so no file must outlast them.
     let moves_group = !settings.is_temporary && config.auto_commit_enable();
     let checkpoint = Arc::new(Checkpoint::new(file.filter(|_| moves_group), ranges_out));
@@ -57,6 +60,15 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
         print_total(output.written(), settings.starts_at_end(arguments));
     }
     result
+}
+
+/// Returns the output if it is a regular file, and ends a line that a killed run has left there.
+fn prepare_file(sink: &File, format: &OutputFormat) -> io::Result<Option<OutputFile>> {
+    let file = OutputFile::of(sink)?;
+    if let Some(file) = &file {
+        file.end_last_line(format.line_end())?;
+    }
+    Ok(file)
 }
 
 fn print_total(written: u64, starts_at_end: bool) {

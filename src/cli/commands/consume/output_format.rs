@@ -76,6 +76,15 @@ impl<'a> From<&'a Message> for Record<'a> {
 }
 
 impl OutputFormat {
+    /// Returns the bytes that follow each message. Empty if the format prints nothing.
+    pub(super) fn line_end(&self) -> &[u8] {
+        match self {
+            Self::Fields(format) if format.fields.is_empty() => b"",
+            Self::Fields(format) => &format.line_separator,
+            Self::Json => b"\n",
+        }
+    }
+
     /// Appends a message with its line end. Fails if a deserializer rejects it.
     pub(crate) fn append(&self, record: &Record<'_>, line: &mut Vec<u8>) -> Result<(), String> {
         match self {
