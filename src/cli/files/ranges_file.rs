@@ -10,9 +10,6 @@ use crate::cli::files::text_table::{TextTable, whole_number};
 
 const COLUMNS: [&str; 4] = ["topic", "partition", "start", "end"];
 
-/// Maximum number of lines that an error quotes. Two ranges overlap.
-const QUOTED_LINES: usize = 2;
-
 /// The ranges of `--ranges`.
 #[derive(Debug)]
 pub(crate) struct RangesFile {
@@ -28,10 +25,19 @@ struct RangeRow {
 }
 
 impl RangesFile {
-    /// Reads a file, or standard input for `-`.
+    /// Reads a file, or standard input for `-`. Joins ranges that overlap, with a warning.
     pub(crate) fn read(path: &Path) -> Result<Self, ExitError> {
         let table = TextTable::read(path)?;
-        let rows = table.rows(COLUMNS, false, RangeRow::parse)?;
+        let mut rows = table.rows(COLUMNS, false, RangeRow::parse)?;
+        let shortened = remove_overlaps(&mut rows);
+        if let Some(line) = shortened.iter().min() {
+            log::warn!(
+                "--ranges {}: {} of the ranges overlap others, the first in line {line}; \
+                 each message is printed once",
+                path.display(),
+                shortened.len()
+            );
+        }
         Ok(Self { table, rows })
     }
 
@@ -40,29 +46,26 @@ impl RangesFile {
         rows.map(|row| (row.partition.clone(), row.range.clone()))
     }
 
-    /// Adds the file and its lines to an error of the library that rejects a range.
+    /// Adds the file and its line to an error of the library that rejects a range.
     pub(crate) fn locate(&self, error: &Error) -> ExitError {
         let failure = ExitError::library(error);
         let text = match error {
             Error::InvalidArgument { reason, .. } => reason.clone(),
             _ => failure.text().to_owned(),
         };
-        let lines = self.lines_of(error).into_iter().take(QUOTED_LINES);
-        let reasons = [text.as_str(), "this is the other range"];
-        let located = lines.zip(reasons);
-        let located = located.map(|(line, reason)| self.table.locate(line, reason));
-        let located = Vec::from_iter(located).join("\n");
-        match failure {
-            _ if located.is_empty() => failure,
-            ExitError::Usage(_) => ExitError::Usage(located),
-            _ => ExitError::Runtime(located),
+        let located = |line| self.table.locate(line, &text);
+        match (self.line_of(error).map(located), failure) {
+            (None, failure) => failure,
+            (Some(located), ExitError::Usage(_)) => ExitError::Usage(located),
+            (Some(located), _) => ExitError::Runtime(located),
         }
     }
 
-    /// Returns the lines of the ranges that an error names, or the first line of its partition or topic.
-    fn lines_of(&self, error: &Error) -> Vec<usize> {
+    /// Returns the line of the range that an error names, or the first line of its partition or topic.
+    fn line_of(&self, error: &Error) -> Option<usize> {
         let first = |fits: &dyn Fn(&RangeRow) -> bool| {
-            Vec::from_iter(self.rows.iter().find(|row| fits(row)).map(|row| row.line))
+            let rows = self.rows.iter();
+            rows.filter(|row| fits(row)).map(|row| row.line).min()
         };
         match error {
             Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. } => {
@@ -79,18 +82,33 @@ impl RangesFile {
                     .split(|word| word.contains('/'))
                     .next()
                     .unwrap_or_default();
-                let rows = self.rows.iter().filter(|row| is_named(row));
-                let rows = rows.filter(|row| ranges.contains(&&*format!("{:?}", row.range)));
-                let lines: Vec<usize> = rows.map(|row| row.line).collect();
-                if lines.is_empty() {
-                    first(&is_named)
-                } else {
-                    lines
-                }
+                first(&|row| is_named(row) && ranges.contains(&&*format!("{:?}", row.range)))
+                    .or_else(|| first(&is_named))
             }
-            _ => Vec::new(),
+            _ => None,
         }
     }
+}
+
+/// Sorts the rows, and removes from each the offsets of those before it. Returns the lines that lose offsets.
+///
+/// Unlike a merge, this keeps a line for each range, which an error can quote.
+fn remove_overlaps(rows: &mut Vec<RangeRow>) -> Vec<usize> {
+    rows.sort_by(|a, b| (&a.partition, a.range.start).cmp(&(&b.partition, b.range.start)));
+    let mut shortened = Vec::new();
+    let mut last: Option<(TopicPartition, i64)> = None;
+    rows.retain_mut(|row| {
+        let of_partition = last.take().filter(|(of, _)| *of == row.partition);
+        let covered = of_partition.map_or(row.range.start, |(_, end)| end);
+        last = Some((row.partition.clone(), covered.max(row.range.end)));
+        if row.range.is_empty() || covered <= row.range.start {
+            return true;
+        }
+        shortened.push(row.line);
+        row.range.start = covered;
+        !row.range.is_empty()
+    });
+    shortened
 }
 
 impl RangeRow {
@@ -134,5 +152,17 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         assert!(RangesFile::read(file.path()).unwrap().ranges().eq(ranges));
+    }
+
+    #[test]
+    fn overlapping_ranges_cover_each_offset_once() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text =
+            "a,0,5,20\na,1,0,9\na,0,0,10\na,0,6,8\na,0,7,7\na,0,5,20\na,0,19,21\na,0,30,31\n";
+        std::fs::write(&file, text).unwrap();
+        let file = RangesFile::read(file.path()).unwrap();
+        let ranges = Vec::from_iter(file.ranges().map(|(of, range)| (of.partition(), range)));
+        let of_first = [0..10, 10..20, 7..7, 20..21, 30..31].map(|range| (0, range));
+        assert_eq!(ranges, [&of_first[..], &[(1, 0..9)]].concat());
     }
 }

@@ -141,6 +141,18 @@ fn reads_ranges_that_a_spreadsheet_has_saved() {
 }
 
 #[test]
+fn joins_the_overlapping_ranges_of_two_workers() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    let (_folder, file) = ranges_file(&format!("{HEADER}orders,0,0,2\n{HEADER}orders,0,1,3\n"));
+    let (status, stdout, stderr) = run_words(&cluster, &format!("--ranges {file}"));
+    assert_eq!((status, &*stdout), (0, "0:23a\n0:23b\n0:24a\n"), "{stderr}");
+    assert!(
+        stderr.contains("overlap others, the first in line 4"),
+        "{stderr}"
+    );
+}
+
+#[test]
 fn reads_ranges_from_standard_input() {
     let cluster = three_days(BrokerVersion::V2_3);
     let zookeeper = cluster.connect_string();
@@ -159,7 +171,7 @@ fn a_bad_range_names_its_line_and_keeps_the_file() {
     for (row, status, reason) in [
         ("orders,0,4,7", 2, "outside the log"),
         ("orders,1,1,4", 2, "outside the log"),
-        ("orders,0,1,4", 2, "overlap"),
+        ("orders,0,1,9", 2, "outside the log"),
         ("orders,1,5,4", 2, "end 4 is before start 5"),
         ("orders,2,0,1", 2, "orders/2 does not exist"),
         ("order,0,0,1", 1, "did you mean orders?"),
