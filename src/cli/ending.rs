@@ -84,6 +84,11 @@ impl Ending {
         self.interrupted.load(Ordering::Relaxed)
     }
 
+    /// Returns the flag that the first signal sets, for a thread that outlives the run.
+    pub(crate) fn interruption(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.interrupted)
+    }
+
     /// Returns the failure of the run. Later calls return `Ok`.
     pub(crate) fn outcome(&self) -> Result<(), ExitError> {
         let mut failure = self.failure.lock();

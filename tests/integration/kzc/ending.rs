@@ -1,7 +1,9 @@
 //! Signals and closed pipes.
 
 use std::io::Write;
+use std::thread;
 
+use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 
 use super::running::{Running, cluster, consume, run, words};
@@ -85,6 +87,43 @@ fn signals_end_a_producer_that_waits_for_input() {
         assert_eq!(running.end(), 0);
         drop(input);
     }
+}
+
+#[test]
+fn a_signalled_producer_sends_all_lines_that_it_has_read() {
+    let cluster = cluster(1);
+    let log_end = || cluster.describe().partition("orders", 0).unwrap().log_end;
+    // More than a batch and a pipe, and less than the tool reads ahead.
+    let lines = format!("{}\n", "x".repeat(999)).repeat(3_000);
+    for (rest, status) in [("", 0), ("part", 1)] {
+        let before = log_end();
+        let mut running = Running::on(&cluster, "produce", &[]);
+        let mut input = running.child().stdin.take().unwrap();
+        input
+            .write_all(format!("{lines}{rest}").as_bytes())
+            .unwrap();
+        wait_until(LIMIT, "an empty pipe", || ioctl_fionread(&input) == Ok(0));
+        wait_until(LIMIT, "a message", || log_end() > before);
+        assert_eq!(running.signal(Signal::TERM), status);
+        assert_eq!(log_end() - before, 3_000);
+        assert_eq!(running.stderr().contains("from line 3001 on"), status == 1);
+    }
+}
+
+#[test]
+fn a_signalled_producer_fails_if_input_is_waiting() {
+    let cluster = cluster(1);
+    let log_end = || cluster.describe().partition("orders", 0).unwrap().log_end;
+    let mut running = Running::on(&cluster, "produce", &[]);
+    let mut input = running.child().stdin.take().unwrap();
+    // Each write is a whole line, and the last one fails at the exit.
+    let line = format!("{}\n", "x".repeat(1_023));
+    let writer = thread::spawn(move || while input.write_all(line.as_bytes()).is_ok() {});
+    wait_until(LIMIT, "a message", || log_end() > 0);
+    assert_eq!(running.signal(Signal::TERM), 1);
+    writer.join().unwrap();
+    let rest = format!("the input from line {} on was not sent", log_end() + 1);
+    assert!(running.stderr().contains(&rest));
 }
 
 #[test]

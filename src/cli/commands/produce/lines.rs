@@ -1,28 +1,19 @@
-//! Reads the lines of standard input.
+//! Splits the input into lines.
 
-use std::io::Read;
+use std::mem;
 use std::ops::Range;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
-use std::{io, mem, thread};
 
 use crate::cli::commands::produce::input_encoding::{InputDecoder, MARK};
 use crate::cli::commands::produce::input_message::InputMessage;
 use crate::cli::commands::produce::line_batch::LineBatch;
 use crate::cli::commands::produce::line_format::LineFormat;
+use crate::cli::commands::produce::standard_input::Piece;
 use crate::cli::exit_error::ExitError;
 
 /// Maximum size of a line, in MiB. Sending it needs several copies.
 const LONGEST: usize = 16;
-
-/// Size of a read.
-const PIECE: usize = 64 * 1024;
-
-/// Number of pieces that are read ahead.
-const PIECES: usize = 64;
-
-/// The bytes of one read. Empty at the end of the input.
-type Piece = Result<Vec<u8>, String>;
 
 /// Parses the lines that another thread reads, and adds their messages to batches.
 #[derive(Debug)]
@@ -35,7 +26,9 @@ pub(super) struct LineReader {
     number: u64,
     /// The error of the decoder, which follows the lines in `text`.
     invalid: Option<String>,
-    /// The run has ended, so only the lines in `text` remain.
+    /// The last piece of the input has arrived.
+    has_last_piece: bool,
+    /// The pieces have ended before the input, so only the complete lines in `text` remain.
     is_stopped: bool,
     /// How the input has ended. `None` until then.
     end: Option<Result<(), ExitError>>,
@@ -64,17 +57,7 @@ struct LineBuffer {
 }
 
 impl LineReader {
-    /// Reads standard input in a new thread, which ends with the process. Nothing can interrupt the read.
-    pub(super) fn of_standard_input(format: LineFormat) -> Result<Self, ExitError> {
-        let (sender, pieces) = sync_channel(PIECES);
-        thread::Builder::new()
-            .name(String::from("stdin"))
-            .spawn(move || read_pieces(io::stdin().lock(), &sender))
-            .map_err(|error| ExitError::runtime("starting a thread for standard input", &error))?;
-        Ok(Self::new(pieces, format))
-    }
-
-    fn new(pieces: Receiver<Piece>, format: LineFormat) -> Self {
+    pub(super) fn new(pieces: Receiver<Piece>, format: LineFormat) -> Self {
         Self {
             pieces,
             format,
@@ -82,6 +65,7 @@ impl LineReader {
             text: LineBuffer::default(),
             number: 1,
             invalid: None,
+            has_last_piece: false,
             is_stopped: false,
             end: None,
         }
@@ -113,18 +97,21 @@ impl LineReader {
         self.end.take()
     }
 
-    /// Stops reading. Returns whether lines may have waited for the detection of the encoding or the line end.
+    /// Returns the number of the first line that was not added, and whether a part of it was read.
     ///
-    /// [`fill`](Self::fill) then adds them, without an incomplete last line.
-    pub(super) fn release_held_lines(&mut self) -> bool {
+    /// `None` unless the reading thread has stopped before the end of the input.
+    pub(super) fn stopped_at(&self) -> Option<(u64, bool)> {
+        let has_part = self.text.start < self.text.bytes.len() || self.invalid.is_some();
+        self.is_stopped.then_some((self.number, has_part))
+    }
+
+    /// Releases the complete lines that have waited for the detection of the encoding or the line end.
+    fn stop(&mut self) {
         self.is_stopped = true;
-        if self.text.line_end.is_some() {
-            return false;
+        self.invalid = self.decode(&[]).err();
+        if self.text.line_end.is_none() {
+            self.text.select_line_end();
         }
-        // An incomplete character belongs to the incomplete line.
-        let _ = self.decode(&[]);
-        self.text.select_line_end();
-        true
     }
 
     fn decode(&mut self, piece: &[u8]) -> Result<(), String> {
@@ -150,10 +137,12 @@ impl LineReader {
             match self.pieces.recv_timeout(timeout) {
                 Ok(piece) => {
                     let piece = piece.map_err(|reason| self.failed(&reason))?;
+                    self.has_last_piece = piece.is_empty();
                     self.invalid = self.decode(&piece).err();
                 }
                 Err(RecvTimeoutError::Timeout) => return Err(NoLine::Timeout),
-                Err(RecvTimeoutError::Disconnected) => self.text.is_complete = true,
+                Err(_) if self.has_last_piece => self.text.is_complete = true,
+                Err(RecvTimeoutError::Disconnected) => self.stop(),
             }
         }
     }
@@ -247,31 +236,20 @@ impl LineBuffer {
     }
 }
 
-/// Sends the input until its end, its first error, or the end of the receiver.
-fn read_pieces(mut input: impl Read, sender: &SyncSender<Piece>) {
-    let mut buffer = vec![0; PIECE];
-    loop {
-        let piece = match input.read(&mut buffer) {
-            Ok(count) => Ok(buffer.get(..count).unwrap_or_default().to_vec()),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(error) => Err(format!("cannot read standard input: {error}")),
-        };
-        let is_last = piece.as_ref().map_or(true, Vec::is_empty);
-        if sender.send(piece).is_err() || is_last {
-            return;
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::AtomicBool;
+    use std::sync::mpsc::sync_channel;
+    use std::{io, thread};
+
     use super::*;
     use crate::cli::commands::produce::line_batch::tests::LIMITS;
     use crate::cli::commands::produce::line_format::TextFormat;
+    use crate::cli::commands::produce::standard_input::{PIECE, read_pieces};
 
     fn lines_of(input: &[u8], piece: usize, separator: Option<&str>) -> LineReader {
-        let (sender, receiver) = sync_channel(input.len().div_ceil(piece));
-        for piece in input.chunks(piece) {
+        let (sender, receiver) = sync_channel(input.len().div_ceil(piece) + 1);
+        for piece in input.chunks(piece).chain([&[][..]]) {
             sender.send(Ok(piece.to_vec())).unwrap();
         }
         let format = TextFormat {
@@ -323,8 +301,9 @@ mod tests {
             sender.send(Ok(input.to_vec())).unwrap();
             let mut lines = LineReader::new(receiver, LineFormat::Text(TextFormat::default()));
             assert!(values(&mut lines).is_empty() && !lines.has_ended());
-            assert!(lines.release_held_lines());
+            drop(sender);
             assert_eq!(values(&mut lines).len(), 2);
+            assert_eq!(lines.stopped_at(), Some((3, true)));
             assert!(matches!(lines.take_end(), Some(Ok(()))));
         }
     }
@@ -355,7 +334,8 @@ mod tests {
     #[test]
     fn an_endless_line_fails_at_the_limit() {
         let (sender, receiver) = sync_channel(1);
-        let reader = thread::spawn(move || read_pieces(io::repeat(0), &sender));
+        let reader =
+            thread::spawn(move || read_pieces(io::repeat(0), &sender, &AtomicBool::new(false)));
         let mut lines = LineReader::new(receiver, LineFormat::Json);
         while !lines.has_ended() {
             assert!(values(&mut lines).is_empty());

@@ -2,6 +2,7 @@
 //!
 //! - `production`: collects one batch while it sends another, until the input ends
 //! - `produce_settings`, `console_options`: the configuration, with the options of `kafka-console-producer`
+//! - `standard_input`: reads ahead, until the end of the input or a signal
 //! - `input_encoding`, `lines`: split the input into lines
 //! - `line_format`, `json_line`, `input_message`: turn a line into a message
 //! - `line_batch`, `partitioner`: collect and encode the messages of each partition
@@ -21,5 +22,6 @@ mod produce_settings;
 pub(crate) mod producer;
 mod production;
 mod send_window;
+mod standard_input;
 
 pub(crate) use production::produce;

@@ -12,6 +12,7 @@ use crate::cli::commands::produce::line_batch::{BatchFormat, LineBatch};
 use crate::cli::commands::produce::lines::LineReader;
 use crate::cli::commands::produce::produce_settings::ProduceSettings;
 use crate::cli::commands::produce::producer::{Producer, chain};
+use crate::cli::commands::produce::standard_input::{has_unread_bytes, read_ahead};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
@@ -24,7 +25,7 @@ const CREATION_ATTEMPTS: usize = 12;
 /// Time limit for connecting to a broker that refuses the connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Longest wait for a line before checking whether the run has ended.
+/// Longest wait for the first line of a batch.
 const SLICE: Duration = Duration::from_millis(100);
 
 /// Time in which more lines can join the first one of a batch.
@@ -40,7 +41,6 @@ struct Production<'a> {
     format: BatchFormat<'a>,
     /// The partition of all messages. `None` uses all partitions.
     partition: Option<i32>,
-    ending: &'a Ending,
 }
 
 /// Writes the lines of standard input until it or the run ends.
@@ -64,7 +64,7 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
     sender.has_default_partitioner =
         settings.partitioner.is_none() && arguments.partition.is_none();
     let mut production = Production {
-        lines: LineReader::of_standard_input(format)?,
+        lines: LineReader::new(read_ahead(ending.interruption())?, format),
         sender,
         format: BatchFormat {
             codec: settings.codec,
@@ -72,26 +72,29 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
             headers: &arguments.headers,
         },
         partition: arguments.partition,
-        ending,
     };
     ending.defer_signals();
     let result = production.run();
     let produced = production.sender.produced();
     print_status(&format!("Produced a total of {produced} messages"));
-    result
+    // Last, because the exit discards what a writer adds to the pipe after this check.
+    result.and_then(|()| check_rest(&production.lines))
+}
+
+/// Fails if a signal has left input unsent. Its writer may have committed it.
+fn check_rest(lines: &LineReader) -> Result<(), ExitError> {
+    match lines.stopped_at() {
+        Some((line, has_part)) if has_part || has_unread_bytes() => Err(ExitError::Runtime(
+            format!("interrupted by a signal: the input from line {line} on was not sent"),
+        )),
+        _ => Ok(()),
+    }
 }
 
 impl<'a> Production<'a> {
     fn run(&mut self) -> Result<(), ExitError> {
         let mut batch = self.batch_after(0, 0);
-        let mut is_last = false;
         loop {
-            if !is_last && self.ending.is_due() {
-                is_last = true;
-                if !self.lines.release_held_lines() {
-                    return Ok(());
-                }
-            }
             if batch.is_empty() {
                 if let Some(result) = self.lines.take_end() {
                     return result;
