@@ -203,7 +203,7 @@ mod tests {
                 panic!("{parsed:?}");
             };
             let topics = arguments.topics;
-            assert_eq!(topics.topic, None);
+            assert!(topics.topic.is_empty());
             assert_eq!(topics.whitelist.or(topics.blacklist).as_deref(), Some(text));
             let error = parse(&[flag, text, "--topic", "t"]).unwrap_err();
             assert!(error.to_string().contains("cannot be used with"), "{error}");

@@ -38,6 +38,7 @@ Examples:
   kzc consume --ranges run.csv
   kzc consume --topic orders --partition 3 --offset 1200 --max-messages 1
   kzc consume --topic orders --offset -10 --exit-at-end
+  kzc consume --topic orders --topic payments --print topic,value
   kzc consume --whitelist 'orders-.*' --streams 2 --print topic,value
 
 A run prints new messages until Ctrl-C.
@@ -100,9 +101,11 @@ pub(crate) struct CommonArguments {
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 pub(crate) struct TopicArguments {
-    /// Topic to read, by its exact name
+    /// Topic to read, by its exact name; may be repeated
+    ///
+    /// --streams, --partition and --offset apply to each topic.
     #[arg(long)]
-    pub(crate) topic: Option<String>,
+    pub(crate) topic: Vec<String>,
 
     /// Read all topics whose name matches
     ///
@@ -229,7 +232,7 @@ impl ConsumeArguments {
 
     /// Returns whether the run reads chosen partitions or ranges, and so needs no group.
     pub(crate) fn chooses_partitions(&self) -> bool {
-        let has_offset = self.offset.is_some() && self.topics.topic.is_some();
+        let has_offset = self.offset.is_some() && !self.topics.topic.is_empty();
         has_offset || self.partition.is_some() || self.topics.ranges.is_some()
     }
 }

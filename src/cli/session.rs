@@ -31,7 +31,8 @@ const UNCOMMITTED: &str = "the last commit may have failed, so the next run can 
 /// Topics, partition or ranges to read, and the number of streams.
 #[derive(Debug)]
 pub(crate) enum Subscription {
-    Topic(String, usize),
+    /// These topics, with that number of streams for each.
+    Topics(Vec<String>, usize),
     Filter(TopicFilter, usize),
     /// These partitions, without the group.
     Partitions(Vec<TopicPartition>, usize),
@@ -46,8 +47,9 @@ impl Subscription {
         connector: &ConsumerConnector,
     ) -> Result<Vec<MessageStream>, ExitError> {
         Ok(match self {
-            Self::Topic(topic, streams) => {
-                let made = connector.create_message_streams([(topic.as_str(), *streams)])?;
+            Self::Topics(topics, streams) => {
+                let counts = topics.iter().map(|topic| (topic.as_str(), *streams));
+                let made = connector.create_message_streams(counts)?;
                 made.into_values().flatten().collect()
             }
             Self::Filter(filter, streams) => {

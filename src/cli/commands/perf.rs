@@ -66,7 +66,8 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
         // The detailed rows show the progress themselves.
         progress: MessageProgress::new(!arguments.show_detailed_stats, arguments.messages),
     };
-    let subscription = Subscription::Topic(arguments.topic.clone(), arguments.common.streams);
+    let subscription =
+        Subscription::Topics(vec![arguments.topic.clone()], arguments.common.streams);
     let join = |connector: &ConsumerConnector| {
         let streams = subscription.join(connector)?;
         if arguments.show_detailed_stats && !arguments.hide_header {

@@ -60,6 +60,31 @@ fn next_run_continues_from_kafka_offsets() {
 }
 
 #[test]
+fn a_repeated_topic_option_reads_each_topic_once() {
+    let cluster = cluster(2);
+    cluster.create_topic("bills", 2, 1).unwrap();
+    for (topic, partition) in [("orders", 0), ("orders", 1), ("bills", 0), ("bills", 1)] {
+        let values = [0, 1].map(|offset| format!("{}{partition}{offset}", &topic[..1]));
+        cluster.produce(topic, partition, values).unwrap();
+    }
+    for (more, expected) in [
+        (
+            "--from-beginning --group g --streams 2",
+            "b00 b01 b10 b11 o00 o01 o10 o11",
+        ),
+        ("--from-beginning --group g", ""),
+        ("--offset -1", "b01 b11 o01 o11"),
+        ("--partition 1 --offset 1", "b11 o11"),
+    ] {
+        let words = format!("--topic bills --topic orders --exit-at-end {more}");
+        let (lines, _) = consume(&cluster, &Vec::from_iter(words.split(' ')));
+        assert_eq!(lines.join(" "), expected, "{more}");
+    }
+    let (status, _, stderr) = run(&cluster, "consume", &["--topic", "bils", "--exit-at-end"]);
+    assert!(status == 1 && stderr.contains("bils"), "{stderr}");
+}
+
+#[test]
 fn whitelist_and_blacklist_select_topics() {
     let topics = ["orders-eu", "orders-us", "bills"];
     let builder = topics

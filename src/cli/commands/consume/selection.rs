@@ -1,5 +1,7 @@
 //! Finds the topics, partitions or ranges that the options select.
 
+use std::collections::BTreeSet;
+
 use kafka_zk_consumer::{ConsumerConfig, GroupAdmin, TopicFilter, TopicPartition};
 
 use crate::cli::consume_arguments::ConsumeArguments;
@@ -21,31 +23,34 @@ pub(super) fn subscription(
     let filter = match (&topics.whitelist, &topics.blacklist) {
         (Some(regex), _) => TopicFilter::whitelist(regex),
         (None, Some(regex)) => TopicFilter::blacklist(regex),
-        (None, None) => return of_topic(arguments, config),
+        (None, None) => return of_topics(arguments, config),
     };
     filter
         .map(|filter| Subscription::Filter(filter, streams))
         .map_err(|error| ExitError::usage(&error))
 }
 
-fn of_topic(
+fn of_topics(
     arguments: &ConsumeArguments,
     config: &ConsumerConfig,
 ) -> Result<Subscription, ExitError> {
-    let topic = arguments.topics.topic.clone().unwrap_or_default();
-    if topic.contains([',', '|', '*']) {
+    let topics = Vec::from_iter(BTreeSet::from_iter(arguments.topics.topic.iter().cloned()));
+    if let Some(topic) = topics.iter().find(|it| it.contains([',', '|', '*'])) {
         return Err(ExitError::Usage(format!(
-            "invalid topic name `{}`: --topic takes one name; for several topics, pass --include",
-            printable(&topic)
+            "invalid topic name `{}`: --topic takes one name; for several topics, repeat it or pass --include",
+            printable(topic)
         )));
     }
     let streams = arguments.common.streams;
     Ok(match arguments.partition {
-        Some(number) => Subscription::Partitions(vec![TopicPartition::new(topic, number)], 1),
+        Some(number) => {
+            let partitions = topics.into_iter().map(|it| TopicPartition::new(it, number));
+            Subscription::Partitions(partitions.collect(), 1)
+        }
         None if arguments.chooses_partitions() => {
-            let logs = GroupAdmin::connect(config)?.topics(&[topic])?;
+            let logs = GroupAdmin::connect(config)?.topics(&topics)?;
             Subscription::Partitions(logs.into_keys().collect(), streams)
         }
-        None => Subscription::Topic(topic, streams),
+        None => Subscription::Topics(topics, streams),
     })
 }
