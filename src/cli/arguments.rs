@@ -25,6 +25,12 @@ pub(crate) struct Arguments {
     pub(crate) command: Command,
 }
 
+impl Arguments {
+    pub(crate) fn is_quiet(&self) -> bool {
+        matches!(&self.command, Command::Consume(arguments) if arguments.quiet)
+    }
+}
+
 /// Display order of global options, after the options of the command.
 const LAST: usize = 100;
 

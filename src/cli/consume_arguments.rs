@@ -211,6 +211,12 @@ pub(crate) struct ConsumeArguments {
     #[arg(long, value_name = "FIELD,...", value_delimiter = ',', value_enum)]
     pub(crate) print: Vec<OutputField>,
 
+    /// Print nothing on standard error unless the run fails
+    ///
+    /// Messages still go to standard output. A failed run prints its warnings at the end.
+    #[arg(short, long)]
+    pub(crate) quiet: bool,
+
     /// Do not commit offsets
     ///
     /// The next run of the group reads the same messages again. Has no effect on a temporary group.

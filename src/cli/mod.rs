@@ -21,6 +21,8 @@
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `standard_output`: writes results, and reports every failure
 //! - `message_progress`, `status_line`: the progress bar, and other lines on standard error
+//! - `terminal_log`, `warnings`: print the log, and keep its warnings
+//! - `held_lines`: holds all these lines back for `--quiet`
 //! - `printable`: encodes control characters for the terminal
 //! - `files`: the files that options name
 //! - `commands`: what each command does
@@ -33,6 +35,7 @@ mod embedded_arguments;
 mod ending;
 mod exit_error;
 mod files;
+mod held_lines;
 mod limits;
 mod message_progress;
 mod printable;
@@ -44,9 +47,11 @@ mod settings;
 mod standard_output;
 mod start_position;
 mod status_line;
+mod terminal_log;
 #[cfg(test)]
 #[cfg(all(feature = "embedded", feature = "security"))]
 mod tests;
 mod value_parsers;
+mod warnings;
 
 pub(crate) use run::run;

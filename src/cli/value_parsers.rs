@@ -9,7 +9,7 @@ use jiff::civil::{Date, DateTime, Time, date};
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
 
-use crate::cli::status_line::print_status;
+use crate::cli::warnings;
 
 /// The least milliseconds that are likely to mean a time, in 1973.
 const LIKELY_MILLIS: i64 = 100_000_000_000;
@@ -49,8 +49,8 @@ pub(crate) fn time(text: &str) -> Result<i64, String> {
     let millis = any_time(text)?;
     if let Ok(1..LIKELY_MILLIS) = text.trim().parse() {
         // The log starts after the arguments are parsed.
-        print_status(&format!(
-            "warning: the time {millis} means milliseconds since 1970; write other times as 2026-12-17T08:30:00Z or 6h"
+        warnings::record(&format!(
+            "the time {millis} means milliseconds since 1970; write other times as 2026-12-17T08:30:00Z or 6h"
         ));
     }
     Ok(millis)

@@ -21,6 +21,8 @@ mod produce;
 mod reports;
 #[cfg(feature = "embedded")]
 mod running;
+#[cfg(feature = "embedded")]
+mod schedulers;
 #[cfg(all(feature = "embedded", feature = "security"))]
 mod security;
 #[cfg(all(feature = "embedded", target_os = "linux"))]

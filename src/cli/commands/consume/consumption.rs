@@ -62,7 +62,7 @@ impl<'a> Consumption<'a> {
             open_streams: AtomicUsize::new(1),
             is_output_closed: AtomicBool::new(false),
             ending,
-            progress: MessageProgress::new(shows_progress, limit),
+            progress: MessageProgress::new(shows_progress && !arguments.quiet, limit),
         }
     }
 
