@@ -201,6 +201,12 @@ pub(crate) struct ConsumeArguments {
     #[arg(long, value_name = "FILE")]
     pub(crate) ranges_out: Option<PathBuf>,
 
+    /// Write the counts, ranges and warnings of the run as JSON
+    ///
+    /// The file is also written after a failure, with its reasons. Its status is null until the run ends.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) summary_json: Option<PathBuf>,
+
     /// Print each message as a JSON object
     #[arg(long, conflicts_with = "print")]
     pub(crate) json: bool,

@@ -1,7 +1,6 @@
 //! Failures of the tool, with their exit status.
 
 use std::error::Error;
-use std::process::ExitCode;
 
 use kafka_zk_consumer::StreamError;
 
@@ -79,11 +78,11 @@ impl ExitError {
         })
     }
 
-    pub(crate) fn exit_code(&self) -> ExitCode {
+    pub(crate) fn status(&self) -> u8 {
         match self {
-            Self::Usage(_) => ExitCode::from(2),
-            Self::Runtime(_) => ExitCode::FAILURE,
-            Self::Unhealthy(_) => ExitCode::from(3),
+            Self::Runtime(_) => 1,
+            Self::Usage(_) => 2,
+            Self::Unhealthy(_) => 3,
         }
     }
 

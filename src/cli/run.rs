@@ -41,7 +41,7 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
         Err(failure) => {
             held_lines::release();
             print_status(&format!("kzc: {}", failure.text()));
-            failure.exit_code()
+            ExitCode::from(failure.status())
         }
     }
 }

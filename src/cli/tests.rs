@@ -1,7 +1,6 @@
 //! Compares the command line and the exit statuses with those of the releases.
 
 use std::collections::BTreeSet;
-use std::process::ExitCode;
 
 use clap::{Arg, Command, CommandFactory};
 
@@ -89,10 +88,8 @@ fn exit_statuses(command: &Command) -> Vec<String> {
         ("unhealthy", ExitError::Unhealthy(String::new())),
         ("usage", ExitError::Usage(String::new())),
     ];
-    let failures = failures.map(|(name, failure)| {
-        let status = (0..=u8::MAX).find(|it| ExitCode::from(*it) == failure.exit_code());
-        format!("exit status of the failure {name}: {}", status.unwrap())
-    });
+    let failures = failures
+        .map(|(name, failure)| format!("exit status of the failure {name}: {}", failure.status()));
     let listed = listed.map(|status| format!("exit status {status}: listed in the help"));
     listed.chain(failures).collect()
 }

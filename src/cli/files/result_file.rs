@@ -46,6 +46,12 @@ impl ResultFile {
         matches!(&self.destination, Destination::Regular(path) if path.exists())
     }
 
+    /// Returns whether a write would replace the file at `other`, which need not exist.
+    pub(crate) fn replaces(&self, other: &Path) -> bool {
+        let other = fs::canonicalize(other).or_else(|_| std::path::absolute(other));
+        matches!((&self.destination, other), (Destination::Regular(path), Ok(other)) if *path == other)
+    }
+
     /// Writes the text. A regular file has either all of it or its earlier content.
     pub(crate) fn write(&self, text: &str) -> Result<(), String> {
         let written = match &self.destination {

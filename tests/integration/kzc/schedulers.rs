@@ -1,7 +1,12 @@
 //! What a scheduler learns of a run: `--quiet` and `--summary-json`.
 
-use super::jobs::JOB;
-use super::running::run;
+use std::fs;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::jobs::{JOB, ranges_file};
+use super::running::{Running, cluster, run, words};
 use crate::members::*;
 
 #[test]
@@ -20,4 +25,122 @@ fn quiet_prints_warnings_only_after_a_failure() {
     let more = [&JOB[..], &["-q", "-v", "--skip-message-on-error"]].concat();
     let (status, stdout, stderr) = run(&cluster, "consume", &more);
     assert_eq!((status, stdout.lines().count(), &*stderr), (0, 1, ""));
+}
+
+#[test]
+fn the_summary_has_counts_ranges_reasons_and_warnings() {
+    let cluster = cluster_with_orders(2, 10);
+    cluster.corrupt("orders", 0, 6).unwrap();
+    let (_folder, file) = ranges_file("");
+    let job = [&JOB[..], &["--summary-json", &file]].concat();
+    assert_eq!(run(&cluster, "consume", &job).0, 1);
+    let text = "the message at offset 6 is damaged or too large";
+    let expected = json!({
+        "status": 1,
+        "ended_by": "end",
+        "error": format!("orders/0 was read up to 6 of 10: {text}"),
+        "messages": 16,
+        "skipped": 0,
+        "remaining": 4,
+        "ranges": [
+            {"topic": "orders", "partition": 0, "start": 0, "end": 6},
+            {"topic": "orders", "partition": 1, "start": 0, "end": 10},
+        ],
+        "incomplete": [
+            {"topic": "orders", "partition": 0, "position": 6, "end": 10, "reason": "BadMessage", "text": text},
+        ],
+        "warnings": summary(&file)["warnings"],
+        "warnings_omitted": 0,
+    });
+    assert_eq!(summary(&file), expected);
+
+    let skipping = words(
+        &cluster,
+        "consume",
+        &[&job[..], &["--skip-message-on-error"]].concat(),
+    );
+    let skipping = Vec::from_iter(skipping.iter().map(String::as_str));
+    // `Running` removes RUST_LOG only from the environment of the shell.
+    let shell = ["sh", "-c", r#"RUST_LOG=off exec "$0" "$@""#];
+    assert_eq!(Running::start_within(&shell, &skipping).end(), 0);
+    let names = "status ended_by error messages skipped remaining";
+    assert_eq!(fields(&file, names), json!([0, "end", null, 3, 1, 0]));
+    assert!(
+        fields(&file, "warnings")
+            .to_string()
+            .contains("corrupt message")
+    );
+}
+
+#[test]
+fn the_summary_names_what_has_ended_the_run() {
+    let cluster = cluster_with_orders(1, 3);
+    let (_folder, file) = ranges_file("");
+    for (more, expected) in [
+        (
+            "--from-beginning --exit-at-end --max-messages 2",
+            json!([0, "limit", 2]),
+        ),
+        ("--timeout-ms 1", json!([0, "timeout", 0])),
+        ("--topic missing --exit-at-end", json!([1, "error", 0])),
+        ("--property consumed.on=never", json!([2, "error", 0])),
+    ] {
+        let words = Vec::from_iter(more.split(' ').chain(["--summary-json", &file]));
+        run(&cluster, "consume", &words);
+        assert_eq!(
+            fields(&file, "status ended_by messages"),
+            expected,
+            "{more}"
+        );
+    }
+}
+
+#[test]
+fn a_job_that_is_cut_short_leaves_no_proof_in_the_summary() {
+    let cluster = cluster(1);
+    let values = vec!["x".repeat(1_000); 2_000];
+    cluster.produce("orders", 0, values).unwrap();
+    for (signal, expected) in [
+        (None, json!([0, "closed_output"])),
+        (Some(Signal::TERM), json!([1, "signal"])),
+        (Some(Signal::KILL), json!([null, null])),
+    ] {
+        let (_folder, file) = ranges_file(r#"{"status":0,"ended_by":"end"}"#);
+        let job = ["--from-beginning", "--exit-at-end", "--summary-json", &file];
+        let mut running = Running::on(&cluster, "consume", &job);
+        let mut lines = running.lines();
+        lines.next().unwrap().unwrap();
+        if let Some(signal) = signal {
+            running.0.signal(signal);
+            // The handler has run once the writes have ended.
+            lines.by_ref().for_each(drop);
+        }
+        drop(lines);
+        running.end();
+        assert_eq!(fields(&file, "status ended_by"), expected);
+    }
+}
+
+#[test]
+fn an_unusable_summary_file_fails_before_anything_is_read() {
+    let cluster = cluster_with_orders(1, 3);
+    let (folder, file) = ranges_file("earlier");
+    let missing = format!("{}/no/summary.json", folder.path().display());
+    for (path, reason) in [(&missing, "No such file"), (&file, "of --ranges-out")] {
+        let more = ["--summary-json", path, "--ranges-out", &file];
+        let (status, _, stderr) = run(&cluster, "consume", &[&JOB[..], &more].concat());
+        assert!(status == 2 && stderr.contains(reason), "{stderr}");
+    }
+    assert_eq!(fs::read_to_string(&file).unwrap(), "earlier");
+    assert_eq!(stored(&cluster, 0), None);
+}
+
+fn summary(file: &str) -> Value {
+    serde_json::from_str(&fs::read_to_string(file).unwrap()).unwrap()
+}
+
+/// Returns the values of some fields of the summary.
+fn fields(file: &str, names: &str) -> Value {
+    let summary = summary(file);
+    names.split(' ').map(|name| summary[name].clone()).collect()
 }

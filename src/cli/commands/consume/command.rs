@@ -13,6 +13,7 @@ use crate::cli::commands::consume::output_file::OutputFile;
 use crate::cli::commands::consume::output_format::OutputFormat;
 use crate::cli::commands::consume::ranges_out::RangesOut;
 use crate::cli::commands::consume::selection::subscription;
+use crate::cli::commands::consume::summary::{RunSummary, SummaryFile};
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -22,6 +23,21 @@ use crate::cli::{session, standard_output, start_position};
 
 /// Prints messages until the run ends.
 pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(), ExitError> {
+    let file = SummaryFile::start(arguments)?;
+    let mut summary = RunSummary::default();
+    let result = run(arguments, ending, &mut summary);
+    match file {
+        Some(file) => file.finish(&summary, result),
+        None => result,
+    }
+}
+
+/// Sets `summary` unless the run fails before it connects.
+fn run(
+    arguments: &ConsumeArguments,
+    ending: &Ending,
+    summary: &mut RunSummary,
+) -> Result<(), ExitError> {
     // First, because a restart for Kerberos would hide that it was closed.
     let sink = standard_output::open()?;
     let settings = Settings::for_consume(arguments)?;
@@ -53,8 +69,9 @@ pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(
     let mut result = session::run(&settings, join, ending, &consumption.progress, read)
         .and_then(|()| consumption.check_complete())
         .map_err(|failure| name_time_option(arguments, failure));
-    if let Some(connector) = &reader {
-        result = checkpoint.finish(&connector.ranges_read(), result);
+    *summary = consumption.summary(reader.as_ref());
+    if reader.is_some() {
+        result = checkpoint.finish(&summary.ranges, result);
     }
     if result.is_ok() || output.written() > 0 {
         print_total(output.written(), settings.starts_at_end(arguments));

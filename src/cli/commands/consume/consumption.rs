@@ -3,15 +3,19 @@
 use std::fs::File;
 use std::io;
 use std::io::IsTerminal;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use kafka_zk_consumer::{BatchLimits, Message, MessageStream, OnBadMessage, StreamError};
+use kafka_zk_consumer::{
+    BatchLimits, ConsumerConnector, Message, MessageStream, OnBadMessage, StreamError,
+};
 use parking_lot::Mutex;
 
 use crate::cli::commands::consume::checkpoint::Checkpoint;
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::commands::consume::output::Output;
 use crate::cli::commands::consume::output_format::Record;
+use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -35,7 +39,8 @@ pub(super) struct Consumption<'a> {
     incomplete: Mutex<Vec<StreamError>>,
     /// Number of streams that have not ended. Not 0 before they exist.
     open_streams: AtomicUsize,
-    is_output_closed: AtomicBool,
+    /// The first reason, except the limit, for which a stream has ended the run.
+    early_end: OnceLock<RunEnd>,
     ending: &'a Ending,
     pub(super) progress: MessageProgress,
 }
@@ -60,7 +65,7 @@ impl<'a> Consumption<'a> {
             stop_at_end: config.stop_at_end(),
             incomplete: Mutex::default(),
             open_streams: AtomicUsize::new(1),
-            is_output_closed: AtomicBool::new(false),
+            early_end: OnceLock::new(),
             ending,
             progress: MessageProgress::new(shows_progress && !arguments.quiet, limit),
         }
@@ -74,13 +79,13 @@ impl<'a> Consumption<'a> {
     /// Fails if a partition was not read to its end.
     pub(super) fn check_complete(&self) -> Result<(), ExitError> {
         let mut incomplete = incomplete_lines(&self.incomplete.lock());
-        if self.is_cut_short() {
-            incomplete.push(String::from(if self.ending.is_interrupted() {
-                "stopped before the end: interrupted by a signal"
-            } else {
-                "stopped before the end: timed out; raise --timeout-ms or consumer.timeout.ms"
-            }));
-        }
+        let cause = match self.ended_by() {
+            RunEnd::Signal => Some("interrupted by a signal"),
+            RunEnd::Timeout => Some("timed out; raise --timeout-ms or consumer.timeout.ms"),
+            RunEnd::End | RunEnd::Limit | RunEnd::ClosedOutput | RunEnd::Error => None,
+        };
+        let cause = cause.filter(|_| self.stop_at_end);
+        incomplete.extend(cause.map(|cause| format!("stopped before the end: {cause}")));
         if incomplete.is_empty() {
             Ok(())
         } else {
@@ -88,12 +93,28 @@ impl<'a> Consumption<'a> {
         }
     }
 
-    /// Returns whether the run has ended before its job, except by a limit or a closed output.
-    fn is_cut_short(&self) -> bool {
-        self.stop_at_end
-            && self.open_streams.load(Ordering::Relaxed) > 0
-            && !self.message_limit.is_spent()
-            && !self.is_output_closed.load(Ordering::Relaxed)
+    /// Returns the results after the run. `connector` is `None` if it had no streams.
+    pub(super) fn summary(&self, connector: Option<&ConsumerConnector>) -> RunSummary {
+        let stats = connector.map(ConsumerConnector::stats).unwrap_or_default();
+        let skips = self.on_bad_message != OnBadMessage::Fail;
+        RunSummary {
+            ended_by: self.ended_by(),
+            messages: self.output.written() - self.output.skipped(),
+            skipped: self.output.skipped() + if skips { stats.bad_messages } else { 0 },
+            remaining: stats.remaining,
+            ranges: connector.map(|it| it.ranges_read()).unwrap_or_default(),
+            incomplete: self.incomplete.lock().clone(),
+        }
+    }
+
+    fn ended_by(&self) -> RunEnd {
+        match self.early_end.get() {
+            Some(end) => *end,
+            None if self.open_streams.load(Ordering::Relaxed) == 0 => RunEnd::End,
+            None if self.message_limit.is_spent() => RunEnd::Limit,
+            None if self.ending.is_interrupted() => RunEnd::Signal,
+            None => RunEnd::Error,
+        }
     }
 
     /// Prints the messages of a stream until the run ends. Returns whether the stream has ended.
@@ -101,7 +122,7 @@ impl<'a> Consumption<'a> {
         let has_ended = self.print_batches(stream);
         // The last commit has a time limit, which the sync of a large file would exceed.
         if let Err(failure) = self.checkpoint.sync() {
-            self.ending.fail(failure);
+            self.fail(failure);
         }
         has_ended
     }
@@ -109,10 +130,9 @@ impl<'a> Consumption<'a> {
     fn print_batches(&self, stream: &mut MessageStream) -> bool {
         let mut piece = Vec::new();
         self.idle.restart();
-        while !self.ending.is_due() {
-            if self.message_limit.is_spent() || self.checkpoint.has_failed() {
-                self.ending.end();
-                break;
+        while !self.message_limit.is_spent() {
+            if self.ending.is_due() || self.checkpoint.has_failed() {
+                return false;
             }
             match stream.next_batch(self.limits()) {
                 Ok(None) => {
@@ -124,7 +144,7 @@ impl<'a> Consumption<'a> {
                     if self.output.is_closed() {
                         self.end_output();
                     } else if self.idle.has_expired() {
-                        self.ending.end();
+                        self.end(RunEnd::Timeout);
                     }
                 }
                 Ok(Some(batch)) => {
@@ -134,6 +154,7 @@ impl<'a> Consumption<'a> {
                 Err(error) => self.report(error),
             }
         }
+        self.ending.end();
         false
     }
 
@@ -154,24 +175,37 @@ impl<'a> Consumption<'a> {
             .add(u64::try_from(written).unwrap_or(u64::MAX));
         if let Some(rest @ [_, ..]) = batch.get(written..) {
             stream.put_back(rest);
-            self.ending.end();
         }
         match result {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.end_output(),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 let text = format!("{error}; to skip bad messages, pass --skip-message-on-error");
-                self.ending.fail(ExitError::Runtime(text));
+                self.fail(ExitError::Runtime(text));
             }
-            Err(error) => self.ending.fail(standard_output::failure(&error)),
+            Err(error) => self.fail(standard_output::failure(&error)),
         }
     }
 
     /// Ends the run because standard output is closed.
     fn end_output(&self) {
         log::info!("standard output is closed");
-        self.is_output_closed.store(true, Ordering::Relaxed);
+        // A signal to the whole pipeline also closes the output, and must not make a job succeed.
+        self.end(if self.ending.is_interrupted() {
+            RunEnd::Signal
+        } else {
+            RunEnd::ClosedOutput
+        });
+    }
+
+    fn end(&self, end: RunEnd) {
+        self.early_end.get_or_init(|| end);
         self.ending.end();
+    }
+
+    fn fail(&self, failure: ExitError) {
+        self.ending.fail(failure);
+        self.end(RunEnd::Error);
     }
 
     fn report(&self, error: StreamError) {
@@ -182,9 +216,9 @@ impl<'a> Consumption<'a> {
             }
             // The stream reads the other partitions, and reports this one at the end.
             _ if self.stop_at_end => {}
-            StreamError::NoOffset { .. } => self.ending.fail(ExitError::stream(&error)),
+            StreamError::NoOffset { .. } => self.fail(ExitError::stream(&error)),
             _ if self.on_bad_message == OnBadMessage::Fail => {
-                self.ending.fail(ExitError::stream(&error));
+                self.fail(ExitError::stream(&error));
             }
             // The library logs skipped messages.
             _ => {}

@@ -32,7 +32,7 @@ pub(super) fn incomplete_lines(errors: &[StreamError]) -> Vec<String> {
     lines
 }
 
-fn partition(error: &StreamError) -> Option<&TopicPartition> {
+pub(super) fn partition(error: &StreamError) -> Option<&TopicPartition> {
     match error {
         StreamError::Incomplete {
             topic_partition, ..

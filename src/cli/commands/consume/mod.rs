@@ -9,6 +9,7 @@
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
 //! - `kcat_options`: names the replacements of kcat's options
 //! - `incomplete_report`: lists the partitions that a job has not finished
+//! - `summary`: the file of `--summary-json`
 
 mod checkpoint;
 mod command;
@@ -23,5 +24,6 @@ mod output_file;
 pub(crate) mod output_format;
 mod ranges_out;
 mod selection;
+mod summary;
 
 pub(crate) use command::consume;

@@ -25,6 +25,15 @@ pub(crate) struct Output<W> {
     /// Applies to messages that the format cannot print.
     on_bad_message: OnBadMessage,
     written: AtomicU64,
+    /// The part of `written` that the format could not print.
+    skipped: AtomicU64,
+}
+
+/// The messages of one write, including skipped ones.
+#[derive(Clone, Copy, Default)]
+struct PieceCounts {
+    messages: usize,
+    skipped: u64,
 }
 
 impl Output<File> {
@@ -48,11 +57,16 @@ impl<W: Write> Output<W> {
             format,
             on_bad_message,
             written: AtomicU64::new(0),
+            skipped: AtomicU64::new(0),
         }
     }
 
     pub(crate) fn written(&self) -> u64 {
         self.written.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn skipped(&self) -> u64 {
+        self.skipped.load(Ordering::SeqCst)
     }
 
     /// Writes the messages. Returns the number of written ones, and the error that stopped the rest.
@@ -64,7 +78,7 @@ impl<W: Write> Output<W> {
         piece: &mut Vec<u8>,
     ) -> (usize, io::Result<()>) {
         let mut written = 0;
-        let mut pending = 0;
+        let mut pending = PieceCounts::default();
         piece.clear();
         let write_all = || {
             for message in messages {
@@ -84,8 +98,9 @@ impl<W: Write> Output<W> {
                         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
                     }
                     log::warn!("{text}; skipped");
+                    pending.skipped += 1;
                 }
-                pending += 1;
+                pending.messages += 1;
                 if piece.len() >= PIECE {
                     written += self.flush(piece, std::mem::take(&mut pending))?;
                 }
@@ -97,8 +112,8 @@ impl<W: Write> Output<W> {
         (written, result)
     }
 
-    /// Writes a piece with this number of messages, and returns the number.
-    fn flush(&self, piece: &mut Vec<u8>, messages: usize) -> io::Result<usize> {
+    /// Writes a piece, and returns the number of its messages.
+    fn flush(&self, piece: &mut Vec<u8>, counts: PieceCounts) -> io::Result<usize> {
         let mut sink = self.sink.lock();
         if self.failure.get().is_none()
             && let Err(error) = sink.write_all(piece)
@@ -110,9 +125,10 @@ impl<W: Write> Output<W> {
         }
         drop(sink);
         piece.clear();
-        let count = u64::try_from(messages).unwrap_or(u64::MAX);
+        let count = u64::try_from(counts.messages).unwrap_or(u64::MAX);
         self.written.fetch_add(count, Ordering::SeqCst);
-        Ok(messages)
+        self.skipped.fetch_add(counts.skipped, Ordering::SeqCst);
+        Ok(counts.messages)
     }
 }
 

@@ -1,0 +1,137 @@
+//! The file of `--summary-json`.
+
+use std::ops::Range;
+
+use kafka_zk_consumer::{StreamError, TopicPartition};
+use serde_json::{Value, json};
+
+use crate::cli::commands::consume::incomplete_report::partition;
+use crate::cli::consume_arguments::ConsumeArguments;
+use crate::cli::exit_error::ExitError;
+use crate::cli::files::result_file::ResultFile;
+use crate::cli::warnings;
+
+/// The results of a run. The default is that of a run that has failed before it could read.
+#[derive(Debug, Default)]
+pub(super) struct RunSummary {
+    pub(super) ended_by: RunEnd,
+    pub(super) messages: u64,
+    pub(super) skipped: u64,
+    pub(super) remaining: Option<u64>,
+    pub(super) ranges: Vec<(TopicPartition, Range<i64>)>,
+    /// One error for each partition that was not read to its end.
+    pub(super) incomplete: Vec<StreamError>,
+}
+
+/// The reason why a run has stopped reading.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum RunEnd {
+    /// All streams have ended, with or without incomplete partitions.
+    End,
+    Limit,
+    Timeout,
+    Signal,
+    ClosedOutput,
+    #[default]
+    Error,
+}
+
+/// Writes the summary of a run.
+#[derive(Debug)]
+pub(super) struct SummaryFile(ResultFile);
+
+impl SummaryFile {
+    /// Replaces the summary of an earlier run, whose status a killed run would leave. `None` without the option.
+    pub(super) fn start(arguments: &ConsumeArguments) -> Result<Option<Self>, ExitError> {
+        let Some(path) = &arguments.summary_json else {
+            return Ok(None);
+        };
+        let file = ResultFile::check("--summary-json", path)?;
+        for (option, other) in [
+            ("--config", &arguments.common.config),
+            ("--ranges", &arguments.topics.ranges),
+            ("--ranges-out", &arguments.ranges_out),
+        ] {
+            if other.as_deref().is_some_and(|it| file.replaces(it)) {
+                return Err(ExitError::Usage(format!(
+                    "--summary-json {} would replace the file of {option}; name another file",
+                    path.display()
+                )));
+            }
+        }
+        if file.is_regular() {
+            let text = RunSummary::default().text(None);
+            file.write(&text).map_err(ExitError::Usage)?;
+        }
+        Ok(Some(Self(file)))
+    }
+
+    /// Writes the summary of a run with this result, and adds a failure to it.
+    pub(super) fn finish(
+        self,
+        summary: &RunSummary,
+        result: Result<(), ExitError>,
+    ) -> Result<(), ExitError> {
+        match self.0.write(&summary.text(Some(&result))) {
+            Ok(()) => result,
+            Err(failure) => Err(ExitError::after(result, failure)),
+        }
+    }
+}
+
+impl RunSummary {
+    /// Returns one line of JSON. `result` is `None` before the end of the run.
+    fn text(&self, result: Option<&Result<(), ExitError>>) -> String {
+        let failure = result.and_then(|it| it.as_ref().err());
+        let range = |(of, range): &(TopicPartition, Range<i64>)| json!({"topic": of.topic(), "partition": of.partition(), "start": range.start, "end": range.end});
+        let mut incomplete = Vec::from_iter(&self.incomplete);
+        incomplete.sort_by_key(|error| partition(error));
+        let warnings = warnings::recorded();
+        let summary = json!({
+            "status": result.map(|_| failure.map_or(0, ExitError::status)),
+            "ended_by": result.map(|_| self.ended_by.name()),
+            "error": failure.map(ExitError::text),
+            "messages": self.messages,
+            "skipped": self.skipped,
+            "remaining": self.remaining,
+            "ranges": Vec::from_iter(self.ranges.iter().map(range)),
+            "incomplete": Vec::from_iter(incomplete.into_iter().filter_map(describe)),
+            "warnings": warnings.texts,
+            "warnings_omitted": warnings.omitted,
+        });
+        format!("{summary}\n")
+    }
+}
+
+impl RunEnd {
+    fn name(self) -> &'static str {
+        match self {
+            Self::End => "end",
+            Self::Limit => "limit",
+            Self::Timeout => "timeout",
+            Self::Signal => "signal",
+            Self::ClosedOutput => "closed_output",
+            Self::Error => "error",
+        }
+    }
+}
+
+fn describe(error: &StreamError) -> Option<Value> {
+    let StreamError::Incomplete {
+        topic_partition,
+        position,
+        end,
+        reason,
+    } = error
+    else {
+        return None;
+    };
+    Some(json!({
+        "topic": topic_partition.topic(),
+        "partition": topic_partition.partition(),
+        "position": position,
+        "end": end,
+        "reason": error.incomplete_reason().map(|it| format!("{it:?}")),
+        "text": reason,
+    }))
+}
