@@ -1,8 +1,9 @@
 //! Writes results to standard output, and reports every failure.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
 use rustix::fs::{OFlags, fcntl_getfl};
 
@@ -14,7 +15,10 @@ use crate::cli::exit_error::ExitError;
 pub(crate) fn open() -> Result<File, ExitError> {
     let flags = fcntl_getfl(io::stdout()).map_err(|error| failure(&error.into()))?;
     if !flags.intersects(OFlags::WRONLY | OFlags::RDWR) {
-        return Err(unwritable("open only for reading"));
+        return Err(ExitError::Runtime(String::from(
+            "cannot write to standard output: it is open only for reading; \
+             redirect it with > FILE or > /dev/null",
+        )));
     }
     let descriptor = io::stdout().as_fd().try_clone_to_owned();
     descriptor.map(File::from).map_err(|error| failure(&error))
@@ -31,13 +35,20 @@ pub(crate) fn write(text: impl AsRef<[u8]>) -> Result<bool, ExitError> {
     }
 }
 
+/// Returns whether `output` may have been closed at the start of the process.
+///
+/// Before `main`, Rust replaces a closed descriptor with /dev/null, open for reading and writing. A shell opens it only
+/// for writing, but Python's `subprocess.DEVNULL` looks the same.
+pub(crate) fn may_have_been_closed(output: &File) -> bool {
+    let (Ok(own), Ok(null)) = (output.metadata(), fs::metadata("/dev/null")) else {
+        return false;
+    };
+    own.file_type().is_char_device()
+        && own.rdev() == null.rdev()
+        && fcntl_getfl(output).is_ok_and(|flags| flags.contains(OFlags::RDWR))
+}
+
 /// Wraps the error of a write.
 pub(crate) fn failure(error: &io::Error) -> ExitError {
     ExitError::runtime("writing to standard output", error)
-}
-
-fn unwritable(state: &str) -> ExitError {
-    ExitError::Runtime(format!(
-        "cannot write to standard output: it is {state}; redirect it with > FILE or > /dev/null"
-    ))
 }

@@ -88,6 +88,16 @@ fn an_unwritable_output_fails_and_commits_nothing() {
 }
 
 #[test]
+fn a_closed_descriptor_causes_a_warning() {
+    let cluster = cluster_with_orders(1, 3);
+    for (redirection, warns) in [(">&-", true), ("> /dev/null", false)] {
+        let mut running = redirected(&cluster, "consume", &JOB, redirection);
+        assert_eq!(running.end(), 0);
+        assert_eq!(running.stderr().contains("output is closed"), warns);
+    }
+}
+
+#[test]
 fn the_ranges_of_a_killed_worker_cover_its_commits() {
     let cluster = cluster(1);
     (0..6).for_each(|_| fill(&cluster));

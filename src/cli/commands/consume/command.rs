@@ -21,6 +21,9 @@ use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
 use crate::cli::{session, standard_output, start_position};
 
+const DISCARDED: &str = "standard output is closed or /dev/null, so the group commits messages that are not printed; \
+                         if that is intended, redirect it with > /dev/null";
+
 /// Prints messages until the run ends.
 pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(), ExitError> {
     let file = SummaryFile::start(arguments)?;
@@ -38,7 +41,6 @@ fn run(
     ending: &Ending,
     summary: &mut RunSummary,
 ) -> Result<(), ExitError> {
-    // First, because a restart for Kerberos would hide that it was closed.
     let sink = standard_output::open()?;
     let settings = Settings::for_consume(arguments)?;
     let (console, config) = (&arguments.console, &settings.config);
@@ -51,6 +53,9 @@ fn run(
     let file = prepare_file(&sink, &format).map_err(|error| standard_output::failure(&error))?;
     // The offsets of a temporary group end with the run, so no file must outlast them.
     let moves_group = !settings.is_temporary && config.auto_commit_enable();
+    if moves_group && standard_output::may_have_been_closed(&sink) {
+        log::warn!("{DISCARDED}");
+    }
     let checkpoint = Arc::new(Checkpoint::new(file.filter(|_| moves_group), ranges_out));
     let output = Output::new(sink, format, config.on_bad_message());
     let consumption = Consumption::new(arguments, &settings, &output, &checkpoint, ending);
