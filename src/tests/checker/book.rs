@@ -136,6 +136,27 @@ impl Book {
         self.is_disturbed || self.lines.iter().any(|line| line.content == Content::Bad)
     }
 
+    /// Whether the log has lost messages that it had at the start of the job.
+    pub(super) fn has_shrunk(&self) -> bool {
+        self.job
+            .as_ref()
+            .is_some_and(|job| job.start < self.log.start)
+    }
+
+    /// Records a reported reset over `offsets`, which must not belong to a job.
+    pub(super) fn reset_over(&mut self, offsets: Range<i64>) -> Checked {
+        let job = self
+            .job
+            .clone()
+            .filter(|_| self.recreations == 0)
+            .unwrap_or(0..0);
+        self.skip(offsets.clone());
+        if offsets.start.max(job.start) < offsets.end.min(job.end) && !self.is_disturbed {
+            return Err(format!("gap: a job of {job:?} skips {offsets:?}"));
+        }
+        Ok(())
+    }
+
     /// Records a commit to Kafka.
     pub(super) fn commit_with(&mut self, offset: i64, origin: LogOrigin) -> Checked {
         self.record = Some((offset, origin));
@@ -355,7 +376,7 @@ impl Book {
     }
 
     /// Records that `auto.offset.reset` has skipped these offsets.
-    pub(super) fn skip(&mut self, offsets: Range<i64>) {
+    fn skip(&mut self, offsets: Range<i64>) {
         for (_, line) in self.range(offsets) {
             // The next owner would skip a held message, too.
             (line.spare, line.is_waived) = (line.spare + 1, true);

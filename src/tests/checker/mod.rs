@@ -2,7 +2,7 @@
 //!
 //! | rule | what must hold |
 //! |---|---|
-//! | gap | no message is left out without a seek, a skip or a reported reset |
+//! | gap | no message is left out without a seek, a skip or a reported reset; a job passes only what had expired at its start |
 //! | repeat | no message comes again without a cause |
 //! | hidden | no control record, no aborted message and no message outside the ranges of a job is delivered |
 //! | stopped | no message comes during a pause or a rebalance |

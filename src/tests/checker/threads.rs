@@ -433,7 +433,10 @@ impl Run {
                 Ok(None) => return self.end_stream(),
                 Err(StreamError::Incomplete {
                     topic_partition, ..
-                }) if self.scenario.has(Action::Shutdown) || self.scenario.may_time_out() => {
+                }) if self.scenario.has(Action::Shutdown)
+                    || self.scenario.may_time_out()
+                    || self.rig.servers.book(&topic_partition).has_shrunk() =>
+                {
                     self.rig.servers.book(&topic_partition).is_incomplete = true;
                 }
                 Err(
@@ -572,8 +575,9 @@ impl Run {
         let keeps_seeks = !scenario.has(Action::Lose) && !scenario.setup.settings.stops_at_end;
         (0..scenario.setup.partitions).find_map(|p| {
             let seen = &seen.offsets[if keeps_seeks { seen.rewound[p] } else { 0 }..];
-            let log = &self.rig.servers.books[p].lock().log;
-            (log.start..log.end)
+            let book = self.rig.servers.books[p].lock();
+            (book.log.start..book.log.end)
+                .filter(|_| !(book.is_incomplete && book.has_shrunk()))
                 .map(|offset| (p, offset))
                 .find(|it| !seen.contains(it))
         })

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::error::StreamError;
+use crate::error::{IncompleteReason, StreamError};
 use crate::events::Event;
 use crate::fetch::tests::PartitionSteps;
 use crate::partition::Next;
@@ -296,7 +296,8 @@ impl World {
                     from,
                     to,
                 } if to > from => {
-                    self.servers().book(&topic_partition).skip(from..to);
+                    let checked = self.servers().book(&topic_partition).reset_over(from..to);
+                    self.servers().check(checked);
                 }
                 Event::OffsetReset {
                     topic_partition,
@@ -556,7 +557,10 @@ impl World {
                 return servers.check(Err(format!("error: {error}")));
             };
             let mut book = servers.book(topic_partition);
-            if !book.may_be_bad() && book.recreations == 0 && !is_shut_down {
+            let is_missing = error.incomplete_reason() == Some(IncompleteReason::MissingMessages);
+            let has_cause =
+                book.may_be_bad() || book.recreations > 0 || (is_missing && book.has_shrunk());
+            if !has_cause && !is_shut_down {
                 servers.check(Err(format!("end: there is no cause for {error}")));
             }
             book.is_incomplete = true;
