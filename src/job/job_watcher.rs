@@ -108,7 +108,15 @@ impl JobWatcher {
         let topics = topic_names(partitions);
         self.check_topics(&topics, stop)?;
         self.logs.confirm_leaders(&topics, stop)?;
-        let ends = find_ends(&*self.logs, partitions, &self.context, stop)?;
+        let mut shared = self.job.shared.lock();
+        shared.refresh();
+        // A deleted topic has no leaders, and must not keep the job from its other topics.
+        let all = shared.state.partitions.iter();
+        let existing = all.filter(|(_, it)| !it.is_deleted && !it.progress.is_deleted);
+        let existing: Vec<_> = existing.map(|(name, _)| name.clone()).collect();
+        drop(shared);
+        let is_whole = existing.len() == partitions.len();
+        let ends = find_ends(&*self.logs, &existing, is_whole, &self.context, stop)?;
         // Before the worker fetches, because its first commit passes the expired offsets.
         let expired = self.find_expired(&ends, stop)?;
         self.job.on_ends(ends, expired);

@@ -70,9 +70,12 @@ impl LogEnds {
 ///
 /// With one request, two workers could get (10, 20) and (11, 19), and wait for each other. With two, the worker that
 /// had its goals first needs no more than any worker reads. It leaves, and the next one takes over.
+///
+/// `is_whole` is `false` if a topic of the job was deleted, so that its partitions cannot be listed again.
 pub(super) fn find_ends(
     logs: &dyn JobLogs,
     partitions: &[TopicPartition],
+    is_whole: bool,
     context: &Context,
     stop: &StopSignal,
 ) -> Result<BTreeMap<TopicPartition, LogEnds>, Error> {
@@ -83,7 +86,11 @@ pub(super) fn find_ends(
     let end = time.map_or(OffsetTime::Latest, OffsetTime::Timestamp);
     let goals = logs.offsets(partitions, end, isolation, stop)?;
     // Again, because a worker that was faster may wait for a new partition.
-    let partitions = logs.partitions(stop)?;
+    let partitions = if is_whole {
+        logs.partitions(stop)?
+    } else {
+        partitions.to_vec()
+    };
     let offsets = |time, isolation| logs.offsets(&partitions, time, isolation, stop);
     let is_committed = isolation == IsolationLevel::ReadCommitted;
     let mut watermarks = OffsetMap::new();
@@ -198,7 +205,7 @@ mod tests {
     fn find(end: i64, properties: &[(&str, &str)]) -> (Vec<(i64, i64)>, Vec<Event>) {
         let (context, events) = Context::with(properties);
         let (logs, stopper) = (GrowingLogs(end.into()), Stopper::new());
-        let ends = find_ends(&logs, &[partition(0)], &context, &stopper.signal()).unwrap();
+        let ends = find_ends(&logs, &[partition(0)], true, &context, &stopper.signal()).unwrap();
         context.events.close();
         (
             ends.values().map(|it| (it.goal, it.limit)).collect(),

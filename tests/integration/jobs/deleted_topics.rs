@@ -60,6 +60,24 @@ fn a_topic_that_is_replaced_before_the_join_is_not_read() {
     });
 }
 
+#[test]
+fn a_topic_that_is_deleted_before_its_ends_are_known_fails() {
+    let cluster = quick_cluster().brokers(2).start().unwrap();
+    for (topic, leader) in [(TOPIC, 1), ("bills", 0)] {
+        cluster
+            .create_assigned_topic(topic, &[vec![leader]])
+            .unwrap();
+        produce_numbers(&cluster, topic, 1, 0..3);
+    }
+    cluster.stop(1).unwrap();
+    let config = steady_config(&cluster, "g").stop_at_end(true);
+    let stream = connect(config.stop_wait(10 * LIMIT)).create_message_stream([TOPIC, "bills"]);
+    cluster.delete_topic(TOPIC).unwrap();
+    let reader = Reader::read_to_the_end([stream.unwrap()]);
+    assert_eq!(incomplete(&reader), [(0, TopicDeleted)]);
+    assert_eq!(reader.all_values(), values(0, 0..3));
+}
+
 /// Creates the topic with more messages than the first one had.
 fn create_again(servers: &EmbeddedCluster) {
     servers.create_topic(TOPIC, 1, 1).unwrap();
