@@ -285,7 +285,7 @@ impl EmbeddedCluster {
     ///
     /// # Errors
     ///
-    /// As [`produce`](Self::produce). Another call appends the missing markers, also those that a truncation removed.
+    /// As [`produce`](Self::produce). Another call appends the missing markers, also after a truncation.
     pub fn commit_transaction(&self, id: TransactionId) -> Result<(), Error> {
         self.transactions.end(id, TransactionMarker::Commit)
     }
