@@ -6,7 +6,9 @@ use std::thread;
 use kafka_zk_consumer::Event;
 
 use crate::members::*;
-use crate::scenarios::{broker_groups, for_broker_groups, leaving_zookeeper, operations};
+use crate::scenarios::{
+    broker_groups, for_broker_groups, leaving_zookeeper, offset_expiry, operations, transactions,
+};
 use crate::support::*;
 
 mod on_4_4_0 {
@@ -14,14 +16,21 @@ mod on_4_4_0 {
 
     #[test]
     fn passes_all_scenarios() {
-        run_scenarios(&mut KRaftNode::start("4.4.0"));
+        let mut node = KRaftNode::start("4.4.0");
+        transactions::responses_show_open_and_ended_transactions(&node);
+        transactions::offsets_are_pending_until_the_transaction_ends(&node);
+        run_scenarios(&mut node);
     }
 
     #[test]
     fn shares_groups_with_java() {
-        let node = KRaftNode::start("4.4.0");
-        mix_with_classic_protocol(&node);
-        mix_with_consumer_protocol(&node);
+        let node = KRaftNode::start_expiring("4.4.0");
+        // The expiry takes a minute. It runs here because the other groups of this node always have members.
+        thread::scope(|scope| {
+            scope.spawn(|| offset_expiry::offsets_expire_after_the_last_member_has_left(&node));
+            mix_with_classic_protocol(&node);
+            mix_with_consumer_protocol(&node);
+        });
     }
 
     #[test]

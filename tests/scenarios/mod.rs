@@ -26,6 +26,7 @@ pub(crate) mod consuming;
 pub(crate) mod killed_members;
 pub(crate) mod leader_change;
 pub(crate) mod leaving_zookeeper;
+pub(crate) mod offset_expiry;
 pub(crate) mod operations;
 pub(crate) mod outages;
 pub(crate) mod positions;
@@ -33,6 +34,7 @@ pub(crate) mod resuming;
 pub(crate) mod stalled_streams;
 pub(crate) mod taken_nodes;
 pub(crate) mod topics;
+pub(crate) mod transactions;
 
 /// Passes to `$run` the scenarios for brokers of any version.
 macro_rules! for_every_version {

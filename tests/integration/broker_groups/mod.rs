@@ -2,8 +2,10 @@
 
 mod faults;
 mod names;
+mod offset_expiry;
 mod rebalances;
 mod replaced_coordinators;
+mod transactions;
 
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use kafka_zk_consumer::{ConsumerConnector, Error};

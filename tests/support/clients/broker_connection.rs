@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::support::LIMIT;
 
 const PRODUCE: i16 = 0;
+const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;
 const OFFSET_FETCH: i16 = 9;
 const CREATE_TOPICS: i16 = 19;
@@ -16,6 +17,11 @@ const CREATE_PARTITIONS: i16 = 37;
 const REPLICA_NOT_AVAILABLE: i16 = 9;
 /// Errors of a broker that does not lead the partition yet, or no longer.
 const NOT_THE_LEADER: [i16; 3] = [3, 5, 6];
+
+/// The end of a header or structure in flexible versions (KIP-482).
+const NO_TAGS: u8 = 0;
+/// The length of an array with one item in these versions.
+const ONE_ITEM: u8 = 2;
 
 /// Offsets to request with [`BrokerConnection::offset_fetch`].
 #[derive(Clone, Copy, Debug)]
@@ -165,6 +171,48 @@ impl BrokerConnection {
         Ok(self.exchange(OFFSET_FETCH, version, &body)?.bytes)
     }
 
+    /// Returns the offset that a group has stored for a partition, or -1, and the error code. Needs Kafka 2.5.
+    pub fn group_offset(
+        &mut self,
+        group: &str,
+        (topic, partition): (&str, i32),
+        require_stable: bool,
+    ) -> io::Result<(i64, i16)> {
+        let mut body = vec![NO_TAGS];
+        put_compact_string(&mut body, group);
+        put_compact_topic(&mut body, topic, partition);
+        body.extend([NO_TAGS, u8::from(require_stable), NO_TAGS]);
+        let mut reply = self.exchange(OFFSET_FETCH, 7, &body)?;
+        reply.skip_to_only_partition()?;
+        let offset = reply.i64()?;
+        reply.i32()?;
+        reply.skip_compact_string()?;
+        Ok((offset, reply.i16()?))
+    }
+
+    /// Returns the offset and the timestamp that ListOffsets finds for `time`, or -1. Needs Kafka 3.0.
+    pub fn list_offset(
+        &mut self,
+        (topic, partition): (&str, i32),
+        time: i64,
+        is_read_committed: bool,
+    ) -> io::Result<(i64, i64)> {
+        let mut body = vec![NO_TAGS];
+        // No replica.
+        body.extend((-1_i32).to_be_bytes());
+        body.push(u8::from(is_read_committed));
+        put_compact_topic(&mut body, topic, partition);
+        // No leader epoch.
+        body.extend((-1_i32).to_be_bytes());
+        body.extend(time.to_be_bytes());
+        body.extend([NO_TAGS; 3]);
+        let mut reply = self.exchange(LIST_OFFSETS, 7, &body)?;
+        reply.skip_to_only_partition()?;
+        check(reply.i16()?)?;
+        let timestamp = reply.i64()?;
+        Ok((reply.i64()?, timestamp))
+    }
+
     /// Creates a topic with one replica. Needs Kafka 1.0 or later, like the next three methods.
     pub fn create_topic(&mut self, topic: &str, partitions: i32) -> io::Result<()> {
         self.create_topic_with(topic, partitions, &[])
@@ -278,6 +326,19 @@ pub(super) fn put_topic(body: &mut Vec<u8>, topic: &str, partition: i32) {
     body.extend_from_slice(&partition.to_be_bytes());
 }
 
+fn put_compact_topic(body: &mut Vec<u8>, topic: &str, partition: i32) {
+    body.push(ONE_ITEM);
+    put_compact_string(body, topic);
+    body.push(ONE_ITEM);
+    body.extend_from_slice(&partition.to_be_bytes());
+}
+
+fn put_compact_string(target: &mut Vec<u8>, text: &str) {
+    let length = i8::try_from(text.len() + 1).expect("short string");
+    target.push(length.cast_unsigned());
+    target.extend_from_slice(text.as_bytes());
+}
+
 /// Appends an uncompressed message of format 0. The broker fills in the offset.
 fn put_message(set: &mut Vec<u8>, key: Option<&[u8]>, value: &[u8]) {
     let mut rest = vec![0, 0];
@@ -342,6 +403,22 @@ impl Reply {
         self.bytes
             .get(start..self.position)
             .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
+
+    /// Skips the start of a flexible response, up to the number of its partition.
+    fn skip_to_only_partition(&mut self) -> io::Result<()> {
+        // The tags of the header, and the throttle time.
+        self.take(5)?;
+        if self.take(1)? != [ONE_ITEM] {
+            return Err(io::Error::other("the response has no topic"));
+        }
+        self.skip_compact_string()?;
+        self.take(5).map(drop)
+    }
+
+    fn skip_compact_string(&mut self) -> io::Result<()> {
+        let length = usize::from(self.take(1)?[0]);
+        self.take(length.saturating_sub(1)).map(drop)
     }
 
     pub(super) fn i16(&mut self) -> io::Result<i16> {

@@ -6,6 +6,6 @@ mod transaction;
 mod zookeeper_shell;
 
 pub use broker_connection::{BrokerConnection, WantedOffsets};
-pub use record_batch::RecordBatch;
+pub use record_batch::{RecordBatch, epoch_millis};
 pub use transaction::Transaction;
 pub use zookeeper_shell::{NodeStat, ZooKeeperShell};

@@ -14,6 +14,7 @@ const TRANSACTIONAL: i16 = 0x10;
 pub struct RecordBatch {
     records: Vec<u8>,
     count: i32,
+    timestamp: Option<i64>,
 }
 
 impl RecordBatch {
@@ -44,20 +45,27 @@ impl RecordBatch {
         self
     }
 
-    /// Encodes the batch. `producer` is the id of a transactional producer that has sent nothing before.
-    pub fn encode(&self, producer: Option<i64>) -> Vec<u8> {
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .expect("after 1970");
-        let now = i64::try_from(now.as_millis()).expect("a time in range");
+    /// Sets the timestamp of all messages, which is otherwise the current time.
+    pub fn at(mut self, timestamp: i64) -> Self {
+        self.timestamp = Some(timestamp);
+        self
+    }
+
+    pub(super) fn count(&self) -> i32 {
+        self.count
+    }
+
+    /// Encodes the batch. `producer` is the id of a transactional producer, and its next sequence number.
+    pub fn encode(&self, producer: Option<(i64, i32)>) -> Vec<u8> {
+        let timestamp = self.timestamp.unwrap_or_else(epoch_millis);
         let (attributes, id, epoch, sequence) = match producer {
-            Some(id) => (TRANSACTIONAL, id, 0_i16, 0_i32),
+            Some((id, sequence)) => (TRANSACTIONAL, id, 0_i16, sequence),
             None => (0, -1, -1, -1),
         };
         let mut checked = attributes.to_be_bytes().to_vec();
         checked.extend((self.count - 1).to_be_bytes());
-        checked.extend(now.to_be_bytes());
-        checked.extend(now.to_be_bytes());
+        checked.extend(timestamp.to_be_bytes());
+        checked.extend(timestamp.to_be_bytes());
         checked.extend(id.to_be_bytes());
         checked.extend(epoch.to_be_bytes());
         checked.extend(sequence.to_be_bytes());
@@ -73,6 +81,12 @@ impl RecordBatch {
         batch.extend(rest);
         batch
     }
+}
+
+/// Returns the current time as a Kafka timestamp.
+pub fn epoch_millis() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    i64::try_from(now.expect("after 1970").as_millis()).expect("a time in range")
 }
 
 fn length<T>(items: &[T]) -> i32 {

@@ -8,6 +8,7 @@
 //!   process                members in other processes
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
 //!   broker_group           a group without ZooKeeper, and the clusters for it
+//!   transactional          transactions and the expiry of offsets on these clusters
 //!   operator               the commands of kzc that show and change groups
 //!   events                 waits for reports of a connector
 //! ```
@@ -28,6 +29,7 @@ mod process;
 mod producer;
 mod reader;
 mod settings;
+mod transactional;
 mod watch;
 
 pub(crate) use broker_group::*;
@@ -43,4 +45,5 @@ pub(crate) use process::*;
 pub(crate) use producer::*;
 pub(crate) use reader::*;
 pub(crate) use settings::*;
+pub(crate) use transactional::*;
 pub(crate) use watch::*;

@@ -28,6 +28,10 @@ const TIERED: &str = "remote.log.storage.system.enable=true\n\
 const UNCLEAN: &str = "unclean.leader.election.enable=true\n\
                        unclean.leader.election.interval.ms=500\n";
 
+/// Settings that expire the offsets of groups after a minute, the least possible time.
+const EXPIRING: &str = "offsets.retention.minutes=1\n\
+                        offsets.retention.check.interval.ms=1000\n";
+
 /// A combined broker and controller, or a further broker. Creates topics with one partition on request.
 pub struct KRaftNode {
     version: &'static str,
@@ -79,6 +83,11 @@ impl KRaftNode {
     /// Like [`start`](Self::start), with unclean elections for all topics.
     pub fn start_unclean(version: &'static str) -> Self {
         Self::start_in(temporary_folder(), version, None, UNCLEAN)
+    }
+
+    /// Like [`start`](Self::start), but offsets expire after a minute.
+    pub fn start_expiring(version: &'static str) -> Self {
+        Self::start_in(temporary_folder(), version, None, EXPIRING)
     }
 
     /// Starts a node with all JIT compilers and more lines for `server.properties`, for benchmarks.
