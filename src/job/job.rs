@@ -47,8 +47,8 @@ pub(super) struct SharedJob {
     pub(super) changes: u64,
     /// Released partitions with messages in flight, which count as read once the application has consumed them.
     unfinished: Vec<Arc<PartitionTopicInfo>>,
-    /// Whether an assignment is being started. Its listener may commit, and must not wait for it.
-    is_starting: bool,
+    /// The assignment that is being started. Its listener may commit, and must not wait for it.
+    starting: Option<Arc<OwnedPartitions>>,
     /// By stream, the partition that was last found unfetched.
     unfetched: HashMap<usize, TopicPartition>,
 }
@@ -80,7 +80,7 @@ impl StreamEnd for Job {
         }
         let deadline = shared.state.deadline(stream, now);
         // The application can seek back in an assignment that is being started.
-        if (!is_waiting || shared.is_starting) && now < deadline {
+        if (!is_waiting || shared.starting.is_some()) && now < deadline {
             return Verdict::Wait(deadline);
         }
         if let Some(queue) = self
@@ -135,7 +135,7 @@ impl StreamEnd for Job {
             let shared = self.shared.lock();
             let (changes, state) = (shared.changes, &shared.state);
             let may_return = state.phase == JobPhase::Released
-                && !shared.is_starting
+                && shared.starting.is_none()
                 && sync::now() < began + state.wait()
                 && state
                     .partitions
@@ -174,7 +174,7 @@ impl Job {
                 owned: Arc::default(),
                 changes: 0,
                 unfinished: Vec::new(),
-                is_starting: false,
+                starting: None,
                 unfetched: HashMap::new(),
             }),
             numbers: queues.all().map(address).zip(0..).collect(),
@@ -273,14 +273,14 @@ impl Job {
     }
 
     /// Sets the start and the end of each partition of a new assignment.
-    pub(crate) fn prepare(&self, owned: &OwnedPartitions, deleted_topics: &BTreeSet<String>) {
+    pub(crate) fn prepare(&self, owned: &Arc<OwnedPartitions>, deleted_topics: &BTreeSet<String>) {
         self.on_deleted(deleted_topics);
         self.on_stamps(owned.infos().filter_map(|info| {
             let id = info.update(|state| state.identity.id())?;
             Some((info.topic_partition().topic(), TopicStamp::Id(id)))
         }));
         let mut shared = self.shared.lock();
-        shared.is_starting = true;
+        shared.starting = Some(Arc::clone(owned));
         for info in owned.infos() {
             let of = info.topic_partition();
             let ranges = self.ranges.as_ref().and_then(|all| all.get(of));
@@ -318,7 +318,7 @@ impl Job {
         if shared.state.phase == JobPhase::Assigned {
             shared.state.phase = JobPhase::Released;
         } else if owned.partitions.is_empty() {
-            let has_failed = std::mem::take(&mut shared.is_starting);
+            let has_failed = shared.starting.take().is_some();
             return self.wake_streams_after(&shared, has_failed);
         }
         // Before the progress is copied, because the application can finish these messages at any moment.
@@ -367,7 +367,7 @@ impl Job {
     pub(super) fn stop_deleted(&self, topics: &BTreeSet<String>) {
         let shared = &mut *self.shared.lock();
         // The partitions that are being started are unknown here. The next check finds the same topics.
-        if topics.is_empty() || shared.is_starting {
+        if topics.is_empty() || shared.starting.is_some() {
             return;
         }
         let is_assigned = shared.state.phase == JobPhase::Assigned;
@@ -399,7 +399,9 @@ impl Job {
         let mut all = Vec::new();
         for (of, partition) in &shared.state.partitions {
             let mut read = partition.read.clone();
-            let owned = shared.owned.info(of).filter(|_| !partition.is_deleted);
+            // A commit can cover messages of an assignment before `on_assign` has adopted it.
+            let latest = shared.starting.iter().chain([&shared.owned]);
+            let owned = latest.filter_map(|it| it.info(of).filter(|_| !partition.is_deleted));
             let earlier = shared
                 .unfinished
                 .iter()
@@ -437,7 +439,7 @@ impl Job {
     /// Makes `owned` the last assignment.
     fn adopt(&self, shared: &mut SharedJob, owned: &Arc<OwnedPartitions>) {
         (shared.owned, shared.changes) = (Arc::clone(owned), shared.changes + 1);
-        shared.is_starting = false;
+        shared.starting = None;
         for (of, partition) in &mut shared.state.partitions {
             let info = owned.info(of).filter(|_| !partition.is_deleted);
             partition.set_stream(info.and_then(|it| self.number_of(it.queue())));

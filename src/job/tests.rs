@@ -1,15 +1,21 @@
 //! The rules of a job that the checkers do not reach.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
+use crate::context::Context;
+use crate::coordination::ConsumerThreadId;
 use crate::error::{IncompleteReason, Shortfall};
+use crate::job::job::Job;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, JobState, Proof, StallTimer};
 use crate::job::log_ends::LogEnds;
+use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::partition::{OffsetRanges, Progress};
-use crate::stream::Verdict;
+use crate::queue::PartitionTopicInfo;
+use crate::stream::{StreamQueues, Verdict};
 
 const WAIT: Duration = Duration::from_secs(10);
 
@@ -95,6 +101,26 @@ fn a_failed_commit_ahead_of_the_position_is_no_seek_back() {
         partition.on_release(&OffsetRanges::default(), None, commits);
         assert_eq!(partition.take_resume(Some(2)), None);
     }
+}
+
+#[test]
+fn ranges_cover_an_assignment_that_is_being_started() {
+    let config = Context::with(&[]).0.config;
+    let queues = StreamQueues::of_all_topics(1, &config);
+    let job = Job::new(Proof::GroupCommitted, vec![orders()], &queues, &config);
+    let queue = Arc::clone(queues.all().next().unwrap());
+    let info = PartitionTopicInfo::at(orders(), queue, Some(3));
+    let owned = OwnedPartition {
+        info: Arc::clone(&info),
+        thread: ConsumerThreadId::new("member", 0),
+    };
+    let owned = Arc::new(OwnedPartitions {
+        partitions: BTreeMap::from([(orders(), owned)]),
+        ..OwnedPartitions::default()
+    });
+    job.prepare(&owned, &BTreeSet::new());
+    info.mark_consumed(5, 0);
+    assert_eq!(job.ranges_read(), [(orders(), 3..5)]);
 }
 
 #[test]
