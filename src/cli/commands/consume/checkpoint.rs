@@ -71,3 +71,29 @@ impl Checkpoint {
             .map_err(|failure| self.failure.get_or_init(|| failure).clone())
     }
 }
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::fs::File;
+
+    use kafka_zk_consumer::TopicPartition;
+    use rustix::fs::{Mode, OFlags, open};
+
+    use super::*;
+
+    #[test]
+    fn a_failed_sync_fails_the_commit_and_writes_no_ranges() {
+        let output = tempfile::NamedTempFile::new().unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("ranges.csv");
+        // Such a descriptor cannot be synced.
+        let output = File::from(open(output.path(), OFlags::PATH, Mode::empty()).unwrap());
+        let ranges_out = RangesOut::check(&path).unwrap();
+        let checkpoint = Checkpoint::new(OutputFile::of(&output).unwrap(), Some(ranges_out));
+        let ranges = [(TopicPartition::new("orders", 0), 0..5)];
+        let failure = checkpoint.save(Some(&ranges)).unwrap_err();
+        assert!(failure.starts_with("cannot sync standard output"));
+        assert!(checkpoint.has_failed() && !path.exists());
+    }
+}
