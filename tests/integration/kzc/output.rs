@@ -90,8 +90,12 @@ fn an_unwritable_output_fails_and_commits_nothing() {
 #[test]
 fn a_closed_descriptor_causes_a_warning() {
     let cluster = cluster_with_orders(1, 3);
-    for (redirection, warns) in [(">&-", true), ("> /dev/null", false)] {
-        let mut running = redirected(&cluster, "consume", &JOB, redirection);
+    for (more, redirection, warns) in [
+        (&JOB[..], ">&-", true),
+        (&["--exit-at-end"], ">&-", true),
+        (&JOB, "> /dev/null", false),
+    ] {
+        let mut running = redirected(&cluster, "consume", more, redirection);
         assert_eq!(running.end(), 0);
         assert_eq!(running.stderr().contains("output is closed"), warns);
     }

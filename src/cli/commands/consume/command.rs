@@ -21,7 +21,7 @@ use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
 use crate::cli::{session, standard_output, start_position};
 
-const DISCARDED: &str = "standard output is closed or /dev/null, so the group commits messages that are not printed; \
+const DISCARDED: &str = "standard output is closed or /dev/null, so the messages count as read but are discarded; \
                          if that is intended, redirect it with > /dev/null";
 
 /// Prints messages until the run ends.
@@ -53,7 +53,7 @@ fn run(
     let file = prepare_file(&sink, &format).map_err(|error| standard_output::failure(&error))?;
     // The offsets of a temporary group end with the run, so no file must outlast them.
     let moves_group = !settings.is_temporary && config.auto_commit_enable();
-    if moves_group && standard_output::may_have_been_closed(&sink) {
+    if (moves_group || config.stop_at_end()) && standard_output::may_have_been_closed(&sink) {
         log::warn!("{DISCARDED}");
     }
     let checkpoint = Arc::new(Checkpoint::new(file.filter(|_| moves_group), ranges_out));
