@@ -64,7 +64,7 @@ impl ResultFile {
 
 fn find_destination(path: &Path) -> io::Result<Destination> {
     let name = path.as_os_str().as_encoded_bytes();
-    let taken = || io::Error::other("standard output has the messages; name a file of its own");
+    let taken = || io::Error::other("standard output has the messages; name a file other than it");
     if name == b"-" {
         return Err(taken());
     }
