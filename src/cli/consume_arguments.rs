@@ -144,8 +144,8 @@ pub(crate) struct ConsumeArguments {
 
     /// Begin at the first message of this time
     ///
-    /// A date such as 2026-12-17, a time such as 2026-12-17T08:30:00+01:00, or milliseconds since 1970. The default
-    /// zone is UTC. The run does not use the group: its offsets are neither read nor changed.
+    /// A day such as 2026-12-17, today or yesterday, a time such as 2026-12-17T08:30:00+01:00, or milliseconds since
+    /// 1970. The default zone is UTC. The run does not use the group: its offsets are neither read nor changed.
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning"], value_parser = time)]
     pub(crate) from_time: Option<i64>,
 

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use jiff::civil::{Date, DateTime, Time, date};
@@ -15,7 +16,10 @@ use crate::cli::warnings;
 const LIKELY_MILLIS: i64 = 100_000_000_000;
 
 const TIME_FORMS: &str =
-    "a time such as 2026-12-17, 2026-12-17T08:30:00Z or 6h, or milliseconds since 1970";
+    "a time such as 2026-12-17, 2026-12-17T08:30:00Z, yesterday or 6h, or milliseconds since 1970";
+
+/// The time from which all options count, so that midnight cannot come between `yesterday` and `today`.
+static START: LazyLock<Timestamp> = LazyLock::new(Timestamp::now);
 
 /// The value of `--offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,12 +73,12 @@ pub(crate) fn reset_time(text: &str) -> Result<i64, String> {
 
 /// Parses `PT6H`, `6h`, `06:00:00`, `2 days ago` or `now` into the milliseconds since 1970 of that long ago.
 pub(crate) fn duration_ago(text: &str) -> Result<i64, String> {
-    time_ago(text.trim(), Timestamp::now())
+    time_ago(text.trim(), *START)
         .map(|it| it.as_millisecond().max(0))
         .ok_or_else(|| "not a duration such as PT6H, 6h or 2 days".into())
 }
 
-/// Parses a time, a date, a duration ago or a number into milliseconds since 1970.
+/// Parses a time, a day, a duration ago or a number into milliseconds since 1970.
 ///
 /// The default zone is UTC. Times before 1970 become 0, because brokers give negative ones other meanings.
 fn any_time(text: &str) -> Result<i64, String> {
@@ -89,8 +93,20 @@ fn any_time(text: &str) -> Result<i64, String> {
             .ok()
             .filter(|_| !text.contains([':', '+']))
     };
-    let time = calendar_time(text).map(|it| it.as_millisecond().max(0));
+    let time = named_day(text, *START).or_else(|| calendar_time(text));
+    let time = time.map(|it| it.as_millisecond().max(0));
     time.or_else(ago).ok_or_else(|| format!("not {TIME_FORMS}"))
+}
+
+/// Returns the start of `today` or `yesterday` in UTC.
+fn named_day(text: &str, now: Timestamp) -> Option<Timestamp> {
+    let today = TimeZone::UTC.to_datetime(now).date();
+    let day = match text.to_ascii_lowercase().as_str() {
+        "today" => today,
+        "yesterday" => today.yesterday().ok()?,
+        _ => return None,
+    };
+    TimeZone::UTC.to_timestamp(day.into()).ok()
 }
 
 /// Returns the error for a number such as `0830`.
@@ -287,6 +303,16 @@ mod tests {
     }
 
     #[test]
+    fn today_and_yesterday_begin_at_midnight_in_utc() {
+        let now = "2028-03-02T00:30:00+01:00".parse().unwrap();
+        let day = |text| named_day(text, now).unwrap().to_string();
+        assert_eq!(day("today"), "2028-03-01T00:00:00Z");
+        assert_eq!(day("Yesterday"), "2028-02-29T00:00:00Z");
+        let today = reset_time("today").unwrap();
+        assert_eq!(time(" yesterday"), Ok(today - 86_400_000));
+    }
+
+    #[test]
     fn rejects_ambiguous_times_with_the_right_form() {
         for (text, form) in [
             ("1766000000", "2025-12-17T19:33:20Z, or 1766000000000"),
@@ -308,7 +334,7 @@ mod tests {
         for text in [
             "",
             "-1",
-            "yesterday",
+            "tomorrow",
             "08:30:00",
             "+6h",
             "1766000000.5",
