@@ -10,10 +10,10 @@ use crate::partition::ticket::Ticket;
 #[derive(Clone, Copy)]
 pub(crate) struct FetchNeeds {
     pub(crate) ticket: Ticket,
-    /// Whether the last response was empty because the log ends at the fetch offset. Another one changes nothing.
+    /// Whether the last response was empty because the readable log ends at the fetch offset. Another one changes nothing.
     pub(crate) is_idle: bool,
     pub(crate) size: FetchSize,
-    /// Whether the log may have messages from the fetch offset on.
+    /// Whether the log may have readable messages from the fetch offset on.
     pub(crate) has_backlog: bool,
     /// The wait that reads of tiered storage need.
     pub(crate) least_wait: Duration,
@@ -26,15 +26,16 @@ impl FetchNeeds {
         let Next::Fetch(ticket) = next else {
             return None;
         };
-        let high_watermark = state.gap.high_watermark();
         Some(Self {
             ticket,
-            is_idle: high_watermark == Some(ticket.offset)
-                && state.gap.is_at_end(state.ticket())
+            is_idle: state.gap.is_at_end(state.ticket())
                 && !state.gap.is_truncated(state.end.limit())
                 && !state.damage.is_known(),
             size: state.size,
-            has_backlog: high_watermark.is_none_or(|end| end > ticket.offset),
+            has_backlog: state
+                .gap
+                .readable_end()
+                .is_none_or(|end| end > ticket.offset),
             least_wait: state.gap.least_wait(ticket),
             leader_epoch: state.leaders.epoch(),
         })

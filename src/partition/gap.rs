@@ -154,9 +154,14 @@ impl Gap {
         self.high_watermark
     }
 
-    /// Whether the log is not known to have messages from `offset` on.
+    /// Returns the high watermark, or the start of an open transaction that hides the rest of the log.
+    pub(super) fn readable_end(&self) -> Option<i64> {
+        Some(self.high_watermark?.min(self.readable.unwrap_or(i64::MAX)))
+    }
+
+    /// Whether the log is not known to have readable messages from `offset` on.
     pub(crate) fn is_caught_up(&self, offset: i64) -> bool {
-        self.high_watermark <= Some(offset)
+        self.readable_end() <= Some(offset)
     }
 
     pub(super) fn set_readable(&mut self, offset: Option<i64>) {
@@ -183,11 +188,13 @@ impl Gap {
         })
     }
 
-    /// Whether the last response at `position` was empty, and consumers can read the log exactly up to there.
+    /// Whether the last response at `position` was empty, and the log has that offset but nothing to read after it.
     pub(super) fn is_at_end(&self, position: LookupTicket) -> bool {
         self.run.as_ref().is_some_and(|run| {
             let is_current = run.ticket.at(Some(run.ticket.offset)) == position;
-            let is_end = !run.is_behind && self.readable == position.offset;
+            let is_end = !run.is_behind
+                && self.readable.is_some()
+                && (self.readable..=self.high_watermark).contains(&position.offset);
             is_current && is_end && self.remote_at(run.ticket).is_none()
         })
     }

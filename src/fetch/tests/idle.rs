@@ -38,6 +38,23 @@ fn a_message_costs_the_same_beside_more_partitions() {
 }
 
 #[test]
+fn partitions_at_an_open_transaction_use_long_polls() {
+    for (version, position) in [(6, 0), (7, 0), (7, 3)] {
+        let mut rounds = Rounds::new(version, 100, ROOM);
+        let (context, _) = Context::with(&[("isolation.level", "read_committed")]);
+        (rounds.context, rounds.open) = (unconnected_context(context), 5);
+        rounds.infos.iter().for_each(|it| _ = it.seek(position));
+        (0..20).for_each(|_| rounds.fetch());
+        let wait = rounds.context.config().fetch_wait_max();
+        assert!(matches!(rounds.plan(), Plan::Fetch(request, _) if request.max_wait == wait));
+        assert_eq!(rounds.infos[0].queue().bytes(), 0, "no room is reserved");
+        rounds.ends[9] = 5;
+        rounds.fetch();
+        assert_eq!(rounds.take(), [(9, position)]);
+    }
+}
+
+#[test]
 fn a_round_touches_no_paused_partition() {
     let mut rounds = Rounds::idle(7, 100, ROOM);
     rounds.infos[1..].iter().for_each(|info| info.pause());
@@ -168,8 +185,10 @@ struct Rounds {
     round: sync::Mutex<FetchRound>,
     session: FetchSession,
     version: i16,
-    /// The end of each log.
+    /// The readable end of each log.
     ends: Vec<i64>,
+    /// The number of messages in an open transaction after each end.
+    open: i64,
     /// The fetch offset of each partition, and the end that the broker has reported.
     session_of_broker: BTreeMap<i32, (i64, Option<i64>)>,
     /// The number of partitions in the last request.
@@ -191,6 +210,7 @@ impl Rounds {
             session: FetchSession::new(),
             version,
             ends: vec![0; count],
+            open: 0,
             session_of_broker: BTreeMap::new(),
             named: 0,
         }
@@ -220,7 +240,8 @@ impl Rounds {
             };
             if reported.replace(end) != Some(end) || *offset < end {
                 let header = PartitionHeader {
-                    high_watermark: Some(end),
+                    high_watermark: Some(end + self.open),
+                    last_stable_offset: Some(end),
                     ..PartitionHeader::default()
                 };
                 let bytes = messages(*offset..end).as_bytes().to_vec();
