@@ -202,6 +202,18 @@ pub enum Error {
         what: String,
     },
 
+    /// A transaction within the time window of a job has stayed open for `stop.wait.ms`.
+    #[error(
+        "the time window is incomplete: a transaction is still open at offset {offset} of {topic_partition}; \
+         run the job again when it has ended, or raise stop.wait.ms"
+    )]
+    OpenTransaction {
+        /// The partition.
+        topic_partition: TopicPartition,
+        /// First offset of the transaction.
+        offset: i64,
+    },
+
     /// No coordinator was found for the group or its offsets.
     #[error("no coordinator for group {group}: {reason}")]
     Coordinator {
@@ -444,6 +456,7 @@ impl Error {
             | Self::OffsetFenced { .. }
             | Self::PartitionLost { .. }
             | Self::CommitHook { .. }
+            | Self::OpenTransaction { .. }
             | Self::UnknownGroup { .. }
             | Self::GroupRunning { .. }
             | Self::UnknownTopic { .. }

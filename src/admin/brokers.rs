@@ -8,7 +8,7 @@ use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::error::Error;
 use crate::net::{
     BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions, CoordinatorOptions,
-    OffsetChannel, OffsetLookup, SimpleConsumer, SimpleConsumerOptions,
+    FoundOffsets, OffsetChannel, OffsetLookup, SimpleConsumer, SimpleConsumerOptions,
 };
 use crate::protocol::OffsetTime;
 use crate::thread::Stopper;
@@ -97,18 +97,15 @@ impl Brokers {
         Ok(topology)
     }
 
-    pub(super) fn offsets_at(
-        &self,
-        time: i64,
-        topology: &Topology,
-    ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
+    pub(super) fn offsets_at(&self, time: i64, topology: &Topology) -> Result<FoundOffsets, Error> {
         let times = topology
             .logs
             .keys()
             .map(|it| (it.clone(), OffsetTime::Timestamp(time)));
         let options = SimpleConsumerOptions::of(&self.config);
+        let (isolation, stop) = (self.config.isolation_level(), self.stopper.signal());
         self.metadata
-            .offsets_for_times(&times.collect(), None, &options, &self.stopper.signal())
+            .offsets_for_times(&times.collect(), isolation, &options, &stop)
     }
 
     /// Runs `call` with the group's coordinator, and again while that moves or loads its offsets.

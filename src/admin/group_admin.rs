@@ -244,7 +244,12 @@ impl GroupAdmin {
         topology.logs.retain(|name, _| selected.contains(name));
         let mut at_time = BTreeMap::new();
         if let ResetTarget::Time(time) = *target {
-            at_time = self.brokers.offsets_at(time.max(0), &topology)?;
+            for (of, found) in self.brokers.offsets_at(time.max(0), &topology)? {
+                let warnings = [found.future_timestamp(&of), found.time_before_log(&of)];
+                plan.notes
+                    .extend(warnings.iter().flatten().map(ToString::to_string));
+                at_time.insert(of, found.offset);
+            }
             if topology.lacks_timestamps() {
                 plan.notes.push(
                     "the log has no timestamps, so offsets can be a whole segment too early".into(),

@@ -55,6 +55,10 @@ impl Settings {
         if arguments.until_time.is_some() {
             builder = builder.stop_at_time(arguments.until_time);
         }
+        if is_temporary && builder.get(STOP_AT_TIME).is_some() {
+            // No later run continues at an open transaction.
+            builder = builder.stop_await_transactions(true);
+        }
         // A run that starts after the newest message would have nothing before its end.
         let default = match builder.get(STOP_AT_TIME) {
             Some(_) => AutoOffsetReset::Smallest,

@@ -286,6 +286,12 @@ keys! {
         /// for logs without timestamps, as in brokers before 0.10.1.
         stop_at_time("stop.at.time"): Option<i64> = "-1";
 
+        /// Makes a job with `stop.at.time` and `read_committed` wait for transactions within its time window.
+        ///
+        /// Creating the streams fails if one stays open for `stop.wait.ms`. Otherwise the partition ends at the
+        /// transaction, which suits a group whose next run continues there. A connector without a group always waits.
+        stop_await_transactions("stop.await.transactions"): bool = "false";
+
         /// Makes the member a worker of a batch job, whose streams end where the logs ended at its start.
         ///
         /// The streams end without an error only when the group has committed all partitions up to these ends. Until

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
+use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
 use crate::coordination::{TopicCount, TopicRegistry, invalid_filter, unknown_topic};
 use crate::error::Error;
 use crate::job::{JobLogs, TopicStamp};
-use crate::net::{ClusterMetadata, OffsetMap, SimpleConsumerOptions};
+use crate::net::{ClusterMetadata, OffsetMap, SimpleConsumerOptions, TimeLookup};
 use crate::offsets::GroupSession;
 use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
@@ -19,6 +20,7 @@ pub(super) struct ClusterLogs {
     pub(super) session: Arc<dyn GroupSession>,
     pub(super) metadata: Arc<ClusterMetadata>,
     pub(super) context: Context,
+    pub(super) window: WindowEnds,
 }
 
 /// What a job reads.
@@ -82,10 +84,17 @@ impl JobLogs for ClusterLogs {
         isolation: IsolationLevel,
         stop: &StopSignal,
     ) -> Result<OffsetMap, Error> {
-        let times = partitions.iter().map(|it| (it.clone(), time)).collect();
+        if let OffsetTime::Timestamp(time) = time {
+            return self.window.find(&self.metadata, partitions, time, stop);
+        }
         let options = SimpleConsumerOptions::of(&self.context.config);
-        self.metadata
-            .offsets_for_times(&times, Some(isolation), &options, stop)
+        let found =
+            self.metadata
+                .request_from_leaders(partitions, &options, stop, |leader, led| {
+                    let times = led.iter().map(|it| (it.clone(), time)).collect();
+                    TimeLookup::new(leader, isolation).ends(&times, &OffsetMap::new())
+                })?;
+        Ok(found.into_iter().map(|(of, it)| (of, it.offset)).collect())
     }
 }
 

@@ -388,6 +388,7 @@ impl ConsumerConnector {
                 reason: format!("{topic_partition} is not owned by this consumer"),
             });
         }
+        self.core.time_warnings.on_seek(topic_partition, offset);
         Ok(())
     }
 
@@ -410,8 +411,13 @@ impl ConsumerConnector {
     ///
     /// The result is sorted. If a partition is named twice, the last time counts.
     ///
-    /// A time is the beginning or the end of the log, or milliseconds since 1970. For the latter, brokers from
-    /// 0.10.1 on return the first message with that timestamp or a later one (KIP-79), or the end of the log.
+    /// A time is the beginning or the end of the log, or milliseconds since 1970. With brokers from 0.10.1 on,
+    /// the latter returns the first message with that timestamp or a later one (KIP-79), or the end of the log.
+    ///
+    /// The lookup reads the log to skip transaction markers. With `isolation.level=read_committed` it also skips
+    /// aborted messages, and returns an earlier offset if an open transaction hides the message. A
+    /// [`seek`](Self::seek) to the result reports [`TimeBeforeLog`](crate::Event::TimeBeforeLog) if messages of that
+    /// time may have been deleted.
     ///
     /// Brokers that register with version 1 or 2, and logs in message format 0, know only when each segment file was
     /// last written. They return the start of the newest segment that was not written after the time, or of the log.
@@ -436,8 +442,10 @@ impl ConsumerConnector {
         let config = self.core.config();
         let options = SimpleConsumerOptions::of(config);
         let metadata = &self.core.metadata;
-        let found = metadata.offsets_for_times(&times, None, &options, &stop)?;
-        Ok(found.into_iter().collect())
+        let found =
+            metadata.offsets_for_times(&times, config.isolation_level(), &options, &stop)?;
+        self.core.time_warnings.on_lookup(&found);
+        Ok(found.into_iter().map(|(of, it)| (of, it.offset)).collect())
     }
 
     /// Returns the partitions that this member owns, sorted.

@@ -11,6 +11,8 @@ use crate::consumer::chosen_partitions::ChosenPartitions;
 use crate::consumer::chosen_ranges::ChosenRanges;
 use crate::consumer::cluster_logs::{ClusterLogs, JobSelection};
 use crate::consumer::group_backend::{GroupBackend, StoreChoice};
+use crate::consumer::time_warnings::TimeWarnings;
+use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
 use crate::coordination::{TopicCount, member_id};
 use crate::error::Error;
@@ -30,6 +32,7 @@ pub(crate) struct ConnectorCore {
     pub(crate) delivery: Arc<Delivery>,
     pub(crate) metadata: Arc<ClusterMetadata>,
     pub(super) events: Events,
+    pub(super) time_warnings: Arc<TimeWarnings>,
     has_group: bool,
     /// Receives a message when fetchers have found positions that are not stored yet.
     positions_found: Receiver<()>,
@@ -91,6 +94,7 @@ impl ConnectorCore {
         }));
         Ok(Self {
             member_id: member_id(config.group_id(), config.consumer_id()),
+            time_warnings: Arc::new(TimeWarnings::new(context.events.clone())),
             delivery: Arc::new(Delivery::new(context, backend.session(), store, fetchers)),
             metadata,
             events,
@@ -299,8 +303,10 @@ impl ConnectorCore {
     }
 
     fn logs(&self, selection: JobSelection) -> ClusterLogs {
+        let config = Arc::clone(&self.delivery.context.config);
         ClusterLogs {
             selection,
+            window: WindowEnds::new(config, Arc::clone(&self.time_warnings), self.has_group),
             session: Arc::clone(&self.delivery.session),
             metadata: Arc::clone(&self.metadata),
             context: self.delivery.context.clone(),

@@ -12,6 +12,8 @@
 //! - `chosen_partitions`: reads partitions without a group
 //! - `chosen_ranges`: checks ranges of offsets
 //! - `cluster_logs`: the partitions and offsets that a job requests
+//! - `window_ends`: finds the ends of a time window, and waits for its transactions
+//! - `time_warnings`: reports wrong timestamps, and times before a log
 //! - `member_owner`: shuts the member down when the application has dropped its handles
 //! - `rebalance_listener`: the listener that an application implements
 //! - `topics`: the topics of a stream
@@ -24,7 +26,9 @@ mod connector_core;
 mod group_backend;
 mod member_owner;
 mod rebalance_listener;
+mod time_warnings;
 mod topics;
+mod window_ends;
 
 #[cfg(all(test, feature = "embedded"))]
 mod tests;

@@ -309,6 +309,31 @@ events! {
     } = Warn, "the job ends at offset {offset} of {topic_partition} instead of {high_watermark}, because a \
                transaction is open; kafka-transactions.sh find-hanging shows whether it hangs";
 
+    /// A lookup by time has found a message whose timestamp is probably wrong.
+    ///
+    /// The timestamp is over a minute in the future, or over an hour after the time while older messages follow. All
+    /// time windows up to that timestamp begin and end at this message.
+    FutureTimestamp {
+        /// The partition.
+        topic_partition: TopicPartition,
+        /// Offset of the message.
+        offset: i64,
+        /// Its timestamp in milliseconds since 1970.
+        timestamp: i64,
+    } = Warn, "the message at offset {offset} of {topic_partition} has the timestamp {timestamp}, which is in the \
+               future or far after the next ones; earlier time windows end there, so read the rest by offset";
+
+    /// Reading begins at a time before the first message of a log whose older messages were deleted.
+    ///
+    /// The times of deleted messages are unknown, so an empty log causes this event too.
+    TimeBeforeLog {
+        /// The partition.
+        topic_partition: TopicPartition,
+        /// First offset of the log.
+        log_start: i64,
+    } = Warn, "the start time is before the log of {topic_partition}: the messages before offset {log_start} were \
+               deleted, and some may have been of that time or later";
+
     /// The leader sends no messages although the partition has not reached its end. Fetching continues.
     ///
     /// Usually, tiered storage is slow or over its quota. Reported once, until the partition has passed the cause.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cluster::{TopicId, TopicPartition};
 use crate::error::{Error, ErrorCode};
-use crate::net::{Absence, FetchSession, OffsetLookup, SimpleConsumer};
+use crate::net::{Absence, FetchSession, OffsetLookup, SimpleConsumer, TimeLookup};
 use crate::protocol::{
     FetchRequest, FetchResponse, FetchSink, IsolationLevel, OffsetForLeaderEpochRequest,
     OffsetForLeaderEpochResponse, OffsetTime,
@@ -83,7 +83,7 @@ impl LeaderConnection for SimpleConsumer {
         time: OffsetTime,
         isolation: IsolationLevel,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        OffsetLookup::new(self, isolation).of_leader(partitions, time)
+        TimeLookup::new(self, isolation).of_leader(partitions, time)
     }
 
     fn epoch_end_offsets(

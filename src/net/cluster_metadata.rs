@@ -23,7 +23,7 @@ use crate::net::metadata_round::{Expectation, MetadataRound};
 use crate::net::probe::probe;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
-use crate::net::simple_consumer::{OffsetLookup, OffsetMap, SimpleConsumer, Times};
+use crate::net::simple_consumer::{FoundOffsets, SimpleConsumer, TimeLookup};
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{FullMetadata, MetadataResponse, OffsetTime};
 use crate::thread::{StopSignal, Stopper};
@@ -550,36 +550,52 @@ impl ClusterMetadata {
         }
     }
 
-    /// Returns an offset per partition that misses no message of its time or later.
-    ///
-    /// This is the offset of the first such message, or a lower one if only the log's files have times. If there is no
-    /// such message, it is at most the end of the log. Sends each leader one request for all its partitions, in the
-    /// calling thread.
-    ///
-    /// With `end_for`, the offsets are where a reader with that isolation level must stop, so they are never lower.
+    /// Returns an offset per partition that misses no message of its time or later. See [`TimeLookup::starts`].
+    pub(crate) fn offsets_for_times(
+        &self,
+        times: &BTreeMap<TopicPartition, OffsetTime>,
+        isolation: IsolationLevel,
+        options: &SimpleConsumerOptions,
+        stop: &StopSignal,
+    ) -> Result<FoundOffsets, Error> {
+        let partitions: Vec<_> = times.keys().cloned().collect();
+        self.request_from_leaders(&partitions, options, stop, |leader, led| {
+            let times = led
+                .iter()
+                .filter_map(|of| Some((of.clone(), *times.get(of)?)));
+            TimeLookup::new(leader, isolation).starts(&times.collect())
+        })
+    }
+
+    /// Calls `request` with each leader and its share of `partitions`, in the calling thread. Joins the results.
     ///
     /// Waits up to the socket timeout for a new leader whose high watermark is still too low (KIP-207).
     ///
     /// # Errors
     ///
-    /// [`Error::NoLeader`], [`Error::Broker`] or [`Error::Partition`] if the offset of any partition cannot be found.
-    pub(crate) fn offsets_for_times(
+    /// [`Error::NoLeader`], [`Error::Broker`] or [`Error::Partition`] if the request for any partition fails.
+    pub(crate) fn request_from_leaders<T>(
         &self,
-        times: &BTreeMap<TopicPartition, OffsetTime>,
-        end_for: Option<IsolationLevel>,
+        partitions: &[TopicPartition],
         options: &SimpleConsumerOptions,
         stop: &StopSignal,
-    ) -> Result<OffsetMap, Error> {
-        let mut found = OffsetMap::new();
+        request: impl Fn(
+            &SimpleConsumer,
+            &[TopicPartition],
+        ) -> Result<BTreeMap<TopicPartition, T>, Error>,
+    ) -> Result<BTreeMap<TopicPartition, T>, Error> {
+        let mut found = BTreeMap::new();
         let deadline = Instant::now() + options.socket_timeout;
         let mut rounds = 1;
         loop {
-            let missing = times.iter().filter(|(of, _)| !found.contains_key(*of));
-            let missing: Times = missing.map(|(of, time)| (of.clone(), *time)).collect();
+            let missing = partitions.iter().filter(|of| !found.contains_key(*of));
+            let missing: Vec<_> = missing.cloned().collect();
             if missing.is_empty() {
                 return Ok(found);
             }
-            let Err(error) = self.find_offsets(missing, end_for, options, stop, &mut found) else {
+            let Err(error) = self.with_leaders(missing, options, stop, |leader, led| {
+                request(leader, led).map(|results| found.extend(results))
+            }) else {
                 return Ok(found);
             };
             let may_retry = match &error {
@@ -600,34 +616,28 @@ impl ClusterMetadata {
         }
     }
 
-    fn find_offsets(
+    fn with_leaders(
         &self,
-        times: Times,
-        end_for: Option<IsolationLevel>,
+        partitions: Vec<TopicPartition>,
         options: &SimpleConsumerOptions,
         stop: &StopSignal,
-        found: &mut OffsetMap,
+        mut call: impl FnMut(&SimpleConsumer, &[TopicPartition]) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let partitions: Vec<TopicPartition> = times.iter().map(|(of, _)| of.clone()).collect();
         let view = self.view_of(&partitions, stop)?;
-        let mut by_leader: BTreeMap<&Broker, Times> = BTreeMap::new();
-        for (topic_partition, time) in times {
+        let mut by_leader: BTreeMap<&Broker, Vec<_>> = BTreeMap::new();
+        for topic_partition in partitions {
             match view.leader(&topic_partition) {
-                Some(leader) => {
-                    let wanted = by_leader.entry(leader).or_default();
-                    wanted.push((topic_partition, time));
-                }
+                Some(leader) => by_leader.entry(leader).or_default().push(topic_partition),
                 None => return Err(Error::NoLeader { topic_partition }),
             }
         }
-        for (leader, wanted) in by_leader {
+        for (leader, led) in by_leader {
             let options = SimpleConsumerOptions {
                 broker_version: view.broker_version(leader.id),
                 ..options.clone()
             };
             let leader = SimpleConsumer::observing(leader.address.clone(), options, stop)?;
-            let lookup = OffsetLookup::new(&leader, end_for.unwrap_or_default());
-            lookup.find(wanted, end_for.is_some(), found)?;
+            call(&leader, &led)?;
         }
         Ok(())
     }

@@ -64,7 +64,9 @@
 //
 // - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
 // - `simple_consumer_options`: the timeout, client id and security of a connection
-// - `simple_consumer/offset_lookup`: finds the start, the end or the offset of a time in a log
+// - `simple_consumer/offset_lookup`: requests the start, the end or the offset of a time in a log
+// - `simple_consumer/time_lookup`: finds the first message of a time, with `message_search` and `searched_log`
+// - `simple_consumer/found_offset`: the result of a lookup, and its warnings
 // - `sync_producer`: produces messages, without retries
 // - `cluster_metadata`, `metadata_round`, `cluster_view`: leaders of partitions, their refresh, and its result
 // - `cluster_metadata/elected_leaders`: corrects outdated leaders from ZooKeeper
@@ -111,7 +113,9 @@ pub(crate) use coordinator::{
 pub(crate) use fetch_session::FetchSession;
 pub use protocol_version::ProtocolVersion;
 pub use simple_consumer::SimpleConsumer;
-pub(crate) use simple_consumer::{Absence, OffsetLookup, OffsetMap};
+pub(crate) use simple_consumer::{
+    Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, TimeLookup,
+};
 pub use simple_consumer_options::SimpleConsumerOptions;
 pub use sync_producer::{SyncProducer, SyncProducerOptions};
 

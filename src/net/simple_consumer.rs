@@ -513,9 +513,15 @@ impl FetchSink for ObservedSink<'_> {
     }
 }
 
+mod found_offset;
+mod message_search;
 mod offset_lookup;
+mod searched_log;
+mod time_lookup;
 
-pub(crate) use offset_lookup::{OffsetLookup, OffsetMap, Times};
+pub(crate) use found_offset::{FoundOffset, FoundOffsets};
+pub(crate) use offset_lookup::{OffsetLookup, OffsetMap};
+pub(crate) use time_lookup::TimeLookup;
 
 #[cfg(test)]
 mod tests;

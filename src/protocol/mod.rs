@@ -125,7 +125,6 @@ pub use produce::{
 };
 pub use replica::Replica;
 
-#[cfg(test)]
 pub(crate) use message_set::Outline;
 #[cfg(feature = "embedded")]
 pub(crate) use message_set::down_convert;

@@ -1,13 +1,14 @@
 //! Tests lookups of offsets by time.
 
 use super::*;
+use crate::config::IsolationLevel;
 use crate::net::SimpleConsumerOptions;
 use crate::thread::Stopper;
 
 /// The responses to requests with a time, in order.
 type Times = Vec<Option<i64>>;
 
-/// Returns the offset found for one time, and the requested times.
+/// Returns the offset found for one time, and the requested times. The client may not read the log.
 fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
     let requested = Arc::new(Mutex::new(Vec::new()));
     let (of_broker, times) = (Arc::clone(&requested), Mutex::new(times));
@@ -17,7 +18,7 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
         of_broker.lock().push(time);
         let offset = match time {
             OffsetTime::Timestamp(_) => times.lock().remove(0),
-            OffsetTime::Earliest => Some(500),
+            OffsetTime::Earliest => Some(0),
             OffsetTime::Latest => Some(1000),
         };
         ListOffsetsResponse {
@@ -31,22 +32,32 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
             ..ListOffsetsResponse::default()
         }
     });
+    let denied = ErrorCode::TopicAuthorizationFailed;
+    harness.cluster.failing.lock().insert(0, denied);
     let stopper = Stopper::new();
     let of = TopicPartition::new(TOPIC, 0);
     let times = BTreeMap::from([(of.clone(), OffsetTime::Timestamp(7_000))]);
     let options = SimpleConsumerOptions::default();
     let metadata = &harness.context.metadata;
-    let found = metadata.offsets_for_times(&times, None, &options, &stopper.signal());
+    let found = metadata.offsets_for_times(
+        &times,
+        IsolationLevel::default(),
+        &options,
+        &stopper.signal(),
+    );
     let found = found.unwrap();
     let requested = requested.lock().clone();
-    (found[&of], requested)
+    (found[&of].offset, requested)
 }
 
 #[test]
 fn requests_the_exact_time_and_returns_the_end_without_match() {
     let time = OffsetTime::Timestamp(7_000);
-    assert_eq!(look_up(vec![Some(700)]), (700, vec![time]));
-    let requested = vec![time, OffsetTime::Latest, time];
+    assert_eq!(
+        look_up(vec![Some(700)]),
+        (700, vec![time, OffsetTime::Earliest])
+    );
+    let requested = vec![time, OffsetTime::Latest, time, OffsetTime::Earliest];
     assert_eq!(look_up(vec![None, None]), (1000, requested));
 }
 

@@ -9,6 +9,7 @@ use crate::config::IsolationLevel;
 use crate::error::{Error, ErrorCode};
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer::SimpleConsumer;
+use crate::net::simple_consumer::found_offset::{FoundOffset, FoundOffsets};
 use crate::protocol::{ListOffsetsRequest, OffsetTime, PartitionOffsets, Request};
 
 /// Maximum error of a file's time on a broker. Java before 10 truncates it to seconds (JDK-8177809).
@@ -39,7 +40,10 @@ pub(crate) struct OffsetLookup<'a> {
 
 /// The result of a lookup by time.
 enum LogPosition {
+    /// An end of the log, or the start of a file.
     At(i64),
+    /// The first record of the time, which can be a transaction marker or an aborted message.
+    Record(i64),
     /// All messages in the log are newer.
     BeforeAll,
     /// All messages in the log are older.
@@ -58,33 +62,13 @@ impl<'a> OffsetLookup<'a> {
         }
     }
 
-    /// Requests an offset of each partition from a leader with that epoch. Returns the results in the same order.
-    pub(crate) fn of_leader(
-        mut self,
-        partitions: &[(&TopicPartition, Option<i32>)],
-        time: OffsetTime,
-    ) -> Result<Vec<Result<i64, Error>>, Error> {
+    /// Makes the requests fail unless the leader has these epochs.
+    pub(super) fn with_epochs(mut self, partitions: &[(&TopicPartition, Option<i32>)]) -> Self {
         let epochs = partitions
             .iter()
             .filter_map(|(of, epoch)| Some(((*of).clone(), (*epoch)?)));
         self.leader_epochs = epochs.collect();
-        let names = || partitions.iter().map(|(of, _)| *of);
-        if !matches!(time, OffsetTime::Timestamp(_)) {
-            return self.ends(names(), time);
-        }
-        let mut found = OffsetMap::new();
-        self.find(
-            names().map(|of| (of.clone(), time)).collect(),
-            false,
-            &mut found,
-        )?;
-        let offset = |of| {
-            found
-                .get(of)
-                .copied()
-                .ok_or_else(|| self.lacks(format!("an offset of {of}")))
-        };
-        Ok(names().map(offset).collect())
+        self
     }
 
     /// Requests the start or the end of each log. Returns the results in the order of `partitions`.
@@ -114,7 +98,7 @@ impl<'a> OffsetLookup<'a> {
         let wanted = partitions.map(|of| (of.clone(), time)).collect();
         let found = self.request(wanted, ours)?.into_iter();
         let offsets = found.map(|(of, _, position)| match position? {
-            LogPosition::At(offset) => Ok(offset),
+            LogPosition::At(offset) | LogPosition::Record(offset) => Ok(offset),
             _ => Err(self.lacks(format!("an offset of {of}"))),
         });
         Ok(offsets.collect())
@@ -134,13 +118,9 @@ impl<'a> OffsetLookup<'a> {
         }
     }
 
-    /// Adds the offset of each partition to `found`. `is_end` rejects the times of files, which give earlier offsets.
-    pub(in crate::net) fn find(
-        &self,
-        wanted: Times,
-        is_end: bool,
-        found: &mut OffsetMap,
-    ) -> Result<(), Error> {
+    /// Returns the broker's offset for each time. `is_end` rejects the times of files, which give earlier offsets.
+    pub(super) fn find(&self, wanted: Times, is_end: bool) -> Result<FoundOffsets, Error> {
+        let mut found = FoundOffsets::new();
         let (mut starts, mut after_all, mut by_files) = (Vec::new(), Vec::new(), Vec::new());
         let is_exact = is_end
             && wanted
@@ -158,7 +138,8 @@ impl<'a> OffsetLookup<'a> {
         for (of, time, position) in positions {
             match position? {
                 LogPosition::FilesOnly if is_exact => return Err(no_timestamps(of.to_string())),
-                LogPosition::At(offset) => drop(found.insert(of, offset)),
+                LogPosition::At(offset) => drop(found.insert(of, FoundOffset::at(offset))),
+                LogPosition::Record(offset) => drop(found.insert(of, first_newer(offset, false))),
                 LogPosition::BeforeAll => starts.push(of),
                 LogPosition::AfterAll => after_all.push((of, time)),
                 LogPosition::FilesOnly => by_files.push((of, time)),
@@ -166,39 +147,34 @@ impl<'a> OffsetLookup<'a> {
         }
         for (of, _, position) in self.request(by_files, VERSION_OF_FILES..=VERSION_OF_FILES)? {
             match position? {
-                LogPosition::At(offset) => drop(found.insert(of, offset)),
+                LogPosition::At(offset) => drop(found.insert(of, FoundOffset::at(offset))),
                 _ => starts.push(of),
             }
         }
-        self.find_ends(&starts, OffsetTime::Earliest, found)?;
-        let ends: Vec<TopicPartition> = after_all.iter().map(|(of, _)| of.clone()).collect();
-        self.find_ends(&ends, OffsetTime::Latest, found)?;
+        for (of, start) in starts
+            .iter()
+            .zip(self.ends(starts.iter(), OffsetTime::Earliest)?)
+        {
+            found.insert(of.clone(), FoundOffset::at(start?));
+        }
+        let ends = || after_all.iter().map(|(of, _)| of);
+        for (of, end) in ends().zip(self.ends(ends(), OffsetTime::Latest)?) {
+            found.insert(of.clone(), first_newer(end?, true));
+        }
         // Request the time again. Otherwise a message that arrived before the end was read would be missed.
         for (of, _, position) in self.request(after_all, ANY_VERSION)? {
-            if let LogPosition::At(offset) = position? {
-                found.insert(of, offset);
+            if let LogPosition::Record(offset) = position? {
+                found.insert(of, first_newer(offset, false));
             }
         }
-        Ok(())
-    }
-
-    fn find_ends(
-        &self,
-        partitions: &[TopicPartition],
-        time: OffsetTime,
-        found: &mut OffsetMap,
-    ) -> Result<(), Error> {
-        for (of, offset) in partitions.iter().zip(self.ends(partitions.iter(), time)?) {
-            found.insert(of.clone(), offset?);
-        }
-        Ok(())
+        Ok(found)
     }
 
     /// Sends one request, in one of the versions `ours`.
     ///
     /// Version 0 uses the times at which files were last written. It returns the start of the newest file that was not
     /// written after the time. No message of that time is before this offset. From version 1 on (KIP-79), it returns
-    /// the first message of that time.
+    /// the first record of that time.
     fn request(&self, wanted: Times, ours: RangeInclusive<i16>) -> Result<Vec<Found>, Error> {
         if wanted.is_empty() {
             return Ok(Vec::new());
@@ -239,6 +215,7 @@ impl<'a> OffsetLookup<'a> {
     ) -> Result<LogPosition, Error> {
         let is_time = matches!(time, OffsetTime::Timestamp(_));
         match (found.error, found.offset()) {
+            (None, Some(offset)) if is_time && version > 0 => Ok(LogPosition::Record(offset)),
             (None, Some(offset)) => Ok(LogPosition::At(offset)),
             (None, None) if version == VERSION_OF_FILES => Ok(LogPosition::BeforeAll),
             (None, None) => Ok(LogPosition::AfterAll),
@@ -254,12 +231,20 @@ impl<'a> OffsetLookup<'a> {
         }
     }
 
-    fn lacks(&self, what: String) -> Error {
+    pub(super) fn lacks(&self, what: String) -> Error {
         Error::Incomplete {
             address: self.leader.address().clone(),
             api: ListOffsetsRequest::API,
             what,
         }
+    }
+}
+
+fn first_newer(offset: i64, is_log_end: bool) -> FoundOffset {
+    FoundOffset {
+        is_log_end,
+        first_newer: Some(offset),
+        ..FoundOffset::at(offset)
     }
 }
 

@@ -83,7 +83,6 @@ pub use headers::{Header, Headers};
 pub use messages::{MessageAndOffset, Messages};
 #[cfg(test)]
 pub(crate) use outline::OuterEntry;
-#[cfg(test)]
 pub(crate) use outline::Outline;
 pub(crate) use outline::{EntryHead, OuterEntries, SetEnd};
 pub(crate) use raw_message::{RawMessage, Visitor};

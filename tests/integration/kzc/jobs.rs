@@ -44,6 +44,23 @@ fn an_empty_window_prints_nothing() {
 }
 
 #[test]
+fn a_window_with_an_open_transaction_fails() {
+    let cluster = three_days(BrokerVersion::V4_4);
+    let message = NewMessage {
+        timestamp: Some(1),
+        ..NewMessage::default()
+    };
+    let id = cluster.begin_transaction().unwrap();
+    cluster
+        .produce_in_transaction(id, "orders", 1, [message])
+        .unwrap();
+    let words = "--topic orders --from-time 2020-12-25 --until-time today \
+                 --property isolation.level=read_committed --property stop.wait.ms=1";
+    let stderr = refused(&cluster, words, 1);
+    assert!(stderr.contains("open at offset 6 of orders/1"), "{stderr}");
+}
+
+#[test]
 fn a_group_continues_at_the_previous_until_time() {
     for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
         let cluster = three_days(version);

@@ -1,0 +1,153 @@
+//! Finds where a job with `stop.at.time` ends.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::cluster::TopicPartition;
+use crate::config::{ConsumerConfig, IsolationLevel};
+use crate::consumer::time_warnings::TimeWarnings;
+use crate::error::Error;
+use crate::net::{
+    ClusterMetadata, FoundOffset, OffsetMap, SimpleConsumer, SimpleConsumerOptions, TimeLookup,
+};
+use crate::protocol::OffsetTime;
+use crate::thread::StopSignal;
+
+/// Pause between two lookups while a transaction is open.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Length of a wait that is reported. Most transactions end sooner.
+const SLOW_WAIT: Duration = Duration::from_secs(1);
+
+type Ends = BTreeMap<TopicPartition, WindowEnd>;
+
+/// The ends of one job's time window.
+pub(super) struct WindowEnds {
+    config: Arc<ConsumerConfig>,
+    warnings: Arc<TimeWarnings>,
+    awaits_transactions: bool,
+    /// The last results. Otherwise the request for the limits would read the logs again.
+    known: Mutex<Ends>,
+}
+
+#[derive(Clone, Copy)]
+struct WindowEnd {
+    found: FoundOffset,
+    /// The high watermark at the first lookup. Later transactions are not awaited, because one may always be open.
+    awaited: Option<i64>,
+    /// Whether an open transaction hides messages of the window.
+    is_blocked: bool,
+}
+
+impl WindowEnds {
+    pub(super) fn new(
+        config: Arc<ConsumerConfig>,
+        warnings: Arc<TimeWarnings>,
+        has_group: bool,
+    ) -> Self {
+        Self {
+            awaits_transactions: config.isolation_level() == IsolationLevel::ReadCommitted
+                && (config.stop_await_transactions() || !has_group),
+            config,
+            warnings,
+            known: Mutex::default(),
+        }
+    }
+
+    /// Returns the first message at or after `time` in each log, or its readable end.
+    ///
+    /// Waits up to `stop.wait.ms` for transactions within the window, if no later run reads their messages.
+    pub(super) fn find(
+        &self,
+        metadata: &ClusterMetadata,
+        partitions: &[TopicPartition],
+        time: i64,
+        stop: &StopSignal,
+    ) -> Result<OffsetMap, Error> {
+        // After a failure, the next call starts again, because the logs may have been replaced.
+        let mut ends = mem::take(&mut *self.known.lock());
+        let mut open = partitions.to_vec();
+        open.retain(|of| ends.get(of).is_none_or(|it| it.found.is_log_end));
+        let options = SimpleConsumerOptions::of(&self.config);
+        let (mut since, mut is_reported) = (None, false);
+        loop {
+            let request =
+                |leader: &SimpleConsumer, led: &[_]| self.request(leader, led, time, &ends);
+            let found = metadata.request_from_leaders(&open, &options, stop, request)?;
+            open.retain(|of| found.get(of).is_some_and(|it| it.is_blocked));
+            ends.extend(found);
+            let Some((of, end)) = open.first().and_then(|of| ends.get_key_value(of)) else {
+                break;
+            };
+            let (waited, offset) = (
+                since.get_or_insert_with(Instant::now).elapsed(),
+                end.found.offset,
+            );
+            if waited >= self.config.stop_wait() {
+                let topic_partition = of.clone();
+                return Err(Error::OpenTransaction {
+                    topic_partition,
+                    offset,
+                });
+            }
+            if waited >= SLOW_WAIT && !mem::replace(&mut is_reported, true) {
+                log::warn!(
+                    "waiting up to stop.wait.ms for the open transaction at offset {offset} of {of}"
+                );
+            }
+            if !stop.pause(POLL_INTERVAL) {
+                return Err(Error::Closed);
+            }
+        }
+        let found = partitions
+            .iter()
+            .filter_map(|of| Some((of, ends.get(of)?.found)));
+        let found = found.inspect(|(of, it)| self.warnings.check_timestamp(of, it));
+        let offsets = found.map(|(of, it)| (of.clone(), it.offset)).collect();
+        *self.known.lock() = ends;
+        Ok(offsets)
+    }
+
+    fn request(
+        &self,
+        leader: &SimpleConsumer,
+        partitions: &[TopicPartition],
+        time: i64,
+        known: &Ends,
+    ) -> Result<Ends, Error> {
+        let lookup = TimeLookup::new(leader, self.config.isolation_level());
+        let is_new = |of: &&TopicPartition| self.awaits_transactions && !known.contains_key(*of);
+        let new = partitions.iter().filter(is_new);
+        let watermarks =
+            lookup.starts(&new.map(|of| (of.clone(), OffsetTime::Latest)).collect())?;
+        let times = partitions
+            .iter()
+            .map(|of| (of.clone(), OffsetTime::Timestamp(time)));
+        let searched = known.iter().map(|(of, it)| (of.clone(), it.found.offset));
+        let (mut ends, mut hidden) = (Ends::new(), BTreeMap::new());
+        for (of, found) in lookup.ends(&times.collect(), &searched.collect())? {
+            let watermark = watermarks.get(&of).map(|it| it.offset);
+            let awaited = watermark.or_else(|| known.get(&of)?.awaited);
+            if let Some(awaited) = awaited.filter(|_| found.is_log_end) {
+                hidden.insert(of.clone(), found.offset..awaited);
+            }
+            let is_blocked = false;
+            ends.insert(
+                of,
+                WindowEnd {
+                    found,
+                    awaited,
+                    is_blocked,
+                },
+            );
+        }
+        for of in lookup.with_older_messages(hidden, time)? {
+            ends.entry(of).and_modify(|it| it.is_blocked = true);
+        }
+        Ok(ends)
+    }
+}

@@ -1,0 +1,61 @@
+//! The result of a lookup in one log.
+
+use std::collections::BTreeMap;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use crate::cluster::TopicPartition;
+use crate::events::Event;
+
+/// Tolerated difference between the clocks of a producer and this host.
+const CLOCK_SKEW_MS: i64 = 60_000;
+
+pub(crate) type FoundOffsets = BTreeMap<TopicPartition, FoundOffset>;
+
+/// An offset, and the evidence that its lookup has collected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FoundOffset {
+    pub(crate) offset: i64,
+    /// Whether the readable log has no message of the time, and ends at the offset.
+    pub(crate) is_log_end: bool,
+    /// The timestamp of the message at the offset. `None` if none was read.
+    pub(super) timestamp: Option<i64>,
+    /// Whether that timestamp is long after the time, and older messages follow.
+    pub(super) precedes_older: bool,
+    /// The broker's result for a timestamp. `None` if an older message follows it, or only files have times.
+    pub(super) first_newer: Option<i64>,
+    /// The first offset of the log, if deleted messages before it may be of the time or later.
+    pub(super) late_start: Option<i64>,
+}
+
+impl FoundOffset {
+    pub(super) fn at(offset: i64) -> Self {
+        Self {
+            offset,
+            ..Self::default()
+        }
+    }
+
+    /// Returns a warning if the timestamp of the message is probably wrong.
+    pub(crate) fn future_timestamp(&self, of: &TopicPartition) -> Option<Event> {
+        let timestamp = self.timestamp?;
+        let is_future = timestamp > now_millis().saturating_add(CLOCK_SKEW_MS);
+        (is_future || self.precedes_older).then(|| Event::FutureTimestamp {
+            topic_partition: of.clone(),
+            offset: self.offset,
+            timestamp,
+        })
+    }
+
+    /// Returns a warning if the log begins after the time.
+    pub(crate) fn time_before_log(&self, of: &TopicPartition) -> Option<Event> {
+        Some(Event::TimeBeforeLog {
+            topic_partition: of.clone(),
+            log_start: self.late_start?,
+        })
+    }
+}
+
+pub(super) fn now_millis() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.map_or(0, |it| i64::try_from(it.as_millis()).unwrap_or(i64::MAX))
+}
