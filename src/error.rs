@@ -489,6 +489,18 @@ impl Error {
         }
     }
 
+    /// Returns the partition whose offset cannot be read because an open transaction holds it.
+    pub(crate) fn pending_offset(&self) -> Option<&TopicPartition> {
+        match self {
+            Self::Partition {
+                topic_partition,
+                code: ErrorCode::UnstableOffsetCommit,
+                ..
+            } => Some(topic_partition),
+            _ => None,
+        }
+    }
+
     /// Returns whether the TLS handshake or the login failed.
     pub(crate) fn is_rejection(&self) -> bool {
         matches!(self, Self::Tls { .. } | Self::Authentication { .. })
@@ -546,6 +558,9 @@ fn commit_cure(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::GroupAuthorizationFailed => GRANT_GROUP,
         ErrorCode::UnknownMemberId => "; only members that this broker coordinates may commit",
+        ErrorCode::UnstableOffsetCommit => {
+            "; an open transaction holds this offset of the group, so try again when it has ended"
+        }
         _ => "",
     }
 }

@@ -108,6 +108,19 @@ impl Brokers {
             .offsets_for_times(&times.collect(), isolation, &options, &stop)
     }
 
+    /// Returns those of `partitions` for which an open transaction holds an offset of `group`.
+    pub(super) fn pending_offsets(
+        &self,
+        group: &str,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<TopicPartition>, Error> {
+        let results = self.with_coordinator(group, |channel, end| {
+            channel.fetch_with_origins(partitions, true, end)
+        })?;
+        let errors = results.iter().filter_map(|it| it.as_ref().err());
+        Ok(errors.filter_map(Error::pending_offset).cloned().collect())
+    }
+
     /// Runs `call` with the group's coordinator, and again while that moves or loads its offsets.
     pub(super) fn with_coordinator<T>(
         &self,

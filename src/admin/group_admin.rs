@@ -224,14 +224,12 @@ impl GroupAdmin {
         if topics.is_empty() {
             selected.extend(select_all(&group, target, &topology));
         }
+        let mut stored = group.partitions.values();
+        let is_in_kafka = self.zookeeper.is_none() || stored.any(|it| it.kafka_offset.is_some());
         // Members with dual commit would ignore a rewind in only one storage.
         let writes_to_kafka = is_copy
-            || self.zookeeper.is_none()
-            || self.brokers.config.offsets_storage() == OffsetsStorage::Kafka
-            || group
-                .partitions
-                .values()
-                .any(|it| it.kafka_offset.is_some());
+            || is_in_kafka
+            || self.brokers.config.offsets_storage() == OffsetsStorage::Kafka;
         let mut plan = ResetPlan::new(&group, writes_to_kafka, force);
         match self.zookeeper {
             Some(_) => plan.check_stopped(&group, selected.iter())?,
@@ -258,6 +256,10 @@ impl GroupAdmin {
         }
         topology.request_ends().pop().map_or(Ok(()), Err)?;
         plan.add_changes(&group, &topology, target, &at_time)?;
+        // For another group, the search for its coordinator could create the offsets topic in a dry run.
+        if is_in_kafka {
+            plan.note_pending_offsets(&self.brokers);
+        }
         Ok(plan)
     }
 

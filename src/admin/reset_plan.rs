@@ -41,7 +41,7 @@ pub struct ResetPlan {
     pub group: String,
     /// The change of each partition.
     pub changes: BTreeMap<TopicPartition, OffsetChange>,
-    /// One line for each offset that is moved, inexact or skipped, and for unknown members.
+    /// One line for each offset that is moved, inexact, skipped or in a transaction, and for unknown members.
     pub notes: Vec<String>,
     writes_to_kafka: bool,
     is_forced: bool,
@@ -80,6 +80,18 @@ impl ResetPlan {
             .keys()
             .map(|of| (of.clone(), origin(of)))
             .collect()
+    }
+
+    /// Adds a note for each offset that an open transaction holds.
+    pub(super) fn note_pending_offsets(&mut self, brokers: &Brokers) {
+        let partitions: Vec<_> = self.changes.keys().cloned().collect();
+        // Without a coordinator, the write fails and reports that.
+        let pending = brokers.pending_offsets(&self.group, &partitions);
+        self.notes.extend(pending.iter().flatten().map(|name| {
+            format!(
+                "{name}: an open transaction holds an offset; check the group when it has ended"
+            )
+        }));
     }
 
     pub(super) fn is_forced(&self) -> bool {

@@ -150,6 +150,16 @@ events! {
         reason: String,
     } = Warn, "rebalance failed {attempts} times, retrying: {reason}";
 
+    /// An open transaction has committed an offset of the group. The member reads nothing until it has ended.
+    ///
+    /// Reported once for each rebalance. Creating the streams fails after `stop.wait.ms` in a job. It also fails after
+    /// `consumer.timeout.ms`, but not before `rebalance.max.retries` times `rebalance.backoff.ms`.
+    PendingOffset {
+        /// The first such partition.
+        topic_partition: TopicPartition,
+    } = Warn, "an open transaction holds the group's offset of {topic_partition}; waiting until its producer ends it, \
+               or the broker does after transaction.timeout.ms";
+
     /// A stream has no partition, because the group has more streams than partitions.
     IdleThread {
         /// Thread id of the stream.

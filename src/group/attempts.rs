@@ -1,14 +1,17 @@
 //! Reports the attempts to rebalance.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
-use crate::group::rebalance_schedule::{RebalanceSchedule, Retry};
+use crate::group::rebalance_schedule::{RebalanceSchedule, Retry, SHORTEST_BACKOFF};
 use crate::sync;
+
+/// Maximum pause between two requests for a pending offset. The group can wait for this member during it.
+const LONGEST_POLL: Duration = Duration::from_secs(1);
 
 /// Passes results to the schedule, and to the application as state, counters and events.
 ///
@@ -16,6 +19,8 @@ use crate::sync;
 pub(super) struct Attempts {
     pub(super) schedule: RebalanceSchedule,
     delivery: Arc<Delivery>,
+    /// When this rebalance first found an offset in an open transaction.
+    pending_since: Option<Instant>,
 }
 
 impl Attempts {
@@ -23,7 +28,11 @@ impl Attempts {
         let config = &delivery.context.config;
         let (backoff, retries) = (config.rebalance_backoff(), config.rebalance_max_retries());
         let schedule = RebalanceSchedule::new(backoff, retries);
-        Self { schedule, delivery }
+        Self {
+            schedule,
+            delivery,
+            pending_since: None,
+        }
     }
 
     /// Requests a rebalance after `pause`, or an early retry of a failed one.
@@ -44,6 +53,7 @@ impl Attempts {
 
     /// Ends the rebalance, after the caller has set the state.
     pub(super) fn succeeded(&mut self) {
+        self.pending_since = None;
         let took = self.schedule.on_success(sync::now());
         let (owned, stats) = (self.delivery.owned(), &self.delivery.context.stats);
         stats.rebalance_micros.add_micros(took);
@@ -55,8 +65,36 @@ impl Attempts {
         }));
     }
 
+    /// Schedules the next attempt. A pending offset is reported once, and the statistics count no failure.
     pub(super) fn failed(&mut self, error: &Error, retry: Retry, is_connected: bool) {
-        self.delivery.context.stats.rebalance_failures.increment();
+        if let Some(topic_partition) = error.pending_offset().cloned() {
+            if self.pending_since.is_none() {
+                self.pending_since = Some(sync::now());
+                self.show_failure(error, retry, is_connected);
+                self.send(Some(Event::PendingOffset { topic_partition }));
+            }
+            let pause = self.delivery.context.config.offsets_channel_backoff();
+            let pause = pause.clamp(SHORTEST_BACKOFF, LONGEST_POLL);
+            self.schedule.postpone(sync::now(), pause);
+        } else {
+            self.delivery.context.stats.rebalance_failures.increment();
+            self.show_failure(error, retry, is_connected);
+        }
+    }
+
+    /// Returns whether a first rebalance gives up after `error`. Its retries last `at_least` this long.
+    pub(super) fn is_exhausted(&self, error: &Error, at_least: Duration) -> bool {
+        let (config, now) = (&self.delivery.context.config, sync::now());
+        let Some(since) = error.pending_offset().and(self.pending_since) else {
+            return self.schedule.is_exhausted(now, at_least);
+        };
+        // A program can use a short `consumer.timeout.ms` to poll, which must not fail it at a usual transaction.
+        let is_over = |timeout| self.schedule.is_overdue(now, timeout);
+        config.consumer_timeout().is_some_and(is_over)
+            || (self.delivery.job().is_some() && now >= since + config.stop_wait())
+    }
+
+    fn show_failure(&mut self, error: &Error, retry: Retry, is_connected: bool) {
         let event = self.schedule.on_failure(sync::now(), error, retry);
         self.show_pending(is_connected);
         self.send(event);
@@ -70,7 +108,7 @@ impl Attempts {
 
     /// Returns the error of a first rebalance that gives up after `last`.
     pub(super) fn final_error(&self, member: &str, last: Error) -> Error {
-        if !last.is_retriable() {
+        if !last.is_retriable() || last.pending_offset().is_some() {
             return last;
         }
         Error::RebalanceFailed {

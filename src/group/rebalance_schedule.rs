@@ -104,10 +104,10 @@ impl RebalanceSchedule {
         is_new.then_some(Event::RebalanceAttemptFailed { attempt, reason })
     }
 
-    /// Repeats an attempt that a newer generation has interrupted. This is no failure.
-    pub(super) fn on_superseded(&mut self, now: Instant) {
+    /// Repeats an attempt after `pause`, without counting it as a failure.
+    pub(super) fn postpone(&mut self, now: Instant, pause: Duration) {
         if let Some(pending) = &mut self.pending {
-            pending.next_attempt = now + SHORTEST_BACKOFF;
+            pending.next_attempt = now + pause;
         }
     }
 

@@ -109,7 +109,7 @@ impl ZooKeeperRebalancer {
     fn final_error(&self, outcome: Result<(), Error>, at_least: Duration) -> Option<Error> {
         let (schedule, now) = (&self.attempts.schedule, sync::now());
         match outcome {
-            Err(error) if !error.is_retriable() || schedule.is_exhausted(now, at_least) => {
+            Err(error) if !error.is_retriable() || self.attempts.is_exhausted(&error, at_least) => {
                 Some(self.attempts.final_error(&self.member.id, error))
             }
             Ok(()) if schedule.is_overdue(now, at_least) && !self.zk.is_connected() => {

@@ -110,11 +110,10 @@ impl KafkaOffsets {
                 Err(error) => Some(error),
             };
             let is_settled = failure.is_none() && wanted.is_empty();
-            // A transaction can stay open for minutes, and each new attempt to rebalance would stop the whole group.
-            let is_unstable =
-                |(_, error): &(_, Error)| has_code(error, ErrorCode::UnstableOffsetCommit);
-            if failure.is_none() && fetched.open.iter().any(is_unstable) {
-                retries = retries.saturating_add(1);
+            // A transaction can stay open for minutes. The caller must notice rebalances and timers during that time.
+            let mut open = fetched.open.iter();
+            if let Some(held) = open.position(|(_, error)| error.pending_offset().is_some()) {
+                return Err(fetched.open.swap_remove(held).1);
             }
             if is_settled || retries == 0 || failure.as_ref().is_some_and(|it| !it.is_retriable()) {
                 return failure.map_or(Ok(fetched), Err);

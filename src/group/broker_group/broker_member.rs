@@ -15,7 +15,7 @@ use crate::events::Event;
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
-use crate::group::delivery::Delivery;
+use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::idle_threads::idle_threads;
 use crate::group::job_release::{JobRelease, unfinished};
 use crate::group::reported_problems::ReportedProblems;
@@ -39,6 +39,8 @@ pub(super) struct BrokerMember {
     assigned: Partitions,
     pub(super) release: JobRelease,
     problems: ReportedProblems,
+    /// The session and the partitions of an assignment that waits for an offset in an open transaction.
+    unstarted: Option<(i64, Vec<ThreadPartition>)>,
 }
 
 /// A difference in the topics since the last rebalance.
@@ -65,11 +67,30 @@ impl BrokerMember {
             assigned: Partitions::new(),
             release: JobRelease::default(),
             problems: ReportedProblems::default(),
+            unstarted: None,
         }
     }
 
-    /// Makes one attempt to rebalance. Revokes first, because new owners start as soon as all have joined.
+    /// Makes one attempt to rebalance.
     pub(super) fn rebalance(&mut self) -> Result<(), Error> {
+        // A JoinGroup for each request of a pending offset would stop the whole group.
+        let is_stable = matches!(self.session.membership.status(), MemberStatus::Stable(_));
+        let unstarted = self.unstarted.take().filter(|_| is_stable);
+        let (session_id, mine) = unstarted.map_or_else(|| self.join(), Ok)?;
+        let started = self
+            .delivery
+            .start(&mine, Some(session_id), &BTreeSet::new());
+        if started
+            .as_ref()
+            .is_err_and(|it| it.pending_offset().is_some())
+        {
+            self.unstarted = Some((session_id, mine));
+        }
+        started
+    }
+
+    /// Returns the next session and its partitions. Revokes first, because new owners start as soon as all have joined.
+    fn join(&mut self) -> Result<(i64, Vec<ThreadPartition>), Error> {
         self.revoke()?;
         if let Some(rest) = unfinished(&self.delivery, &self.topic_count) {
             self.topic_count = rest;
@@ -100,11 +121,7 @@ impl BrokerMember {
         membership.heartbeat(session_id, &end.stop)?;
         let assignment = self.assign_to_streams(&partitions)?;
         self.report_problems(&assignment);
-        self.delivery.start(
-            &assignment.of_member(&self.id),
-            Some(session_id),
-            &BTreeSet::new(),
-        )
+        Ok((session_id, assignment.of_member(&self.id)))
     }
 
     /// Returns whether a job has finished topics that other members may need.

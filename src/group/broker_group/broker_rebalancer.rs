@@ -48,6 +48,9 @@ impl Rebalancer for BrokerRebalancer {
             }
             self.begin(trigger);
             while self.retry().is_err() && !self.delivery.stop.is_stopped() {
+                if self.delivery.release_after_job() {
+                    return self.leave();
+                }
                 self.attempts.report_repeated_failure();
             }
         }
@@ -153,9 +156,10 @@ impl BrokerRebalancer {
                     return Ok(());
                 }
                 Err(_) if self.delivery.stop.is_stopped() => break,
-                Err(error) if is_superseded(&error) => {
-                    self.attempts.schedule.on_superseded(sync::now())
-                }
+                Err(error) if is_superseded(&error) => self
+                    .attempts
+                    .schedule
+                    .postpone(sync::now(), SHORTEST_BACKOFF),
                 Err(error) => {
                     let is_connected = self.membership.is_connected();
                     self.attempts
@@ -175,7 +179,7 @@ impl BrokerRebalancer {
             Some(_) => self.context.config.session_timeout(),
             None => Duration::ZERO,
         };
-        self.attempts.schedule.is_exhausted(sync::now(), at_least)
+        self.attempts.is_exhausted(error, at_least)
     }
 
     fn show_consuming(&self) {

@@ -49,7 +49,7 @@ fn early_retries_slow_down_to_the_backoff() {
 #[test]
 fn superseded_attempt_is_no_failure() {
     let (now, mut schedule) = triggered();
-    schedule.on_superseded(now);
+    schedule.postpone(now, ms(50));
     assert_eq!(schedule.next_attempt(), Some(now + ms(50)));
     assert_eq!(schedule.state().to_string(), "rebalancing");
 }

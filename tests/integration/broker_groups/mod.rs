@@ -3,6 +3,7 @@
 mod faults;
 mod names;
 mod offset_expiry;
+mod pending_offsets;
 mod rebalances;
 mod replaced_coordinators;
 mod transactions;
