@@ -388,7 +388,12 @@ impl ConsumerConnector {
                 reason: format!("{topic_partition} is not owned by this consumer"),
             });
         }
-        self.core.time_warnings.on_seek(topic_partition, offset);
+        if let Some(log_start) = self.core.time_warnings.on_seek(topic_partition, offset)
+            && self.core.config().fail_on_data_loss()
+            && let Some(job) = self.core.delivery.job()
+        {
+            job.on_late_start(topic_partition, log_start);
+        }
         Ok(())
     }
 

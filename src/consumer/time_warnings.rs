@@ -1,6 +1,6 @@
 //! Reports lookups by time whose results can lose messages.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 
@@ -14,7 +14,7 @@ pub(super) struct TimeWarnings {
     /// The messages with wrong timestamps that were reported. Both ends of a window can find the same one.
     reported: Mutex<BTreeSet<(TopicPartition, i64)>>,
     /// The last results for times before the logs. Only a seek shows that such a time is the start of a window.
-    late_starts: Mutex<BTreeMap<TopicPartition, (i64, Event)>>,
+    late_starts: Mutex<FoundOffsets>,
 }
 
 impl TimeWarnings {
@@ -31,18 +31,19 @@ impl TimeWarnings {
         for (of, found) in found {
             self.check_timestamp(of, found);
             let mut late_starts = self.late_starts.lock();
-            match found.time_before_log(of) {
-                Some(event) => late_starts.insert(of.clone(), (found.offset, event)),
+            match found.late_start {
+                Some(_) => late_starts.insert(of.clone(), *found),
                 None => late_starts.remove(of),
             };
         }
     }
 
-    /// Reports a seek to the result for a time before the log. Returns whether it is one.
-    pub(super) fn on_seek(&self, of: &TopicPartition, offset: i64) -> bool {
-        let late = self.late_starts.lock().remove(of);
-        let late = late.filter(|(found, _)| *found == offset);
-        late.map(|(_, event)| self.events.send(event)).is_some()
+    /// Reports a seek to the result for a time before the log, and then returns the start of the log.
+    pub(super) fn on_seek(&self, of: &TopicPartition, offset: i64) -> Option<i64> {
+        let found = self.late_starts.lock().remove(of);
+        let found = found.filter(|it| it.offset == offset)?;
+        self.events.send(found.time_before_log(of)?);
+        found.late_start
     }
 
     pub(super) fn check_timestamp(&self, of: &TopicPartition, found: &FoundOffset) {

@@ -40,6 +40,8 @@ pub(crate) enum Shortfall {
     Skipped(Range<i64>),
     /// With the offsets that the log has deleted during the job.
     Overtaken(Range<i64>),
+    /// With the start of a log that begins after the time window does, for `fail.on.data.loss`.
+    LateStart(i64),
     Truncated,
     Deleted,
     Withheld,
@@ -111,6 +113,10 @@ impl fmt::Display for Shortfall {
                 "{LOST} {} during the job; the next run continues after them",
                 offsets(lost)
             ),
+            Self::LateStart(start) => write!(
+                f,
+                "{LOST} the offsets before {start}, and begins after the start time; choose a later one"
+            ),
             Self::Truncated => write!(f, "{LOST} its last messages"),
             Self::Deleted => f.write_str(DELETED),
             Self::Withheld => write!(
@@ -153,6 +159,7 @@ mod tests {
             (Shortfall::Expired, Reason::MissingMessages),
             (Shortfall::Skipped(2..6), Reason::MissingMessages),
             (Shortfall::Overtaken(2..6), Reason::MissingMessages),
+            (Shortfall::LateStart(2), Reason::MissingMessages),
             (Shortfall::Truncated, Reason::MissingMessages),
             (Shortfall::Deleted, Reason::TopicDeleted),
             (Shortfall::Withheld, Reason::Stalled),

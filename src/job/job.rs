@@ -272,6 +272,13 @@ impl Job {
         self.wake_streams();
     }
 
+    /// Makes the job end with an error, because its time window begins before `log_start`.
+    pub(crate) fn on_late_start(&self, of: &TopicPartition, log_start: i64) {
+        if let Some(partition) = self.shared.lock().state.partitions.get_mut(of) {
+            partition.late_start = Some(log_start);
+        }
+    }
+
     /// Sets the start and the end of each partition of a new assignment.
     pub(crate) fn prepare(&self, owned: &Arc<OwnedPartitions>, deleted_topics: &BTreeSet<String>) {
         self.on_deleted(deleted_topics);

@@ -21,6 +21,8 @@ pub(super) struct JobPartition {
     pub(super) read: OffsetRanges,
     /// The offsets that had expired unread at the start, until a stream reports them. Only with `fail.on.data.loss`.
     pub(super) expired: Option<Range<i64>>,
+    /// The start of the log if the time window begins before it, until a stream reports it. As for `expired`.
+    pub(super) late_start: Option<i64>,
     /// Whether a stream has returned an error for it.
     pub(super) is_reported: bool,
     /// The stream that had consumed uncommitted messages when the worker released the partition.

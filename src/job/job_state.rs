@@ -244,12 +244,19 @@ impl JobState {
         let partitions = self.partitions.iter_mut();
         let meant = partitions.filter(|(name, _)| topic.is_none_or(|it| it == name.topic()));
         let errors = meant.filter_map(|(name, partition)| {
-            let lost = partition.expired.take()?;
+            let (position, end, shortfall) = match partition.expired.take() {
+                Some(lost) => (Some(lost.start), Some(lost.end), Shortfall::Skipped(lost)),
+                None => (
+                    partition.progress.position,
+                    partition.ends.map(|it| it.limit),
+                    Shortfall::LateStart(partition.late_start.take()?),
+                ),
+            };
             Some(StreamError::Incomplete {
                 topic_partition: name.clone(),
-                position: Some(lost.start),
-                end: Some(lost.end),
-                reason: Shortfall::Skipped(lost).to_string(),
+                position,
+                end,
+                reason: shortfall.to_string(),
             })
         });
         errors.collect()

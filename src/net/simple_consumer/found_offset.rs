@@ -24,7 +24,7 @@ pub(crate) struct FoundOffset {
     /// The broker's result for a timestamp. `None` if an older message follows it, or only files have times.
     pub(super) first_newer: Option<i64>,
     /// The first offset of the log, if deleted messages before it may be of the time or later.
-    pub(super) late_start: Option<i64>,
+    pub(crate) late_start: Option<i64>,
 }
 
 impl FoundOffset {

@@ -44,6 +44,39 @@ fn an_empty_window_prints_nothing() {
 }
 
 #[test]
+fn a_window_before_the_log_warns_or_fails() {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        let cluster = three_days(version);
+        cluster.set_log_start("orders", 0, 3).unwrap();
+        for (from, until, flag, status, lines) in [
+            (24, 25, "", 0, 3),
+            (24, 25, " --fail-on-data-loss", 1, 3),
+            (23, 24, " --fail-on-data-loss --partition 0", 1, 0),
+            (25, 26, " --fail-on-data-loss", 0, 4),
+        ] {
+            let words = format!(
+                "--topic orders --from-time 2020-12-{from} --until-time 2020-12-{until}{flag}"
+            );
+            let (found, stdout, stderr) = run_words(&cluster, &words);
+            assert_eq!(
+                (found, stdout.lines().count()),
+                (status, lines),
+                "{words}: {stderr}"
+            );
+            let texts = [
+                "before the log of orders/0",
+                "has lost the offsets before 3",
+            ];
+            assert_eq!(
+                texts.map(|it| stderr.contains(it)),
+                [from < 25, status == 1],
+                "{stderr}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_window_with_an_open_transaction_fails() {
     let cluster = three_days(BrokerVersion::V4_4);
     let message = NewMessage {
