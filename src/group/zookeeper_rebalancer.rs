@@ -221,7 +221,8 @@ impl ZooKeeperRebalancer {
         } else if path == TopicRegistry::PATH {
             self.topics_changed = true;
         } else if let Some(topic) = TopicRegistry::topic_of(path) {
-            let pause = if self.member.view.has_filter() {
+            // A job must not read the next topic of that name during a pause.
+            let pause = if self.member.view.has_filter() && self.delivery.job().is_none() {
                 self.topics_pause()
             } else {
                 Duration::ZERO
