@@ -77,6 +77,18 @@ impl JobLogs for ClusterLogs {
         self.metadata.confirm_leaders(topics, stop)
     }
 
+    fn first_messages(&self, from: &OffsetMap, stop: &StopSignal) -> Result<OffsetMap, Error> {
+        let (config, partitions) = (&self.context.config, Vec::from_iter(from.keys().cloned()));
+        let options = SimpleConsumerOptions::of(config);
+        self.metadata
+            .request_from_leaders(&partitions, &options, stop, |leader, led| {
+                let from = led
+                    .iter()
+                    .filter_map(|it| Some((it.clone(), *from.get(it)?)));
+                TimeLookup::new(leader, config.isolation_level()).first_messages(from.collect())
+            })
+    }
+
     fn offsets(
         &self,
         partitions: &[TopicPartition],

@@ -33,6 +33,8 @@ pub(super) struct JobPartition {
     passed_over: u64,
     /// Whether a warning has counted them.
     is_passing_reported: bool,
+    /// The offset from which a message was last found before the goal.
+    searched: Option<i64>,
     /// Whether a failed commit may have lowered the group's offset since it was last known.
     is_in_doubt: bool,
     /// The offset where this worker continues if it gets the partition back.
@@ -79,6 +81,21 @@ impl JobPartition {
         }
         (self.stored, self.is_in_doubt) = (offset, false);
         self.reach(offset)
+    }
+
+    /// Returns where the group continues, if that is before the goal and it is unknown whether a message is left.
+    pub(super) fn unsearched(&self) -> Option<i64> {
+        let ends = self.ends.filter(|_| !self.is_deleted)?;
+        let from = self.stored.unwrap_or(0).max(ends.start);
+        Some(from).filter(|it| *it < ends.goal && self.searched != Some(*it))
+    }
+
+    /// Records the `first` message from an offset on. Other clients do not commit the markers after their last one.
+    pub(super) fn on_searched(&mut self, from: i64, first: i64) {
+        self.searched = Some(from);
+        if let Some(ends) = self.ends.as_mut().filter(|it| first >= it.goal) {
+            ends.goal = ends.goal.min(from);
+        }
     }
 
     /// Records that the log has the offsets up to `end`.

@@ -16,6 +16,7 @@ use crate::job::job_state::{JobPhase, Proof};
 use crate::job::log_ends::{JobLogs, LogEnds, find_ends};
 use crate::job::passed_over::warn_of_passed_over;
 use crate::job::poll_schedule::PollSchedule;
+use crate::net::OffsetMap;
 use crate::offsets::Committer;
 use crate::offsets::offset_store::StartOffset;
 use crate::protocol::OffsetTime;
@@ -247,6 +248,7 @@ impl JobWatcher {
             (some, partitions) = partitions.split_at(count.min(partitions.len()));
             self.read_offsets(some, stop)?;
             self.update_log_ends(stop)?;
+            self.pass_markers(some, stop)?;
             let state = &self.job.shared.lock().state;
             let is_done = |it| {
                 state
@@ -285,6 +287,29 @@ impl JobWatcher {
         if is_valid && shared.changes == changes {
             for partition in partitions {
                 shared.state.on_stored(partition, offset(partition), now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Lowers the goals of partitions in which no message follows the group's offset.
+    fn pass_markers(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
+        let shared = self.job.shared.lock();
+        let start = |it: &TopicPartition| {
+            Some((it.clone(), shared.state.partitions.get(it)?.unsearched()?))
+        };
+        let from: OffsetMap = partitions.iter().filter_map(start).collect();
+        drop(shared);
+        if from.is_empty() {
+            return Ok(());
+        }
+        let first = self.logs.first_messages(&from, stop)?;
+        if self.check_topics(&topic_names(from.keys()), stop)? {
+            let all = &mut self.job.shared.lock().state.partitions;
+            for (name, from) in from {
+                if let (Some(partition), Some(first)) = (all.get_mut(&name), first.get(&name)) {
+                    partition.on_searched(from, *first);
+                }
             }
         }
         Ok(())

@@ -31,6 +31,11 @@ pub(crate) trait JobLogs: Send {
         Ok(())
     }
 
+    /// Returns the offset of the first message from each offset on, or the end of its log.
+    fn first_messages(&self, from: &OffsetMap, _stop: &StopSignal) -> Result<OffsetMap, Error> {
+        Ok(from.clone())
+    }
+
     /// Returns the offset at `time` of each partition. Fails for a timestamp if a log has none.
     fn offsets(
         &self,

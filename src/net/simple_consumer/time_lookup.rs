@@ -86,7 +86,6 @@ impl<'a> TimeLookup<'a> {
     }
 
     /// Returns the first message of any time from each offset on, or the readable end of the log.
-    #[expect(dead_code)]
     pub(crate) fn first_messages(&self, from: OffsetMap) -> Result<OffsetMap, Error> {
         let mut logs = SearchedLogs::new();
         for (of, offset) in from {

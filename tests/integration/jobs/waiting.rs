@@ -2,6 +2,10 @@
 
 use std::thread;
 
+use kafka_zk_consumer::IncompleteReason::OtherMember;
+use kafka_zk_consumer::IsolationLevel::{ReadCommitted, ReadUncommitted};
+use kafka_zk_consumer::protocol::NewMessage;
+
 use super::*;
 
 #[test]
@@ -38,4 +42,47 @@ fn a_worker_leaves_although_the_program_keeps_its_stream() {
             service.owned_partitions().len() == 2
         });
     });
+}
+
+#[test]
+fn another_member_need_not_commit_the_last_markers() {
+    // Each log has a message, its marker, an aborted message and its marker.
+    for (offset, isolation, succeeds) in [
+        (1, ReadCommitted, true),
+        (3, ReadUncommitted, true),
+        (1, ReadUncommitted, false),
+        (0, ReadCommitted, false),
+    ] {
+        let servers = quick_cluster()
+            .version(BrokerVersion::V4_4)
+            .offsets_topic(1, 1);
+        let servers = servers.topic(TOPIC, 6, 1).start().unwrap();
+        for end in [
+            EmbeddedCluster::commit_transaction,
+            EmbeddedCluster::abort_transaction,
+        ] {
+            let id = servers.begin_transaction().unwrap();
+            for partition in 0..6 {
+                servers
+                    .produce_in_transaction(id, TOPIC, partition, [NewMessage::default()])
+                    .unwrap();
+            }
+            end(&servers, id).unwrap();
+        }
+        let cluster = JobCluster {
+            servers,
+            has_zookeeper: false,
+            partitions: 6,
+        };
+        connect(cluster.config())
+            .commit_offsets_for((0..6).map(|it| (orders(it), offset)))
+            .unwrap();
+        let wait = if succeeds { LIMIT } else { SHORT_WAIT };
+        let config = cluster.config().isolation_level(isolation).stop_wait(wait);
+        let [(_, stream), _other] = cluster.pair(config);
+        let short = incomplete(&Reader::read_to_the_end([stream]));
+        let count = short.iter().filter(|it| it.1 == OtherMember).count();
+        assert_eq!(count, if succeeds { 0 } else { 3 }, "{short:?}");
+        assert!(!succeeds || short.is_empty(), "{short:?}");
+    }
 }
