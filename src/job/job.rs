@@ -370,7 +370,7 @@ impl Job {
         self.on_deleted(&replaced);
     }
 
-    /// Stops the partitions of deleted `topics`, whichever member owns them.
+    /// Stops the partitions of deleted `topics`, also in the shares of other members.
     pub(super) fn stop_deleted(&self, topics: &BTreeSet<String>) {
         let shared = &mut *self.shared.lock();
         // The partitions that are being started are unknown here. The next check finds the same topics.

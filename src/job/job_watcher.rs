@@ -124,7 +124,7 @@ impl JobWatcher {
         Ok(())
     }
 
-    /// Looks for deleted topics at intervals, also those that only other members read.
+    /// Looks for deleted topics at intervals, also among the topics of other members.
     pub(crate) fn watch_topics(&mut self, stop: &StopSignal) -> Result<(), Error> {
         if sync::now() < self.next_topic_check {
             return Ok(());
