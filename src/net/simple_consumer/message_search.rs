@@ -122,7 +122,7 @@ impl MessageSearch<'_> {
                 if start <= before {
                     return Err(refused(code));
                 }
-                log.skip_to(start);
+                log.on_later_start(start);
             }
             Some(code) => return Err(refused(code)),
         }

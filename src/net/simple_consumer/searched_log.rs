@@ -20,6 +20,8 @@ pub(super) struct SearchedLog {
     /// Damage that begins at this offset or earlier ends the search. Later damage is skipped.
     last_to_stop: i64,
     is_over: bool,
+    /// Whether deleted offsets end the search.
+    stops_at_loss: bool,
 }
 
 impl SearchedLog {
@@ -30,6 +32,7 @@ impl SearchedLog {
             found: from,
             end: None,
             last_to_stop: from.offset,
+            stops_at_loss: false,
             is_over: false,
         }
     }
@@ -37,6 +40,19 @@ impl SearchedLog {
     /// Makes any damaged message the result, because its time is unknown.
     pub(super) fn stop_at_damage(&mut self) {
         self.last_to_stop = i64::MAX;
+    }
+
+    /// Ends the search at deleted offsets, which may have had messages.
+    pub(super) fn stop_at_loss(&mut self) {
+        self.stops_at_loss = true;
+    }
+
+    /// Records that the log starts after the position.
+    pub(super) fn on_later_start(&mut self, start: i64) {
+        if self.stops_at_loss {
+            return self.cancel();
+        }
+        self.skip_to(start);
     }
 
     /// Limits the search to the offsets before `end`.

@@ -91,6 +91,7 @@ impl<'a> TimeLookup<'a> {
         for (of, offset) in from {
             let mut log = SearchedLog::new(FoundOffset::at(offset), i64::MIN..=i64::MAX);
             log.stop_at_damage();
+            log.stop_at_loss();
             logs.insert(of, log);
         }
         let (leader, isolation) = (self.leader, self.isolation);

@@ -1,7 +1,7 @@
 //! A job reports messages that it cannot read any more.
 
 use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::IncompleteReason::MissingMessages;
+use kafka_zk_consumer::IncompleteReason::{MissingMessages, OtherMember};
 
 use super::*;
 
@@ -86,6 +86,17 @@ fn no_commit_passes_messages_that_expire_during_the_job() {
             assert_eq!(cluster.committed(), [Some(3), Some(100)]);
         });
     }
+}
+
+#[test]
+fn deleted_messages_of_another_member_are_no_markers() {
+    in_both_modes(2, 10, |cluster| {
+        let [(_, stream), (other, _unread)] = cluster.pair(cluster.config().stop_wait(SHORT_WAIT));
+        let short = other.owned_partitions()[0].partition();
+        cluster.servers.set_log_start(TOPIC, short, 10).unwrap();
+        let reader = Reader::read_to_the_end([stream]);
+        assert!(incomplete(&reader).contains(&(short, OtherMember)));
+    });
 }
 
 fn commit(cluster: &JobCluster, offsets: [i64; 2]) {
