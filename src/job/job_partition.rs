@@ -23,6 +23,8 @@ pub(super) struct JobPartition {
     pub(super) expired: Option<Range<i64>>,
     /// The start of the log if the time window begins before it, until a stream reports it. As for `expired`.
     pub(super) late_start: Option<i64>,
+    /// The offsets whose deletion had stopped the partition before a rebalance. A later worker can pass them.
+    overtaken: Option<Range<i64>>,
     /// Whether a stream has returned an error for it.
     pub(super) is_reported: bool,
     /// The stream that had consumed uncommitted messages when the worker released the partition.
@@ -131,6 +133,9 @@ impl JobPartition {
             position, stored, ..
         } = self.progress;
         self.read.extend(read.iter());
+        if let Some(Shortfall::Overtaken(lost)) = &self.progress.obstacle {
+            self.overtaken.get_or_insert_with(|| lost.clone());
+        }
         self.passed_over = self.passed_over.max(self.progress.passed_over);
         self.is_deleted = self.progress.is_deleted;
         let is_open = !self.progress.is_committed && !self.is_deleted;
@@ -159,6 +164,22 @@ impl JobPartition {
     /// Delivers the uncommitted messages again, because the application may have discarded their results.
     pub(super) fn repeat_uncommitted(&mut self) {
         self.resume = self.resume.filter(|_| self.is_rewound());
+    }
+
+    /// Returns the position, the end and the reason of a loss that no error has reported yet.
+    pub(super) fn take_loss(&mut self) -> Option<(Option<i64>, Option<i64>, Shortfall)> {
+        if let Some(lost) = self.expired.take() {
+            return Some((Some(lost.start), Some(lost.end), Shortfall::Skipped(lost)));
+        }
+        let limit = self.ends.map(|it| it.limit);
+        if let Some(lost) = self.overtaken.take().filter(|_| !self.is_reported) {
+            return Some((Some(lost.start), limit, Shortfall::Overtaken(lost)));
+        }
+        Some((
+            self.progress.position,
+            limit,
+            Shortfall::LateStart(self.late_start.take()?),
+        ))
     }
 
     /// Returns the number of offsets that `largest` has skipped, once.

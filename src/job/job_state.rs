@@ -244,14 +244,7 @@ impl JobState {
         let partitions = self.partitions.iter_mut();
         let meant = partitions.filter(|(name, _)| topic.is_none_or(|it| it == name.topic()));
         let errors = meant.filter_map(|(name, partition)| {
-            let (position, end, shortfall) = match partition.expired.take() {
-                Some(lost) => (Some(lost.start), Some(lost.end), Shortfall::Skipped(lost)),
-                None => (
-                    partition.progress.position,
-                    partition.ends.map(|it| it.limit),
-                    Shortfall::LateStart(partition.late_start.take()?),
-                ),
-            };
+            let (position, end, shortfall) = partition.take_loss()?;
             Some(StreamError::Incomplete {
                 topic_partition: name.clone(),
                 position,

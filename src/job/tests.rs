@@ -138,6 +138,22 @@ fn a_loss_outlasts_an_assignment_that_fails_to_start() {
 }
 
 #[test]
+fn a_loss_counts_although_the_next_owner_passes_it() {
+    let (mut state, began) = waiting_job(false);
+    partition(&mut state).set_stream(Some(0));
+    let stopped = Progress {
+        obstacle: Some(Shortfall::Overtaken(3..8)),
+        ..at(3, 3)
+    };
+    state.on_progress(&orders(), stopped, began);
+    partition(&mut state).on_release(&OffsetRanges::default(), None, true);
+    partition(&mut state).set_stream(None);
+    state.on_stored(&orders(), Some(10), began);
+    let expected = vec![IncompleteReason::MissingMessages];
+    assert_eq!(reasons(state.decide(0, true, began)), Some(expected));
+}
+
+#[test]
 fn a_commit_of_another_member_replaces_a_seek_back() {
     let (mut state, began) = job_after_seek_back();
     partition(&mut state).on_log_end(12);
