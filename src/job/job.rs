@@ -166,7 +166,8 @@ impl Job {
             wait: config.stop_wait(),
             limits_application: config.is_explicit("stop.wait.ms"),
         };
-        let state = JobState::new(proof, partitions, queues.topics(), timer, sync::now());
+        let mut state = JobState::new(proof, partitions, queues.topics(), timer, sync::now());
+        state.fails_on_data_loss = config.fail_on_data_loss();
         Self {
             shared: Mutex::new(SharedJob {
                 state,

@@ -33,6 +33,8 @@ pub(super) struct JobState {
     pub(super) phase: JobPhase,
     /// Whether the streams end together, and each assignment starts at the stored offsets.
     pub(super) is_bounded: bool,
+    /// `fail.on.data.loss`.
+    pub(super) fails_on_data_loss: bool,
     proof: Proof,
     streams: Vec<JobStream>,
     timer: StallTimer,
@@ -123,6 +125,7 @@ impl JobState {
             commit_failure: None,
             phase: JobPhase::Joining,
             is_bounded: false,
+            fails_on_data_loss: false,
             proof,
             streams: topics.map(stream).collect(),
             timer,
@@ -184,6 +187,14 @@ impl JobState {
             && let Some(stream) = partition.stream.and_then(|it| self.streams.get_mut(it))
         {
             stream.idle_since = stream.idle_since.and(Some(now));
+        }
+        // The position can come from a seek, as with offsets in a database.
+        if self.fails_on_data_loss && partition.progress.expired_from.is_none() {
+            let lost = progress.expired_from.zip(partition.ends);
+            partition.expired = partition
+                .expired
+                .take()
+                .or(lost.map(|(from, ends)| from..ends.start));
         }
         if partition.on_progress(progress) {
             self.moved = now;

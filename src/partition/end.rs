@@ -23,6 +23,8 @@ pub(crate) struct ReadingEnd {
     passed: Option<Range<i64>>,
     /// The number of offsets before a start that `largest` has chosen, unless a seek has replaced that start.
     passed_over: u64,
+    /// The first offset from which a reset has moved to the start of the log.
+    pub(super) expired_from: Option<i64>,
     /// Why fetching has ended although the fetch offset is not the end.
     cut_short: Option<Shortfall>,
 }

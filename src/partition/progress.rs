@@ -18,6 +18,8 @@ pub(crate) struct Progress {
     pub(crate) remaining: Option<u64>,
     /// The number of offsets that `auto.offset.reset=largest` has skipped.
     pub(crate) passed_over: u64,
+    /// The position from which a reset has skipped to the start of the log.
+    pub(crate) expired_from: Option<i64>,
     /// Whether everything up to the end is consumed.
     pub(crate) is_read: bool,
     /// Whether a commit would change nothing.
@@ -39,6 +41,7 @@ impl Progress {
             is_in_doubt: state.commits.is_in_doubt(),
             remaining: state.end.remaining(position),
             passed_over: state.end.passed_over(),
+            expired_from: state.end.expired_from,
             is_read,
             is_committed: state.commits.covers(position),
             goes_back: state.commits.goes_back(position),

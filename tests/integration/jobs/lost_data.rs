@@ -99,6 +99,20 @@ fn deleted_messages_of_another_member_are_no_markers() {
     });
 }
 
+#[test]
+fn a_seek_to_an_expired_offset_is_a_loss() {
+    in_both_modes(1, 10, |cluster| {
+        cluster.servers.set_log_start(TOPIC, 0, 6).unwrap();
+        let config = cluster.config().auto_commit_enable(false);
+        let (connector, stream) = worker(config.fail_on_data_loss(true));
+        connector.seek(&orders(0), 2).unwrap();
+        let reader = Reader::read_to_the_end([stream]);
+        assert_eq!(reader.all_values(), values(0, 6..10));
+        assert_eq!(incomplete(&reader), [(0, MissingMessages)]);
+        assert!(reader.errors()[0].to_string().contains("offsets 2 to 5"));
+    });
+}
+
 fn commit(cluster: &JobCluster, offsets: [i64; 2]) {
     let offsets = (0..).map(orders).zip(offsets);
     connect(cluster.config())
