@@ -7,7 +7,7 @@ use std::{io, thread};
 
 use kafka_zk_consumer::{
     AutoOffsetReset, BatchLimits, ConnectorState, ConsumerConnector, Event, GroupAdmin,
-    GroupCoordination, MessageStream, PartitionStats, TopicFilter, TopicPartition,
+    GroupCoordination, MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition,
 };
 
 use crate::cli::ending::Ending;
@@ -80,13 +80,14 @@ struct ConnectorRun<'a> {
 /// Joins the group, reads each stream in its own thread, and leaves the group.
 ///
 /// Deletes a temporary group. `join` creates the streams. `read` returns whether its stream has ended.
+/// Returns the errors that the other streams of a job have after the shutdown.
 pub(crate) fn run(
     settings: &Settings,
     join: impl FnOnce(&ConsumerConnector) -> Result<Vec<MessageStream>, ExitError>,
     ending: &Ending,
     progress: &MessageProgress,
     read: impl Fn(usize, &mut MessageStream) -> bool + Sync,
-) -> Result<(), ExitError> {
+) -> Result<Vec<StreamError>, ExitError> {
     let connector = if settings.joins_group {
         ConsumerConnector::connect(settings.config.clone())?
     } else {
@@ -102,14 +103,18 @@ pub(crate) fn run(
         closing: AtomicBool::new(false),
         ended_streams: AtomicUsize::new(0),
     };
-    let (has_ended, uncommitted) = thread::scope(|scope| {
+    let (has_ended, errors, uncommitted) = thread::scope(|scope| {
         let watch = scope.spawn(|| session.watch());
         let streams = session.join_and_read(join, &read);
         session.closing.store(true, Ordering::SeqCst);
         session.connector.shutdown();
         let has_ended = session.ended_streams.load(Ordering::SeqCst) == streams.len();
-        drop(streams);
-        (has_ended, watch.join().unwrap_or_default())
+        let errors = streams
+            .into_iter()
+            .flatten()
+            .filter_map(Result::err)
+            .collect();
+        (has_ended, errors, watch.join().unwrap_or_default())
     });
     match uncommitted {
         _ if !settings.joins_group => {}
@@ -124,7 +129,7 @@ pub(crate) fn run(
         Some(_) => ending.fail(ExitError::Runtime(UNCOMMITTED.into())),
         None => {}
     }
-    ending.outcome()
+    ending.outcome().map(|()| errors)
 }
 
 impl ConnectorRun<'_> {

@@ -347,6 +347,18 @@ fn summarizes_many_partitions_with_the_same_reason() {
 }
 
 #[test]
+fn a_limit_does_not_hide_expired_messages() {
+    let cluster = cluster_with_orders(1, 20);
+    let words = "--topic orders --group g --from-beginning --exit-at-end --fail-on-data-loss --max-messages 2";
+    printed(&cluster, words);
+    cluster.set_log_start("orders", 0, 6).unwrap();
+    let (status, lines, text) = run_words(&cluster, words);
+    assert_eq!((status, lines.lines().count()), (1, 2), "{text}");
+    assert!(text.contains("lost the offsets 2 to 5"), "{text}");
+    printed(&cluster, words);
+}
+
+#[test]
 fn warns_once_of_the_messages_that_a_first_run_passes_over() {
     let cluster = three_days(BrokerVersion::V2_3);
     let run = || run_words(&cluster, "--whitelist .* --group g --exit-at-end");

@@ -72,7 +72,7 @@ fn run(
     };
     let read = |_, stream: &mut MessageStream| consumption.read(stream);
     let mut result = session::run(&settings, join, ending, &consumption.progress, read)
-        .and_then(|()| consumption.check_complete())
+        .and_then(|unread| consumption.check_complete(unread))
         .map_err(|failure| name_time_option(arguments, failure));
     *summary = consumption.summary(reader.as_ref());
     if reader.is_some() {

@@ -7,7 +7,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kafka_zk_consumer::{
-    BatchLimits, ConsumerConnector, Message, MessageStream, OnBadMessage, StreamError,
+    BatchLimits, ConsumerConnector, IncompleteReason, Message, MessageStream, OnBadMessage,
+    StreamError,
 };
 use parking_lot::Mutex;
 
@@ -76,8 +77,11 @@ impl<'a> Consumption<'a> {
         self.open_streams.store(count, Ordering::Relaxed);
     }
 
-    /// Fails if a partition was not read to its end.
-    pub(super) fn check_complete(&self) -> Result<(), ExitError> {
+    /// Fails if a partition was not read to its end. `unread` are the errors after an early end of the run.
+    pub(super) fn check_complete(&self, mut unread: Vec<StreamError>) -> Result<(), ExitError> {
+        // The next run continues after these, but cannot find a loss that a commit has passed.
+        unread.retain(|it| it.incomplete_reason() == Some(IncompleteReason::MissingMessages));
+        self.incomplete.lock().extend(unread);
         let mut incomplete = incomplete_lines(&self.incomplete.lock());
         let cause = match self.ended_by() {
             RunEnd::Signal => Some("interrupted by a signal"),
