@@ -14,7 +14,7 @@ use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
 use crate::job::job_topics::{JobTopics, TopicStamp};
 use crate::job::log_ends::LogEnds;
-use crate::job::passed_over::warn_of_passed_over;
+use crate::job::passed_over;
 use crate::offsets::{Offsets, OwnedPartitions};
 use crate::partition::{OffsetRanges, Progress, jobs};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
@@ -95,10 +95,11 @@ impl StreamEnd for Job {
         let has_all = has_all && interruptions() == before;
         let verdict = shared.state.decide(stream, has_all, now);
         let has_ended = matches!(verdict, Verdict::End(_));
-        if has_ended && !shared.state.has_open_stream() {
-            warn_of_passed_over(&mut shared.state);
-        }
         self.wake_streams_after(&shared, has_ended);
+        drop(shared);
+        if has_ended {
+            self.warn_of_passed_over();
+        }
         verdict
     }
 
@@ -116,11 +117,10 @@ impl StreamEnd for Job {
     fn on_drop(&self, stream: usize) {
         let mut shared = self.shared.lock();
         shared.state.close(stream);
-        if !shared.state.has_open_stream() {
-            shared.refresh();
-            warn_of_passed_over(&mut shared.state);
-        }
         self.wake_streams_after(&shared, shared.state.is_bounded);
+        shared.refresh();
+        drop(shared);
+        self.warn_of_passed_over();
     }
 
     fn commit(
@@ -311,7 +311,9 @@ impl Job {
         shared.set_limits(owned);
         shared.state.on_assign();
         let partitions = shared.state.unread_of_ended_streams();
-        if !partitions.is_empty() && shared.state.proof() == Proof::OwnConsumed {
+        let is_kept = shared.state.proof() == Proof::OwnConsumed;
+        drop(shared);
+        if is_kept && !partitions.is_empty() {
             log::warn!(
                 "the streams of this worker have ended, so {} stay unread until it commits or leaves",
                 Truncated(&partitions)
@@ -442,6 +444,13 @@ impl Job {
         let mut shared = self.shared.lock();
         shared.refresh();
         shared.state.remaining()
+    }
+
+    pub(super) fn warn_of_passed_over(&self) {
+        let warning = passed_over::take_warning(&mut self.shared.lock().state);
+        if let Some(warning) = warning {
+            log::warn!("{warning}");
+        }
     }
 
     /// Makes `owned` the last assignment.

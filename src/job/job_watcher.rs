@@ -14,7 +14,6 @@ use crate::job::job::Job;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, Proof};
 use crate::job::log_ends::{JobLogs, LogEnds, find_ends};
-use crate::job::passed_over::warn_of_passed_over;
 use crate::job::poll_schedule::PollSchedule;
 use crate::net::OffsetMap;
 use crate::offsets::Committer;
@@ -61,6 +60,7 @@ impl JobWatcher {
             return;
         }
         self.commit_finished(stop);
+        self.job.warn_of_passed_over();
         if let Err(error) = self.watch_topics(stop) {
             log::debug!("topics not checked: {}", error.chain());
         }
@@ -202,7 +202,6 @@ impl JobWatcher {
     fn commit_finished(&mut self, stop: &StopSignal) {
         let mut shared = self.job.shared.lock();
         shared.refresh();
-        warn_of_passed_over(&mut shared.state);
         let (is_due, owned) = (shared.state.needs_commit(), Arc::clone(&shared.owned));
         drop(shared);
         if !is_due {
