@@ -181,7 +181,7 @@ impl JobWatcher {
     /// is one that lacks the offset of an empty partition, whose first messages the next job could skip.
     pub(crate) fn skips_join(&self, stop: &StopSignal) -> bool {
         let shared = self.job.shared.lock();
-        if self.context.config.stores_offsets_in_kafka()
+        if self.committer.may_expire()
             || shared.state.proof() != Proof::GroupCommitted
             || shared.state.lookup_failure.is_some()
         {

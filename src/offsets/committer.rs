@@ -66,6 +66,11 @@ impl Committer {
         Ok(offsets)
     }
 
+    /// See [`OffsetStore::may_expire`].
+    pub(crate) fn may_expire(&self) -> bool {
+        self.store.may_expire()
+    }
+
     /// Returns the stored offsets of partitions that any member may own.
     pub(crate) fn peek(
         &self,

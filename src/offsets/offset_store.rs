@@ -28,6 +28,11 @@ pub(crate) trait OffsetStore: Send + Sync {
         call: &OffsetCall,
     ) -> Result<Vec<Result<(), Error>>, Error>;
 
+    /// Whether the offsets can expire unless the group has members or commits them again.
+    fn may_expire(&self) -> bool {
+        true
+    }
+
     /// As [`fetch`](Self::fetch), for partitions of any member. Makes one attempt, and can run beside other calls.
     fn peek(
         &self,

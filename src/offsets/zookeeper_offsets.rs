@@ -260,6 +260,10 @@ impl OffsetStore for ZooKeeperOffsets {
         })
     }
 
+    fn may_expire(&self) -> bool {
+        false
+    }
+
     fn peek(
         &self,
         partitions: &[TopicPartition],
