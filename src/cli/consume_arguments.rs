@@ -29,15 +29,17 @@ Examples:
   kzc consume --config consumer.properties --topic orders
 
   export ZOOKEEPER=localhost:2181
-  kzc consume --topic orders --from-beginning --exit-at-end > orders.txt
+  kzc consume --topic orders --from-beginning --exit-at-end \\
+      --fail-on-data-loss > orders.txt
   kzc consume --topic orders --group billing --print partition,offset,value
   kzc consume --topic orders --from-time 2026-12-17T08:30:00Z
-  kzc consume --topic orders --from-time 2026-12-24 --until-time 2026-12-25
+  kzc consume --topic orders --from-time 2026-12-24 --until-time 2026-12-25 \\
+      --fail-on-data-loss
   kzc consume --topic orders --group nightly --from-beginning \\
       --exit-at-end --fail-on-data-loss --ranges-out run.csv
   kzc consume --ranges run.csv
   kzc consume --topic orders --partition 3 --offset 1200 --max-messages 1
-  kzc consume --topic orders --offset -10 --exit-at-end
+  kzc consume --topic orders --offset -10 --exit-at-end --fail-on-data-loss
   kzc consume --topic orders --topic payments --print topic,value
   kzc consume --whitelist 'orders-.*' --streams 2 --print topic,value
 
