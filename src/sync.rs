@@ -1,16 +1,16 @@
-//! Locks, atomics and the clock of the code that the checker runs.
+//! Locks, atomics, threads and the clock of the code that the checkers run.
 //!
 //! Tests replace them by those of `tests::simulation`, where a seed chooses the order of threads.
 
 #[cfg(test)]
 pub(crate) use crate::tests::simulation::{
-    AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, now,
-    receive, receive_or_stop, thread_id,
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, RawThread,
+    now, receive, receive_or_stop, thread_id,
 };
 #[cfg(not(test))]
 pub(crate) use {
     parking_lot::{Condvar, Mutex, MutexGuard},
-    real::{now, receive, receive_or_stop, thread_id},
+    real::{RawThread, now, receive, receive_or_stop, thread_id},
     std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize},
 };
 
@@ -22,10 +22,34 @@ pub(crate) mod real {
     use std::cell::Cell;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Instant;
+    use std::{io, thread};
 
     use crossbeam_channel::{Receiver, RecvTimeoutError, Select};
 
     use crate::sync::ThreadId;
+
+    /// A thread without an owner. Only `ShutdownableThread` starts one.
+    #[derive(Debug)]
+    pub(crate) struct RawThread(thread::JoinHandle<()>);
+
+    impl RawThread {
+        pub(crate) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<Self> {
+            let builder = thread::Builder::new().name(name.to_owned());
+            builder.spawn(body).map(Self)
+        }
+
+        pub(crate) fn is_finished(&self) -> bool {
+            self.0.is_finished()
+        }
+
+        pub(crate) fn is_current(&self) -> bool {
+            self.0.thread().id() == thread::current().id()
+        }
+
+        pub(crate) fn join(self) -> thread::Result<()> {
+            self.0.join()
+        }
+    }
 
     #[inline]
     pub(crate) fn now() -> Instant {

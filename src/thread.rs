@@ -1,15 +1,14 @@
 //! Threads with a name and an owner, and the signal that stops them.
 
+use std::io;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded};
 use parking_lot::Mutex;
 
 use crate::error::Error;
-use crate::sync;
+use crate::sync::{self, RawThread};
 
 /// The message type of a stop channel. It has no values; only the disconnect matters.
 #[derive(Debug)]
@@ -68,6 +67,17 @@ impl StopSignal {
         )
     }
 
+    /// Waits for a message. Returns `None` if the stop or a disconnect ended the wait.
+    pub(crate) fn receive<T: 'static>(&self, from: &Receiver<T>) -> Option<T> {
+        loop {
+            let deadline = sync::now() + Duration::from_secs(3600);
+            match sync::receive_or_stop(from, &[&self.receiver], deadline) {
+                Err(RecvTimeoutError::Timeout) if !self.is_stopped() => {}
+                received => return received.ok(),
+            }
+        }
+    }
+
     /// Returns the receiver for a `select!`. It disconnects at the stop.
     pub(crate) fn receiver(&self) -> &Receiver<Never> {
         &self.receiver
@@ -79,7 +89,7 @@ impl StopSignal {
 pub(crate) struct ShutdownableThread {
     name: String,
     stopper: Stopper,
-    handle: Option<JoinHandle<()>>,
+    handle: Option<RawThread>,
 }
 
 impl ShutdownableThread {
@@ -91,12 +101,12 @@ impl ShutdownableThread {
         let name = name.into();
         let stopper = Stopper::new();
         let signal = stopper.signal();
-        let handle = thread::Builder::new()
-            .name(name.clone())
-            .spawn(move || body(signal))
-            .map_err(|source: io::Error| Error::Thread {
-                name: name.clone(),
-                source,
+        let handle =
+            RawThread::spawn(&name, move || body(signal)).map_err(|source: io::Error| {
+                Error::Thread {
+                    name: name.clone(),
+                    source,
+                }
             })?;
         Ok(Self {
             name,
@@ -116,7 +126,7 @@ impl ShutdownableThread {
 
     /// Returns whether the body has returned or panicked.
     pub(crate) fn is_finished(&self) -> bool {
-        self.handle.as_ref().is_none_or(JoinHandle::is_finished)
+        self.handle.as_ref().is_none_or(RawThread::is_finished)
     }
 
     /// Stops the thread and waits for its end. Further calls, and a call by the thread itself, do not wait.
@@ -125,7 +135,7 @@ impl ShutdownableThread {
         let Some(handle) = self.handle.take() else {
             return;
         };
-        if handle.thread().id() == thread::current().id() {
+        if handle.is_current() {
             return;
         }
         if handle.join().is_err() {

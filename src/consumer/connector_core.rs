@@ -3,8 +3,7 @@
 use std::mem;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, Sender, bounded, select};
-use parking_lot::{Mutex, MutexGuard};
+use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::config::ConsumerConfig;
 use crate::consumer::chosen_partitions::ChosenPartitions;
@@ -24,6 +23,7 @@ use crate::net::ClusterMetadata;
 use crate::offsets::AutoCommit;
 use crate::queue::{BufferPool, Offers};
 use crate::stream::StreamQueues;
+use crate::sync::{Mutex, MutexGuard};
 use crate::thread::ShutdownableThread;
 
 /// The state that all handles of a member share. Its threads hold only the `Delivery`, so that it can be dropped.
@@ -356,11 +356,7 @@ fn start_rebalance(
     handed_over: Receiver<Box<dyn Rebalancer>>,
 ) -> Result<ShutdownableThread, Error> {
     ShutdownableThread::start("rebalance", move |stop| {
-        let rebalancer = select! {
-            recv(handed_over) -> rebalancer => rebalancer.ok(),
-            recv(stop.receiver()) -> _ => None,
-        };
-        if let Some(rebalancer) = rebalancer {
+        if let Some(rebalancer) = stop.receive(&handed_over) {
             rebalancer.run();
         }
     })

@@ -4,8 +4,7 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
-
+use crate::sync::{self, Condvar, Mutex};
 use crate::thread::StopSignal;
 
 /// A handle that ends a blocked connect, write or read of another thread.
@@ -93,9 +92,9 @@ impl Canceller {
 
     /// Waits for `time`. Returns `false` early when cancelled.
     pub(super) fn pause(&self, time: Duration) -> bool {
-        let end = Instant::now() + time;
+        let end = sync::now() + time;
         loop {
-            let now = Instant::now();
+            let now = sync::now();
             if self.wait_until(end.min(now + self.longest_wait())) {
                 return false;
             }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{mem, slice};
 
-use crossbeam_channel::select;
 use parking_lot::Mutex;
 
 use crate::cluster::{Broker, TopicId, TopicPartition};
@@ -26,6 +25,7 @@ use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer::{FoundOffsets, SimpleConsumer, TimeLookup};
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{FullMetadata, MetadataResponse, OffsetTime};
+use crate::sync;
 use crate::thread::{StopSignal, Stopper};
 
 pub(crate) use options::ClusterMetadataOptions;
@@ -268,10 +268,7 @@ impl ClusterMetadata {
                     stop.pause_until(until);
                 }
                 Step::Await(finished) => {
-                    select! {
-                        recv(finished.receiver()) -> _ => {}
-                        recv(stop.receiver()) -> _ => {}
-                    }
+                    stop.receive(finished.receiver());
                 }
             }
         }
@@ -418,13 +415,13 @@ impl ClusterMetadata {
         let state = self.state.lock();
         let is_young = state
             .last_success
-            .is_some_and(|then| then.elapsed() < self.options.max_age);
+            .is_some_and(|then| sync::now() - then < self.options.max_age);
         let is_fresh = is_young && !state.is_stale && state.view.is_complete_for(partitions);
         is_fresh.then(|| Arc::clone(&state.view))
     }
 
     fn next_step(&self, topics: &[String], known: u64, stop: &StopSignal) -> Step<'_> {
-        let now = Instant::now();
+        let now = sync::now();
         let mut state = self.state.lock();
         let has_all = || topics.iter().all(|topic| state.refreshed.contains(topic));
         if state.view.version() > known && has_all() {
@@ -499,7 +496,7 @@ impl ClusterMetadata {
                 .retain(|of, _| !requested.contains(of.topic()));
             state.refreshed = requested;
             state.source = self.order.latest();
-            state.last_success = Some(Instant::now());
+            state.last_success = Some(sync::now());
             view
         };
         refresh.succeed();
@@ -585,7 +582,7 @@ impl ClusterMetadata {
         ) -> Result<BTreeMap<TopicPartition, T>, Error>,
     ) -> Result<BTreeMap<TopicPartition, T>, Error> {
         let mut found = BTreeMap::new();
-        let deadline = Instant::now() + options.socket_timeout;
+        let deadline = sync::now() + options.socket_timeout;
         let mut rounds = 1;
         loop {
             let missing = partitions.iter().filter(|of| !found.contains_key(*of));
@@ -602,7 +599,7 @@ impl ClusterMetadata {
                 Error::Partition {
                     code: ErrorCode::OffsetNotAvailable,
                     ..
-                } => Instant::now() < deadline && stop.pause(UNAVAILABLE_PAUSE),
+                } => sync::now() < deadline && stop.pause(UNAVAILABLE_PAUSE),
                 error if can_have_moved(error) => {
                     self.request_refresh();
                     rounds += 1;

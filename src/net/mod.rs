@@ -122,4 +122,4 @@ pub use sync_producer::{SyncProducer, SyncProducerOptions};
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
-pub(crate) use tests::fake_broker;
+pub(crate) use tests::{fake_broker, memory_socket};

@@ -27,6 +27,7 @@ use crate::net::transport::{HandshakeError, handshake, probe_listener, tls_rejec
 use crate::protocol::{
     ApiVersionsRequest, DecodeError, MetadataRequest, Reader, Request, Response, request_frame,
 };
+use crate::sync;
 
 /// The largest response to any request except Fetch. Metadata needs about 100 bytes per partition of the cluster.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
@@ -322,7 +323,7 @@ impl RequestChannel {
         self.await_quota();
         self.connect()?;
         self.silence.postpone(self.throttle.delay());
-        let deadline = Instant::now() + self.throttle.delay() + self.options.socket_timeout;
+        let deadline = sync::now() + self.throttle.delay() + self.options.socket_timeout;
         let connection = self.connection.as_mut().ok_or(Error::Closed)?;
         connection.get_mut().set_deadline(deadline);
         let written = connection.get_mut().write_all(&self.frame);
@@ -361,7 +362,7 @@ impl RequestChannel {
             self.disconnect();
             return Err(Error::Closed);
         }
-        if self.renewal.is_some_and(|time| time <= Instant::now()) {
+        if self.renewal.is_some_and(|time| time <= sync::now()) {
             self.disconnect();
         }
         if self.is_connected() {
@@ -370,13 +371,22 @@ impl RequestChannel {
         self.has_responded = false;
         self.is_admitted = false;
         self.supported = None;
+        let transport = self.open_transport()?;
+        self.connection = Some(BufReader::with_capacity(READ_BUFFER_BYTES, transport));
+        self.connections = self.connections.wrapping_add(1);
+        Ok(())
+    }
+
+    fn open_transport(&mut self) -> Result<Transport, Error> {
+        #[cfg(test)]
+        if let Some(socket) = crate::net::memory_socket::MemorySocket::open(&self.canceller) {
+            return Ok(Transport::Memory(socket));
+        }
         #[cfg(feature = "security")]
         let transport = self.open_securely()?;
         #[cfg(not(feature = "security"))]
         let transport = Transport::Plain(self.open_socket()?);
-        self.connection = Some(BufReader::with_capacity(READ_BUFFER_BYTES, transport));
-        self.connections = self.connections.wrapping_add(1);
-        Ok(())
+        Ok(transport)
     }
 
     /// Connects, and runs the TLS handshake and the login if `security.protocol` has them.
@@ -416,7 +426,7 @@ impl RequestChannel {
 
     /// Returns a new socket whose deadline is one socket timeout from now.
     fn open_socket(&mut self) -> Result<DeadlineSocket, Error> {
-        let deadline = Instant::now() + self.options.socket_timeout;
+        let deadline = sync::now() + self.options.socket_timeout;
         let socket = self.open();
         let socket = Arc::new(socket.map_err(|source| self.lost("connecting", source))?);
         if !self.canceller.adopt(&socket) {
@@ -450,7 +460,7 @@ impl RequestChannel {
 
     /// Waits for a response, and warns if it is late. A suspended broker or another service may never send one.
     fn await_first_byte(&mut self, deadline: Instant) -> io::Result<()> {
-        let warning = Instant::now() + WARN_AFTER;
+        let warning = sync::now() + WARN_AFTER;
         let Some(connection) = self.connection.as_mut().filter(|_| warning < deadline) else {
             return Ok(());
         };

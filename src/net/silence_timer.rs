@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::sync;
+
 /// The time for which a broker has sent no byte of a response that is due.
 ///
 /// The throttle time of a quota is no silence. Clones measure the same client.
@@ -19,13 +21,13 @@ pub(super) struct SilenceTimer {
 impl SilenceTimer {
     /// Starts a request that the broker may hold for `max_wait`.
     pub(super) fn start(&self, max_wait: Duration) {
-        *self.due.lock() = Some(Instant::now() + max_wait);
+        *self.due.lock() = Some(sync::now() + max_wait);
     }
 
     /// Restarts the measurement after a received byte.
     pub(super) fn restart(&self) {
         if let Some(due) = &mut *self.due.lock() {
-            *due = (*due).max(Instant::now());
+            *due = (*due).max(sync::now());
         }
     }
 
@@ -53,6 +55,8 @@ impl SilenceTimer {
     /// Returns zero while no response is due.
     pub(super) fn elapsed(&self) -> Duration {
         let due = *self.due.lock();
-        due.map_or(Duration::ZERO, |due| due.elapsed())
+        due.map_or(Duration::ZERO, |due| {
+            sync::now().saturating_duration_since(due)
+        })
     }
 }

@@ -2,10 +2,8 @@
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, iter};
-
-use parking_lot::Mutex;
 
 use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::config::{IsolationLevel, OffsetsStorage};
@@ -25,6 +23,7 @@ use crate::protocol::{
     OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime,
     PartitionHeader, Request, read_fetch_response,
 };
+use crate::sync::{self, Mutex};
 use crate::thread::StopSignal;
 
 /// The size of a Fetch response without its partitions, with a large reserve.
@@ -189,7 +188,7 @@ impl SimpleConsumer {
         sink: &mut dyn FetchSink,
     ) -> Result<Absence, Error> {
         self.options.check_wait("max_wait", wanted.max_wait)?;
-        let begin = Instant::now();
+        let begin = sync::now();
         let has_received = Cell::new(false);
         let mut sink = ObservedSink {
             sink,
@@ -213,7 +212,7 @@ impl SimpleConsumer {
                     result => result,
                 }
             },
-            || !has_received.get() && begin.elapsed() < SHORTEST_RESTART,
+            || !has_received.get() && sync::now() - begin < SHORTEST_RESTART,
         )
     }
 

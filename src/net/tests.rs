@@ -1,6 +1,7 @@
 //! The clients with recorded responses of a 0.8.2.2 broker.
 
 pub(crate) mod fake_broker;
+pub(crate) mod memory_socket;
 
 use std::io::Write;
 use std::sync::Arc;

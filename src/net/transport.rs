@@ -23,6 +23,8 @@ pub(super) enum Transport {
     Plain(DeadlineSocket),
     #[cfg(feature = "security")]
     Tls(Box<tls_socket::TlsSocket>),
+    #[cfg(test)]
+    Memory(crate::net::memory_socket::MemorySocket),
 }
 
 impl Transport {
@@ -31,6 +33,8 @@ impl Transport {
             Self::Plain(socket) => socket.set_deadline(deadline),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.socket.set_deadline(deadline),
+            #[cfg(test)]
+            Self::Memory(socket) => socket.set_deadline(deadline),
         }
     }
 
@@ -39,6 +43,8 @@ impl Transport {
         match self {
             Self::Plain(socket) => socket,
             Self::Tls(tls) => &tls.socket,
+            #[cfg(test)]
+            Self::Memory(_) => unreachable!("a simulation has no login"),
         }
     }
 
@@ -48,6 +54,8 @@ impl Transport {
             Self::Plain(socket) => socket.is_stale(),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.is_stale(),
+            #[cfg(test)]
+            Self::Memory(_) => false,
         }
     }
 
@@ -56,6 +64,8 @@ impl Transport {
             Self::Plain(socket) => socket.write_all(bytes),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.write_all(bytes),
+            #[cfg(test)]
+            Self::Memory(socket) => socket.write_all(bytes),
         }
     }
 }
@@ -66,6 +76,8 @@ impl Read for Transport {
             Self::Plain(socket) => socket.read(buffer),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.read(buffer),
+            #[cfg(test)]
+            Self::Memory(socket) => socket.read(buffer),
         }
     }
 }

@@ -1,12 +1,13 @@
 //! Commits at regular intervals.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crossbeam_channel::{Receiver, select};
+use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use crate::events::ReportedReasons;
 use crate::offsets::committer::Committer;
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// Commits once per interval, in the thread `auto-commit`.
@@ -26,13 +27,13 @@ pub(crate) struct AutoCommit {
 impl AutoCommit {
     pub(crate) fn run(&self, stop: &StopSignal) {
         let mut reported = ReportedReasons::default();
-        let mut due = Instant::now() + self.interval;
+        let mut due = sync::now() + self.interval;
         loop {
-            let is_periodic = select! {
-                recv(stop.receiver()) -> _ => return,
-                recv(self.positions_found) -> _ => false,
-                default(due.saturating_duration_since(Instant::now())) => true,
-            };
+            let found = sync::receive_or_stop(&self.positions_found, &[stop.receiver()], due);
+            if stop.is_stopped() {
+                return;
+            }
+            let is_periodic = found == Err(RecvTimeoutError::Timeout);
             let owned = self.committer.owned();
             // A periodic commit is complete, because old brokers expire single offsets.
             let outcome = if is_periodic {
@@ -42,7 +43,7 @@ impl AutoCommit {
                     .commit_changed(self.all_attempts, stop, |_| true)
             };
             if is_periodic {
-                due = Instant::now() + self.interval;
+                due = sync::now() + self.interval;
             }
             // The last commit of a shutdown reports its own outcome.
             match &outcome {

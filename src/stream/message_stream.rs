@@ -3,7 +3,6 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
-use std::time::Instant;
 use std::{fmt, iter, thread};
 
 use crate::error::{Error, StreamError};
@@ -18,6 +17,7 @@ use crate::stream::lender::Stop;
 use crate::stream::message::Message;
 use crate::stream::queue_reader::QueueReader;
 use crate::stream::stream_parts::StreamParts;
+use crate::sync;
 
 /// A blocking iterator over the messages of a member's partitions.
 ///
@@ -338,7 +338,7 @@ impl Drop for MessageStream {
         if parts.closing.is_stopped() || has_ended {
             return;
         }
-        queue.set_dropped(Instant::now());
+        queue.set_dropped(sync::now());
         let owned = parts.committer.owned();
         let infos = owned.infos_of(queue);
         let partitions = infos.map(|info| info.topic_partition().clone()).collect();

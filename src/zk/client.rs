@@ -43,6 +43,10 @@ impl ZkClient {
     /// [`Error::MissingChroot`]: the chroot is never created (KAFKA-2088).
     /// [`Error::ZooKeeper`]: no server can be reached.
     pub(crate) fn connect(config: ZkConfig) -> Result<(Arc<Self>, Receiver<ZkEvent>), Error> {
+        #[cfg(all(test, feature = "embedded"))]
+        if let Some(connected) = crate::zk::tests::in_memory::PREPARED.take() {
+            return Ok(connected);
+        }
         let (session, receiver) = ZkSession::new(config)?;
         let (report, connected) = bounded(1);
         let supervised = Arc::clone(&session);

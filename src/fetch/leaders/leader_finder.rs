@@ -20,6 +20,7 @@ use crate::fetch::leaders::reminders::due_reminders;
 use crate::fetch::leaders::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
 use crate::net::cluster_view::ClusterView;
 use crate::queue::PartitionTopicInfo;
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// The fetcher of a partition: broker id, and number among the broker's fetchers.
@@ -151,7 +152,7 @@ impl LeaderFinder {
             fetchers: HashMap::new(),
             places: HashMap::new(),
             silent_brokers: SilentBrokers::new(),
-            confirmed: Instant::now(),
+            confirmed: sync::now(),
             reported: ReportedReasons::default(),
         }
     }
@@ -172,7 +173,7 @@ impl LeaderFinder {
         self.silent_brokers
             .check(self.fetchers.values(), &self.context, stop);
         self.confirm_leaders(stop);
-        for event in due_reminders(&self.infos, Instant::now()) {
+        for event in due_reminders(&self.infos, sync::now()) {
             self.context.report(event);
         }
     }
@@ -192,10 +193,12 @@ impl LeaderFinder {
 
     /// Requests the leaders after each `metadata.max.age.ms`. A leader that is cut off does not know of its successor.
     fn confirm_leaders(&mut self, stop: &StopSignal) {
-        if self.confirmed.elapsed() < self.context.config().metadata_max_age().max(CHECK_INTERVAL) {
+        if sync::now() - self.confirmed
+            < self.context.config().metadata_max_age().max(CHECK_INTERVAL)
+        {
             return;
         }
-        self.confirmed = Instant::now();
+        self.confirmed = sync::now();
         // Without leader epochs, nothing shows which of two responses is newer.
         if !self
             .infos

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Sender, after, bounded, select};
+use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::cluster::TopicPartition;
 use crate::events::ReportedReasons;
@@ -118,7 +118,7 @@ impl LeaderlessPartitions {
 
     /// Waits at most `most` until there are partitions. Returns `false` after a timeout or a stop.
     pub(crate) fn wait(&self, most: Duration, stop: &StopSignal) -> bool {
-        let timer = after(most);
+        let deadline = sync::now() + most;
         // A loop, not an `if`, because a request with an empty list returns all topics (KAFKA-1087).
         loop {
             if stop.is_stopped() {
@@ -127,10 +127,8 @@ impl LeaderlessPartitions {
             if !self.state.lock().partitions.is_empty() {
                 return true;
             }
-            select! {
-                recv(self.added) -> _ => {}
-                recv(stop.receiver()) -> _ => {}
-                recv(timer) -> _ => return false,
+            if sync::receive_or_stop(&self.added, &[stop.receiver()], deadline).is_err() {
+                return false;
             }
         }
     }

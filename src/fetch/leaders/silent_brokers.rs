@@ -9,6 +9,7 @@ use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetcher_thread::FetcherThread;
 use crate::queue::PartitionTopicInfo;
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// How long a broker may send nothing after the response was due.
@@ -35,7 +36,7 @@ pub(super) struct SilentBrokers {
 impl SilentBrokers {
     pub(super) fn new() -> Self {
         Self {
-            next_check: Instant::now() + CHECK_INTERVAL,
+            next_check: sync::now() + CHECK_INTERVAL,
             last_silent: BTreeMap::new(),
             last_throttled: BTreeMap::new(),
         }
@@ -48,7 +49,7 @@ impl SilentBrokers {
         context: &FetchContext,
         stop: &StopSignal,
     ) {
-        if Instant::now() < self.next_check {
+        if sync::now() < self.next_check {
             return;
         }
         for (broker, time) in fetchers
@@ -65,12 +66,12 @@ impl SilentBrokers {
             self.report(&silent, context);
             move_partitions(&silent, context, stop);
         }
-        self.next_check = Instant::now() + CHECK_INTERVAL;
+        self.next_check = sync::now() + CHECK_INTERVAL;
     }
 
     fn report_quota(&mut self, broker: &Broker, time: Duration, context: &FetchContext) {
-        let last = self.last_throttled.insert(broker.id, Instant::now() + time);
-        if last.is_none_or(|last| last.elapsed() > REPORT_INTERVAL) {
+        let last = self.last_throttled.insert(broker.id, sync::now() + time);
+        if last.is_none_or(|last| sync::now() - last > REPORT_INTERVAL) {
             let broker = broker.clone();
             context.report(Event::Throttled { broker, time });
         }
@@ -81,7 +82,7 @@ impl SilentBrokers {
         silent: &BTreeMap<Broker, Vec<Arc<PartitionTopicInfo>>>,
         context: &FetchContext,
     ) {
-        let now = Instant::now();
+        let now = sync::now();
         for (broker, infos) in silent {
             let last = self.last_silent.insert(broker.id, now);
             if last.is_none_or(|last| now - last > REPORT_INTERVAL) {

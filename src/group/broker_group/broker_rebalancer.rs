@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::select;
-
 use crate::context::Context;
 use crate::coordination::TopicCount;
 use crate::error::{Error, ErrorCode};
@@ -125,11 +123,8 @@ impl BrokerRebalancer {
                 }
             }
             let next_check = self.member.release.next_check(&self.delivery, next_check);
-            select! {
-                recv(self.membership.changes) -> _ => {}
-                recv(stop.receiver()) -> _ => {}
-                recv(crossbeam_channel::at(lease_ends.min(next_check))) -> _ => {}
-            }
+            let until = lease_ends.min(next_check);
+            let _ = sync::receive_or_stop(&self.membership.changes, &[stop.receiver()], until);
         }
         None
     }

@@ -5,8 +5,6 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use crate::cluster::{Broker, BrokerAddress};
 use crate::config::{BrokerAddressMap, ConsumerConfig};
 use crate::error::{Error, ErrorCode};
@@ -19,6 +17,7 @@ use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{FindCoordinatorRequest, Request};
 use crate::security::Security;
+use crate::sync::Mutex;
 
 /// The options of [`CoordinatorChannel`].
 #[derive(Clone, Debug)]

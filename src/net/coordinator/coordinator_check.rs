@@ -12,6 +12,7 @@ use crate::net::canceller::CallEnd;
 use crate::net::coordinator::coordinator_channel::{CoordinatorChannel, CoordinatorOptions};
 use crate::net::protocol_version::ProtocolVersion;
 use crate::protocol::{MetadataRequest, Request};
+use crate::sync;
 
 /// One check. It has its own connections, so that it works while a JoinGroup waits.
 pub(super) struct CoordinatorCheck<'a> {
@@ -47,7 +48,7 @@ impl<'a> CoordinatorCheck<'a> {
             first => first,
         };
         // The other broker may itself be cut off, or dead. The coordinator does not list it then.
-        let as_of = Instant::now();
+        let as_of = sync::now();
         let listed = check.listed_by_coordinator();
         // Otherwise each check would first wait for a broker that has left the cluster.
         listed.iter().for_each(|listed| directory.update(listed));
@@ -73,7 +74,7 @@ impl<'a> CoordinatorCheck<'a> {
         // An address in `bootstrap.servers`, which has a negative id, can lead to the coordinator itself.
         let is_other = |it: &&Broker| it.id >= 0 && it.id != self.coordinator.id;
         for broker in order.sort(brokers).iter().filter(is_other) {
-            let as_of = Instant::now();
+            let as_of = sync::now();
             let response = self
                 .channel
                 .request_from(&broker.address, ProtocolVersion::V0_10);

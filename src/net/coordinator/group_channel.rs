@@ -23,6 +23,7 @@ use crate::protocol::group::consumer_protocol::decode_assignment;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
+use crate::sync;
 
 /// Time for a response that the coordinator sends at the end of the rebalance timeout.
 const RESPONSE_TIME: Duration = Duration::from_secs(5);
@@ -155,8 +156,8 @@ impl GroupChannel {
         code: impl Fn(&Q::Response) -> Option<ErrorCode>,
     ) -> Result<(Broker, Q::Response), Error> {
         let (broker, response) = loop {
-            let (sent, attempt_end) = (Instant::now(), self.until_replaced(end));
-            let has_waited = || wait.is_some_and(|wait| sent.elapsed() >= wait);
+            let (sent, attempt_end) = (sync::now(), self.until_replaced(end));
+            let has_waited = || wait.is_some_and(|wait| sync::now() - sent >= wait);
             match self.channel.call(request, Q::VERSIONS, wait, &attempt_end) {
                 Err(Error::Closed) if attempt_end.is_reached() && !end.is_reached() => {}
                 Err(error) if is_timeout(&error) && has_waited() => {}

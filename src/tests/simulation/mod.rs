@@ -4,15 +4,17 @@
 //! Outside a simulation, everything here behaves like the real thing.
 //!
 //! - `scheduler`: the clock, the waits, and the choice of the next thread
-//! - `primitives`: the locks and atomics of `sync`, each a point where the thread can change
+//! - `primitives`: the locks, atomics and threads of `sync`, each a point where the thread can change
 
 mod primitives;
 mod scheduler;
 
 pub(crate) use primitives::{
-    AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, receive,
-    receive_or_stop,
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, RawThread,
+    receive, receive_or_stop,
 };
+#[cfg(feature = "embedded")]
+pub(crate) use scheduler::sleep_until;
 pub(crate) use scheduler::{
     alone, explore, interrupt_after, now, sleep, switch, thread_id, wait_for,
 };

@@ -1,14 +1,17 @@
-//! The locks and atomics of `sync` in tests. In a simulation, each use is a point where the thread can change.
+//! The locks, atomics and threads of `sync` in tests. In a simulation, each use is a point where the thread can change.
 
 use std::ops::Deref;
-use std::sync::atomic;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, atomic};
 use std::time::Instant;
+use std::{fmt, io, thread};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
 
 use crate::sync::real;
-use crate::tests::simulation::scheduler::{is_simulated, switch, wait_for};
+use crate::tests::simulation::scheduler::{
+    has_threads, is_simulated, sleep_until, switch, wait_for,
+};
 
 #[derive(Debug, Default)]
 pub(crate) struct Atomic<T>(T);
@@ -50,6 +53,11 @@ impl<T> Mutex<T> {
             wait_for(None, || !self.0.is_locked());
         }
         self.0.lock()
+    }
+
+    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
+        switch();
+        self.0.try_lock()
     }
 }
 
@@ -114,7 +122,10 @@ impl Condvar {
 }
 
 /// Waits for a message until `deadline`.
-pub(crate) fn receive<T>(from: &Receiver<T>, deadline: Instant) -> Result<T, RecvTimeoutError> {
+pub(crate) fn receive<T: 'static>(
+    from: &Receiver<T>,
+    deadline: Instant,
+) -> Result<T, RecvTimeoutError> {
     if is_simulated() {
         receive_or_stop::<T, ()>(from, &[], deadline)
     } else {
@@ -123,7 +134,7 @@ pub(crate) fn receive<T>(from: &Receiver<T>, deadline: Instant) -> Result<T, Rec
 }
 
 /// As [`receive`], but also times out when any of `stops` disconnects or has a message.
-pub(crate) fn receive_or_stop<T, S>(
+pub(crate) fn receive_or_stop<T: 'static, S: 'static>(
     from: &Receiver<T>,
     stops: &[&Receiver<S>],
     deadline: Instant,
@@ -131,14 +142,72 @@ pub(crate) fn receive_or_stop<T, S>(
     if !is_simulated() {
         return real::receive_or_stop(from, stops, deadline);
     }
-    let is_stopped = |stop: &&Receiver<S>| !matches!(stop.try_recv(), Err(TryRecvError::Empty));
-    let mut received = Err(RecvTimeoutError::Timeout);
-    wait_for(Some(deadline), || {
-        received = match from.try_recv() {
-            Err(TryRecvError::Empty) => return stops.iter().any(is_stopped),
-            other => other.map_err(|_| RecvTimeoutError::Disconnected),
-        };
-        true
+    let channel = from.clone();
+    let copies = Vec::from_iter(stops.iter().copied().cloned());
+    sleep_until(deadline, move || {
+        is_ready(&channel) || copies.iter().any(is_ready)
     });
-    received
+    match from.try_recv() {
+        Err(TryRecvError::Empty) => {
+            // The real wait takes the message of a stop, too.
+            let _ = stops.iter().find_map(|stop| stop.try_recv().ok());
+            Err(RecvTimeoutError::Timeout)
+        }
+        other => other.map_err(|_| RecvTimeoutError::Disconnected),
+    }
+}
+
+/// Returns whether a channel has a message or is disconnected. Takes no message.
+fn is_ready<T>(channel: &Receiver<T>) -> bool {
+    !channel.is_empty() || matches!(channel.try_recv(), Err(TryRecvError::Disconnected))
+}
+
+pub(crate) enum RawThread {
+    Real(real::RawThread),
+    /// The thread holds a clone of the `Arc` until it ends.
+    Simulated(shuttle::thread::JoinHandle<()>, Arc<()>),
+}
+
+impl RawThread {
+    pub(crate) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<Self> {
+        if !has_threads() {
+            return real::RawThread::spawn(name, body).map(Self::Real);
+        }
+        let running = Arc::new(());
+        let of_thread = Arc::clone(&running);
+        let handle = shuttle::thread::spawn(move || {
+            body();
+            drop(of_thread);
+        });
+        Ok(Self::Simulated(handle, running))
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        match self {
+            Self::Real(thread) => thread.is_finished(),
+            Self::Simulated(_, running) => Arc::strong_count(running) == 1,
+        }
+    }
+
+    pub(crate) fn is_current(&self) -> bool {
+        match self {
+            Self::Real(thread) => thread.is_current(),
+            // After a panic, shuttle runs no other thread, so a join must not wait.
+            Self::Simulated(..) if thread::panicking() => true,
+            Self::Simulated(handle, _) => handle.thread().id() == shuttle::thread::current().id(),
+        }
+    }
+
+    pub(crate) fn join(self) -> thread::Result<()> {
+        match self {
+            Self::Real(thread) => thread.join(),
+            Self::Simulated(handle, _) => handle.join(),
+        }
+    }
+}
+
+impl fmt::Debug for RawThread {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RawThread")
+    }
 }

@@ -4,6 +4,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -69,6 +70,10 @@ pub(super) fn is_simulated() -> bool {
     CLOCK.get().is_some()
 }
 
+pub(super) fn has_threads() -> bool {
+    with_order(|_| ()).is_some()
+}
+
 pub(crate) fn thread_id() -> ThreadId {
     with_order(|order| ThreadId(order.current)).unwrap_or_else(real::thread_id)
 }
@@ -82,7 +87,15 @@ pub(crate) fn switch() {
 
 /// Lets simulated time pass.
 pub(crate) fn sleep(time: Duration) {
-    wait_for(Some(now() + time), || false);
+    sleep_until(now() + time, || false);
+}
+
+/// As [`wait_for`], but faster: the scheduler checks `is_ready` without a change of thread.
+///
+/// So `is_ready` must not use the locks and atomics of `sync`.
+pub(crate) fn sleep_until(deadline: Instant, is_ready: impl Fn() -> bool + 'static) -> bool {
+    let is_ready: Condition = Rc::new(is_ready);
+    wait(Some(deadline), Some(&is_ready), || is_ready())
 }
 
 /// Lets the other threads take up to `steps` steps, and then interrupts them. This hits short windows more often.
@@ -98,7 +111,15 @@ pub(crate) fn interrupt_after(steps: u64) {
 }
 
 /// Waits within a simulation until `is_ready`. Returns `false` at the deadline.
-pub(crate) fn wait_for(deadline: Option<Instant>, mut is_ready: impl FnMut() -> bool) -> bool {
+pub(crate) fn wait_for(deadline: Option<Instant>, is_ready: impl FnMut() -> bool) -> bool {
+    wait(deadline, None, is_ready)
+}
+
+fn wait(
+    deadline: Option<Instant>,
+    condition: Option<&Condition>,
+    mut is_ready: impl FnMut() -> bool,
+) -> bool {
     switch();
     let was_polling = IS_POLLING.replace(true);
     let is_ready = loop {
@@ -114,7 +135,7 @@ pub(crate) fn wait_for(deadline: Option<Instant>, mut is_ready: impl FnMut() -> 
             break false;
         }
         IS_POLLING.set(false);
-        match with_order(|order| order.wait(deadline)) {
+        match with_order(|order| order.wait(deadline, condition.cloned())) {
             Some(()) => shuttle::thread::yield_now(),
             None => CLOCK.set(Some(deadline.expect("the only thread waits forever"))),
         }
@@ -140,11 +161,31 @@ struct Order {
     steps_per_change: usize,
     steps: u64,
     current: usize,
-    priorities: BTreeMap<usize, u64>,
+    /// By the number of the thread.
+    threads: Vec<ThreadState>,
     /// The steps at which threads get the highest priority.
     interruptions: BTreeMap<usize, u64>,
-    /// The threads whose condition was false after the last step, with their deadlines.
-    waiting: BTreeMap<usize, Option<Instant>>,
+}
+
+type Condition = Rc<dyn Fn() -> bool>;
+
+#[derive(Default)]
+struct ThreadState {
+    priority: Option<u64>,
+    /// The step after which the condition of its wait was last false.
+    waits_after: Option<u64>,
+    deadline: Option<Instant>,
+    /// Set while it waits in [`sleep_until`].
+    condition: Option<Condition>,
+}
+
+impl ThreadState {
+    fn is_asleep(&self) -> bool {
+        let is_due = || self.deadline.is_some_and(|it| it <= now());
+        self.condition
+            .as_ref()
+            .is_some_and(|is_ready| !is_due() && !is_ready())
+    }
 }
 
 impl Order {
@@ -155,9 +196,8 @@ impl Order {
             random,
             steps: 0,
             current: 0,
-            priorities: BTreeMap::new(),
+            threads: vec![ThreadState::default()],
             interruptions: BTreeMap::new(),
-            waiting: BTreeMap::new(),
         }
     }
 
@@ -170,12 +210,12 @@ impl Order {
             .find(|(_, due)| **due <= self.steps)
         {
             self.interruptions.remove(&thread);
-            self.priorities.insert(thread, u64::MAX);
+            self.threads[thread].priority = Some(u64::MAX);
             return true;
         }
         let changes = self.random.is_one_in(self.steps_per_change);
         if changes {
-            self.priorities.remove(&self.current);
+            self.threads[self.current].priority = None;
         }
         changes
     }
@@ -183,32 +223,51 @@ impl Order {
     fn count_step(&mut self) {
         self.steps += 1;
         assert!(self.steps != MAX_STEPS, "a thread is in a busy loop");
-        // Clearing an empty map is slow without optimisation, and this runs at each step.
-        if !self.waiting.is_empty() {
-            self.waiting.clear();
-        }
     }
 
-    fn wait(&mut self, deadline: Option<Instant>) {
-        self.waiting.insert(self.current, deadline);
+    fn wait(&mut self, deadline: Option<Instant>, condition: Option<Condition>) {
+        let thread = &mut self.threads[self.current];
+        (thread.waits_after, thread.deadline) = (Some(self.steps), deadline);
+        thread.condition = condition;
     }
 
     fn choose(&mut self, runnable: &[usize]) -> usize {
         if !runnable.contains(&self.current) {
             self.count_step();
         }
-        if runnable.iter().all(|it| self.waiting.contains_key(it)) {
-            let first = self.waiting.values().flatten().min();
-            CLOCK.set(Some(*first.expect("all threads wait forever")));
+        loop {
+            if let Some(next) = self.first_ready(runnable) {
+                (self.current, self.threads[next].condition) = (next, None);
+                return next;
+            }
+            let deadlines = runnable.iter().filter_map(|it| self.threads[*it].deadline);
+            CLOCK.set(Some(deadlines.min().expect("all threads wait forever")));
             self.count_step();
         }
-        let ready = runnable.iter().filter(|it| !self.waiting.contains_key(it));
-        let priority = |thread: &&usize| {
-            let priority = self.priorities.entry(**thread);
-            *priority.or_insert_with(|| self.random.number())
-        };
-        self.current = *ready.max_by_key(priority).unwrap();
-        self.current
+    }
+
+    /// Returns the thread with the highest priority. Skips threads that are known to wait.
+    fn first_ready(&mut self, runnable: &[usize]) -> Option<usize> {
+        let (mut first, mut highest) = (None, 0);
+        for &number in runnable {
+            if self.threads.len() <= number {
+                self.threads.resize_with(number + 1, ThreadState::default);
+            }
+            let thread = &mut self.threads[number];
+            if thread.waits_after == Some(self.steps) {
+                continue;
+            }
+            let priority = *thread.priority.get_or_insert_with(|| self.random.number());
+            if priority < highest {
+                continue;
+            }
+            if thread.is_asleep() {
+                thread.waits_after = Some(self.steps);
+            } else {
+                (first, highest) = (Some(number), priority);
+            }
+        }
+        first
     }
 }
 

@@ -3,6 +3,7 @@
 //! The database of the embedded server responds to the requests, in the thread of the caller.
 //! The thread that calls [`MemoryZooKeeper::run_for`] renews leases, reconnects clients and expires sessions.
 
+use std::cell::Cell;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -23,6 +24,11 @@ use crate::zk::{
 
 /// The timeout of all sessions. It is short, because a call without a link polls.
 pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_millis(600);
+
+thread_local! {
+    /// The result of the next `ZkClient::connect` in this simulation.
+    pub(crate) static PREPARED: Cell<Option<(Arc<ZkClient>, Receiver<ZkEvent>)>> = const { Cell::new(None) };
+}
 
 /// What happens to a request. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
@@ -81,6 +87,8 @@ pub(crate) struct Server {
     cut_short: Vec<i64>,
     /// Whether a fault has set a timer.
     has_changed: bool,
+    /// The client of the last request.
+    pub(crate) last_peer: usize,
 }
 
 /// The connection of one client.
@@ -122,6 +130,7 @@ impl MemoryZooKeeper {
             peers: Vec::new(),
             cut_short: Vec::new(),
             has_changed: false,
+            last_peer: 0,
         };
         Arc::new(Self {
             server: Mutex::new(server),
@@ -246,6 +255,18 @@ impl Server {
             str::from_utf8(node.data.as_deref().unwrap_or_default()).unwrap(),
             node.owner,
         ))
+    }
+
+    /// Returns the transaction that has last written a node.
+    pub(crate) fn modified(&self, path: &str) -> Option<i64> {
+        Some(self.database.tree.get(path).ok()?.stat().mzxid)
+    }
+
+    /// Deletes a node without children, as another client.
+    pub(crate) fn delete(&mut self, path: &str) {
+        let (path, version) = (path.to_owned(), None);
+        let delete = Operation::Delete { path, version };
+        self.database.write(self.own, delete).unwrap();
     }
 
     /// Writes a persistent node as another client, and creates its parents.
@@ -388,7 +409,7 @@ impl Server {
     }
 
     fn execute(&mut self, peer: usize, path: &str, request: &ZkRequest) -> Outcome {
-        self.peers[peer].heard = now();
+        (self.peers[peer].heard, self.last_peer) = (now(), peer);
         let Peer {
             session, watcher, ..
         } = self.peers[peer];
