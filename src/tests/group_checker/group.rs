@@ -50,7 +50,6 @@ impl Group {
             processes: Vec::new(),
             strangers: Vec::new(),
         };
-        group.ledger.lock().job.ends = [group.history.messages; MAX_PARTITIONS];
         let ledger = Arc::clone(&group.ledger);
         group
             .zookeeper
@@ -69,9 +68,6 @@ impl Group {
             Step::Leave(member) => self.with(member, Process::leave),
             Step::Crash(member) => self.with(member, Process::crash),
             Step::Consume(member) => self.with(member, Process::consume),
-            Step::Process(member, time) => {
-                self.with(member, |it| it.read(2, Duration::from_millis(time)));
-            }
             Step::Commit(member) => self.with(member, Process::commit),
             Step::Arm(member, trap) => {
                 self.with(member, |it| {
@@ -94,9 +90,6 @@ impl Group {
                 let partitions = self.ledger.lock().partitions;
                 self.set_partitions(MAX_PARTITIONS.min(partitions + 1));
             }
-            Step::Append(partition) => self.ledger.lock().job.ends[partition] += 1,
-            Step::WriteDuringLookups(count) => self.ledger.lock().job.writes = count,
-            Step::FailLookups(count) => self.ledger.lock().job.refusals = count,
             Step::Wait(time) => self.wait(Duration::from_millis(time)),
         }
     }
@@ -107,28 +100,13 @@ impl Group {
         self.wait(Duration::from_millis(1));
         let has_unused_faults = self.zookeeper.with(|server| server.disarm());
         self.ledger.lock().has_unused_faults = has_unused_faults;
-        let is_job = self.history.is_job;
-        if is_job {
-            self.ledger.lock().job.refusals = 0;
-            self.ledger.lock().job.calm_since = Some(now());
-            if self.live().next().is_none() {
-                self.join(0);
-            }
-        }
-        let is_settled = self.wait_until(if is_job {
-            Self::read_on
-        } else {
-            Self::has_owners
-        });
-        if !is_settled {
+        if !self.wait_until(Self::has_owners) {
             let states: Vec<_> = self.live().map(|it| it.describe()).collect();
             self.ledger
                 .lock()
                 .fail(format!("the group does not settle: {states:?}"));
         }
-        if !is_job {
-            self.live().for_each(Process::consume);
-        }
+        self.live().for_each(Process::consume);
         let positions = Vec::from_iter(
             self.ledger
                 .lock()
@@ -143,9 +121,7 @@ impl Group {
         }
         self.processes.iter().for_each(|it| it.join());
         let mut ledger = std::mem::take(&mut *self.ledger.lock());
-        if !is_job {
-            ledger.check_last_commits(&positions);
-        }
+        ledger.check_last_commits(&positions);
         ledger
     }
 
@@ -162,21 +138,6 @@ impl Group {
         let is_calm = is_calm && self.strangers.is_empty();
         let is_settled = |it: &Arc<Process>| it.is_over() || it.is_consuming();
         is_calm && self.processes.iter().all(is_settled) && self.ledger.lock().is_all_delivered()
-    }
-
-    /// Lets the members of a job read. Returns whether all their streams have ended.
-    fn read_on(&mut self) -> bool {
-        for process in self.live() {
-            if !process.has_ended() {
-                process.read(100, Duration::ZERO);
-            } else if !self.history.lingers {
-                process.leave();
-            } else if process.is_consuming() {
-                // It keeps its partitions until the next rebalance.
-                self.ledger.lock().job.calm_since = Some(now());
-            }
-        }
-        self.live().all(|it| it.has_ended())
     }
 
     /// Returns `false` if `is_done` is not true within the limit.
@@ -207,8 +168,7 @@ impl Group {
         if self.live().any(|it| it.member == member) {
             return;
         }
-        let (number, partitions) = (self.processes.len(), self.ledger.lock().partitions);
-        self.ledger.lock().job.start(number, partitions);
+        let number = self.processes.len();
         let process = Process::start(member, number, &self.history, &self.zookeeper, &self.ledger);
         self.processes.push(process);
     }

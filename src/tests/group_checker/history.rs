@@ -15,16 +15,6 @@ const BACKOFF: u64 = 150;
 pub(super) struct History {
     /// The number of partitions at the start.
     pub(super) partitions: usize,
-    /// `stop.at.end`.
-    pub(super) is_job: bool,
-    /// Whether a worker delays its shutdown after its streams have ended.
-    pub(super) lingers: bool,
-    /// `auto.commit.enable`.
-    pub(super) auto_commits: bool,
-    /// The number of messages in each log of a job, at the start.
-    pub(super) messages: i64,
-    /// The microseconds that a leader needs to respond with an offset.
-    pub(super) latency: u64,
     /// Whether the first rebalance gives up after a few attempts.
     pub(super) gives_up: bool,
     pub(super) is_round_robin: bool,
@@ -41,10 +31,8 @@ pub(super) enum Step {
     Join(usize),
     Leave(usize),
     Crash(usize),
-    /// The member processes one message of each partition. A worker processes two, and its streams can end.
+    /// The member processes one message of each partition.
     Consume(usize),
-    /// As `Consume`, but a worker needs this time for its first batch.
-    Process(usize, u64),
     Commit(usize),
     /// A later request of the member fails.
     Arm(usize, Trap),
@@ -60,12 +48,6 @@ pub(super) enum Step {
         time: u64,
     },
     AddPartition,
-    /// The log of this partition gets a message.
-    Append(usize),
-    /// For this many responses with the end of a log, that log gets a message right afterwards.
-    WriteDuringLookups(usize),
-    /// This many requests for the end of a log fail.
-    FailLookups(usize),
     Wait(u64),
 }
 
@@ -73,11 +55,6 @@ impl History {
     pub(super) fn new(partitions: usize, steps: &[Step]) -> Self {
         Self {
             partitions,
-            is_job: false,
-            lingers: false,
-            auto_commits: true,
-            messages: 2,
-            latency: 0,
             gives_up: false,
             is_round_robin: false,
             backoff: BACKOFF,
@@ -90,34 +67,8 @@ impl History {
         for _ in 0..1 + random.below(2) {
             steps.extend([Step::Join(random.below(MEMBERS)), Step::Wait(1)]);
         }
-        Self::continued(steps, add_steps, random)
-    }
-
-    pub(super) fn random_job(random: &mut Random) -> Self {
-        let mut steps = vec![Step::WriteDuringLookups(pick(random, &[0, 4, 12]))];
-        for _ in 0..2 {
-            steps.push(Step::Join(random.below(MEMBERS)));
-            steps.extend(random.is_one_in(2).then_some(Step::Wait(1)));
-        }
-        steps.push(Step::Wait(1));
-        Self {
-            is_job: true,
-            lingers: random.is_one_in(3),
-            auto_commits: !random.is_one_in(4),
-            messages: pick(random, &[0, 2, 2, 3]),
-            latency: pick(random, &[10, 10, 400]),
-            ..Self::continued(steps, add_job_steps, random)
-        }
-    }
-
-    /// Returns a history that begins with `steps`, and continues with some that `add` chooses.
-    fn continued(
-        mut steps: Vec<Step>,
-        add: fn(&mut Vec<Step>, &mut Random),
-        random: &mut Random,
-    ) -> Self {
         for _ in 0..2 + random.below(8) {
-            add(&mut steps, random);
+            add_steps(&mut steps, random);
             if !random.is_one_in(3) {
                 steps.push(Step::Wait(pick(random, &[1, 1, 1, 20, 60, 150, 400])));
             }
@@ -127,43 +78,6 @@ impl History {
             is_round_robin: random.is_one_in(4),
             ..Self::new(1 + random.below(3), &steps)
         }
-    }
-}
-
-fn add_job_steps(steps: &mut Vec<Step>, random: &mut Random) {
-    let (member, join) = (joined(steps, random), Step::Join(random.below(MEMBERS)));
-    let append = Step::Append(random.below(3));
-    match random.below(20) {
-        // The job starts again after a crash.
-        0 => steps.extend((0..MEMBERS).map(Step::Crash).chain([Step::Wait(1), join])),
-        // The partitions move after a stream has ended.
-        1..5 => {
-            let change = pick(random, &[Step::AddPartition, join, Step::Commit(member)]);
-            steps.extend(read(member).into_iter().chain([change]));
-        }
-        5 => steps.push(append),
-        6 => steps.extend([append, join]),
-        7 => steps.extend([Step::FailLookups(1 + random.below(3)), join]),
-        // The other workers stall for longer than `stop.wait.ms`.
-        8 if random.is_one_in(2) => {
-            steps.extend(read(member));
-            steps.extend([Step::Wait(5000), Step::Consume(member)]);
-        }
-        8 => steps.push(Step::Leave(member)),
-        9 => steps.push(Step::Crash(member)),
-        // A rebalance or the end of the session comes during a batch.
-        10..12 => {
-            let time = pick(random, &[150, 900, 2500]);
-            let expiry = Step::Disconnect {
-                member,
-                silence: 0,
-                outage: 700,
-            };
-            steps.extend([Step::Process(member, time), Step::Wait(1)]);
-            steps.extend([pick(random, &[join, expiry]), Step::Wait(time)]);
-            steps.push(Step::Commit(member));
-        }
-        _ => add_steps(steps, random),
     }
 }
 
@@ -212,17 +126,7 @@ fn joined(steps: &[Step], random: &mut Random) -> usize {
     pick(random, &joined.collect::<Vec<_>>())
 }
 
-/// Returns the steps with which a member of a job reads its partitions to their ends.
-pub(super) fn read(member: usize) -> [Step; 4] {
-    [
-        Step::Consume(member),
-        Step::Wait(1),
-        Step::Consume(member),
-        Step::Wait(1),
-    ]
-}
-
-fn trap(random: &mut Random) -> Trap {
+pub(super) fn trap(random: &mut Random) -> Trap {
     use Target::*;
     let target = pick(random, &[Any, Any, Get, Stat, Create, Set, Delete]);
     let (silence, outage) = interruption(random);
@@ -245,14 +149,14 @@ fn trap(random: &mut Random) -> Trap {
 }
 
 /// Returns a silence and an outage. Together they end within the lease, after it, or after the session.
-fn interruption(random: &mut Random) -> (u64, u64) {
+pub(super) fn interruption(random: &mut Random) -> (u64, u64) {
     (
         pick(random, &[0, 0, 200]),
         pick(random, &[0, 10, 120, 300, 500, 700]),
     )
 }
 
-fn pick<T: Copy>(random: &mut Random, from: &[T]) -> T {
+pub(super) fn pick<T: Copy>(random: &mut Random, from: &[T]) -> T {
     *random.choice(from).unwrap()
 }
 

@@ -1,7 +1,6 @@
 //! One member, with a model of its fetchers and its application.
 
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -14,10 +13,8 @@ use crate::offsets::ZooKeeperOffsets;
 use crate::queue::PartitionTopicInfo;
 use crate::stream::StreamQueues;
 use crate::tests::group_checker::history::History;
-use crate::tests::group_checker::logs::ModelLogs;
 use crate::tests::group_checker::rules::{Ledger, Reader, TOPIC, number};
-use crate::tests::group_checker::worker::Worker;
-use crate::tests::simulation::{JoinHandle, spawn, wait_for};
+use crate::tests::simulation::{JoinHandle, spawn};
 use crate::zk::ZkClient;
 use crate::zk::tests::in_memory::MemoryZooKeeper;
 
@@ -29,8 +26,6 @@ pub(super) struct Process {
     ledger: Arc<Mutex<Ledger>>,
     zk: Arc<ZkClient>,
     delivery: OnceLock<Arc<Delivery>>,
-    /// Set for a job.
-    worker: OnceLock<Worker>,
     /// Never held across a point where the thread can change.
     state: Mutex<ProcessState>,
 }
@@ -62,19 +57,9 @@ impl Process {
             ledger: Arc::clone(ledger),
             zk,
             delivery: OnceLock::new(),
-            worker: OnceLock::new(),
             state: Mutex::default(),
         });
         let (member, queues) = process.create_member(history);
-        if history.is_job {
-            let logs = ModelLogs {
-                process: number,
-                latency: Duration::from_micros(history.latency),
-                ledger: Arc::clone(ledger),
-            };
-            let worker = Worker::new(logs, Arc::clone(&member.delivery));
-            let _ = process.worker.set(worker);
-        }
         let rebalancer = ZooKeeperRebalancer::new(member, events);
         process.spawn(|process| process.run(Box::new(rebalancer), queues));
         process
@@ -84,12 +69,8 @@ impl Process {
     fn create_member(self: &Arc<Self>, history: &History) -> (Member, StreamQueues) {
         let either = |condition, yes, no| if condition { yes } else { no };
         let (context, _events) = Context::with(&[
-            ("stop.at.end", &history.is_job.to_string()),
-            ("auto.commit.enable", &history.auto_commits.to_string()),
             ("auto.offset.reset", "smallest"),
             ("queued.max.message.chunks", "10"),
-            // These two make `stop.wait.ms` 4,600.
-            ("auto.commit.interval.ms", "1000"),
             ("zookeeper.session.timeout.ms", "600"),
             (
                 "rebalance.max.retries",
@@ -123,20 +104,12 @@ impl Process {
 
     /// Starts the member, rebalances until the shutdown, and completes that.
     fn run(&self, mut rebalancer: Box<dyn Rebalancer>, queues: StreamQueues) {
-        let (delivery, worker) = (self.delivery(), self.worker.get());
-        delivery.set_streams(queues.clone(), None);
-        let watcher = worker.map(|it| it.create_job(queues));
-        let stop = delivery.stop.clone();
-        let skips = watcher.as_ref().is_some_and(|it| it.skips_join(&stop));
-        let watcher = watcher.map(|it| spawn(move || it.run(&stop)));
-        match if skips { Ok(()) } else { rebalancer.first() } {
+        let delivery = self.delivery();
+        delivery.set_streams(queues, None);
+        match rebalancer.first() {
             Ok(()) => {
-                worker.inspect(|it| it.open_streams());
                 self.state.lock().has_started = true;
-                if !skips {
-                    rebalancer.run();
-                }
-                wait_for(None, || delivery.stop.is_stopped());
+                rebalancer.run();
             }
             Err(Error::Closed) => self.begin_shutdown(),
             Err(error) => {
@@ -144,12 +117,8 @@ impl Process {
                 self.begin_shutdown();
             }
         }
-        watcher.into_iter().for_each(|it| it.join().unwrap());
         delivery.shut_down();
         self.zookeeper.with(|server| server.close(self.number));
-        if !self.state.lock().has_crashed {
-            worker.inspect(|it| it.read(0, Duration::ZERO));
-        }
     }
 
     pub(super) fn leave(self: &Arc<Self>) {
@@ -170,10 +139,10 @@ impl Process {
         self.zk.cancel();
     }
 
-    /// Processes one message of each partition, or two in a job.
+    /// Processes one message of each partition.
     pub(super) fn consume(self: &Arc<Self>) {
-        if self.worker.get().is_some() || !self.state.lock().has_started {
-            return self.read(2, Duration::ZERO);
+        if !self.state.lock().has_started {
+            return;
         }
         let ledger = self.ledger.lock();
         let own = ledger.readers.iter().filter(|it| it.process == self.number);
@@ -185,21 +154,11 @@ impl Process {
         }
     }
 
-    /// See [`Worker::read`].
-    pub(super) fn read(self: &Arc<Self>, count: i64, time: Duration) {
-        if self.state.lock().has_started && !self.has_ended() {
-            self.spawn(move |process| process.worker.get().unwrap().read(count, time));
-        }
-    }
-
-    /// Commits once, as the thread `auto-commit` does. Without that thread, the application commits.
+    /// Commits once, as the thread `auto-commit` does.
     pub(super) fn commit(self: &Arc<Self>) {
-        self.spawn(|process| match process.worker.get() {
-            Some(worker) if !worker.commits_automatically() => worker.commit(),
-            _ => {
-                let delivery = process.delivery();
-                let _ = delivery.committer.commit_owned(1, &delivery.stop);
-            }
+        self.spawn(|process| {
+            let delivery = process.delivery();
+            let _ = delivery.committer.commit_owned(1, &delivery.stop);
         });
     }
 
@@ -215,11 +174,6 @@ impl Process {
                 self.delivery().state.get(),
                 ConnectorState::Consuming { .. }
             )
-    }
-
-    /// Returns whether the streams of a job have ended.
-    pub(super) fn has_ended(&self) -> bool {
-        self.worker.get().is_some_and(Worker::has_ended)
     }
 
     /// Returns whether all threads have ended.
@@ -262,7 +216,7 @@ impl Process {
     }
 }
 
-/// Records which partitions a process delivers. Their logs have no end, except in a job.
+/// Records which partitions a process delivers. Their logs have no end.
 struct ModelFetchers(Weak<Process>);
 
 impl Fetchers for ModelFetchers {
@@ -278,9 +232,6 @@ impl Fetchers for ModelFetchers {
                 position: info.consumed().unwrap_or(0),
                 info,
             };
-            if process.worker.get().is_some_and(Worker::may_repeat) {
-                process.ledger.lock().job.rewind(&reader);
-            }
             if !process.state.lock().has_crashed {
                 process
                     .zookeeper

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::queue::PartitionTopicInfo;
-use crate::tests::group_checker::job_rules::JobLedger;
 use crate::zk::tests::in_memory::Server;
 
 pub(super) const TOPIC: &str = "t";
@@ -106,7 +105,7 @@ impl Ledger {
     }
 
     /// Records that the message before `next` is processed.
-    pub(super) fn count_processed(&mut self, partition: usize, next: i64) {
+    fn count_processed(&mut self, partition: usize, next: i64) {
         if next > self.processed[partition] + 1 {
             self.fail(format!(
                 "partition {partition} skips to offset {}",
@@ -130,8 +129,7 @@ pub(super) struct Ledger {
     /// The number of messages of each partition that any member has processed.
     pub(super) processed: [i64; MAX_PARTITIONS],
     pub(super) stored: [i64; MAX_PARTITIONS],
-    pub(super) job: JobLedger,
-    /// The errors of the streams, of the first rebalances, and of the application's commits.
+    /// The errors of the first rebalances.
     pub(super) errors: Vec<String>,
     /// Whether a fault has waited for its request in vain.
     pub(super) has_unused_faults: bool,

@@ -1,0 +1,259 @@
+//! Histories of jobs with a name. Each runs in several orders of threads, and must keep all rules.
+
+use crate::tests::group_checker::jobs::broker::{Api, BrokerFault};
+use crate::tests::group_checker::jobs::cluster::run;
+use crate::tests::group_checker::jobs::history::Step::{self, *};
+use crate::tests::group_checker::jobs::history::{History, Streams};
+use crate::zk::tests::in_memory::{Fault, Target, Trap};
+
+const ORDERS: u64 = 3;
+
+/// More messages than any history has.
+const ALL: usize = 99;
+
+/// Members 0 and 2 get one of two partitions each.
+const TWO_WORKERS: [Step; 4] = [Join(0), Wait(1), Join(2), Wait(800)];
+
+const DELETED: &str = "the topic was deleted";
+const LOST: &str = "the log has lost";
+
+#[test]
+fn job_reads_the_share_of_a_crashed_member() {
+    // Member 0 crashes before member 2 starts, or while that waits for its commit.
+    let before = vec![Join(0), Wait(200), Crash(0), Wait(1), Join(2)];
+    let during = [&TWO_WORKERS[..], &[Consume(2, ALL), Wait(20), Crash(0)]].concat();
+    for steps in [before, during] {
+        expect_in_both_modes(History::new(2, &steps), &[]);
+    }
+}
+
+#[test]
+fn job_fails_if_another_member_stalls() {
+    let steps = [&TWO_WORKERS[..], &[Consume(2, ALL), Wait(7500)]].concat();
+    expect(History::new(2, &steps), &[("t/0", "no member")]);
+}
+
+#[test]
+fn timer_does_not_end_a_stream_with_queued_messages() {
+    // The application gets an empty batch, and does other work for longer than `stop.wait.ms`.
+    let late = Break(0, Api::Fetch, BrokerFault::Delay(400));
+    let history = History {
+        messages: 3,
+        polls: true,
+        ..History::new(1, &[Join(0), late, Consume(0, 1), Wait(7000)])
+    };
+    expect(history, &[]);
+}
+
+#[test]
+fn shutdown_makes_an_awaited_share_incomplete() {
+    let steps = [
+        &TWO_WORKERS[..],
+        &[Consume(2, ALL), Wait(20), Leave(2), Wait(20)],
+    ]
+    .concat();
+    expect_in_both_modes(History::new(2, &steps), &[("t/0", "shut down")]);
+}
+
+#[test]
+fn workers_with_crossed_ends_do_not_wait_for_each_other() {
+    // Each worker gets the lower end for its own partition, and the higher one for the other.
+    let history = History {
+        latency: 400,
+        ..History::new(2, &[WriteDuringLookups(8), Join(0), Join(2), Wait(400)])
+    };
+    expect_in_both_modes(history, &[]);
+}
+
+#[test]
+fn ended_worker_leaves_at_the_next_rebalance() {
+    // Otherwise it would keep the partition, whose new message is after its limit.
+    let steps = [Join(0), Consume(0, ALL), Wait(400), Append("t", 0), Join(1)];
+    expect_in_both_modes(lingering(1, &steps), &[]);
+}
+
+#[test]
+fn ended_worker_leaves_a_stable_group() {
+    let steps = [Join(0), Wait(20), Append("t", 0), Join(2), Wait(800)];
+    expect_in_both_modes(lingering(1, &steps), &[]);
+}
+
+#[test]
+fn an_ended_worker_leaves_after_a_failed_release() {
+    let reject = arm(2, Target::Delete, Fault::Reject);
+    let first = [Join(2), Consume(2, ALL), Wait(400)];
+    let next = [Append("t", 1), reject, Join(1), Wait(400)];
+    expect(lingering(2, &[&first[..], &next].concat()), &[]);
+}
+
+#[test]
+fn workers_read_growing_topics_in_turn() {
+    // Member 2 waits for `t`, of which member 0 reads too little. That one waits for `u`, which member 2 owns.
+    let history = History {
+        topics: 2,
+        is_round_robin: true,
+        ..History::new(1, &[Join(0), Wait(20), Append("t", 0), Join(2), Wait(800)])
+    };
+    expect_in_both_modes(history, &[]);
+}
+
+#[test]
+fn worker_with_nothing_to_do_does_not_join() {
+    let reject = arm(1, Target::Create, Fault::Reject);
+    let steps = [
+        Join(0),
+        Consume(0, ALL),
+        Wait(400),
+        Join(1),
+        reject,
+        Wait(400),
+    ];
+    let ledger = run(&History::new(1, &steps), 0).unwrap();
+    assert_eq!((ledger.has_unused_faults, ledger.errors), (true, vec![]));
+}
+
+#[test]
+fn idle_runs_keep_the_offsets_on_a_broker() {
+    let history = History {
+        later_runs: 2,
+        ..without_zookeeper(1, &[])
+    };
+    expect(history, &[]);
+}
+
+#[test]
+fn commit_fails_if_its_partition_moved_during_the_batch() {
+    // The batch is the first since the last commit, and takes longer than the rebalance waits.
+    let slow = [Join(2), Wait(20), Process(2, 2500), Wait(1)];
+    let next = [Join(0), Wait(3000), Commit(2), Wait(20)];
+    let history = History {
+        auto_commits: false,
+        ..History::new(1, &[&slow[..], &next].concat())
+    };
+    expect(history, &[("", "t/0")]);
+}
+
+#[test]
+fn a_worker_commits_a_partition_that_came_before_its_ends() {
+    // Member 2 owns the added partition before it has its ends. Its goal is after the limit of member 0.
+    let start = [FailLookups(2), Join(2), Wait(250), AddPartition("t")];
+    let next = [Join(0), Wait(20), Append("t", 0), Wait(400)];
+    expect(History::new(1, &[start, next].concat()), &[]);
+}
+
+#[test]
+fn topic_that_is_recreated_during_the_job_is_not_read() {
+    let history = History {
+        messages: 5,
+        ..History::new(1, &[Join(0), Wait(400), Delete("t"), Create("t", 1, 6)])
+    };
+    expect_in_both_modes(history, &[("t/0", DELETED)]);
+}
+
+#[test]
+fn topic_that_is_recreated_before_the_join_is_not_read() {
+    // The second worker has its ends, and waits for the session of the first one.
+    let start = [Join(0), Wait(400), Crash(0), Join(2), Wait(20)];
+    let steps = [&start[..], &[Delete("t"), Create("t", 2, 6)]].concat();
+    expect_in_both_modes(History::new(1, &steps), &[("t/0", DELETED)]);
+}
+
+#[test]
+fn deleted_topic_of_another_worker_fails_the_job_at_once() {
+    // Member 0 gets the only partition.
+    let history = History {
+        messages: 5,
+        streams: Streams::Filter,
+        ..History::new(1, &[&TWO_WORKERS[..], &[Delete("t")]].concat())
+    };
+    expect_in_both_modes(history, &[("t/0", DELETED); 2]);
+}
+
+#[test]
+fn topic_that_is_deleted_before_its_ends_are_known_fails() {
+    let history = History {
+        topics: 2,
+        ..History::new(1, &[FailLookups(2), Join(0), Wait(250), Delete("u")])
+    };
+    expect_in_both_modes(history, &[("u/0", DELETED)]);
+}
+
+#[test]
+fn no_commit_passes_messages_deleted_during_the_job() {
+    // Without ZooKeeper, the shorter wait ends before the partition has a position.
+    for wait in [20, 400] {
+        let history = History {
+            messages: 5,
+            later_runs: 1,
+            ..History::new(1, &[Join(0), Wait(wait), Trim("t", 0, 4)])
+        };
+        expect_in_both_modes(history, &[("t/0", LOST)]);
+    }
+}
+
+#[test]
+fn one_run_reports_messages_that_expired_between_two() {
+    let first = [Join(0), Consume(0, ALL), Wait(400)];
+    let next = [Append("t", 0), Append("t", 0), Trim("t", 0, 3), Join(1)];
+    let history = History {
+        fails_on_loss: true,
+        later_runs: 1,
+        ..History::new(1, &[&first[..], &next].concat())
+    };
+    expect_in_both_modes(history, &[("t/0", LOST)]);
+}
+
+fn arm(member: usize, target: Target, fault: Fault) -> Step {
+    let skip = 0;
+    Arm(
+        member,
+        Trap {
+            target,
+            skip,
+            fault,
+        },
+    )
+}
+
+fn without_zookeeper(partitions: usize, steps: &[Step]) -> History {
+    History {
+        has_zookeeper: false,
+        ..History::new(partitions, steps)
+    }
+}
+
+fn lingering(partitions: usize, steps: &[Step]) -> History {
+    History {
+        lingers: true,
+        ..History::new(partitions, steps)
+    }
+}
+
+#[track_caller]
+fn expect_in_both_modes(history: History, expected: &[(&str, &str)]) {
+    for has_zookeeper in [true, false] {
+        expect(
+            History {
+                has_zookeeper,
+                ..history.clone()
+            },
+            expected,
+        );
+    }
+}
+
+/// Checks the beginning and a part of each error that the applications get.
+#[track_caller]
+fn expect(history: History, expected: &[(&str, &str)]) {
+    for seed in 0..ORDERS {
+        let ledger =
+            run(&history, seed).unwrap_or_else(|it| panic!("seed {seed}: {it}\n{history}"));
+        let fits = |(error, (start, part)): (&String, &(&str, &str))| {
+            error.starts_with(start) && error.contains(part)
+        };
+        let errors = &ledger.errors;
+        let is_expected = errors.len() == expected.len() && errors.iter().zip(expected).all(fits);
+        assert!(is_expected, "seed {seed}: {errors:?}\n{history}");
+        assert!(!ledger.has_unused_faults);
+    }
+}

@@ -1,0 +1,283 @@
+//! The steps of a history of jobs, and their random choice.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::support::Random;
+use crate::tests::group_checker::history::{MEMBERS, interruption, pick, trap};
+use crate::tests::group_checker::jobs::broker::{Api, BrokerFault};
+use crate::tests::group_checker::jobs::topics::NAMES;
+use crate::zk::tests::in_memory::Trap;
+
+/// What happens to the workers of a job. Afterwards, the faults end and the workers read on.
+#[derive(Clone, Debug)]
+pub(crate) struct History {
+    /// Whether ZooKeeper or the broker coordinates the group and stores its offsets.
+    pub(super) has_zookeeper: bool,
+    pub(super) streams: Streams,
+    /// The number of topics that the workers read.
+    pub(super) topics: usize,
+    /// The number of partitions of each topic at the start.
+    pub(super) partitions: usize,
+    /// The number of messages in each log at the start.
+    pub(super) messages: i64,
+    /// Whether a worker keeps its streams after their end, and delays the last commit of its application.
+    pub(super) lingers: bool,
+    /// `auto.commit.enable`.
+    pub(super) auto_commits: bool,
+    /// `auto.commit.interval.ms`. A short one can hide that another commit is missing.
+    pub(super) commit_interval: u64,
+    /// `fail.on.data.loss`.
+    pub(super) fails_on_loss: bool,
+    pub(super) is_round_robin: bool,
+    /// Whether the application accepts empty batches. Each counts as a message in [`Step::Consume`].
+    pub(super) polls: bool,
+    /// The microseconds that the broker needs for a response, and for each offset in it.
+    pub(super) latency: u64,
+    /// How many single workers follow at the end, each four days after the last run.
+    pub(super) later_runs: usize,
+    pub(crate) steps: Vec<Step>,
+}
+
+/// The streams of a worker. One thread reads them in turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Streams {
+    /// One stream for all topics, by their names.
+    Names,
+    Filter,
+    ByTopic,
+}
+
+/// One step. It has no effect if it does not apply, so every part of a history is a history.
+///
+/// Times are in milliseconds. Steps without a `Wait` between them run at the same time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Step {
+    Join(usize),
+    Leave(usize),
+    Crash(usize),
+    /// The worker processes up to this many further messages, when they arrive.
+    Consume(usize, usize),
+    /// The worker processes one further message, and needs this time for it.
+    Process(usize, u64),
+    /// A worker without automatic commits commits after its next message, or at once if it does not read.
+    Commit(usize),
+    /// A later request of the worker to ZooKeeper fails.
+    Arm(usize, Trap),
+    /// The worker's next such request to the broker fails.
+    Break(usize, Api, BrokerFault),
+    /// The worker cannot reach ZooKeeper, or without that the broker.
+    Disconnect {
+        member: usize,
+        silence: u64,
+        outage: u64,
+    },
+    Delete(&'static str),
+    /// Creates a missing topic, with this many partitions and messages in each.
+    Create(&'static str, usize, i64),
+    AddPartition(&'static str),
+    /// The log of this partition gets a message.
+    Append(&'static str, usize),
+    /// The log of this partition loses up to this many of its first messages.
+    Trim(&'static str, usize, i64),
+    /// For this many responses with the end of a log, that log gets a message right afterwards.
+    WriteDuringLookups(usize),
+    /// This many requests for the end of a log fail.
+    FailLookups(usize),
+    Wait(u64),
+}
+
+impl History {
+    /// Returns a history of one topic, in ZooKeeper.
+    pub(super) fn new(partitions: usize, steps: &[Step]) -> Self {
+        Self {
+            has_zookeeper: true,
+            streams: Streams::ByTopic,
+            topics: 1,
+            partitions,
+            messages: 2,
+            lingers: false,
+            auto_commits: true,
+            commit_interval: 60_000,
+            fails_on_loss: false,
+            is_round_robin: false,
+            polls: false,
+            latency: 10,
+            later_runs: 0,
+            steps: steps.to_vec(),
+        }
+    }
+
+    pub(crate) fn random(random: &mut Random) -> Self {
+        use Streams::{ByTopic, Filter, Names};
+        let mut history = Self {
+            has_zookeeper: random.is_one_in(2),
+            streams: pick(random, &[Names, Filter, ByTopic, ByTopic]),
+            topics: 1 + random.below(2),
+            partitions: pick(random, &[1, 1, 2, 2, 3]),
+            messages: pick(random, &[0, 2, 2, 2, 5, 5]),
+            lingers: random.is_one_in(3),
+            auto_commits: !random.is_one_in(5),
+            commit_interval: pick(random, &[300, 60_000]),
+            fails_on_loss: random.is_one_in(2),
+            is_round_robin: random.is_one_in(4),
+            polls: random.is_one_in(6),
+            latency: pick(random, &[10, 10, 400]),
+            later_runs: pick(random, &[0, 0, 0, 1, 2]),
+            steps: vec![Step::WriteDuringLookups(pick(random, &[0, 0, 4, 12]))],
+        };
+        for _ in 0..2 {
+            history.steps.push(Step::Join(random.below(MEMBERS)));
+            history.add_wait(random);
+        }
+        for _ in 0..1 + random.below(6) {
+            match random.below(3) {
+                0 => history.add_change(random),
+                1 => history.add_work(random),
+                _ if random.is_one_in(3) => history.add_change(random),
+                _ => history.add_fault(random),
+            }
+            history.add_wait(random);
+        }
+        history
+    }
+
+    pub(super) fn names(&self) -> &'static [&'static str] {
+        &NAMES[..self.topics]
+    }
+
+    /// Returns the shortest time in which a topic is deleted, created again and written to.
+    ///
+    /// A fetch names no topic id. So a worker can miss a replacement between two fetches, or within the lease of a
+    /// broken connection to ZooKeeper.
+    pub(super) fn replacement_time(&self) -> Duration {
+        Duration::from_millis(if self.has_zookeeper { 600 } else { 350 })
+    }
+
+    fn add_wait(&mut self, random: &mut Random) {
+        let time = pick(random, &[0, 0, 1, 1, 20, 20, 150, 400, 400]);
+        self.steps.extend((time > 0).then_some(Step::Wait(time)));
+    }
+
+    /// Adds a change of the topics.
+    fn add_change(&mut self, random: &mut Random) {
+        let (topic, partition) = (pick(random, self.names()), random.below(self.partitions));
+        let join = Step::Join(random.below(MEMBERS));
+        let create = Step::Create(topic, 1 + random.below(2), pick(random, &[0, 1, 6]));
+        let trim = Step::Trim(topic, partition, pick(random, &[1, 3, 9]));
+        self.steps.extend(match random.below(12) {
+            0 => vec![Step::Delete(topic)],
+            1 => vec![Step::Delete(topic), create],
+            // The workers read their queues before they notice the deletion.
+            2 => Vec::from_iter(
+                [Step::Delete(topic)]
+                    .into_iter()
+                    .chain(consume_all())
+                    .chain([create]),
+            ),
+            3 => vec![Step::Delete(topic), Step::Wait(400), join, create],
+            4..6 => vec![trim],
+            6 if random.is_one_in(2) => vec![trim, join],
+            // Messages expire between two runs.
+            6 => Vec::from_iter(
+                (0..MEMBERS)
+                    .map(Step::Leave)
+                    .chain([Step::Wait(20), trim, join]),
+            ),
+            7 => vec![Step::AddPartition(topic)],
+            8 => vec![Step::Append(topic, partition)],
+            _ => vec![Step::Append(topic, partition), join],
+        });
+    }
+
+    /// Adds something that the applications do.
+    fn add_work(&mut self, random: &mut Random) {
+        let (member, join) = (self.joined(random), Step::Join(random.below(MEMBERS)));
+        let consume = Step::Consume(member, pick(random, &[1, 2, 4, 99, 99]));
+        self.steps.extend(match random.below(8) {
+            0 => vec![join],
+            1 => vec![consume, Step::Wait(20), Step::Leave(member)],
+            2 => vec![consume, Step::Wait(20), Step::Commit(member)],
+            // The partitions move after a stream has ended.
+            3 => vec![consume, Step::Wait(400), join],
+            4 => consume_all().collect(),
+            _ => vec![consume],
+        });
+    }
+
+    fn add_fault(&mut self, random: &mut Random) {
+        let (member, join) = (self.joined(random), Step::Join(random.below(MEMBERS)));
+        let (silence, outage) = interruption(random);
+        // The broker's sessions are longer.
+        let outage = outage * if self.has_zookeeper { 1 } else { 3 };
+        let disconnect = Step::Disconnect {
+            member,
+            silence,
+            outage,
+        };
+        let (trap, time) = (self.trap(member, random), pick(random, &[150, 900, 2500]));
+        let consume = Step::Consume(member, 99);
+        self.steps.extend(match random.below(16) {
+            0 => Vec::from_iter((0..MEMBERS).map(Step::Crash).chain([Step::Wait(1), join])),
+            1..3 => vec![Step::Crash(member)],
+            3 => vec![Step::FailLookups(1 + random.below(4)), join],
+            // The other workers stall for longer than `stop.wait.ms`.
+            4 if random.is_one_in(3) => vec![consume, Step::Wait(6500)],
+            // A rebalance or the end of the session comes during a message.
+            4..7 => vec![
+                Step::Process(member, time),
+                Step::Wait(20),
+                pick(random, &[join, disconnect]),
+                Step::Wait(time),
+                Step::Commit(member),
+            ],
+            7..9 => vec![disconnect],
+            // A fault needs requests to happen to.
+            9..12 => vec![trap, join],
+            12..15 => vec![trap, consume, Step::Commit(member)],
+            _ => vec![trap],
+        });
+    }
+
+    fn trap(&self, member: usize, random: &mut Random) -> Step {
+        use Api::*;
+        use BrokerFault::{Delay, LostRequest, LostResponse};
+        let api = match self.has_zookeeper {
+            true if !random.is_one_in(4) => return Step::Arm(member, trap(random)),
+            true => pick(random, &[Metadata, ListOffsets, Fetch]),
+            false if random.is_one_in(4) => pick(random, &[Metadata, ListOffsets, Fetch]),
+            false => pick(
+                random,
+                &[Join, Sync, Heartbeat, Leave, Commit, Commit, OffsetFetch],
+            ),
+        };
+        let fault = pick(random, &[LostRequest, LostResponse, Delay(20), Delay(400)]);
+        Step::Break(member, api, fault)
+    }
+
+    /// Returns a member that has joined. A step of another one would have no effect.
+    fn joined(&self, random: &mut Random) -> usize {
+        let joined = self.steps.iter().filter_map(|step| match step {
+            Step::Join(member) => Some(*member),
+            _ => None,
+        });
+        pick(random, &joined.collect::<Vec<_>>())
+    }
+}
+
+fn consume_all() -> impl Iterator<Item = Step> {
+    (0..MEMBERS).map(|it| Step::Consume(it, 99))
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let settings = Self {
+            steps: Vec::new(),
+            ..*self
+        };
+        writeln!(f, "{settings:?}")?;
+        self.steps
+            .iter()
+            .try_for_each(|step| writeln!(f, "    {step:?},"))
+    }
+}

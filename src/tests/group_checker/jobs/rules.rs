@@ -1,0 +1,351 @@
+//! What the workers have received and stored, and the rules for it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use crate::cluster::TopicPartition;
+use crate::error::{Error, IncompleteReason, StreamError};
+use crate::offsets::Offsets;
+use crate::stream::Message;
+use crate::tests::group_checker::jobs::history::{History, Streams};
+use crate::tests::group_checker::jobs::topics::{Log, Topic, Topics, number};
+use crate::tests::simulation::now;
+
+/// `stop.wait.ms`.
+pub(super) const STOP_WAIT: Duration = Duration::from_secs(6);
+
+/// The time in which all workers end without faults. Shorter than [`STOP_WAIT`].
+const RECOVERY: Duration = Duration::from_millis(5000);
+
+/// The facts of one history, as the applications and the servers see them.
+#[derive(Debug)]
+pub(crate) struct Ledger {
+    history: History,
+    pub(super) topics: Topics,
+    /// By the number of the process.
+    pub(super) workers: Vec<WorkerRecord>,
+    /// Whether a fault or a slow application can have caused a repetition.
+    pub(super) is_disturbed: bool,
+    /// Since when nothing keeps the workers from their goals. `None` until the faults end.
+    pub(super) calm_since: Option<Instant>,
+    /// The errors of the starts, of the streams, and of the application's commits.
+    pub(super) errors: Vec<String>,
+    /// Whether a fault has waited for its request in vain.
+    pub(super) has_unused_faults: bool,
+    /// The first broken rule.
+    pub(super) failure: Option<String>,
+}
+
+/// The start of a worker takes a while, so the rules accept every state of the topics from `first` to `last`.
+#[derive(Debug)]
+pub(super) struct WorkerRecord {
+    member: usize,
+    began: Instant,
+    first: Topics,
+    /// The topics before their first change after the worker had its ends. `None` until then.
+    pub(super) last: Option<Topics>,
+    /// The offset after its last message, by the index of the topic and the partition.
+    consumed: BTreeMap<(usize, usize), i64>,
+    errors: Vec<StreamError>,
+    pub(super) has_succeeded: bool,
+}
+
+impl Ledger {
+    pub(super) fn new(history: &History) -> Self {
+        Self {
+            history: history.clone(),
+            topics: Topics::default(),
+            workers: Vec::new(),
+            is_disturbed: false,
+            calm_since: None,
+            errors: Vec::new(),
+            has_unused_faults: false,
+            failure: None,
+        }
+    }
+
+    pub(super) fn start(&mut self, member: usize) {
+        self.workers.push(WorkerRecord {
+            member,
+            began: now(),
+            first: self.topics.clone(),
+            last: None,
+            consumed: BTreeMap::new(),
+            errors: Vec::new(),
+            has_succeeded: false,
+        });
+    }
+
+    pub(super) fn member(&self, process: usize) -> usize {
+        self.workers[process].member
+    }
+
+    /// Records that a stream has returned a message. A worker that `may_repeat` can receive it again.
+    pub(super) fn deliver(&mut self, process: usize, message: &Message, may_repeat: bool) {
+        let (of, offset) = (message.topic_partition(), message.offset());
+        let (index, partition) = (usize::from(message.value().unwrap()[0]), number(of));
+        let delivery = format!("worker {process} delivers offset {offset} of {of}");
+        log::trace!("{delivery}");
+        let limit = self.last(process).log_at(index, partition).map(|it| it.end);
+        let existed = self.workers[process]
+            .first
+            .log_at(index, partition)
+            .is_some();
+        match limit {
+            None if !existed => self.fail(format!("limit: {delivery}, a log that is newer")),
+            Some(limit) if offset >= limit => {
+                self.fail(format!("limit: {delivery}, after its end"))
+            }
+            _ => {}
+        }
+        let consumed = &mut self.workers[process].consumed;
+        let before = consumed.insert((index, partition), offset + 1);
+        let is_new = self.topics.0[index].logs[partition]
+            .processed
+            .insert(offset);
+        let is_exact = self.history.auto_commits && !self.is_disturbed;
+        if (!is_new && is_exact) || (before > Some(offset) && !may_repeat) {
+            self.fail(format!("repeat: {delivery} again"));
+        }
+    }
+
+    /// Records a commit of a worker. `offset` is `None` if its metadata names an earlier topic.
+    pub(super) fn store(
+        &mut self,
+        process: usize,
+        name: &str,
+        partition: usize,
+        offset: Option<i64>,
+    ) {
+        let Some(topic) = self
+            .topics
+            .find(name)
+            .filter(|it| partition < it.logs.len())
+        else {
+            return;
+        };
+        let (index, before) = (topic.index, topic.logs[partition].stored);
+        let start = self
+            .last(process)
+            .log_at(index, partition)
+            .map(|it| it.start);
+        let log = &mut self.topics.0[index].logs[partition];
+        let unread = Vec::from_iter(log.unread_before(offset.unwrap_or(0)));
+        log.stored = offset;
+        log.skipped.extend(unread.iter().map(|it| (*it, process)));
+        let commit = format!("worker {process} commits {offset:?} of {name}/{partition}");
+        log::trace!("{commit}");
+        match unread.last() {
+            _ if offset.unwrap_or(0) < before.unwrap_or(0) => {
+                self.fail(format!("back: {commit}, after {before:?}"));
+            }
+            Some(last) if *last >= log.start => {
+                self.fail(format!("ahead: {commit}, but {last} is unread"))
+            }
+            Some(last) if *last >= start.unwrap_or(0) => {
+                self.fail(format!(
+                    "gap: {commit}, but {last} was deleted during its job"
+                ));
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks that a commit of the application covers what it has consumed, or names the partitions that it lacks.
+    pub(super) fn check_commit(&mut self, process: usize, outcome: &Result<Offsets, Error>) {
+        match outcome {
+            Ok(_) => {
+                for ((index, partition), consumed) in self.workers[process].consumed.clone() {
+                    let log = self.topics.log_at(index, partition);
+                    if let Some(stored) = log.map(|it| it.stored).filter(|it| *it < Some(consumed))
+                    {
+                        self.fail(format!(
+                            "commit: worker {process} has {stored:?} stored, not {consumed}"
+                        ));
+                    }
+                }
+            }
+            Err(error @ Error::CommitFailed { failed, .. }) => {
+                let lost = failed
+                    .iter()
+                    .filter(|it| matches!(it.1, Error::PartitionLost { .. }));
+                lost.for_each(|(of, _)| self.rewind(process, of));
+                self.errors.push(error.chain());
+            }
+            Err(_) => {}
+        }
+    }
+
+    /// Records that a worker can receive the uncommitted messages of a partition again.
+    pub(super) fn rewind(&mut self, process: usize, of: &TopicPartition) {
+        let is_meant = |(index, partition): (usize, usize)| {
+            self.topics.0[index].name == of.topic() && partition == number(of)
+        };
+        self.workers[process]
+            .consumed
+            .retain(|key, _| !is_meant(*key));
+    }
+
+    /// Checks why a worker has got no streams.
+    pub(super) fn on_failed_start(&mut self, process: usize, error: &Error, is_leaving: bool) {
+        self.errors.push(error.chain());
+        let is_missing = |name: &&str| self.is_replaced(process, name);
+        let is_calm = self
+            .calm_since
+            .is_some_and(|it| it <= self.workers[process].began);
+        if is_calm && !is_leaving && !self.history.names().iter().any(is_missing) {
+            self.fail(format!(
+                "cause: worker {process} does not start: {}",
+                error.chain()
+            ));
+        }
+    }
+
+    /// Records the error of a stream.
+    pub(super) fn on_error(&mut self, process: usize, error: StreamError) {
+        log::trace!("worker {process}: {error}");
+        self.errors.push(error.to_string());
+        self.workers[process].errors.push(error);
+    }
+
+    /// Checks the result of a worker whose last stream has ended.
+    pub(super) fn on_end(&mut self, process: usize, is_leaving: bool) {
+        log::trace!("worker {process} ends");
+        let errors = self.workers[process].errors.clone();
+        self.workers[process].has_succeeded = errors.is_empty();
+        if self.calm_since.is_some_and(|it| now() > it + RECOVERY) {
+            self.fail(format!(
+                "timer: worker {process} ends late, with {errors:?}"
+            ));
+        }
+        // A worker that has failed does not wait for the other members, and reports their partitions, too.
+        let has_failed = errors.iter().any(|it| self.is_data_lost(process, it));
+        let has_waited = now() >= self.workers[process].began + STOP_WAIT;
+        for error in &errors {
+            let has_cause = match error.incomplete_reason() {
+                Some(IncompleteReason::ShutDown) => is_leaving,
+                Some(IncompleteReason::TopicDeleted | IncompleteReason::MissingMessages) => {
+                    self.is_data_lost(process, error)
+                }
+                Some(_) => is_leaving || has_failed || has_waited,
+                None => false,
+            };
+            if !has_cause {
+                self.fail(format!(
+                    "cause: worker {process} fails without one: {error}"
+                ));
+            }
+        }
+        if !self.history.auto_commits {
+            return;
+        }
+        for name in self.history.names() {
+            let is_reported = errors
+                .iter()
+                .filter_map(partition_of)
+                .any(|it| it.topic() == *name);
+            if let (false, Err(short)) = (is_reported, self.check_topic(process, name)) {
+                self.fail(format!(
+                    "success: worker {process} has no error for {name}, but {short}"
+                ));
+            }
+        }
+    }
+
+    /// Records a broken rule. The history continues, so that its threads end in the usual way.
+    pub(super) fn fail(&mut self, failure: String) {
+        log::trace!("{failure}");
+        self.failure.get_or_insert(failure);
+    }
+
+    /// Fails unless the group has finished a topic of that name that existed during the start of the worker.
+    fn check_topic(&self, process: usize, name: &str) -> Result<(), String> {
+        let (first, last) = (&self.workers[process].first, self.last(process));
+        let was_missing = first.find(name).map(|it| it.index) != last.find(name).map(|it| it.index)
+            || first.find(name).is_none();
+        if was_missing && self.history.streams == Streams::Filter {
+            return Ok(());
+        }
+        let created = last.0[first.0.len()..].iter().filter(|it| it.name == name);
+        let mut result = Err(String::from("the topic is missing"));
+        for topic in first.find(name).into_iter().chain(created) {
+            let mut partitions = 0..topic.logs.len();
+            result = result
+                .or_else(|_| partitions.try_for_each(|it| self.check_log(process, topic, it)));
+        }
+        result
+    }
+
+    fn check_log(&self, process: usize, topic: &Topic, partition: usize) -> Result<(), String> {
+        let first = self.workers[process].first.log_at(topic.index, partition);
+        let present = &self.topics.0[topic.index];
+        let log = &present.logs[partition];
+        let start = self.last(process).0[topic.index].logs[partition].start;
+        let goal = first.map_or(log.first_end, |it| it.end);
+        if let Some(unread) = log.unread_before(goal).find(|it| *it >= start) {
+            let fate = match unread < log.start {
+                _ if present.is_deleted => "was deleted unread, with its topic",
+                true => "was deleted unread",
+                false => "is unread",
+            };
+            return Err(format!("offset {unread} of partition {partition} {fate}"));
+        }
+        let expired = first.map_or(0..0, |it| it.stored.unwrap_or(it.start)..it.start);
+        // Another worker that has passed them reports them itself.
+        let is_hidden = |it: &i64| log.skipped.get(it).is_none_or(|by| *by == process);
+        let mut lost = expired.filter(|it| !log.processed.contains(it));
+        if let Some(lost) = lost
+            .find(is_hidden)
+            .filter(|_| self.history.fails_on_loss && !present.is_deleted)
+        {
+            return Err(format!(
+                "offset {lost} of partition {partition} has expired unread"
+            ));
+        }
+        if !present.is_deleted && start < goal && log.stored < Some(goal) {
+            return Err(format!(
+                "partition {partition} has {:?} stored, not {goal}",
+                log.stored
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns whether `error` rightly reports a deleted topic or missing messages.
+    fn is_data_lost(&self, process: usize, error: &StreamError) -> bool {
+        let Some(of) = partition_of(error) else {
+            return false;
+        };
+        let first = self.workers[process].first.log(of);
+        let (start, stored) = first.map_or((0, None), |it| (it.start, it.stored));
+        let start = if self.history.fails_on_loss { 0 } else { start };
+        let has_gap = |it: &Log| it.start > start.max(stored.unwrap_or(0));
+        let is_replaced = self.is_replaced(process, of.topic());
+        match error.incomplete_reason() {
+            Some(IncompleteReason::TopicDeleted) => is_replaced,
+            Some(IncompleteReason::MissingMessages) => {
+                is_replaced || self.topics.log(of).is_some_and(has_gap)
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether a topic has been missing at any time since the start of the worker.
+    fn is_replaced(&self, process: usize, name: &str) -> bool {
+        let first = self.workers[process].first.find(name);
+        first.is_none_or(|it| self.topics.0[it.index].is_deleted)
+    }
+
+    fn last(&self, process: usize) -> &Topics {
+        self.workers[process].last.as_ref().unwrap_or(&self.topics)
+    }
+}
+
+fn partition_of(error: &StreamError) -> Option<&TopicPartition> {
+    match error {
+        StreamError::Incomplete {
+            topic_partition, ..
+        } => Some(topic_partition),
+        _ => None,
+    }
+}

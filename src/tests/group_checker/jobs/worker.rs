@@ -1,0 +1,327 @@
+//! One process of a job: a real connector, and a model of its application.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::config::ConsumerConfig;
+use crate::consumer::ConsumerConnector;
+use crate::coordination::TopicFilter;
+use crate::error::Error;
+use crate::events::Event;
+use crate::stream::{BatchLimits, MessageStream};
+use crate::tests::group_checker::jobs::history::{History, Streams};
+use crate::tests::group_checker::jobs::rules::{Ledger, STOP_WAIT};
+use crate::tests::simulation::{JoinHandle, now, sleep, sleep_until, spawn};
+use crate::zk::ZkClient;
+use crate::zk::tests::in_memory::{MemoryZooKeeper, PREPARED};
+
+/// Longer than any history.
+pub(super) const FOREVER: Duration = Duration::from_secs(600);
+
+/// How long an application that polls waits for a batch.
+const POLL: Duration = Duration::from_millis(200);
+
+pub(super) struct Worker {
+    pub(super) member: usize,
+    /// Also its client id, and its number in ZooKeeper.
+    pub(super) process: usize,
+    /// Never held across a point where the thread can change.
+    pub(super) state: Mutex<WorkerState>,
+    history: History,
+    ledger: Arc<Mutex<Ledger>>,
+    zookeeper: Option<(Arc<MemoryZooKeeper>, Arc<ZkClient>)>,
+    connector: OnceLock<ConsumerConnector>,
+}
+
+#[derive(Default)]
+pub(super) struct WorkerState {
+    /// The number of messages that the application may still process.
+    pub(super) credit: usize,
+    /// The time that it needs for the next one, unless the faults end earlier.
+    pub(super) work: Duration,
+    pub(super) wants_commit: bool,
+    pub(super) is_leaving: bool,
+    /// Whether its streams have ended, or its start has failed.
+    pub(super) has_ended: bool,
+    has_crashed: bool,
+    /// Whether a message has taken longer than a rebalance waits.
+    was_slow: bool,
+    /// The number of running threads.
+    pub(super) running: usize,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Worker {
+    pub(super) fn start(
+        member: usize,
+        history: &History,
+        zookeeper: Option<&Arc<MemoryZooKeeper>>,
+        ledger: &Arc<Mutex<Ledger>>,
+    ) -> Arc<Self> {
+        let process = ledger.lock().workers.len();
+        ledger.lock().start(member);
+        let connected = zookeeper.map(MemoryZooKeeper::connect);
+        let zk = connected.as_ref().map(|it| Arc::clone(&it.0));
+        let worker = Arc::new(Self {
+            member,
+            process,
+            state: Mutex::default(),
+            history: history.clone(),
+            ledger: Arc::clone(ledger),
+            zookeeper: zookeeper.cloned().zip(zk),
+            connector: OnceLock::new(),
+        });
+        worker.spawn(move |worker| {
+            let config = worker.config();
+            PREPARED.set(connected);
+            worker.run(config);
+        });
+        worker
+    }
+
+    /// Shuts the connector down from another thread, as a signal does.
+    pub(super) fn leave(self: &Arc<Self>) {
+        self.state.lock().is_leaving = true;
+        self.spawn(|worker| worker.shut_down());
+    }
+
+    /// Ends the threads of a process that the broker has cut off. They have no effect on the group.
+    pub(super) fn crash(self: &Arc<Self>) {
+        self.state.lock().has_crashed = true;
+        if let Some((zookeeper, zk)) = &self.zookeeper {
+            zookeeper.with(|server| server.crash(self.process));
+            zk.cancel();
+        }
+        self.leave();
+    }
+
+    pub(super) fn has_ends(&self) -> bool {
+        let job = self.connector.get().and_then(|it| it.core.delivery.job());
+        job.is_some_and(|it| it.remaining().is_some())
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let state = self.connector.get().map(|it| it.state().to_string());
+        format!("worker {}: {state:?}", self.process)
+    }
+
+    pub(super) fn join(&self) {
+        let threads = std::mem::take(&mut self.state.lock().threads);
+        threads.into_iter().for_each(|it| it.join().unwrap());
+    }
+
+    fn run(self: &Arc<Self>, config: ConsumerConfig) {
+        let mut kept = Vec::new();
+        match self.create_streams(config) {
+            Ok(streams) => {
+                for mut stream in streams {
+                    self.read(&mut stream);
+                    // Dropping the last stream would shut the connector down before the commit.
+                    kept.extend(
+                        (self.history.lingers || !self.history.auto_commits).then_some(stream),
+                    );
+                }
+                if self.history.lingers && !self.history.auto_commits {
+                    // The worker may leave the group before this commit.
+                    sleep(Duration::from_millis(400));
+                }
+                self.commit();
+                self.record(|ledger, is_leaving| ledger.on_end(self.process, is_leaving));
+            }
+            Err(error) => self.record(|ledger, is_leaving| {
+                ledger.on_failed_start(self.process, &error, is_leaving);
+            }),
+        }
+        self.state.lock().has_ended = true;
+        if self.history.lingers && !kept.is_empty() {
+            self.wait(FOREVER, |state| state.is_leaving);
+        }
+        self.state.lock().is_leaving = true;
+        self.shut_down();
+        if let Some((zookeeper, _)) = &self.zookeeper {
+            zookeeper.with(|server| server.close(self.process));
+        }
+    }
+
+    fn create_streams(&self, config: ConsumerConfig) -> Result<Vec<MessageStream>, Error> {
+        let connector = ConsumerConnector::connect(config)?;
+        let connector = self.connector.get_or_init(|| connector);
+        if self.state.lock().is_leaving {
+            return Err(Error::Closed);
+        }
+        // With two streams, a partition can move within a worker.
+        let count = 1 + usize::from(self.member == 1 && !self.history.is_round_robin);
+        let names = self.history.names();
+        match self.history.streams {
+            Streams::Names => Ok(vec![connector.create_message_stream(names)?]),
+            Streams::Filter => {
+                connector.create_message_streams_by_filter(&TopicFilter::whitelist("t|u")?, count)
+            }
+            Streams::ByTopic => {
+                let mut all =
+                    connector.create_message_streams(names.iter().map(|it| (*it, count)))?;
+                Ok(names
+                    .iter()
+                    .flat_map(|it| all.remove(*it).unwrap())
+                    .collect())
+            }
+        }
+    }
+
+    /// Reads a stream to its end, as fast as the history allows.
+    fn read(self: &Arc<Self>, stream: &mut MessageStream) {
+        let wait = if self.history.polls { POLL } else { FOREVER };
+        let limits = |messages| BatchLimits {
+            messages: Some(messages),
+            ..wait.into()
+        };
+        loop {
+            // Marks the last message as consumed, so that no rebalance waits for it.
+            let _ = stream.next_batch(limits(0));
+            self.wait(FOREVER, |it| {
+                it.credit > 0 || it.wants_commit || it.is_leaving
+            });
+            if std::mem::take(&mut self.state.lock().wants_commit) {
+                self.commit();
+                continue;
+            }
+            match stream.next_batch(limits(1)) {
+                Ok(None) => return,
+                Ok(Some(batch)) => {
+                    let may_repeat = self.note_assignments();
+                    for message in &batch {
+                        self.record(|ledger, _| ledger.deliver(self.process, message, may_repeat));
+                    }
+                    self.work();
+                }
+                Err(error) => self.record(|ledger, _| ledger.on_error(self.process, error)),
+            }
+        }
+    }
+
+    fn work(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        let time = std::mem::take(&mut state.work);
+        state.credit = state.credit.saturating_sub(1);
+        state.was_slow |= time
+            >= self
+                .connector()
+                .core
+                .delivery
+                .context
+                .config
+                .rebalance_drain_timeout();
+        drop(state);
+        let ledger = Arc::clone(&self.ledger);
+        self.wait(time, move |_| ledger.lock().calm_since.is_some());
+    }
+
+    fn commit(&self) {
+        if self.history.auto_commits {
+            return;
+        }
+        let outcome = self.connector().commit_offsets();
+        if self.note_assignments() {
+            // The event of an assignment comes after its start.
+            let owned = self.connector().core.delivery.owned();
+            let mut ledger = self.ledger.lock();
+            owned
+                .partitions
+                .keys()
+                .for_each(|of| ledger.rewind(self.process, of));
+        }
+        self.record(|ledger, _| ledger.check_commit(self.process, &outcome));
+    }
+
+    /// Returns whether the worker has a reason to receive messages again. Records the partitions for which it does.
+    fn note_assignments(&self) -> bool {
+        let context = &self.connector().core.delivery.context;
+        let has_lost = context.stats.sessions_lost.get() > 0;
+        let may_repeat = self.history.auto_commits || has_lost || self.state.lock().was_slow;
+        while let Some(event) = self.connector().events().next_timeout(Duration::ZERO) {
+            if let (Event::RebalanceFinished { owned, .. }, true) = (event, may_repeat) {
+                let mut ledger = self.ledger.lock();
+                owned.iter().for_each(|of| ledger.rewind(self.process, of));
+            }
+        }
+        may_repeat
+    }
+
+    /// Passes the ledger, and whether the worker is leaving. Nothing counts after a crash.
+    fn record(&self, change: impl FnOnce(&mut Ledger, bool)) {
+        let state = self.state.lock();
+        if !state.has_crashed {
+            change(&mut self.ledger.lock(), state.is_leaving);
+        }
+    }
+
+    fn shut_down(&self) {
+        self.connector.get().inspect(|it| it.shutdown());
+    }
+
+    fn wait(self: &Arc<Self>, most: Duration, is_over: impl Fn(&WorkerState) -> bool + 'static) {
+        let worker = Arc::clone(self);
+        sleep_until(now() + most, move || is_over(&worker.state.lock()));
+    }
+
+    fn spawn(self: &Arc<Self>, body: impl FnOnce(&Arc<Self>) + Send + 'static) {
+        let worker = Arc::clone(self);
+        self.state.lock().running += 1;
+        let thread = spawn(move || {
+            body(&worker);
+            worker.state.lock().running -= 1;
+        });
+        self.state.lock().threads.push(thread);
+    }
+
+    fn connector(&self) -> &ConsumerConnector {
+        self.connector.get().unwrap()
+    }
+
+    fn config(&self) -> ConsumerConfig {
+        let history = &self.history;
+        let (servers, address) = match self.zookeeper {
+            Some(_) => ("zookeeper.connect", "memory:2181"),
+            None => ("bootstrap.servers", "memory:9092"),
+        };
+        let strategy = ["range", "roundrobin"][usize::from(history.is_round_robin)];
+        // Under the rule of 0.8.2, a worker cannot release a single topic.
+        let has_turns = history.streams == Streams::ByTopic && history.topics > 1;
+        let version = ["0.8.2", "1.0"][usize::from(has_turns)];
+        let properties = [
+            (servers, address),
+            ("group.id", "group"),
+            ("consumer.id", &self.member.to_string()),
+            ("client.id", &self.process.to_string()),
+            ("stop.at.end", "true"),
+            ("stop.wait.ms", &STOP_WAIT.as_millis().to_string()),
+            ("auto.offset.reset", "smallest"),
+            ("auto.commit.enable", &history.auto_commits.to_string()),
+            (
+                "auto.commit.interval.ms",
+                &history.commit_interval.to_string(),
+            ),
+            ("partition.assignment.strategy", strategy),
+            ("roundrobin.version", version),
+            ("fail.on.data.loss", &history.fails_on_loss.to_string()),
+            ("zookeeper.session.timeout.ms", "600"),
+            ("session.timeout.ms", "1500"),
+            ("heartbeat.interval.ms", "300"),
+            ("rebalance.timeout.ms", "2000"),
+            ("rebalance.backoff.ms", "150"),
+            ("rebalance.max.retries", "1000"),
+            ("socket.timeout.ms", "1000"),
+            ("offsets.channel.socket.timeout.ms", "1000"),
+            ("offsets.channel.backoff.ms", "50"),
+            ("offsets.commit.max.retries", "2"),
+            ("fetch.message.max.bytes", "1000"),
+        ];
+        let builder = ConsumerConfig::builder();
+        let builder = properties
+            .into_iter()
+            .fold(builder, |it, (key, value)| it.set(key, value));
+        builder.build().unwrap()
+    }
+}
