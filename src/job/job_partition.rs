@@ -57,7 +57,7 @@ impl JobPartition {
         let offset = offset.filter(|_| !self.is_rewinding && !self.is_in_doubt);
         ends.start >= ends.goal
             || offset.is_some_and(|it| (ends.goal..=ends.highest).contains(&it))
-            || (self.is_deleted && self.progress.is_read)
+            || ((self.is_deleted || self.progress.is_deleted) && self.progress.is_read)
     }
 
     /// Whether the group has an offset from the goal to the end of the log, even if the log is empty.

@@ -170,6 +170,19 @@ fn deleted_topic_of_another_worker_fails_the_job_at_once() {
 }
 
 #[test]
+fn job_ends_at_once_if_a_deleted_topic_was_in_its_queue() {
+    // The worker knows of the deletion when it processes the messages.
+    let steps = [
+        Join(0),
+        Wait(400),
+        Delete("t"),
+        Create("t", 1, 0),
+        Wait(400),
+    ];
+    expect(without_zookeeper(1, &steps), &[]);
+}
+
+#[test]
 fn topic_that_is_deleted_before_its_ends_are_known_fails() {
     let history = History {
         topics: 2,
