@@ -345,11 +345,11 @@ impl JobState {
         open.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns the topics whose deletion would fail the job, sorted.
+    /// Returns the topics whose deletion would keep the job waiting, sorted.
     pub(super) fn unfinished_topics(&self) -> Vec<String> {
         let is_open = |it: &JobPartition| {
             let is_short = match it.stream {
-                Some(_) => !it.progress.is_read,
+                Some(_) => !self.is_finished(it),
                 None => !it.has_reached_goal(),
             };
             is_short && !it.is_deleted && !it.progress.is_deleted

@@ -183,6 +183,13 @@ fn job_ends_at_once_if_a_deleted_topic_was_in_its_queue() {
 }
 
 #[test]
+fn job_notices_a_deletion_between_its_read_and_its_commit() {
+    // Only the group's leader looks for changed topics, and only after `metadata.max.age.ms`.
+    let steps = [Join(0), Wait(400), Delete("t"), Consume(0, ALL)];
+    expect(without_zookeeper(1, &steps), &[]);
+}
+
+#[test]
 fn topic_that_is_deleted_before_its_ends_are_known_fails() {
     let history = History {
         topics: 2,
