@@ -136,6 +136,8 @@ impl StreamEnd for Job {
             let (changes, state) = (shared.changes, &shared.state);
             let may_return = state.phase == JobPhase::Released
                 && shared.starting.is_none()
+                // The worker leaves the group then, so no assignment follows.
+                && !shared.is_over()
                 && sync::now() < began + state.wait()
                 && state
                     .partitions
@@ -212,8 +214,7 @@ impl Job {
 
     /// Whether all streams have ended, and the application has nothing left to commit.
     pub(crate) fn is_over(&self) -> bool {
-        let shared = self.shared.lock();
-        !shared.state.has_open_stream() && shared.uncommitted().next().is_none()
+        self.shared.lock().is_over()
     }
 
     /// Returns the topics whose own streams have ended, and in which the application has nothing left to commit.
@@ -501,6 +502,10 @@ impl Job {
 }
 
 impl SharedJob {
+    fn is_over(&self) -> bool {
+        !self.state.has_open_stream() && self.uncommitted().next().is_none()
+    }
+
     /// Returns the owned partitions that the application may still commit.
     fn uncommitted(&self) -> impl Iterator<Item = &TopicPartition> {
         let is_manual = self.state.proof() != Proof::GroupCommitted;

@@ -134,6 +134,17 @@ fn commit_fails_if_its_partition_moved_during_the_batch() {
 }
 
 #[test]
+fn commit_after_leaving_does_not_wait_for_an_assignment() {
+    // Member 2 loses the partition with an uncommitted message. Its stream ends, and it leaves before it commits.
+    let steps = [Join(2), Consume(2, 1), Wait(200), Join(0), Wait(400)];
+    let history = History {
+        auto_commits: false,
+        ..lingering(1, &steps)
+    };
+    expect_in_both_modes(history, &[("", "t/0")]);
+}
+
+#[test]
 fn a_worker_commits_a_partition_that_came_before_its_ends() {
     // Member 2 owns the added partition before it has its ends. Its goal is after the limit of member 0.
     let start = [FailLookups(2), Join(2), Wait(250), AddPartition("t")];
