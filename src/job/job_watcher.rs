@@ -1,6 +1,6 @@
 //! Sends the requests of a job.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -101,7 +101,22 @@ impl JobWatcher {
                 log::warn!("cannot find the ends of the logs, retrying: {reason}");
             }
             self.job.shared.lock().state.lookup_failure = Some(reason);
+            if matches!(error, Error::NoLeader { .. }) {
+                self.drop_surplus_partitions(stop);
+            }
         })
+    }
+
+    /// Marks the partitions that their topic lacks as deleted, because they will never have a leader.
+    ///
+    /// A smaller topic can have replaced that of the job before its stamp was noted.
+    fn drop_surplus_partitions(&self, stop: &StopSignal) {
+        let listed = self.logs.partitions(stop).unwrap_or_default();
+        let topics: BTreeSet<_> = listed.iter().map(TopicPartition::topic).collect();
+        let listed: BTreeSet<_> = listed.iter().collect();
+        for (name, partition) in &mut self.job.shared.lock().state.partitions {
+            partition.is_deleted |= topics.contains(name.topic()) && !listed.contains(name);
+        }
     }
 
     fn look_up(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {

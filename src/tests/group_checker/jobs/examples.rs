@@ -210,6 +210,19 @@ fn topic_that_is_deleted_before_its_ends_are_known_fails() {
 }
 
 #[test]
+fn topic_that_is_replaced_during_the_start_needs_no_timer() {
+    // Each latency puts the deletion between two other requests. The new topic lacks a partition.
+    for latency in [270, 320, 380, 450, 600] {
+        let history = History {
+            topics: 2,
+            latency,
+            ..without_zookeeper(2, &[Join(0), Wait(2), Delete("u"), Create("u", 1, 1)])
+        };
+        assert_eq!(run(&history, 0).err(), None, "{history}");
+    }
+}
+
+#[test]
 fn no_commit_passes_messages_deleted_during_the_job() {
     // Without ZooKeeper, the shorter wait ends before the partition has a position.
     for wait in [20, 400] {
