@@ -490,7 +490,7 @@ impl PartitionState {
         self.epoch += 1;
         self.returned = self.consumed;
         // The stream drops the report of a bad message together with the messages before it.
-        self.stop = Stoppage::default();
+        self.stop.resume();
         self.end.reopen();
         self.damage.restart_search();
     }

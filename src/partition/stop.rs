@@ -21,6 +21,13 @@ impl Stoppage {
         self.reason = Some(reason);
     }
 
+    /// Ends the stop, unless the topic is deleted. Its offsets would apply to the next topic of that name.
+    pub(super) fn resume(&mut self) {
+        if self.reason != Some(StopReason::Deleted) {
+            *self = Self::default();
+        }
+    }
+
     /// Stops before a bad message, which the stream may not have reached yet.
     pub(super) fn set_bad_message(&mut self, at: StoppedAt, is_reported: bool) {
         self.set(StopReason::BadMessage { at, is_reported });

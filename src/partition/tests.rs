@@ -415,3 +415,13 @@ fn a_log_that_is_newer_than_its_job_delivers_nothing() {
     assert!(state.seek(3));
     assert_eq!((state.next(), state.next_commit()), (Next::AtEnd, Some(3)));
 }
+
+#[test]
+fn no_move_restarts_the_partition_of_a_deleted_topic() {
+    let mut state = PartitionState::new(Some(5)).with_limit(Some(10));
+    state.on_deleted();
+    state.rewind(Some(3), state.ticket().epoch);
+    assert_eq!(state.next(), Next::Wait);
+    state.seek(0);
+    assert_eq!(state.next(), Next::Wait);
+}
