@@ -1,5 +1,6 @@
 //! Stores the files of a run before each commit.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use kafka_zk_consumer::ConsumerConnector;
@@ -17,6 +18,8 @@ pub(super) struct Checkpoint {
     ranges_out: Mutex<Option<RangesOut>>,
     /// Prevents all later commits, because a second sync succeeds although the first has lost data.
     failure: OnceLock<String>,
+    /// Whether that failure is a sync, so that the output may lack printed messages.
+    is_unsynced: AtomicBool,
 }
 
 impl Checkpoint {
@@ -25,6 +28,7 @@ impl Checkpoint {
             output,
             ranges_out: Mutex::new(ranges_out),
             failure: OnceLock::new(),
+            is_unsynced: AtomicBool::new(false),
         }
     }
 
@@ -50,8 +54,10 @@ impl Checkpoint {
         result: Result<(), ExitError>,
     ) -> Result<(), ExitError> {
         match &*self.ranges_out.lock() {
-            Some(ranges_out) => ranges_out.finish(ranges, result),
-            None => result,
+            Some(ranges_out) if !self.is_unsynced.load(Ordering::Relaxed) => {
+                ranges_out.finish(ranges, result)
+            }
+            _ => result,
         }
     }
 
@@ -62,6 +68,7 @@ impl Checkpoint {
         }
         // The output comes first, so that the ranges list no message that a crash can remove.
         let synced = self.output.as_ref().map_or(Ok(()), OutputFile::sync);
+        self.is_unsynced.store(synced.is_err(), Ordering::Relaxed);
         synced
             .map_err(|error| format!("cannot sync standard output: {error}"))
             .and_then(|()| match ranges_out.as_mut().zip(ranges) {
@@ -94,6 +101,7 @@ mod tests {
         let ranges = [(TopicPartition::new("orders", 0), 0..5)];
         let failure = checkpoint.save(Some(&ranges)).unwrap_err();
         assert!(failure.starts_with("cannot sync standard output"));
-        assert!(checkpoint.has_failed() && !path.exists());
+        let result = checkpoint.finish(&ranges, Err(ExitError::Runtime(failure)));
+        assert!(result.is_err() && checkpoint.has_failed() && !path.exists());
     }
 }
