@@ -98,9 +98,9 @@ impl ConsumerConnector {
 
     /// Sets a function that runs before each commit, for example to sync a file. Replaces an earlier one.
     ///
-    /// The commit covers only messages that were consumed before the call. `hook` receives the
-    /// [`ranges_read`](Self::ranges_read) at that time. An error or a panic fails the commit with
-    /// [`Error::CommitHook`].
+    /// Unless the application names the offsets, the commit covers only messages that were consumed before the call.
+    /// `hook` receives the [`ranges_read`](Self::ranges_read) at that time.
+    /// An error or a panic fails the commit with [`Error::CommitHook`].
     ///
     /// The calls come one at a time, from the thread that commits. Other commits, rebalances and the shutdown wait for
     /// the hook, so it must not call the connector or wait for a thread that does. Its time counts towards the two
