@@ -46,5 +46,5 @@ mod rules;
 mod topics;
 mod worker;
 
-pub(super) use cluster::run;
-pub(super) use history::History;
+pub(crate) use cluster::run;
+pub(crate) use history::History;
