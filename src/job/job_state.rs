@@ -364,7 +364,10 @@ impl JobState {
             let ends = it.ends?;
             let next = it.stored.unwrap_or(0).max(ends.start);
             let by_group = u64::try_from(ends.goal.saturating_sub(next)).unwrap_or(0);
+            let is_owned = self.phase == JobPhase::Assigned && it.stream.is_some();
             Some(match it.stream {
+                // The offsets are outdated if this worker has lost the partition, or its topic was deleted.
+                _ if !is_owned && self.is_shared() && it.has_reached_goal() => 0,
                 Some(_) => it.progress.remaining.unwrap_or(by_group),
                 None if self.is_shared() || self.phase == JobPhase::Joining => by_group,
                 None => 0,

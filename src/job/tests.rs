@@ -171,6 +171,22 @@ fn the_first_wait_after_an_assignment_wakes_the_watcher() {
     assert!(state.on_idle(0, false, true, began));
 }
 
+#[test]
+fn nothing_remains_of_a_lost_partition_that_is_committed() {
+    let (mut state, began) = waiting_job(false);
+    partition(&mut state).set_stream(Some(0));
+    let progress = Progress {
+        remaining: Some(6),
+        ..at(4, 0)
+    };
+    state.on_progress(&orders(), progress, began);
+    partition(&mut state).on_release(&OffsetRanges::default(), None, true);
+    state.phase = JobPhase::Released;
+    assert_eq!(state.remaining(), Some(6));
+    state.on_stored(&orders(), Some(10), began);
+    assert_eq!(state.remaining(), Some(0));
+}
+
 /// Returns a job for the offsets 0 to 10 of one partition, and since when its stream waits. It owns nothing.
 fn waiting_job(limits_application: bool) -> (JobState, Instant) {
     let timer = StallTimer {
