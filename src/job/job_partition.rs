@@ -55,7 +55,8 @@ impl JobPartition {
         };
         let offset = self.resume.filter(|_| self.is_rewound()).or(self.stored);
         let offset = offset.filter(|_| !self.is_rewinding && !self.is_in_doubt);
-        ends.start >= ends.goal
+        // An earlier offset in an empty log shows a loss, which its owner reports before it commits.
+        (ends.start >= ends.goal && self.stored.is_none_or(|it| it >= ends.goal))
             || offset.is_some_and(|it| (ends.goal..=ends.highest).contains(&it))
             || ((self.is_deleted || self.progress.is_deleted) && self.progress.is_read)
     }

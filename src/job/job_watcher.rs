@@ -135,6 +135,11 @@ impl JobWatcher {
         let ends = find_ends(&*self.logs, &existing, is_whole, &self.context, stop)?;
         // Before the worker fetches, because its first commit passes the expired offsets.
         let expired = self.find_expired(&ends, stop)?;
+        if self.job.shared.lock().state.proof() == Proof::GroupCommitted {
+            // No poll would read the offset of a log that has lost all its messages.
+            let emptied = ends.iter().filter(|(_, it)| it.start >= it.goal.max(1));
+            self.read_offsets(&Vec::from_iter(emptied.map(|(name, _)| name.clone())), stop)?;
+        }
         self.job.on_ends(ends, expired);
         Ok(())
     }

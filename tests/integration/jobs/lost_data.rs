@@ -113,6 +113,24 @@ fn a_seek_to_an_expired_offset_is_a_loss() {
     });
 }
 
+#[test]
+fn an_emptied_log_of_another_member_needs_its_commit() {
+    in_both_modes(2, 10, |cluster| {
+        commit(cluster, [2, 2]);
+        for partition in 0..2 {
+            cluster.servers.set_log_start(TOPIC, partition, 10).unwrap();
+        }
+        let _member = worker(
+            cluster
+                .config()
+                .stop_at_end(false)
+                .auto_commit_enable(false),
+        );
+        let reader = Reader::read_to_the_end([worker(cluster.config().stop_wait(SHORT_WAIT)).1]);
+        assert_ne!(incomplete(&reader), []);
+    });
+}
+
 fn commit(cluster: &JobCluster, offsets: [i64; 2]) {
     let offsets = (0..).map(orders).zip(offsets);
     connect(cluster.config())
