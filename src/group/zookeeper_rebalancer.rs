@@ -205,8 +205,14 @@ impl ZooKeeperRebalancer {
     fn handle(&mut self, event: ZkEvent) {
         match event {
             ZkEvent::Session(event) => self.handle_session(&event),
+            ZkEvent::NodeDeleted(path) => {
+                // Fetching continues while a rebalance reads the group, and would reach the next topic of that name.
+                let topics = TopicRegistry::topic_of(&path).map(str::to_owned);
+                self.delivery
+                    .with_job(|job| job.stop_deleted(&topics.into_iter().collect()));
+                self.handle_node(&path);
+            }
             ZkEvent::NodeCreated(path)
-            | ZkEvent::NodeDeleted(path)
             | ZkEvent::DataChanged(path)
             | ZkEvent::ChildrenChanged(path) => self.handle_node(&path),
         }

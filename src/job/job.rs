@@ -375,7 +375,7 @@ impl Job {
     }
 
     /// Stops the partitions of deleted `topics`, also in the shares of other members.
-    pub(super) fn stop_deleted(&self, topics: &BTreeSet<String>) {
+    pub(crate) fn stop_deleted(&self, topics: &BTreeSet<String>) {
         let shared = &mut *self.shared.lock();
         // The partitions that are being started are unknown here. The next check finds the same topics.
         if topics.is_empty() || shared.starting.is_some() {

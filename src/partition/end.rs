@@ -188,6 +188,15 @@ impl ReadingEnd {
         is_after
     }
 
+    /// Records a reset backwards. Ends fetching if the log had the offset `from` when the job started.
+    ///
+    /// The log was then truncated or replaced, so its messages can be newer than the job.
+    pub(crate) fn on_rewind(&mut self, from: i64) {
+        if self.span().is_some_and(|it| from <= it.end) {
+            self.cut_short = Some(Shortfall::Truncated);
+        }
+    }
+
     /// Allows fetching again after the position has moved.
     pub(super) fn reopen(&mut self) {
         self.cut_short = None;

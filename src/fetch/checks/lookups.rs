@@ -205,7 +205,11 @@ impl Lookups<'_> {
     ) -> Result<(), FetchFailure> {
         let (is_futile, has_moved) = info.update(|state| {
             let is_futile = state.awaits(ticket) && state.reset.is_futile(ticket.offset, to);
-            (is_futile, state.on_start(ticket, to))
+            let has_moved = state.on_start(ticket, to);
+            if let Some(from) = ticket.offset.filter(|from| has_moved && to < *from) {
+                state.end.on_rewind(from);
+            }
+            (is_futile, has_moved)
         });
         if has_moved {
             self.context.stats().offset_resets.increment();

@@ -131,6 +131,23 @@ fn an_emptied_log_of_another_member_needs_its_commit() {
     });
 }
 
+#[test]
+fn a_job_delivers_nothing_after_a_reset_backwards() {
+    in_both_modes(2, 10, |cluster| {
+        commit(cluster, [2, 10]);
+        let (connector, stream) = worker(cluster.config().stop_wait(SHORT_WAIT));
+        connector.pause(&[orders(0)]).unwrap();
+        connector.seek(&orders(0), 8).unwrap();
+        cluster.servers.truncate(TOPIC, 0, 0).unwrap();
+        produce_numbers(&cluster.servers, TOPIC, 1, 20..24);
+        connector.resume(&[orders(0)]).unwrap();
+        wait_until(LIMIT, "the reset", || cluster.committed()[0] == Some(0));
+        let reader = Reader::read_to_the_end([stream]);
+        assert!(reader.all_values().is_empty());
+        assert_eq!(incomplete(&reader), [(0, MissingMessages)]);
+    });
+}
+
 fn commit(cluster: &JobCluster, offsets: [i64; 2]) {
     let offsets = (0..).map(orders).zip(offsets);
     connect(cluster.config())
