@@ -32,7 +32,13 @@ pub(crate) fn seek(
         _ => return Ok(()),
     };
     for (partition, offset) in starts {
-        connector.seek(&partition, offset)?;
+        // After a lost session, the partition is an invalid argument for the library, but the command line is correct.
+        connector.seek(&partition, offset).map_err(|error| {
+            ExitError::Runtime(format!(
+                "cannot move to the start offsets: {}; run the command again",
+                error.chain()
+            ))
+        })?;
     }
     if !arguments.chooses_partitions() {
         // After a lost session, the temporary group would start at the oldest message.
