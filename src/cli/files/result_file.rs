@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -9,6 +10,9 @@ use rustix::fs::fstat;
 use uuid::Uuid;
 
 use crate::cli::exit_error::ExitError;
+
+/// The most symbolic links in a row, as in Linux.
+const MAX_LINKS: usize = 40;
 
 /// A file that was writable before the run.
 #[derive(Debug)]
@@ -46,10 +50,17 @@ impl ResultFile {
         matches!(&self.destination, Destination::Regular(path) if path.exists())
     }
 
-    /// Returns whether a write would replace the file at `other`, which need not exist.
-    pub(crate) fn replaces(&self, other: &Path) -> bool {
-        let other = fs::canonicalize(other).or_else(|_| std::path::absolute(other));
-        matches!((&self.destination, other), (Destination::Regular(path), Ok(other)) if *path == other)
+    /// Fails if a write would replace the file of another `option`, which need not exist.
+    pub(crate) fn spare(&self, option: &str, other: Option<&Path>) -> Result<(), ExitError> {
+        match (&self.destination, other.map(resolve)) {
+            (Destination::Regular(path), Some(Ok(other))) if *path == other => {
+                Err(ExitError::Usage(format!(
+                    "{} would replace the file of {option}; name another file",
+                    self.name
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Writes the text. A regular file has either all of it or its earlier content.
@@ -64,24 +75,30 @@ impl ResultFile {
 
 fn find_destination(path: &Path) -> io::Result<Destination> {
     let name = path.as_os_str().as_encoded_bytes();
-    let taken = || io::Error::other("standard output has the messages; name a file other than it");
+    let taken = |stream| io::Error::other(format!("it is standard {stream}; name another file"));
     if name == b"-" {
-        return Err(taken());
+        return Err(taken("output"));
     }
-    let path = match File::options().append(true).open(path) {
+    match File::options().append(true).open(path) {
         Ok(file) if is_descriptor(path) || !file.metadata()?.is_file() => {
             return Ok(Destination::Open(file));
         }
-        // The rename would delete the committed messages.
-        Ok(file) if is_standard_output(&file)? => return Err(taken()),
-        // Keeps a symbolic link.
-        Ok(_) => fs::canonicalize(path)?,
+        // The rename would delete the committed messages, or the log.
+        Ok(file) if is_same(&file, io::stdout())? => return Err(taken("output")),
+        Ok(file) if is_same(&file, io::stderr())? => return Err(taken("error")),
+        Ok(_) => {}
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         Err(error) if name.ends_with(b"/") || path.file_name().is_none() => return Err(error),
-        Err(_) => std::path::absolute(path)?,
-    };
+        Err(_) => {}
+    }
+    let path = resolve(path)?;
     let temporary = temporary_beside(&path);
-    File::create_new(&temporary)?;
+    File::create_new(&temporary).map_err(|error| {
+        io::Error::new(
+            error.kind(),
+            format!("cannot create a file in its folder: {error}"),
+        )
+    })?;
     fs::remove_file(temporary)?;
     Ok(Destination::Regular(path))
 }
@@ -106,9 +123,25 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn is_standard_output(file: &File) -> io::Result<bool> {
-    let (file, output) = (fstat(file)?, fstat(io::stdout())?);
-    Ok((file.st_dev, file.st_ino) == (output.st_dev, output.st_ino))
+/// Returns the path without symbolic links, which a write must keep. The file need not exist.
+fn resolve(path: &Path) -> io::Result<PathBuf> {
+    let mut path = std::path::absolute(path)?;
+    for _ in 0..MAX_LINKS {
+        let Ok(target) = fs::read_link(&path) else {
+            break;
+        };
+        path.pop();
+        path.push(target);
+    }
+    match path.parent().zip(path.file_name()) {
+        Some((folder, name)) => Ok(fs::canonicalize(folder)?.join(name)),
+        None => Ok(path),
+    }
+}
+
+fn is_same(file: &File, stream: impl AsFd) -> io::Result<bool> {
+    let (file, stream) = (fstat(file)?, fstat(stream)?);
+    Ok((file.st_dev, file.st_ino) == (stream.st_dev, stream.st_ino))
 }
 
 /// Returns whether the path names a descriptor of the process, which can refer to its log file.
@@ -133,6 +166,25 @@ mod tests {
         let file = ResultFile::check("--out", &folder.path().join("new")).unwrap();
         assert!(!file.exists());
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_new_file_is_recognized_under_any_name() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name| folder.path().join(name);
+        fs::create_dir(path("inner")).unwrap();
+        symlink("inner/../new", path("link")).unwrap();
+        let file = ResultFile::check("--out", &path("link")).unwrap();
+        for (other, is_spared) in [("new", false), ("inner/../new", false), ("inner/new", true)] {
+            assert_eq!(
+                file.spare("--in", Some(&path(other))).is_ok(),
+                is_spared,
+                "{other}"
+            );
+        }
+        file.write("text").unwrap();
+        assert!(path("link").is_symlink());
+        assert_eq!(fs::read_to_string(path("new")).unwrap(), "text");
     }
 
     #[test]

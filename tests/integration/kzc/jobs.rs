@@ -267,7 +267,7 @@ fn unusable_ranges_out_fails_before_anything_is_read() {
         (format!("{folder}/no/r.csv --exit-at-end"), "No such file"),
         (format!("{folder}/no/ --exit-at-end"), "No such file"),
         (format!("{folder} --exit-at-end"), "Is a directory"),
-        (String::from("- --exit-at-end"), "name a file"),
+        (String::from("- --exit-at-end"), "name another file"),
     ] {
         let words = format!("--topic orders --group g --from-beginning --ranges-out {more}");
         let stderr = refused(&cluster, &words, 2);

@@ -96,7 +96,7 @@ mod tests {
         let path = folder.path().join("ranges.csv");
         // Such a descriptor cannot be synced.
         let output = File::from(open(output.path(), OFlags::PATH, Mode::empty()).unwrap());
-        let ranges_out = RangesOut::check(&path).unwrap();
+        let ranges_out = RangesOut::check(&path, None).unwrap();
         let checkpoint = Checkpoint::new(OutputFile::of(&output).unwrap(), Some(ranges_out));
         let ranges = [(TopicPartition::new("orders", 0), 0..5)];
         let failure = checkpoint.save(Some(&ranges)).unwrap_err();

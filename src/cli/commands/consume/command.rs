@@ -49,7 +49,8 @@ fn run(
     let format = console.format(properties, &arguments.print, arguments.json)?;
     let subscription = subscription(arguments, config)?;
     let ranges_out = arguments.ranges_out.as_deref();
-    let ranges_out = ranges_out.map(RangesOut::check).transpose()?;
+    let ranges_out = ranges_out.map(|it| RangesOut::check(it, arguments.common.config.as_deref()));
+    let ranges_out = ranges_out.transpose()?;
     let file = prepare_file(&sink, &format).map_err(|error| standard_output::failure(&error))?;
     // The offsets of a temporary group end with the run, so no file must outlast them.
     let moves_group = !settings.is_temporary && config.auto_commit_enable();

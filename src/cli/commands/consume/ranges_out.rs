@@ -21,9 +21,12 @@ pub(super) struct RangesOut {
 }
 
 impl RangesOut {
-    pub(super) fn check(path: &Path) -> Result<Self, ExitError> {
+    /// Fails unless the file can be written, and is not that of `--config`.
+    pub(super) fn check(path: &Path, config: Option<&Path>) -> Result<Self, ExitError> {
+        let file = ResultFile::check("--ranges-out", path)?;
+        file.spare("--config", config)?;
         Ok(Self {
-            file: ResultFile::check("--ranges-out", path)?,
+            file,
             saved: String::new(),
         })
     }

@@ -47,18 +47,9 @@ impl SummaryFile {
             return Ok(None);
         };
         let file = ResultFile::check("--summary-json", path)?;
-        for (option, other) in [
-            ("--config", &arguments.common.config),
-            ("--ranges", &arguments.topics.ranges),
-            ("--ranges-out", &arguments.ranges_out),
-        ] {
-            if other.as_deref().is_some_and(|it| file.replaces(it)) {
-                return Err(ExitError::Usage(format!(
-                    "--summary-json {} would replace the file of {option}; name another file",
-                    path.display()
-                )));
-            }
-        }
+        file.spare("--config", arguments.common.config.as_deref())?;
+        file.spare("--ranges", arguments.topics.ranges.as_deref())?;
+        file.spare("--ranges-out", arguments.ranges_out.as_deref())?;
         if file.is_regular() {
             let text = RunSummary::default().text(None);
             file.write(&text).map_err(ExitError::Usage)?;
