@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use crate::error::Shortfall;
+use crate::cluster::TopicPartition;
+use crate::error::{Shortfall, StreamError};
 use crate::job::log_ends::LogEnds;
 use crate::partition::{OffsetRanges, Progress};
 
@@ -167,20 +168,26 @@ impl JobPartition {
         self.resume = self.resume.filter(|_| self.is_rewound());
     }
 
-    /// Returns the position, the end and the reason of a loss that no error has reported yet.
-    pub(super) fn take_loss(&mut self) -> Option<(Option<i64>, Option<i64>, Shortfall)> {
-        if let Some(lost) = self.expired.take() {
-            return Some((Some(lost.start), Some(lost.end), Shortfall::Skipped(lost)));
+    /// Returns a loss that no error has reported yet.
+    pub(super) fn take_loss(&mut self) -> Option<Shortfall> {
+        let overtaken = self.overtaken.take().filter(|_| !self.is_reported);
+        let expired = self.expired.take().map(Shortfall::Skipped);
+        let late_start = self.late_start.take().map(Shortfall::LateStart);
+        overtaken
+            .map(Shortfall::Overtaken)
+            .or(expired)
+            .or(late_start)
+    }
+
+    /// Returns the error that the job has not finished this partition.
+    pub(super) fn incomplete(&self, name: &TopicPartition, shortfall: &Shortfall) -> StreamError {
+        let is_own = self.stream.is_some() || self.is_deleted;
+        StreamError::Incomplete {
+            topic_partition: name.clone(),
+            position: self.progress.position.filter(|_| is_own).or(self.stored),
+            end: self.ends.map(|it| if is_own { it.limit } else { it.goal }),
+            reason: shortfall.to_string(),
         }
-        let limit = self.ends.map(|it| it.limit);
-        if let Some(lost) = self.overtaken.take().filter(|_| !self.is_reported) {
-            return Some((Some(lost.start), limit, Shortfall::Overtaken(lost)));
-        }
-        Some((
-            self.progress.position,
-            limit,
-            Shortfall::LateStart(self.late_start.take()?),
-        ))
     }
 
     /// Returns the number of offsets that `largest` has skipped, once.

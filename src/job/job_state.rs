@@ -255,13 +255,8 @@ impl JobState {
         let partitions = self.partitions.iter_mut();
         let meant = partitions.filter(|(name, _)| topic.is_none_or(|it| it == name.topic()));
         let errors = meant.filter_map(|(name, partition)| {
-            let (position, end, shortfall) = partition.take_loss()?;
-            Some(StreamError::Incomplete {
-                topic_partition: name.clone(),
-                position,
-                end,
-                reason: shortfall.to_string(),
-            })
+            let loss = partition.take_loss()?;
+            Some(partition.incomplete(name, &loss))
         });
         errors.collect()
     }
@@ -477,11 +472,6 @@ impl JobState {
             _ if is_own => it.progress.obstacle.clone().unwrap_or(Shortfall::Silent),
             _ => Shortfall::OtherMember,
         };
-        StreamError::Incomplete {
-            topic_partition: of.clone(),
-            position: it.progress.position.filter(|_| is_own).or(it.stored),
-            end: it.ends.map(|it| if is_own { it.limit } else { it.goal }),
-            reason: shortfall.to_string(),
-        }
+        it.incomplete(of, &shortfall)
     }
 }
