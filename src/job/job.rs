@@ -555,7 +555,13 @@ impl SharedJob {
         let set_limit = |info: &Arc<PartitionTopicInfo>| {
             let partition = self.state.partitions.get(info.topic_partition());
             let ends = partition.filter(|it| !it.is_deleted).and_then(|it| it.ends);
-            info.update(|state| jobs::set_span(state, ends.map(|it| it.start..it.limit)));
+            let has_stamp = self.topics.has_stamp(info.topic_partition().topic());
+            info.update(|state| {
+                if has_stamp && ends.is_some() {
+                    jobs::require_confirmation(state);
+                }
+                jobs::set_span(state, ends.map(|it| it.start..it.limit));
+            });
         };
         if self.state.lookup_failure.is_none() {
             owned.infos().for_each(set_limit);

@@ -122,6 +122,8 @@ impl JobPartition {
         if !progress.is_deleted {
             (self.stored, self.is_in_doubt) = (progress.stored, progress.is_in_doubt);
         }
+        // A commit before the check of the topic proves nothing. After a release, a poll repeats both.
+        self.stored = self.stored.filter(|_| !progress.is_unconfirmed);
         self.progress = progress;
         self.reach(position)
     }

@@ -60,6 +60,13 @@ impl JobTopics {
         requested.iter().filter(is_deleted).cloned().collect()
     }
 
+    /// Returns whether a check can distinguish the topic from a later one.
+    pub(super) fn has_stamp(&self, topic: &str) -> bool {
+        self.stamps
+            .get(topic)
+            .is_some_and(|it| *it != TopicStamp::Unknown)
+    }
+
     pub(super) fn id(&self, topic: &str) -> Option<TopicId> {
         match self.stamps.get(topic)? {
             TopicStamp::Id(id) => Some(*id),

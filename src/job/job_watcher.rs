@@ -18,6 +18,7 @@ use crate::job::poll_schedule::PollSchedule;
 use crate::net::OffsetMap;
 use crate::offsets::Committer;
 use crate::offsets::offset_store::StartOffset;
+use crate::partition::jobs;
 use crate::protocol::OffsetTime;
 use crate::sync;
 use crate::thread::StopSignal;
@@ -58,6 +59,12 @@ impl JobWatcher {
     pub(crate) fn step(&mut self, polls_all: bool, stop: &StopSignal) {
         if !self.job.shared.lock().state.has_open_stream() || self.find_ends(stop).is_err() {
             return;
+        }
+        if let Err(error) = self.confirm_fetched(stop) {
+            log::debug!(
+                "topics of fetched partitions not checked: {}",
+                error.chain()
+            );
         }
         self.commit_finished(stop);
         self.job.warn_of_passed_over();
@@ -153,6 +160,26 @@ impl JobWatcher {
         let least = PAUSE_PER_TOPIC.saturating_mul(topics.len().try_into().unwrap_or(u32::MAX));
         self.next_topic_check = sync::now() + least.max(self.context.config.rebalance_backoff());
         self.check_topics(&topics, stop).map(drop)
+    }
+
+    /// Checks the topics of the partitions that have been fetched to their ends since the last check.
+    fn confirm_fetched(&self, stop: &StopSignal) -> Result<(), Error> {
+        let owned = Arc::clone(&self.job.shared.lock().owned);
+        let fetched = owned.infos().filter_map(|info| {
+            let ticket = info.update(|state| {
+                let is_due = jobs::is_fetched(state) && !state.commits.is_deleted();
+                jobs::unconfirmed(state).filter(|_| is_due)
+            });
+            Some((info, ticket?))
+        });
+        let fetched: Vec<_> = fetched.collect();
+        let topics = topic_names(fetched.iter().map(|(info, _)| info.topic_partition()));
+        if self.check_topics(&topics, stop)? {
+            for (info, ticket) in fetched {
+                info.update(|state| jobs::confirm(state, ticket));
+            }
+        }
+        Ok(())
     }
 
     /// Stops the partitions of deleted topics. Returns whether all `topics` are still those of the job.

@@ -27,6 +27,8 @@ pub(crate) struct ReadingEnd {
     pub(super) expired_from: Option<i64>,
     /// Why fetching has ended although the fetch offset is not the end.
     cut_short: Option<Shortfall>,
+    /// The fetch offset and epoch at which the topic was last that of the job. `None` if topics are not checked.
+    pub(super) confirmed: Option<(Option<i64>, u64)>,
 }
 
 impl ReadingEnd {

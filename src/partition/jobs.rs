@@ -32,6 +32,13 @@ pub(crate) fn set_span(state: &mut PartitionState, span: Option<Range<i64>>) {
     state.end.set_offset(offset, start);
 }
 
+/// Makes the partition count as read only after [`confirm`], unless it stays at its present position.
+pub(crate) fn require_confirmation(state: &mut PartitionState) {
+    if state.end.confirmed.is_none() {
+        confirm(state, state.ticket());
+    }
+}
+
 /// Returns where a reset to the `start` of the log continues. `None` if the partition stays where it is.
 ///
 /// A job passes only offsets that had expired before it started. A commit after others would hide their loss.
@@ -62,6 +69,19 @@ pub(crate) fn limit_reset(
 /// Whether the job has nothing more to fetch, unless the application acts.
 pub(crate) fn is_fetched(state: &PartitionState) -> bool {
     state.end.is_wanted() && (state.stop.is_set() || state.end.is_fetched(state.ticket().offset))
+}
+
+/// Records that the topic was still that of the job after the fetches up to `ticket`.
+///
+/// A fetch names its topic without an id, so it can have read the next topic of that name.
+pub(crate) fn confirm(state: &mut PartitionState, ticket: LookupTicket) {
+    state.end.confirmed = Some((ticket.offset, ticket.epoch));
+}
+
+/// Returns the position if it has moved since the last check of the topic.
+pub(crate) fn unconfirmed(state: &PartitionState) -> Option<LookupTicket> {
+    let ticket = state.ticket();
+    (state.end.confirmed? != (ticket.offset, ticket.epoch)).then_some(ticket)
 }
 
 /// Returns the offsets that the job has consumed.

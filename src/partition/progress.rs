@@ -2,6 +2,7 @@
 
 use crate::config::AutoOffsetReset;
 use crate::error::Shortfall;
+use crate::partition::jobs;
 use crate::partition::state::PartitionState;
 use crate::partition::stop::StopReason;
 
@@ -22,6 +23,8 @@ pub(crate) struct Progress {
     pub(crate) expired_from: Option<i64>,
     /// Whether everything up to the end is consumed.
     pub(crate) is_read: bool,
+    /// Whether `is_read` waits only for a check of the topic.
+    pub(crate) is_unconfirmed: bool,
     /// Whether a commit would change nothing.
     pub(crate) is_committed: bool,
     /// Whether a commit would lower the stored offset, as after a seek back.
@@ -34,7 +37,9 @@ pub(crate) struct Progress {
 impl Progress {
     pub(crate) fn of(state: &PartitionState) -> Self {
         let position = state.committable();
-        let is_read = state.end.is_reached(position);
+        let is_reached = state.end.is_reached(position);
+        let is_unconfirmed = is_reached && jobs::unconfirmed(state).is_some();
+        let is_read = is_reached && !is_unconfirmed;
         Self {
             position,
             stored: state.commits.stored(),
@@ -43,6 +48,7 @@ impl Progress {
             passed_over: state.end.passed_over(),
             expired_from: state.end.expired_from,
             is_read,
+            is_unconfirmed,
             is_committed: state.commits.covers(position),
             goes_back: state.commits.goes_back(position),
             is_deleted: state.commits.is_deleted(),

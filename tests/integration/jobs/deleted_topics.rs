@@ -78,6 +78,22 @@ fn a_topic_that_is_deleted_before_its_ends_are_known_fails() {
     assert_eq!(reader.all_values(), values(0, 0..3));
 }
 
+#[test]
+fn the_end_of_a_replaced_topic_is_no_success() {
+    // No periodic check comes in time, and the new log has the position and the end of the old one.
+    in_both_modes(1, 10, |cluster| {
+        let connector = connect(cluster.config().rebalance_backoff(10 * LIMIT));
+        let streams = connector.create_message_streams_for([orders(0)], 1);
+        connector.pause(&[orders(0)]).unwrap();
+        connector.seek(&orders(0), 4).unwrap();
+        cluster.servers.delete_topic(TOPIC).unwrap();
+        create_again(&cluster.servers);
+        connector.resume(&[orders(0)]).unwrap();
+        let reader = Reader::read_to_the_end(streams.unwrap());
+        assert_eq!(incomplete(&reader), [(0, TopicDeleted)]);
+    });
+}
+
 /// Creates the topic with more messages than the first one had.
 fn create_again(servers: &EmbeddedCluster) {
     servers.create_topic(TOPIC, 1, 1).unwrap();
