@@ -42,6 +42,8 @@ mod jobs;
 mod offsets;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod on_embedded;
+#[cfg(all(feature = "cli", feature = "embedded", target_os = "linux"))]
+mod random_jobs;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod random_run;
 #[cfg(all(feature = "cli", feature = "embedded", feature = "security"))]

@@ -35,9 +35,10 @@ mod topic;
 mod world;
 mod zookeeper;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use crate::random_run::driver::Driver;
+use crate::support::{from_environment, random_seed};
 
 const TOPIC: &str = "numbers";
 const GROUP: &str = "g";
@@ -51,11 +52,6 @@ const CALL_LIMIT: Duration = Duration::from_secs(5);
 /// From the end of all faults until the group is stable.
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
 
-fn from_environment(name: &str) -> Option<u64> {
-    let value = std::env::var(name).ok()?;
-    Some(value.parse().unwrap_or_else(|_| panic!("{name}={value}")))
-}
-
 #[test]
 fn group_survives_random_faults() {
     // Kafka 0.8.2.2: other threads saw partitions that were partly released.
@@ -68,8 +64,7 @@ fn broker_group_survives_random_faults() {
 }
 
 fn run(has_zookeeper: bool) {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let seed = from_environment("KZC_RANDOM_SEED").unwrap_or(now.subsec_nanos().into());
+    let seed = random_seed();
     let seconds = from_environment("KZC_RANDOM_SECONDS").unwrap_or(20);
     println!("KZC_RANDOM_SEED={seed} KZC_RANDOM_SECONDS={seconds}");
     let mut driver = Driver::start(seed, has_zookeeper);

@@ -35,7 +35,7 @@ mod wait;
 
 pub use clients::*;
 pub use cluster::{Cluster, PartitionState, Version};
-pub use random::Random;
+pub use random::{Random, from_environment, random_seed};
 pub use relay::Relay;
 pub use servers::*;
 pub use tools::*;

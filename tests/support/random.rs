@@ -1,6 +1,6 @@
 //! Reproducible random numbers.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// SplitMix64.
 pub struct Random(u64);
@@ -38,4 +38,16 @@ impl Random {
             _ => from.get(self.below(from.len())),
         }
     }
+}
+
+/// Returns `KZC_RANDOM_SEED`, or a seed from the clock.
+pub fn random_seed() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    from_environment("KZC_RANDOM_SEED").unwrap_or(now.subsec_nanos().into())
+}
+
+/// Returns the number in an environment variable.
+pub fn from_environment(name: &str) -> Option<u64> {
+    let value = std::env::var(name).ok()?;
+    Some(value.parse().unwrap_or_else(|_| panic!("{name}={value}")))
 }

@@ -1,0 +1,296 @@
+//! Judges the history of a round.
+//!
+//! - After status 0, every message of the job was written to an output or reported as lost, and is committed.
+//!   A message that is deleted after the start of a worker fails that worker, if it meets the gap.
+//!   With `--fail-on-data-loss`, every loss fails the workers that start before a commit has passed it.
+//! - A worker prints whole lines, and only messages of its job: none that is newer than its ends, or aborted.
+//!   Only a worker that fails may print a recreated topic, and only at its position in the old one.
+//! - No committed offset is ahead of the messages that were written or reported.
+//! - No committed offset falls, unless a worker reports a recreated topic or the group was idle for a week.
+//! - `--ranges-out` lists only printed messages, and all that the worker has committed, also after a kill.
+//! - A worker that is neither blocked nor stopped ends within its timers, and one without faults succeeds.
+//! - The reason of a failure is true, and `--summary-json` agrees with the status and the outputs.
+
+use crate::random_jobs::accounts::{Accounts, identify, mistaken_log};
+use crate::random_jobs::log::{FUTURE, Log, Message, covers};
+use crate::random_jobs::outcome::{check_status, check_summary};
+use crate::random_jobs::plan::Setup;
+use crate::random_jobs::round::History;
+use crate::random_jobs::run::Run;
+use crate::random_jobs::{Tick, Verdict};
+
+/// `offsets.retention.minutes`.
+const RETENTION_DAYS: u32 = 7;
+
+/// Observations within which a free worker notices a deleted topic: at least 2.5 s.
+const NOTICE_LIMIT: Tick = 100;
+
+pub(super) struct Ledger<'a> {
+    setup: &'a Setup,
+    history: &'a History,
+    accounts: Accounts<'a>,
+}
+
+/// The size of a search.
+#[derive(Debug, Default)]
+pub(super) struct Totals {
+    rounds: usize,
+    workers: usize,
+    successes: usize,
+    lines: usize,
+    commits: usize,
+}
+
+impl<'a> Ledger<'a> {
+    pub(super) fn new(setup: &'a Setup, history: &'a History) -> Self {
+        Self {
+            setup,
+            history,
+            accounts: Accounts::new(setup, history),
+        }
+    }
+
+    pub(super) fn violations(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for run in &self.history.runs {
+            let mut verdicts = vec![check_status(run), check_summary(run), self.check_lines(run)];
+            for log in self.history.logs.iter().filter(|it| run.has_end_in(it)) {
+                verdicts.push(self.check_ranges(run, log));
+                verdicts.push(self.check_reasons(run, log));
+                if run.claims_success() {
+                    verdicts.push(self.check_success(run, log));
+                }
+            }
+            let failures = verdicts.into_iter().filter_map(Result::err);
+            all.extend(failures.map(|it| format!("worker {} {it}", run.number)));
+        }
+        for log in &self.history.logs {
+            let verdicts = [self.check_falls(log), self.check_commits(log)];
+            all.extend(verdicts.into_iter().filter_map(Result::err));
+        }
+        all
+    }
+
+    pub(super) fn add_to(&self, totals: &mut Totals) {
+        totals.rounds += 1;
+        for run in &self.history.runs {
+            totals.workers += 1;
+            totals.successes += usize::from(run.claims_success());
+            totals.lines += run.lines.len();
+        }
+        for log in &self.history.logs {
+            totals.commits += log.commits.len();
+        }
+    }
+
+    fn check_lines(&self, run: &Run) -> Verdict {
+        for (tick, line) in &run.lines {
+            let Some((log, message)) = identify(&self.history.logs, line) else {
+                return Err(format!("has printed a line that is no message: {line:?}"));
+            };
+            let is_committed = message.is_decided_at(*tick) && !message.is_aborted;
+            let is_mistaken = mistaken_log(&self.history.logs, run, log, message).is_some();
+            let fault = if is_mistaken && !run.claims_success() {
+                continue;
+            } else if log.created > run.ready {
+                "belongs to a newer topic"
+            } else if message.written > run.ready {
+                "is newer than its job"
+            } else if self.setup.reads_committed && !is_committed {
+                "is not committed by its transaction"
+            } else if !run.is_in_window(message.time) {
+                "is outside its window"
+            } else {
+                continue;
+            };
+            let offset = message.offset;
+            return Err(format!("has printed {offset} of {log}, which {fault}"));
+        }
+        Ok(())
+    }
+
+    fn check_success(&self, run: &Run, log: &Log) -> Verdict {
+        let job = log.messages.iter().filter(|it| self.is_due(run, log, it));
+        let is_accounted = |it: &Message| {
+            if run.uses_group() {
+                self.accounts.is_accounted(log, it, run.ended)
+            } else {
+                self.accounts.has_printed(run, log, it)
+                    || (!self.setup.fails_on_loss && is_reported_before_window(run, log, it))
+            }
+        };
+        let missing = job.clone().filter(|it| !is_accounted(it));
+        if let Some(missing) = describe(missing) {
+            return Err(format!("has succeeded without {missing} of {log}"));
+        }
+        let (losses, start) = (run.losses(log), log.start_at(run.ready));
+        let skipped = job.clone().filter(|it| {
+            it.offset >= start
+                && covers(&losses, it)
+                && !self.accounts.is_printed(log, it, run.ended)
+        });
+        if let Some(skipped) = describe(skipped) {
+            return Err(format!(
+                "has succeeded, although {log} lost {skipped} during the job"
+            ));
+        }
+        let unread = self.unread_from(run, log);
+        let expired = job.clone().filter(|it| {
+            let is_unread = unread.is_some_and(|first| it.offset >= first) || covers(&losses, it);
+            self.setup.fails_on_loss && is_unread && it.offset < log.start_at(run.started)
+        });
+        if let Some(expired) = describe(expired) {
+            return Err(format!(
+                "has succeeded, although {log} lost {expired} before the job"
+            ));
+        }
+        let last = job.map(|it| it.offset).next_back();
+        let last = last.filter(|it| *it >= log.start_at(run.ended) && log.exists_at(run.ended));
+        match (last, log.commit_at(run.ended)) {
+            (Some(last), commit) if run.uses_group() && commit <= Some(last) => Err(format!(
+                "has succeeded with {log} committed at {commit:?}, not after {last}"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the highest offset of the group that a run can have found at its start.
+    fn unread_from(&self, run: &Run, log: &Log) -> Option<i64> {
+        let overlaps = |it: &Run| it.started < run.ready && it.ended > run.started;
+        let is_alone = self.accounts.workers().filter(|it| overlaps(it)).count() == 1;
+        let offset = self
+            .accounts
+            .own_commit_at(log, if is_alone { run.started } else { run.ready });
+        offset.filter(|_| run.uses_group())
+    }
+
+    /// Returns whether a message belongs to the job of a run.
+    fn is_due(&self, run: &Run, log: &Log, message: &Message) -> bool {
+        let is_before = |it: &Message| it.offset <= message.offset;
+        let is_after_transaction = || {
+            let open = log.first_open_at(run.started).filter(|it| is_before(it));
+            let is_reported = || run.reports(&[&log.name(), "transaction is open"]);
+            open.is_some_and(|it| it.is_decided_at(run.ready) || is_reported())
+        };
+        let is_after_future_message = || {
+            let mut earlier = log.messages.iter().take_while(|it| is_before(it));
+            earlier.any(|it| it.time == FUTURE) && run.reports(&[&log.name(), "future"])
+        };
+        message.written < run.started
+            && run.is_in_window(message.time)
+            && !self.accounts.is_hidden(message, run.ended)
+            && !(self.setup.reads_committed && run.uses_group() && is_after_transaction())
+            && !(run.options.until_time.is_some() && is_after_future_message())
+    }
+
+    fn check_ranges(&self, run: &Run, log: &Log) -> Verdict {
+        if !run.options.writes_ranges && run.summary_ranges().is_none() {
+            return Ok(());
+        }
+        let listed = run.listed(log);
+        let visible = log
+            .messages
+            .iter()
+            .filter(|it| !self.accounts.is_hidden(it, run.ended));
+        let (listed, unlisted): (Vec<_>, Vec<_>) = visible.partition(|it| covers(&listed, it));
+        let extra = listed.into_iter();
+        if let Some(extra) = describe(extra.filter(|it| !self.accounts.has_printed(run, log, it))) {
+            return Err(format!("lists {extra} of {log}, which it has not printed"));
+        }
+        let commit = self.accounts.own_commit_at(log, run.ended);
+        let is_committed_by_run = |it: &Message| {
+            let mut others = self
+                .accounts
+                .workers()
+                .filter(|other| other.number != run.number);
+            run.uses_group()
+                && Some(it.offset) < commit
+                && it.offset >= log.start_at(run.ended)
+                && !others.any(|other| {
+                    other.started < run.ended && self.accounts.has_printed(other, log, it)
+                })
+                && log.commit_at(run.started) <= Some(it.offset)
+        };
+        let omitted = unlisted.into_iter().filter(|it| {
+            self.accounts.has_printed(run, log, it)
+                && (run.claims_success() || is_committed_by_run(it))
+        });
+        match describe(omitted) {
+            Some(omitted) => Err(format!("omits {omitted} of {log} from its ranges")),
+            None => Ok(()),
+        }
+    }
+
+    fn check_reasons(&self, run: &Run, log: &Log) -> Verdict {
+        let is_long_deleted = |deleted: Tick| deleted.max(run.held) + NOTICE_LIMIT < run.ended;
+        let commit = self
+            .accounts
+            .own_commit_at(log, run.started)
+            .filter(|_| run.uses_group());
+        let has_lost = log.start_at(run.ended) > commit.unwrap_or(0);
+        let fault = if run.fails_with(log, "the topic was deleted") && log.exists_at(run.ended) {
+            "reports a deletion that has not happened"
+        } else if run.fails_with(log, "the log has lost") && !has_lost {
+            "reports a loss that has not happened"
+        } else if run.fails_with(log, "other members") && log.deleted.is_some_and(is_long_deleted) {
+            "blames other members for the deletion"
+        } else {
+            return Ok(());
+        };
+        Err(format!("{fault} in {log}"))
+    }
+
+    fn check_commits(&self, log: &Log) -> Verdict {
+        for &(tick, offset) in &log.commits {
+            let Some(offset) = offset else { continue };
+            let passed = |log: &Log| {
+                let before = log.messages.iter().filter(|it| it.offset < offset);
+                let beyond = (offset > log.end).then(|| String::from("the end"));
+                describe(before.filter(|it| !self.accounts.is_accounted(log, it, tick))).or(beyond)
+            };
+            let mut earlier = self
+                .accounts
+                .predecessors(log)
+                .filter(|it| it.place == log.place);
+            let is_inherited =
+                tick <= self.accounts.handover(log) && earlier.any(|it| passed(it).is_none());
+            if let Some(passed) = passed(log).filter(|_| !is_inherited) {
+                return Err(format!("{log} is committed at {offset}, past {passed}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_falls(&self, log: &Log) -> Verdict {
+        for pair in log.commits.windows(2) {
+            let ((since, old), (tick, new)) = (pair[0], pair[1]);
+            let is_recreated = || {
+                let mut runs = self.accounts.workers().filter(|it| it.ended > log.created);
+                since <= self.accounts.handover(log) && runs.any(|it| it.reports(&["was deleted"]))
+            };
+            let days = self.accounts.idle_days(tick);
+            if new.is_none() && days < RETENTION_DAYS && since > self.accounts.handover(log) {
+                return Err(format!(
+                    "{log} has lost its offset {days} days after a success"
+                ));
+            }
+            if new.is_some() && new < old && !is_recreated() {
+                return Err(format!("{log} has fallen from {old:?} to {new:?}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether a message was deleted, and the run has reported that its window begins before the log.
+fn is_reported_before_window(run: &Run, log: &Log, message: &Message) -> bool {
+    message.offset < log.start_at(run.ended)
+        && (run.reports(&[&log.name(), "is before the log"]) || covers(&run.losses(log), message))
+}
+
+/// Names some messages. `None` if there are none.
+fn describe<'a>(messages: impl Iterator<Item = &'a Message>) -> Option<String> {
+    let offsets = Vec::from_iter(messages.map(|it| it.offset));
+    let (count, first, last) = (offsets.len(), offsets.first()?, offsets.last()?);
+    Some(format!("{count} messages from {first} to {last}"))
+}
