@@ -1,7 +1,8 @@
 //! The ends of a job belong to the topics that existed at its start.
 
-use kafka_zk_consumer::Event;
 use kafka_zk_consumer::IncompleteReason::TopicDeleted;
+use kafka_zk_consumer::embedded::{Api, ResponseFault};
+use kafka_zk_consumer::{ConsumedOn, ErrorCode, Event};
 
 use super::*;
 
@@ -98,4 +99,32 @@ fn the_end_of_a_replaced_topic_is_no_success() {
 fn create_again(servers: &EmbeddedCluster) {
     servers.create_topic(TOPIC, 1, 1).unwrap();
     produce_numbers(servers, TOPIC, 1, 100..120);
+}
+
+#[test]
+fn a_failed_metadata_request_is_no_deletion() {
+    // Before it releases its partitions, a worker checks whether their topics exist.
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster
+        .offsets_topic(1, 1)
+        .topic(TOPIC, 1, 1)
+        .start()
+        .unwrap();
+    produce_numbers(&cluster, TOPIC, 1, 0..10);
+    let config = broker_config(&cluster.servers(), "g").stop_at_end(true);
+    let config = config.auto_commit_interval(10 * LIMIT);
+    let (_connector, mut stream) = worker(config.consumed_on(ConsumedOn::Return));
+    take(&mut stream, 3);
+    let spoil = |api, code| cluster.spoil_response(0, api, ResponseFault::Error(code));
+    for _ in 0..10_000 {
+        spoil(Api::Metadata, ErrorCode::LeaderNotAvailable).unwrap();
+    }
+    cluster.take_requests();
+    spoil(Api::Heartbeat, ErrorCode::RebalanceInProgress).unwrap();
+    // The offset of a deleted topic would not be committed.
+    let first = wait_for(LIMIT, "the end of the revocation", || {
+        let mut requests = cluster.take_requests().into_iter().map(|(api, _)| api);
+        requests.find(|it| matches!(it, Api::OffsetCommit | Api::JoinGroup))
+    });
+    assert_eq!(first, Api::OffsetCommit);
 }
