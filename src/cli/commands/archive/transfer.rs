@@ -13,6 +13,7 @@ use crate::cli::commands::archive::backlog::Setback;
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::log_mark::{LastMessage, LogMark};
+use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::report::Totals;
 use crate::cli::commands::archive::source::Fetching;
 use crate::cli::commands::archive::stage::{FileRules, Stage};
@@ -44,6 +45,12 @@ pub(super) struct TransferContext<'a> {
     pub(super) ending: &'a Ending,
     pub(super) progress: &'a MessageProgress,
     pub(super) totals: &'a parking_lot::Mutex<Totals>,
+}
+
+/// Why a transfer has stopped before its end, and whether its staged messages may be committed.
+enum EarlyEnd {
+    Keep(Setback),
+    Discard(Setback),
 }
 
 pub(super) struct Transfer<'a> {
@@ -85,42 +92,41 @@ impl<'a> Transfer<'a> {
         stream: Option<&mut MessageStream>,
         end: i64,
     ) -> Result<(), Setback> {
-        let read = stream.map_or(Ok(None), |stream| {
+        let read = stream.map_or(Ok(()), |stream| {
             let read = self.read(stream);
             // Consumes the last batch, for which the shutdown would wait.
             let messages = Some(0);
             let _ = stream.next_batch(BatchLimits { messages, ..BATCH });
             read
         });
+        let Receipt {
+            start, end: staged, ..
+        } = self.stage.receipt;
         let result = match read {
-            Ok(None) if self.fetching.has_identity(self.chain.partition.topic()) => self.cut(end),
+            Ok(()) if self.fetching.has_identity(self.chain.partition.topic()) => self.cut(end),
             // Without an identity of the topic, the stream cannot notice a wiped cluster.
-            Ok(None) => self.confirm().and_then(|()| self.cut(end)),
-            Ok(Some(setback)) if self.stage.receipt.end > self.stage.receipt.start => {
-                let cut = self
-                    .confirm()
-                    .and_then(|()| self.cut(self.stage.receipt.end));
+            Ok(()) => self.confirm().and_then(|()| self.cut(end)),
+            Err(EarlyEnd::Keep(setback)) if staged > start => {
+                let cut = self.confirm().and_then(|()| self.cut(staged));
                 cut.and(Err(setback))
             }
-            Ok(Some(setback)) | Err(setback) => Err(setback),
+            Err(EarlyEnd::Keep(setback) | EarlyEnd::Discard(setback)) => Err(setback),
         };
         self.stage.discard(self.chain);
         result
     }
 
-    /// Returns why the stream has stopped early, if the staged messages are valid nevertheless.
-    fn read(&mut self, stream: &mut MessageStream) -> Result<Option<Setback>, Setback> {
+    fn read(&mut self, stream: &mut MessageStream) -> Result<(), EarlyEnd> {
         while !self.context.ending.is_due() {
             match stream.next_batch(BATCH) {
-                Ok(None) => return Ok(None),
+                Ok(None) => return Ok(()),
                 Ok(Some(batch)) => {
                     self.context.progress.add(batch.len() as u64);
-                    batch.into_iter().try_for_each(|it| self.take(it))?;
+                    let taken = batch.into_iter().try_for_each(|it| self.take(it));
+                    taken.map_err(EarlyEnd::Discard)?;
                     self.lock.show(self.chain.count(), self.stage.receipt.end);
                 }
-                Err(error @ StreamError::Incomplete { .. }) => {
-                    return self.stopped(&error).map(Some);
-                }
+                Err(error @ StreamError::Incomplete { .. }) => return Err(self.stopped(&error)),
                 Err(StreamError::Corrupt { .. } | StreamError::TooLarge { .. }) => {
                     self.has_skipped |= self.context.on_bad_message == OnBadMessage::Skip;
                 }
@@ -128,17 +134,17 @@ impl<'a> Transfer<'a> {
                 Err(_) => {}
             }
         }
-        Ok(Some(Setback::Postponed))
+        Err(EarlyEnd::Keep(Setback::Postponed))
     }
 
     /// Keeps the staged messages unless the log was truncated, because newer messages can then have their offsets.
-    fn stopped(&self, error: &StreamError) -> Result<Setback, Setback> {
+    fn stopped(&self, error: &StreamError) -> EarlyEnd {
         let (partition, end) = (&self.chain.partition, self.stage.receipt.end);
         match incomplete(error) {
             Setback::Changed(reason) if !self.fetching.has_expired(partition, end) => {
-                self.confirm().and(Err(Setback::Failed(reason)))
+                EarlyEnd::Discard(self.confirm().err().unwrap_or(Setback::Failed(reason)))
             }
-            setback => Ok(setback),
+            setback => EarlyEnd::Keep(setback),
         }
     }
 
