@@ -39,7 +39,7 @@ impl<D: Disk> Chain<D> {
 
     /// Finds the last receipt, and writes nothing. Fails if one is missing, given that `least` have existed.
     ///
-    /// Reads only the first and the last receipt, so that a run does not get slower with the years.
+    /// Reads only the first and the last receipt.
     pub(super) fn refresh(&mut self, least: u64) -> io::Result<()> {
         let numbers = self.numbers()?;
         let count = numbers.last().map_or(0, |it| it.saturating_add(1));
@@ -53,6 +53,12 @@ impl<D: Disk> Chain<D> {
             .map(|it| self.receipt(it))
             .transpose()?;
         Ok(())
+    }
+
+    /// Fails if one of the `count` receipts before the last is damaged.
+    pub(super) fn check_recent(&self, count: u64) -> io::Result<()> {
+        let last = self.count().saturating_sub(1);
+        (last.saturating_sub(count)..last).try_for_each(|it| self.receipt(it).map(drop))
     }
 
     /// Publishes the files of the last receipt, and deletes staged files that can never be committed.

@@ -6,7 +6,7 @@ use std::num::NonZero;
 use std::path::{self, Path};
 use std::{io, thread};
 
-use kafka_zk_consumer::{ConsumerConfig, IsolationLevel, TopicFilter, Topics};
+use kafka_zk_consumer::{ConsumerConfig, IsolationLevel, TopicFilter, TopicPartition, Topics};
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
@@ -27,6 +27,9 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
 
+/// The receipts that a run checks although it does not need them. With all, it would get slower with the years.
+const CHECKED_RECEIPTS: u64 = 256;
+
 /// Stores what is new in the topics, or verifies the folder.
 pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(), ExitError> {
     let root = path::absolute(&arguments.folder).map_err(failure)?;
@@ -43,9 +46,7 @@ fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<Run
     let source = Source::connect(&config, &topics, ending)
         .map_err(|error| with_missing_topics(&error, &arguments.topic, &config))?;
     let rules = rules(arguments, &config);
-    let partitions = source.topics.values().flat_map(|it| &it.partitions);
-    let backlogs = partitions.map(|it| Backlog::open(root, it.clone()));
-    let mut backlogs = backlogs.collect::<io::Result<Vec<_>>>().map_err(failure)?;
+    let mut backlogs = open_backlogs(root, &source).map_err(failure)?;
     let mut starts = Starts::read(root).map_err(failure)?;
     check_options(&backlogs, &starts, rules.lines)?;
     // After the receipts, because another worker can have archived newer messages.
@@ -92,6 +93,16 @@ fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<Run
         threads: arguments.streams.unwrap_or_else(cores),
     };
     Ok(worker.run(backlogs, &logs))
+}
+
+fn open_backlogs(root: &Path, source: &Source<'_>) -> io::Result<Vec<Backlog>> {
+    let partitions = Vec::from_iter(source.topics.values().flat_map(|it| &it.partitions));
+    let recent = CHECKED_RECEIPTS / partitions.len().max(1) as u64;
+    let open = |partition: &TopicPartition| {
+        let backlog = Backlog::open(root, partition.clone())?;
+        backlog.chain.check_recent(recent).map(|()| backlog)
+    };
+    partitions.into_iter().map(open).collect()
 }
 
 /// Warns only on a terminal, because a scheduler repeats the command of the first run each night.

@@ -65,10 +65,7 @@ fn a_missing_damaged_or_newer_receipt() {
             fs::write(&path, changed).unwrap();
             let (status, report) = archive.verify(&[]);
             assert!(status == 3 && report.contains(part), "{report}");
-            // A run reads only the first and the last receipt.
-            if number != 1 {
-                archive.refuse(&[], 1, part);
-            }
+            archive.refuse(&[], 1, part);
         }
         fs::write(&path, text).unwrap();
     }
