@@ -79,6 +79,21 @@ fn ambiguous_input_causes_one_warning() {
 }
 
 #[test]
+fn a_property_that_cannot_work_only_warns() {
+    // The release fc53fac ignores these keys.
+    let (_cluster, produce, consume) = cluster();
+    assert_eq!(run(&produce, "one\n").0, 0);
+    for (property, replacement) in [
+        ("value.deserializer=com.example.Avro", "--json"),
+        ("print.epoch=true", "print.offset"),
+    ] {
+        let (status, stdout, stderr) = run(&format!("{consume} --property {property}"), "");
+        assert_eq!((status, stdout.as_str()), (0, "one\n"), "{stderr}");
+        assert!(stderr.contains(replacement), "{stderr}");
+    }
+}
+
+#[test]
 fn a_message_that_is_too_large_names_its_line() {
     let (_cluster, produce, _) = cluster();
     let (status, _, stderr) = run(&produce, &format!("a\n{}\n", "x".repeat(2 << 20)));
@@ -108,14 +123,10 @@ fn an_unusable_option_names_its_replacement() {
             "consume --formatter kafka.coordinator.GroupMetadataManager$OffsetsMessageFormatter",
             "kzc groups describe",
         ),
-        (
-            "consume --property value.deserializer=com.example.Avro",
-            "--json",
-        ),
+        ("consume --value-deserializer com.example.Avro", "--json"),
         ("consume -b h:1 -e", "-e, use --exit-at-end"),
         ("-C -o beginning", "-C, use kzc consume"),
         ("produce -tname", "-t, use --topic"),
-        ("consume --property print.epoch=true", "print.offset"),
         (
             "consume --group g --delete-consumer-offsets",
             "kzc groups delete g",

@@ -148,34 +148,32 @@ impl ConsoleConsumerOptions {
         let fields = match (print, self.formatter) {
             ([_, ..], _) => print.to_vec(),
             ([], Some(FormatterClass::NoOp)) => Vec::new(),
-            ([], _) => printed(&properties)?,
+            ([], _) => printed(&properties),
         };
         let text = |key, default: &str| properties.get(key).unwrap_or(default).as_bytes().to_vec();
-        // A class that kzc lacks is harmless unless its field is printed.
-        let deserializer = |field, class: Option<&str>| {
+        // A class that kzc lacks is harmless unless its field is printed. As in Kafka, the option overrides the keys.
+        let deserializer = |field, option: Option<&str>, keys: &[&str]| {
+            let class = option.or(keys.iter().find_map(|key| properties.get(key)));
             let class = class.filter(|_| fields.contains(&field));
-            let found = class.map(Deserializer::of_class).transpose();
-            found
-                .map(Option::unwrap_or_default)
-                .map_err(ExitError::Usage)
+            match class.map(Deserializer::of_class).transpose() {
+                Err(reason) if option.is_some() => Err(ExitError::Usage(reason)),
+                found => {
+                    let found = found.inspect_err(|it| log::warn!("printing raw bytes: {it}"));
+                    Ok(found.ok().flatten().unwrap_or_default())
+                }
+            }
         };
-        // As in Kafka: the option overrides the property.
-        let of_key = self
-            .key_deserializer
-            .as_deref()
-            .or(properties.get("key.deserializer"));
-        let of_value = self
-            .value_deserializer
-            .as_deref()
-            .or(properties.get("value.deserializer"));
+        let (of_key, of_value) = (&self.key_deserializer, &self.value_deserializer);
         // Kafka's help names the second key, but its formatter reads only the first.
-        let of_headers = properties
-            .get("headers.deserializer")
-            .or(properties.get("header.deserializer"));
+        let of_headers = ["headers.deserializer", "header.deserializer"];
         Ok(OutputFormat::Fields(FieldFormat {
-            of_key: deserializer(OutputField::Key, of_key)?,
-            of_value: deserializer(OutputField::Value, of_value)?,
-            of_headers: deserializer(OutputField::Headers, of_headers)?,
+            of_key: deserializer(OutputField::Key, of_key.as_deref(), &["key.deserializer"])?,
+            of_value: deserializer(
+                OutputField::Value,
+                of_value.as_deref(),
+                &["value.deserializer"],
+            )?,
+            of_headers: deserializer(OutputField::Headers, None, &of_headers)?,
             fields,
             field_separator: text("key.separator", "\t"),
             line_separator: text("line.separator", "\n"),
@@ -185,17 +183,17 @@ impl ConsoleConsumerOptions {
     }
 }
 
-fn printed(properties: &ClassProperties) -> Result<Vec<OutputField>, ExitError> {
+fn printed(properties: &ClassProperties) -> Vec<OutputField> {
     if properties.flag("print.epoch") == Some(true) {
-        return Err(ExitError::Usage(String::from(
-            "print.epoch is not supported; print.partition and print.offset identify a message",
-        )));
+        log::warn!(
+            "print.epoch has no effect; print.partition and print.offset identify a message"
+        );
     }
     let selected = PRINTED.into_iter().filter(|(key, field)| {
         let by_default = *field == OutputField::Value;
         properties.flag(key).unwrap_or(by_default)
     });
-    Ok(selected.map(|(_, field)| field).collect())
+    selected.map(|(_, field)| field).collect()
 }
 
 fn formatter(class: &str) -> Result<FormatterClass, &'static str> {
