@@ -18,8 +18,8 @@ pub(crate) struct MessageId {
     pub(crate) place: usize,
 }
 
-#[cfg(test)]
 impl MessageId {
+    #[inline]
     pub(crate) fn new(epoch: u64, offset: i64, place: usize) -> Self {
         Self {
             epoch,
@@ -65,20 +65,23 @@ struct Returned {
 
 impl Unacknowledged {
     /// Adds a message with one holder. It was returned at `now` or, if that is stale, after the last check.
-    #[inline]
+    #[inline(always)]
     pub(super) fn add(&mut self, id: MessageId, now: Instant) {
-        let at = Some(now).max(self.last_check);
-        let new = Returned { id, at, holders: 1 };
+        let at = Some(self.last_check.map_or(now, |it| it.max(now)));
         if self.ring.back().is_some_and(|last| last.id >= id) {
-            return self.insert(new);
+            return self.insert(id.epoch, id.offset, id.place, at);
         }
-        self.ring.push_back(new);
+        self.ring.push_back(Returned { id, at, holders: 1 });
         self.len += 1;
     }
 
     /// Adds a message out of order, for example after a peek.
+    ///
+    /// Takes the parts of the id, so that they stay in registers. A copy of fields that were just written stalls the CPU.
     #[cold]
-    fn insert(&mut self, new: Returned) {
+    fn insert(&mut self, epoch: u64, offset: i64, place: usize, at: Option<Instant>) {
+        let id = MessageId::new(epoch, offset, place);
+        let new = Returned { id, at, holders: 1 };
         let index = self.ring.partition_point(|it| it.id < new.id);
         match self.ring.get_mut(index).filter(|it| it.id == new.id) {
             Some(entry) if entry.at.is_some() => {
@@ -93,9 +96,19 @@ impl Unacknowledged {
     }
 
     /// Acknowledges a message. Returns `false` if it was acknowledged before, and after a seek or a release.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn acknowledge(&mut self, id: MessageId) -> bool {
-        let Some(entry) = self.find(id) else {
+        // Most applications acknowledge a message before they request the next.
+        if self.ring.len() == 1 && self.ring.front().is_some_and(|it| it.id == id) {
+            self.ring.clear();
+            (self.len, self.abandoned) = (0, 0);
+            return true;
+        }
+        self.acknowledge_among_others(&id)
+    }
+
+    fn acknowledge_among_others(&mut self, id: &MessageId) -> bool {
+        let Some(entry) = self.find(*id) else {
             return false;
         };
         entry.at = None;

@@ -320,7 +320,7 @@ impl PartitionState {
     /// Records that the stream returns a message, with `consumed.on=ack`. Returns `false` if it must not.
     ///
     /// So a rebalance that has stopped the delivery finds all messages for which it must wait.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn on_unacknowledged(&mut self, message: MessageId, now: Instant) -> bool {
         let is_current = self.epoch == message.epoch && self.ownership == Ownership::Owned;
         if is_current {

@@ -197,14 +197,20 @@ impl PartitionTopicInfo {
     }
 
     /// See [`PartitionState::on_unacknowledged`].
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add_unacknowledged(&self, message: MessageId, now: Instant) -> bool {
-        self.update_acks(|state| state.on_unacknowledged(message, now))
+        self.update_acks(
+            #[inline(always)]
+            |state| state.on_unacknowledged(message, now),
+        )
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn acknowledge(&self, message: MessageId) {
-        self.update_acks(|state| state.acks.acknowledge(message));
+        self.update_acks(
+            #[inline(always)]
+            |state| state.acks.acknowledge(message),
+        );
     }
 
     /// Records that a `Message` or an `Acker` of an unacknowledged message was cloned.
@@ -224,7 +230,7 @@ impl PartitionTopicInfo {
     }
 
     /// As [`update`](Self::update), for a change that moves no offset. Faster, because each message needs two.
-    #[inline]
+    #[inline(always)]
     fn update_acks(&self, change: impl FnOnce(&mut PartitionState) -> bool) -> bool {
         let mut state = self.locked();
         let before = state.acks.counts();

@@ -143,7 +143,6 @@ impl Message {
     /// # Ok(())
     /// # }
     /// ```
-    #[inline]
     pub fn ack(&self) {
         self.is_holder.store(false, Ordering::Relaxed);
         acknowledge(&self.buffer.info, self.id_at(&self.raw));
@@ -252,6 +251,7 @@ fn add_holder(info: &PartitionTopicInfo, id: MessageId, of_original: &AtomicBool
     AtomicBool::new(is_holder)
 }
 
+#[inline(always)]
 fn acknowledge(info: &Arc<PartitionTopicInfo>, id: MessageId) {
     if info.queue().in_flight().accept_ack() {
         info.acknowledge(id);
