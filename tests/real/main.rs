@@ -20,6 +20,7 @@ mod brokers;
 mod every_broker;
 mod jvm_members;
 mod manual_queries;
+mod moved_topics;
 mod readme;
 mod security;
 mod servers;

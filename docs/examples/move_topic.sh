@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+# Copies a topic to another cluster, and translates the offsets of its stopped groups. See docs/migration.md.
+set -euo pipefail
+
+fail() { echo "move_topic.sh: $*" >&2 && exit 1; }
+[ $# -ge 4 ] || { echo "usage: move_topic.sh OLD.properties NEW.properties TOPIC GROUP..." >&2 && exit 2; }
+old=(--config "$1") new=(--config "$2") topic=$3 groups=("${@:4}")
+# A file that lacks an address must not get that of the other cluster.
+unset ZOOKEEPER
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+
+# Prints the partition, start and end of each log.
+logs() { kzc topics "$@" -- "$topic" | awk 'NR > 1 { print $2, $(NF - 1), $NF }'; }
+new_end() { logs "${new[@]}" | awk -v p="$1" '$1 == p { print $3 }'; }
+
+# Prints the index of the group, the partition and the offset.
+old_offsets() {
+    for g in "${!groups[@]}"; do
+        kzc groups describe --members --json "${old[@]}" -- "${groups[g]}" >"$work/members" || exit
+        [ ! -s "$work/members" ] || fail "group ${groups[g]} is running; stop its members first"
+        kzc groups export-offsets --csv "${old[@]}" -- "${groups[g]}" |
+            awk -F, -v g="$g" -v t="$topic" '$(NF - 2) == t "" { print g, $(NF - 1), $NF; n++ } END { exit !n }' ||
+            fail "group ${groups[g]} has no offsets of $topic; check the names, and offsets.storage"
+    done
+}
+
+# copy PARTITION START END: copies a range of the old log, and moves $at to the new end.
+copy() {
+    [ "$2" -lt "$3" ] || return 0
+    echo "$topic,$1,$2,$3" | kzc consume "${old[@]}" --ranges - --json --fail-on-data-loss |
+        file=$work/count awk '{ print } END { printf "%.0f\n", NR > ENVIRON["file"] }' |
+        kzc produce "${new[@]}" --topic "$topic" --json --keep-partitions
+    at=$((at + $(<"$work/count")))
+    [ "$(new_end "$1")" = "$at" ] || fail "the copy of $topic/$1 does not end at $at; create it again, and repeat"
+}
+
+logs "${old[@]}" >"$work/old"
+logs "${new[@]}" >"$work/new"
+old_offsets >"$work/offsets"
+! grep -qvE '^[0-9]+ [0-9]+ [0-9]+$' "$work/old" "$work/new" || fail "$topic lacks a leader; see kzc topics"
+[ "$(wc -l <"$work/old")" = "$(wc -l <"$work/new")" ] || fail "the new $topic needs as many partitions as the old one"
+awk '$2 != $3 { exit 1 }' "$work/new" || fail "the new $topic is not empty; create it again"
+awk 'NR == FNR { start[$1] = $2; end[$1] = $3; next } $3 < start[$2] || $3 > end[$2] { exit 1 }' "$work/old" "$work/offsets" ||
+    fail "an offset is outside the old log; see kzc groups describe, and reset it"
+for group in "${groups[@]}"; do
+    # This dry run fails if the group runs on the new cluster.
+    echo "$topic,0,$(new_end 0)" | kzc groups reset-offsets "${new[@]}" --from-file - -- "$group" &>"$work/log" || fail "$(<"$work/log")"
+done
+
+# Each group continues where the new log ends once all before its old offset is copied.
+while read -r partition from end; do
+    at=$(new_end "$partition")
+    while read -r g _ offset; do
+        copy "$partition" "$from" "$offset"
+        from=$offset
+        echo "$topic,$partition,$at" >>"$work/$g.csv"
+    done < <(awk -v p="$partition" '$2 == p' "$work/offsets" | sort -k3,3n)
+    copy "$partition" "$from" "$end"
+done <"$work/old"
+
+logs "${old[@]}" | cut -d' ' -f3 | cmp -s - <(cut -d' ' -f3 "$work/old") || fail "the old $topic has grown; stop its producers, and repeat"
+old_offsets | cmp -s - "$work/offsets" || fail "a group has run during the copy; stop it, and repeat"
+logs "${new[@]}" | cut -d' ' -f2 | cmp -s - <(cut -d' ' -f2 "$work/new") || fail "the new cluster has deleted copies; raise retention.ms, and repeat"
+for g in "${!groups[@]}"; do
+    kzc groups reset-offsets "${new[@]}" --from-file "$work/$g.csv" --execute -- "${groups[g]}"
+done

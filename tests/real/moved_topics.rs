@@ -1,0 +1,127 @@
+//! The script of the migration guide moves a topic and its groups to another cluster.
+
+use std::path::Path;
+use std::{env, fs, iter};
+
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+
+use crate::members::*;
+use crate::support::*;
+
+const GROUPS: [&str; 2] = ["slow", "quick"];
+
+#[test]
+fn groups_of_0_8_2_2_read_their_rest_on_4_4() {
+    let settings = [
+        ("log.retention.check.interval.ms", "300"),
+        ("log.segment.bytes", "2000"),
+        ("log.retention.bytes", "4000"),
+    ];
+    let old = RealCluster::start_with(KafkaVersion::V0_8_2_2, 1, &settings);
+    old.create_topic("orders", 2, 1);
+    for from in (0..300).step_by(20) {
+        produce_to(&old, "orders", 0, from..from + 20);
+    }
+    produce_to(&old, "orders", 1, 1000..1010);
+    let (new, of_old) = (KRaftNode::start("4.4.0"), Operator::of(&old));
+    new.create("orders", 2);
+    // Each segment has 60 messages, and three stay.
+    wait_until(LIMIT, "the last deletion", || {
+        columns(&of_old.run("topics orders", "", 0).0, &[5]) == ["120", "0"]
+    });
+    of_old.import("slow", "orders,0,130\norders,1,10\n");
+    of_old.import("quick", "orders,0,295\norders,1,0\n");
+
+    assert_eq!(move_topic(&old, &new.address()), Ok(()));
+    let rest = rest_of_groups(&new.address());
+    assert_eq!(rest[0], Vec::from_iter(130..300));
+    assert_eq!(rest[1], Vec::from_iter((295..300).chain(1000..1010)));
+}
+
+#[test]
+fn an_offset_in_a_gap_is_translated() {
+    let (old, new) = clusters(1);
+    old.compact("orders", 0, 3..8).unwrap();
+    assert_eq!(move_topic(&old, &new.address(0).to_string()), Ok(()));
+    let rest = rest_of_groups(&new.address(0).to_string());
+    assert_eq!(rest, [vec![2, 8, 9], vec![8, 9]]);
+}
+
+#[test]
+fn nothing_is_copied_if_the_result_would_be_wrong() {
+    let refuse = |old: &EmbeddedCluster, new: &EmbeddedCluster, part| {
+        let logs = || Operator::of_brokers(&new.servers()).run("topics", "", 0).0;
+        let before = logs();
+        let error = move_topic(old, &new.address(0).to_string()).unwrap_err();
+        assert!(error.contains(part), "no {part:?} in {error}");
+        assert_eq!(logs(), before);
+    };
+    let (old, new) = clusters(2);
+    refuse(&old, &new, "as many partitions");
+
+    let (old, new) = clusters(1);
+    for (config, part) in [
+        (steady_config(&old, "quick"), "group quick is running"),
+        (broker_config(&new.servers(), "quick"), "running members"),
+    ] {
+        let member = connect(config);
+        let _stream = only_stream(&member, "orders");
+        refuse(&old, &new, part);
+        shut_down(&member);
+    }
+    old.set_log_start("orders", 0, 3).unwrap();
+    refuse(&old, &new, "outside the old log");
+    new.produce("orders", 0, ["other"]).unwrap();
+    refuse(&old, &new, "is not empty");
+}
+
+/// Returns a cluster with ten messages and both groups, and one whose empty topic has these partitions.
+fn clusters(partitions: i32) -> (EmbeddedCluster, EmbeddedCluster) {
+    let old = quick_cluster().topic("orders", 1, 1).start().unwrap();
+    produce_to(&old, "orders", 0, 0..10);
+    Operator::of(&old).import("slow", "orders,0,2\n");
+    Operator::of(&old).import("quick", "orders,0,5\n");
+    let new = quick_cluster().version(BrokerVersion::V4_4);
+    let new = new.offsets_topic(1, 1).topic("orders", partitions, 1);
+    (old, new.start().unwrap())
+}
+
+/// Runs the script. Returns standard error if it fails.
+fn move_topic(old: &impl Cluster, new: &str) -> Result<(), String> {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name, text: String| fs::write(folder.path().join(name), text).unwrap();
+    let zookeeper = old.connect_string();
+    write(
+        "the old",
+        format!("zookeeper.connect={zookeeper}\nzookeeper.session.timeout.ms=30000"),
+    );
+    write("the new", format!("bootstrap.servers={new}"));
+    let tools = Path::new(env!("CARGO_BIN_EXE_kzc")).parent().unwrap();
+    let path = env::var_os("PATH").unwrap();
+    let path = iter::once(tools.to_owned()).chain(env::split_paths(&path));
+    let output = assert_cmd::Command::new("bash")
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/docs/examples/move_topic.sh"
+        ))
+        .args(["the old", "the new", "orders"])
+        .args(GROUPS)
+        .current_dir(&folder)
+        .env("PATH", env::join_paths(path).unwrap())
+        .timeout(4 * LIMIT)
+        .output()
+        .unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    output.status.success().then_some(()).ok_or(stderr)
+}
+
+/// Returns the sorted numbers that each group reads.
+fn rest_of_groups(broker: &str) -> [Vec<i64>; 2] {
+    GROUPS.map(|group| {
+        let words = format!("consume --topic orders --group {group} --exit-at-end");
+        let (lines, _) = Operator::of_brokers(&[broker.to_owned()]).run(&words, "", 0);
+        let mut numbers = Vec::from_iter(lines.lines().map(|it| it.parse::<i64>().unwrap()));
+        numbers.sort_unstable();
+        numbers
+    })
+}
