@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crossbeam_channel::Receiver;
 use parking_lot::Mutex;
 
 use crate::embedded::acceptor::Acceptor;
@@ -75,6 +76,14 @@ impl EmbeddedZooKeeper {
     /// Returns all sessions, oldest first.
     pub fn sessions(&self) -> Vec<SessionInfo> {
         self.server.database().session_infos()
+    }
+
+    /// Returns a channel that receives the path and data of each node that is created or set.
+    ///
+    /// Unlike a watch, it also reports data that the next write replaces at once. While 10,000
+    /// writes wait in the channel, it omits further ones.
+    pub fn record_writes(&self) -> Receiver<(String, Vec<u8>)> {
+        self.server.database().record_writes()
     }
 
     /// Expires a session at once: deletes its ephemeral nodes and closes its connection.

@@ -6,6 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
+
 use crate::embedded::zookeeper::data::data_tree::DataTree;
 use crate::embedded::zookeeper::data::journal::Journal;
 use crate::embedded::zookeeper::data::local_event::LocalEvent;
@@ -21,6 +23,12 @@ use crate::embedded::zookeeper::data::watch_manager::{
 };
 use crate::embedded::zookeeper::outbox::Outbox;
 use crate::embedded::zookeeper::wire::reply;
+
+/// Maximum number of recorded writes that wait for their receiver.
+const RECORDED_WRITES: usize = 10_000;
+
+/// The path of a node, and its new data.
+type RecordedWrite = (String, Vec<u8>);
 
 /// The nodes, sessions and watches of a server.
 ///
@@ -38,6 +46,7 @@ pub(crate) struct Database {
     journal: Option<Journal>,
     /// The frozen state of isolated connections, by watcher. See [`isolate`](Self::isolate).
     isolated: HashMap<WatcherId, Database>,
+    recorders: Vec<Sender<RecordedWrite>>,
 }
 
 impl Database {
@@ -64,6 +73,7 @@ impl Database {
             sinks: HashMap::new(),
             journal: None,
             isolated: HashMap::new(),
+            recorders: Vec::new(),
         }
     }
 
@@ -76,6 +86,13 @@ impl Database {
         self.next_watcher += 1;
         self.sinks.insert(self.next_watcher, sink);
         self.next_watcher
+    }
+
+    /// Returns a channel that receives all later writes of data.
+    pub(crate) fn record_writes(&mut self) -> Receiver<RecordedWrite> {
+        let (sender, receiver) = bounded(RECORDED_WRITES);
+        self.recorders.push(sender);
+        receiver
     }
 
     /// Removes a watcher, and detaches it from its session.
@@ -318,6 +335,14 @@ impl Database {
     }
 
     fn publish(&mut self, change: &Change) {
+        if let Change::Created { path, .. } | Change::DataSet { path, .. } = change
+            && let Ok(node) = self.tree.get(path)
+        {
+            self.recorders.retain(|recorder| {
+                let write = (path.clone(), node.data.clone().unwrap_or_default());
+                !matches!(recorder.try_send(write), Err(TrySendError::Disconnected(_)))
+            });
+        }
         for (watcher, kind, path) in self.watches.fire(change) {
             self.notify(watcher, kind, path);
         }

@@ -38,6 +38,21 @@ fn a_local_session_supports_all_operations() {
 }
 
 #[test]
+fn records_each_successful_write_in_order() {
+    let server = start();
+    let session = server.local_session();
+    session.create("/earlier", b"", Persistent).unwrap();
+    let writes = server.record_writes();
+    session.create("/a", b"7", Persistent).unwrap();
+    session.set("/a", b"3", None).unwrap();
+    session.set("/a", b"rejected", Some(0)).unwrap_err();
+    session.set("/a", b"8", None).unwrap();
+    session.delete("/a", None).unwrap();
+    let expected = [b"7", b"3", b"8"].map(|data| (String::from("/a"), data.to_vec()));
+    assert_eq!(Vec::from_iter(writes.try_iter()), expected);
+}
+
+#[test]
 fn ephemeral_nodes_end_with_their_session() {
     let server = start();
     let other = ZooKeeperShell::connect(&server.connect_string());
