@@ -5,6 +5,8 @@ use clap_complete::Shell;
 
 use crate::cli::commands::admin::arguments as admin;
 use crate::cli::commands::archive::arguments::{ARCHIVE_EXAMPLE, ArchiveArguments};
+#[cfg(feature = "embedded")]
+use crate::cli::commands::drill::arguments::{DRILL_EXAMPLE, DrillArguments};
 use crate::cli::consume_arguments::{
     CONSUME_EXAMPLE, CONSUME_USAGE, ConsumeArguments, PERF_EXAMPLE, PERF_USAGE, PerfArguments,
 };
@@ -55,7 +57,7 @@ Exit status:
   0    ended by a limit, the end, a timeout, a signal or a closed pipe
   1    failed, or a timeout or a signal cut a batch job or the input short
   2    unusable command line or configuration
-  3    `groups check` or `archive --verify` found problems
+  3    `groups check`, `archive --verify` or `drill` found problems
   129  ended immediately by SIGHUP
   130  ended immediately by SIGINT: the second one, or before the connection
   143  ended immediately by SIGTERM";
@@ -97,6 +99,10 @@ pub(crate) enum Command {
     #[cfg(feature = "embedded")]
     #[command(after_long_help = crate::cli::embedded_arguments::DEV_CLUSTER_EXAMPLE)]
     DevCluster(DevClusterArguments),
+    /// Test any consumer program with crashes and other faults
+    #[cfg(feature = "embedded")]
+    #[command(after_long_help = DRILL_EXAMPLE)]
+    Drill(DrillArguments),
     /// Print shell completions
     #[command(after_long_help = COMPLETIONS_EXAMPLE)]
     Completions {

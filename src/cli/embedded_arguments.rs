@@ -136,7 +136,7 @@ impl FromStr for TopicArgument {
 }
 
 /// Parses a supported version of Kafka, or a release of it, such as 0.8.2.2.
-fn kafka_version(text: &str) -> Result<BrokerVersion, String> {
+pub(crate) fn kafka_version(text: &str) -> Result<BrokerVersion, String> {
     let known = BrokerVersion::VARIANTS;
     let found = known.iter().find(|version| {
         let rest = text.strip_prefix(&version.to_string());

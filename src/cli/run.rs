@@ -15,6 +15,8 @@ use crate::cli::commands::consume::kcat_options::with_kcat_tips;
 use crate::cli::commands::demo::demo;
 #[cfg(feature = "embedded")]
 use crate::cli::commands::dev_cluster::dev_cluster;
+#[cfg(feature = "embedded")]
+use crate::cli::commands::drill::drill;
 use crate::cli::commands::perf::perf;
 use crate::cli::commands::produce::produce;
 use crate::cli::ending::Ending;
@@ -63,6 +65,8 @@ fn dispatch(command: &Command) -> Result<(), ExitError> {
         Command::Demo(arguments) => demo(arguments, &ending),
         #[cfg(feature = "embedded")]
         Command::DevCluster(arguments) => dev_cluster(arguments, &ending),
+        #[cfg(feature = "embedded")]
+        Command::Drill(arguments) => drill(arguments, &ending),
         Command::Completions { shell } => completions(*shell),
     }
 }

@@ -7,6 +7,7 @@
 //! - `admin`: shows and changes groups, and lists topics
 //! - `dev_cluster`: runs a cluster until a signal
 //! - `demo`: shows a group on a cluster with failures
+//! - `drill`: runs any consumer program under faults, and checks its output
 
 pub(crate) mod admin;
 pub(crate) mod archive;
@@ -15,6 +16,8 @@ pub(crate) mod consume;
 pub(crate) mod demo;
 #[cfg(feature = "embedded")]
 pub(crate) mod dev_cluster;
+#[cfg(feature = "embedded")]
+pub(crate) mod drill;
 pub(crate) mod perf;
 mod perf_report;
 mod process_usage;

@@ -11,6 +11,8 @@ mod console_tools;
 mod consume;
 #[cfg(feature = "embedded")]
 mod dev_cluster;
+#[cfg(all(feature = "embedded", target_os = "linux"))]
+mod drill;
 #[cfg(feature = "embedded")]
 mod ending;
 #[cfg(feature = "embedded")]

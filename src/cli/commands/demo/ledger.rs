@@ -9,7 +9,7 @@ use crate::cli::commands::demo::report::{LeaderChange, Rebalance, Report};
 
 /// A record of all messages, shared by the writer and the members.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(crate) struct Ledger {
     records: Mutex<Records>,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct MessageCounts {
 }
 
 impl Ledger {
-    pub(super) fn allocate(&self, count: usize) -> Vec<usize> {
+    pub(crate) fn allocate(&self, count: usize) -> Vec<usize> {
         let mut records = self.records.lock();
         let first = records.messages.len();
         let end = first.saturating_add(count);
@@ -48,7 +48,7 @@ impl Ledger {
         (first..end).collect()
     }
 
-    pub(super) fn written(&self, numbers: &[usize]) {
+    pub(crate) fn written(&self, numbers: &[usize]) {
         let records = &mut *self.records.lock();
         for number in numbers {
             if let Some(message) = records.messages.get_mut(*number)
@@ -61,7 +61,7 @@ impl Ledger {
     }
 
     /// Records a message that a member read. `number` is `None` if the value is not a number.
-    pub(super) fn read(&self, number: Option<usize>, partition: i32, offset: i64) {
+    pub(crate) fn read(&self, number: Option<usize>, partition: i32, offset: i64) {
         let records = &mut *self.records.lock();
         let report = &mut records.report;
         let Some(message) = number.and_then(|number| records.messages.get_mut(number)) else {
@@ -106,7 +106,7 @@ impl Ledger {
         }
     }
 
-    pub(super) fn report(&self) -> Report {
+    pub(crate) fn report(&self) -> Report {
         let records = self.records.lock();
         let lost = |message: &MessageRecord| message.is_written && message.read_at.is_none();
         let numbered = (0..).zip(&records.messages);

@@ -112,7 +112,10 @@ impl Rounds {
         let sets = self
             .pending
             .iter()
-            .map(|(partition, numbers)| Ok((*partition, message_set(numbers)?)))
+            .map(|(partition, numbers)| {
+                let values = numbers.iter().map(usize::to_string);
+                Ok((*partition, message_set(MessageSetBuilder::new(), values)?))
+            })
             .collect::<Result<_, Error>>();
         let failures = match sets {
             Ok(sets) => self.producer.send(sets),
@@ -132,11 +135,13 @@ impl Rounds {
     }
 }
 
-/// Builds a message set. The value of each message is its number in decimal digits.
-fn message_set(numbers: &[usize]) -> Result<MessageSet, Error> {
-    let mut builder = MessageSetBuilder::new();
-    for (offset, number) in (0..).zip(numbers) {
-        builder.message(offset, None, Some(number.to_string().as_bytes()))?;
+/// Builds a set of messages without keys.
+pub(crate) fn message_set(
+    mut builder: MessageSetBuilder,
+    values: impl Iterator<Item = String>,
+) -> Result<MessageSet, Error> {
+    for (offset, value) in (0..).zip(values) {
+        builder.message(offset, None, Some(value.as_bytes()))?;
     }
     builder.build()
 }

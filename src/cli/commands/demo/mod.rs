@@ -26,3 +26,5 @@ mod screen;
 mod status;
 
 pub(crate) use demonstration::demo;
+pub(crate) use ledger::Ledger;
+pub(crate) use message_writer::message_set;

@@ -14,15 +14,15 @@ const LISTED: usize = 10;
 
 /// Counts of messages, with all rebalances and leader changes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Report {
+pub(crate) struct Report {
     /// Messages that a broker acknowledged.
     pub(super) written: u64,
     /// Different messages that any member read.
-    pub(super) read: u64,
+    pub(crate) read: u64,
     /// Numbers of the messages that were acknowledged but never read.
-    pub(super) lost: Vec<usize>,
+    pub(crate) lost: Vec<usize>,
     /// Repeated deliveries of the same messages.
-    pub(super) repeated: u64,
+    pub(crate) repeated: u64,
     /// Second copies, written because an acknowledgement did not arrive.
     pub(super) rewritten: u64,
     /// Messages that were read but never written.

@@ -1,0 +1,52 @@
+//! The command line of `kzc drill`.
+
+use std::ffi::OsString;
+
+use clap::{Args, ValueEnum};
+use kafka_zk_consumer::embedded::BrokerVersion;
+
+use crate::cli::embedded_arguments::kafka_version;
+
+pub(crate) const DRILL_EXAMPLE: &str = "\
+Examples:
+  kzc drill -- sh -c 'kzc consume --config $CONSUMER_PROPERTIES --topic $TOPIC'
+  kzc drill crash zombie --kafka-version 4.4 -- python3 consumer.py
+
+The program gets $ZOOKEEPER, $BROKERS, $TOPIC, $GROUP, and the path of a
+property file in $CONSUMER_PROPERTIES. When it has processed a message, it must
+print a line with the value, and flush. Other output is ignored.
+
+The exit status is 3 if a drill fails, and 1 if the command cannot be started.";
+
+#[derive(Args, Debug)]
+pub(crate) struct DrillArguments {
+    /// Drills to run; by default all
+    #[arg(value_name = "NAME")]
+    pub(super) drills: Vec<Drill>,
+
+    /// Kafka version of the brokers
+    ///
+    /// Takes the versions of `kzc dev-cluster`. With 4.4 there is no ZooKeeper, and the brokers coordinate the group.
+    #[arg(long, value_name = "VERSION", default_value = "0.8.2", value_parser = kafka_version)]
+    pub(super) kafka_version: BrokerVersion,
+
+    /// Program to test, with its arguments
+    #[arg(value_name = "COMMAND", last = true, required = true)]
+    pub(super) command: Vec<OsString>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Drill {
+    /// Compressed batches: each message once, and in order
+    Read,
+    /// One broker is silent: the other partitions continue
+    SlowBroker,
+    /// A leader dies: no message is lost or repeated
+    Leader,
+    /// SIGKILL and a restart: no message is lost
+    Crash,
+    /// A second copy comes and goes: the copies share the partitions
+    Join,
+    /// SIGSTOP beyond the session: no commit goes back
+    Zombie,
+}

@@ -1,0 +1,186 @@
+//! The steps and rules of each drill.
+
+use std::time::Duration;
+
+use kafka_zk_consumer::embedded::ConnectionFault;
+use kafka_zk_consumer::protocol::Codec;
+use rustix::process::Signal;
+
+use crate::cli::commands::drill::arguments::Drill;
+use crate::cli::commands::drill::drill_cluster::{BROKERS, VICTIM};
+use crate::cli::commands::drill::drill_history::DrillRule::{
+    self, CommitsAdvance, InOrder, Once, Resumes,
+};
+use crate::cli::commands::drill::drill_run::{ALL_PARTITIONS, DrillEnd, DrillRun};
+
+/// Messages for each partition in a batch.
+const BATCH: usize = 10;
+
+/// Batches in a backlog. Together they are several times as large as a pipe.
+const BACKLOG: usize = 5;
+
+/// Time for a commit that is due: four times `auto.commit.interval.ms`.
+const COMMIT_TIME: Duration = Duration::from_secs(2);
+
+/// Time for a copy to exit after a signal.
+const EXIT_TIME: Duration = Duration::from_secs(5);
+
+type DrillSteps = fn(&mut DrillRun<'_>) -> Result<(), DrillEnd>;
+
+pub(super) struct DrillScript {
+    steps: DrillSteps,
+    pub(super) rules: &'static [DrillRule],
+    /// The anchor of the section in docs/tour.md that explains a failure.
+    pub(super) section: &'static str,
+}
+
+impl DrillScript {
+    pub(super) fn of(drill: Drill) -> Self {
+        let (steps, rules, section): (DrillSteps, &[DrillRule], _) = match drill {
+            Drill::Read => (read, &[Once, InOrder], "why-two-offsets"),
+            Drill::SlowBroker => (slow_broker, &[], "why-a-thread-for-each-broker"),
+            Drill::Leader => (leader, &[Once], "what-happens-when-a-leader-moves"),
+            Drill::Crash => (crash, &[Resumes], "why-two-offsets"),
+            Drill::Join => (join, &[], "the-range-rule"),
+            Drill::Zombie => (zombie, &[CommitsAdvance], "refinements"),
+        };
+        Self {
+            steps,
+            rules,
+            section,
+        }
+    }
+
+    /// Runs the steps between the start and the end that all drills share.
+    pub(super) fn play(&self, run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+        run.write(BATCH)?;
+        let end = run.write(BATCH)?;
+        run.start_copy()?;
+        run.reach(ALL_PARTITIONS, end, "")?;
+        (self.steps)(run)?;
+        run.finish()
+    }
+}
+
+fn read(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    run.codec = Some(Codec::Gzip);
+    rounds(run, ALL_PARTITIONS, 3, "")
+}
+
+fn slow_broker(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    let mut others = ALL_PARTITIONS.to_vec();
+    others.retain(|partition| partition % usize::from(BROKERS) != usize::from(VICTIM));
+    let silence = ConnectionFault::Silence;
+    run.cluster.embedded.disturb(VICTIM.into(), silence)?;
+    // A single thread can pass the first rounds, before its next request to the victim.
+    let context = format!(" while broker {VICTIM}, which is not its leader, was silent");
+    let result = rounds(run, &others, 5, &context);
+    run.cluster.embedded.heal(VICTIM.into())?;
+    result
+}
+
+fn leader(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    run.write(BATCH)?;
+    run.cluster.embedded.kill(VICTIM.into())?;
+    // A write would fail before the election.
+    run.trickles = false;
+    run.wait(run.patience, |run| run.cluster.has_replaced_victim())?;
+    run.trickles = true;
+    let context = format!(" after broker {VICTIM} was killed");
+    rounds(run, ALL_PARTITIONS, 2, &context)
+}
+
+fn crash(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    // Without a commit the drill continues, because the program can store its offsets elsewhere.
+    run.wait(run.patience, |run| run.history.has_committed(1))?;
+    let start = run.history.written();
+    enter_backlog(run, 60)?;
+    // A commit within the backlog shows which offset the program stores.
+    run.wait(COMMIT_TIME / 2, |run| {
+        run.history.highest_commit() > Some(start)
+    })?;
+    kill(run, 1, "was killed")?;
+    run.start_copy()
+}
+
+fn join(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    run.start_copy()?;
+    // The check needs new messages, so a slow program must first print the old ones.
+    rounds(run, ALL_PARTITIONS, 1, " after copy 2 had joined")?;
+    run.wait(run.patience, |run| run.history.unshared().is_none())?;
+    if let Some(story) = run.history.unshared() {
+        return Err(DrillEnd::Failed(story));
+    }
+    run.write(BATCH)?;
+    run.signal(2, Signal::TERM, "got SIGTERM");
+    run.wait(EXIT_TIME, |run| run.has_ended(2))?;
+    kill(run, 2, "got SIGTERM")?;
+    rounds(run, ALL_PARTITIONS, 1, " after copy 2 had left")
+}
+
+fn zombie(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    enter_backlog(run, 20)?;
+    run.signal(1, Signal::STOP, "was stopped");
+    run.start_copy()?;
+    let end = run.write(BATCH)?;
+    run.reach(ALL_PARTITIONS, end, " while copy 1 was stopped")?;
+    run.wait(run.patience, |run| run.history.has_committed(end))?;
+    run.signal(1, Signal::CONT, "was stopped beyond its session");
+    // The slow pipe keeps copy 1 within the backlog, so each commit of its position goes back.
+    run.wait(COMMIT_TIME, |run| run.has_ended(1))?;
+    run.set_slow(1, false);
+    // Copy 1 can also commit in its next rebalance. It need not join again, so a timeout is no failure.
+    let has_settled = |run: &DrillRun<'_>| run.has_ended(1) || run.history.unshared().is_none();
+    run.wait(run.patience, has_settled).map(drop)
+}
+
+/// Writes `count` batches, each after the copies have printed the previous one from `partitions`.
+fn rounds(
+    run: &mut DrillRun<'_>,
+    partitions: &[usize],
+    count: usize,
+    context: &str,
+) -> Result<(), DrillEnd> {
+    for _ in 0..count {
+        let end = run.write(BATCH)?;
+        run.reach(partitions, end, context)?;
+    }
+    Ok(())
+}
+
+/// Writes a backlog, and slowly reads `lines` of it, so that copy 1 has fetched more than it can print.
+fn enter_backlog(run: &mut DrillRun<'_>, lines: usize) -> Result<(), DrillEnd> {
+    run.set_slow(1, true);
+    let goal = run.printed(1) + lines;
+    for _ in 0..BACKLOG {
+        run.write(BATCH)?;
+    }
+    // A program with much other output does not reach the goal, but it is in the middle of its work too.
+    run.wait(run.patience / 3, |run| run.printed(1) >= goal)
+        .map(drop)
+}
+
+/// Kills a copy, and reads the lines that are still in its pipe. They count as processed.
+fn kill(run: &mut DrillRun<'_>, copy: usize, words: &'static str) -> Result<(), DrillEnd> {
+    run.signal(copy, Signal::KILL, words);
+    run.set_slow(copy, false);
+    run.wait(EXIT_TIME, |run| run.has_ended(copy)).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum;
+
+    use super::*;
+
+    #[test]
+    fn each_drill_names_a_section_of_the_tour() {
+        let tour = include_str!("../../../../docs/tour.md").to_lowercase();
+        let headings = tour.lines().filter_map(|line| line.strip_prefix("## "));
+        let anchors = Vec::from_iter(headings.map(|it| it.replace('?', "").replace(' ', "-")));
+        for drill in Drill::value_variants() {
+            let section = DrillScript::of(*drill).section;
+            assert!(anchors.iter().any(|it| it == section), "{section}");
+        }
+    }
+}
