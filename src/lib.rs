@@ -103,6 +103,8 @@ mod documents {
     #[cfg(feature = "async")]
     #[doc = include_str!("../docs/async.md")]
     struct AsyncGuide;
+    #[doc = include_str!("../docs/labs.md")]
+    struct Labs;
     #[doc = include_str!("../README.md")]
     struct Readme;
 }

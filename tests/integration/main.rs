@@ -39,6 +39,8 @@ mod group;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod jobs;
 #[cfg(all(feature = "cli", feature = "embedded"))]
+mod labs;
+#[cfg(all(feature = "cli", feature = "embedded"))]
 mod offsets;
 #[cfg(all(feature = "cli", feature = "embedded"))]
 mod on_embedded;

@@ -1,0 +1,6 @@
+//! The programs of docs/labs.md, under `kzc drill` and beside `kzc consume`.
+
+mod classic;
+mod classic_group;
+mod programs;
+mod wrong_consumers;

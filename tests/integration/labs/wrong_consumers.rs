@@ -1,0 +1,130 @@
+//! The mistakes of labs 1 and 4. Each test runs itself under a drill, and is then the consumer.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_zk_consumer::net::{BrokerAddress, SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::{FetchRequest, OffsetCommitPartition, OffsetCommitRequest};
+use kafka_zk_consumer::{
+    ConsumerConfig, ConsumerConnector, OffsetsStorage, RebalanceListener, TopicPartition,
+};
+use parking_lot::Mutex;
+
+use super::programs::assert_fails;
+
+/// Set in the process that is the consumer.
+const IS_CONSUMER: &str = "KZC_WRONG_CONSUMER";
+
+#[test]
+fn one_thread_fails_slow_broker() {
+    if env::var_os(IS_CONSUMER).is_some() {
+        return fetch_in_one_thread();
+    }
+    assert_fails(
+        "slow-broker",
+        &as_consumer("one_thread_fails_slow_broker"),
+        "stalled",
+    );
+}
+
+#[test]
+fn unfenced_commit_fails_zombie() {
+    if env::var_os(IS_CONSUMER).is_some() {
+        return consume_with_a_late_commit();
+    }
+    assert_fails(
+        "zombie",
+        &as_consumer("unfenced_commit_fails_zombie"),
+        "went back",
+    );
+}
+
+/// Returns the command that runs a test of this file as the consumer.
+fn as_consumer(test: &str) -> [String; 6] {
+    [
+        "env".into(),
+        format!("{IS_CONSUMER}=1"),
+        env::current_exe().unwrap().display().to_string(),
+        format!("labs::wrong_consumers::{test}"),
+        "--exact".into(),
+        "--nocapture".into(),
+    ]
+}
+
+/// Fetches from each leader in turn.
+fn fetch_in_one_thread() {
+    let topic = env::var("TOPIC").unwrap();
+    let metadata = any_broker().topic_metadata(&[&topic]).unwrap();
+    let mut partitions = Vec::new();
+    for it in &metadata.topics[0].partitions {
+        let mut brokers = metadata.brokers.iter();
+        let leader = brokers.find(|broker| Some(broker.id) == it.leader).unwrap();
+        let name = TopicPartition::new(topic.as_str(), it.partition);
+        partitions.push((connect(leader.address.clone()), name, 0));
+    }
+    loop {
+        for (leader, name, fetched) in &mut partitions {
+            let mut request = FetchRequest::default().fetch(name.clone(), *fetched, 1 << 20);
+            (request.min_bytes, request.max_wait) = (1, Duration::from_millis(10));
+            let response = leader.fetch(&request).unwrap();
+            for message in response.partitions[0].message_set.messages() {
+                let message = message.unwrap();
+                if message.offset >= *fetched {
+                    println!("{}", String::from_utf8_lossy(&message.value.unwrap()));
+                    *fetched = message.offset + 1;
+                }
+            }
+        }
+    }
+}
+
+/// Is a correct member, except for its listener.
+fn consume_with_a_late_commit() {
+    let config = ConsumerConfig::from_properties_file(env::var("CONSUMER_PROPERTIES").unwrap());
+    let connector = ConsumerConnector::connect(config.unwrap()).unwrap();
+    let consumed = Arc::default();
+    connector
+        .set_rebalance_listener(LateCommit(Arc::clone(&consumed)))
+        .unwrap();
+    let stream = connector.create_message_stream(env::var("TOPIC").unwrap().as_str());
+    for message in stream.unwrap().flatten() {
+        println!("{}", String::from_utf8_lossy(message.value().unwrap()));
+        consumed
+            .lock()
+            .insert(message.topic_partition().clone(), message.offset() + 1);
+    }
+}
+
+/// Commits the consumed offsets through a broker after the session has ended.
+struct LateCommit(Arc<Mutex<BTreeMap<TopicPartition, i64>>>);
+
+impl RebalanceListener for LateCommit {
+    fn on_lost(&mut self, _: &[TopicPartition]) {
+        let consumed = self.0.lock().clone().into_iter();
+        let partitions = consumed.map(|(topic_partition, offset)| OffsetCommitPartition {
+            topic_partition,
+            offset,
+            timestamp: None,
+            metadata: None,
+        });
+        let request = OffsetCommitRequest {
+            group: env::var("GROUP").unwrap(),
+            partitions: partitions.collect(),
+            ..OffsetCommitRequest::default()
+        };
+        any_broker()
+            .commit_offsets(&request, OffsetsStorage::ZooKeeper)
+            .unwrap();
+    }
+}
+
+fn any_broker() -> SimpleConsumer {
+    let brokers = env::var("BROKERS").unwrap();
+    connect(brokers.split(',').next().unwrap().parse().unwrap())
+}
+
+fn connect(address: BrokerAddress) -> SimpleConsumer {
+    SimpleConsumer::new(address, SimpleConsumerOptions::default()).unwrap()
+}
