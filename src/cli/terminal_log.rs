@@ -47,7 +47,8 @@ pub(crate) fn start_log(arguments: &Arguments) {
     let level = match arguments.verbose {
         0 => LevelFilter::Warn,
         1 => LevelFilter::Info,
-        _ => LevelFilter::Debug,
+        2 => LevelFilter::Debug,
+        _ => LevelFilter::Trace,
     };
     let mut builder = env_logger::Builder::new();
     if env::var_os("RUST_LOG").is_none() {

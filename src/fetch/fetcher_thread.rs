@@ -84,6 +84,7 @@ impl Fetcher {
         idle_pause: Option<Duration>,
         stop: &StopSignal,
     ) -> Pause {
+        log::trace!("{}", self.describe(request));
         let mut sink = ResponseSink::new(&self.round, &self.context);
         let result = self
             .consumer
@@ -133,6 +134,18 @@ impl Fetcher {
             context,
         };
         (fetcher, round)
+    }
+
+    /// Describes a request for the log, with the idle partitions that the session adds.
+    fn describe(&self, request: &FetchRequest) -> String {
+        let all = request.partitions.iter().chain(self.session.kept());
+        let positions = all.map(|it| format!("{} at {}", it.topic_partition, it.fetch_offset));
+        format!(
+            "{} fetches {} from broker {}",
+            self.context.config().client_id(),
+            Vec::from_iter(positions).join(", "),
+            self.broker.id
+        )
     }
 
     /// Records a possible restart of the broker, which can lose the end of its logs.

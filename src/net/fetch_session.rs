@@ -79,6 +79,11 @@ impl FetchSession {
         self.unsettled.insert(of);
     }
 
+    /// Returns the partitions that each request wants.
+    pub(crate) fn kept(&self) -> impl Iterator<Item = &FetchPartition> {
+        self.kept.values()
+    }
+
     /// Returns the sizes of the kept partitions together with `wanted`.
     pub(super) fn sizes_with(&self, wanted: &[FetchPartition]) -> RequestedSizes {
         self.kept_sizes.with(wanted)

@@ -323,6 +323,10 @@ impl Committer {
                     if let Some(owned) = owned.partitions.get(partition) {
                         owned.info.update(|state| state.commits.set_stored(*offset));
                     }
+                    log::trace!(
+                        "{} commits {partition} at {offset}",
+                        self.context.config.client_id()
+                    );
                     committed.push((partition.clone(), *offset));
                 }
                 Err(error) => failed.push((partition.clone(), error)),

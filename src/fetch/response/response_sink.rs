@@ -99,10 +99,16 @@ impl<'a> ResponseSink<'a> {
             return;
         }
         let bytes = u64::try_from(chunk.message_set.len()).unwrap_or(0);
-        let info = Arc::clone(&chunk.info);
+        let (info, first) = (Arc::clone(&chunk.info), chunk.ticket.offset);
         if !info.enqueue(chunk, next) {
             return;
         }
+        log::trace!(
+            "{} enqueues {} from {first} to {}, {bytes} bytes",
+            self.context.config().client_id(),
+            info.topic_partition(),
+            next.saturating_sub(1)
+        );
         self.context.stats().bytes.add(bytes);
         if !std::mem::replace(&mut self.parts.is_delivered, true) {
             self.context.stats().chunks.increment();

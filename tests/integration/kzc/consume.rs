@@ -460,3 +460,20 @@ fn all_missing_topics_are_named() {
         );
     }
 }
+
+#[test]
+fn third_v_logs_each_fetch_enqueue_and_commit() {
+    let cluster = cluster(1);
+    fill(&cluster, 0, "m", 3);
+    let log =
+        |group, level| read_to_the_end(&cluster, &["--group", group, "--from-beginning", level]).1;
+    let traced = log("g", "-vvv");
+    for line in [
+        "trace: g fetches orders/0 at 0 from broker 0\n",
+        "trace: g enqueues orders/0 from 0 to 2, 84 bytes\n",
+        "trace: g commits orders/0 at 3\n",
+    ] {
+        assert!(traced.contains(line), "no {line:?} in\n{traced}");
+    }
+    assert!(!log("h", "-vv").contains("trace"));
+}

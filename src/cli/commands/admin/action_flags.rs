@@ -36,7 +36,7 @@ const UNSUPPORTED: [(&str, &str); 3] = [
 
 /// Converts `kzc groups --describe` and the like into a subcommand. Returns other command lines unchanged.
 pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>, Error> {
-    let is_verbose = |word: &OsString| ["-v", "-vv", "--verbose"].contains(&name_of(word));
+    let is_verbose = |word: &OsString| ["-v", "-vv", "-vvv", "--verbose"].contains(&name_of(word));
     let mut commands = (1..).zip(&words).skip(1).filter(|(_, it)| !is_verbose(it));
     let fail = |text: String| Err(invalid(text));
     let start = match (commands.next(), commands.next()) {
