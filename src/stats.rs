@@ -129,6 +129,10 @@ pub struct PartitionStats {
     pub committed: Option<i64>,
     /// End of the replicated log, as of the last fetch.
     pub high_watermark: Option<i64>,
+    /// Message sets in the queue of the partition's stream, of any partition (`FetchQueueSize`).
+    ///
+    /// From `queued.max.message.chunks` on, the fetchers omit the partition.
+    pub queued_chunks: usize,
     /// Messages without an acknowledgement. 0 unless [`consumed.on`](crate::ConsumedOn) is `ack`.
     pub unacknowledged: usize,
     /// Unacknowledged messages that the application has [dropped](crate::Event::MessageAbandoned).
@@ -238,6 +242,7 @@ mod tests {
             consumed: Some(5),
             committed: None,
             high_watermark: Some(10),
+            queued_chunks: 0,
             unacknowledged: 0,
             abandoned: 0,
             oldest_unacknowledged: None,

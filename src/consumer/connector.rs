@@ -23,7 +23,7 @@ use crate::group::{ConnectorState, ListenerResult, guarded};
 use crate::net::SimpleConsumerOptions;
 use crate::offsets::Offsets;
 use crate::protocol::OffsetTime;
-use crate::stats::StatsSnapshot;
+use crate::stats::{PartitionStats, StatsSnapshot};
 use crate::stream::{MessageStream, StreamEnd, StreamParts, StreamQueues};
 
 /// A member of a consumer group that is coordinated in ZooKeeper, or by a broker.
@@ -521,7 +521,10 @@ impl ConsumerConnector {
         let former = former.filter(|_| self.core.delivery.stop.is_stopped());
         stats.partitions = former
             .chain(owned.infos())
-            .map(|info| info.stats())
+            .map(|info| PartitionStats {
+                queued_chunks: info.queue().chunks(),
+                ..info.stats()
+            })
             .collect();
         stats
     }

@@ -7,7 +7,7 @@ use crate::partition::state::PartitionState;
 use crate::partition::stop::StopReason;
 use crate::stats::PartitionStats;
 
-/// Returns the statistics of a partition at `now`.
+/// Returns the statistics of a partition at `now`, without those of its queue.
 pub(crate) fn statistics(
     state: &PartitionState,
     topic_partition: TopicPartition,
@@ -21,6 +21,7 @@ pub(crate) fn statistics(
         consumed,
         committed: state.commits.stored(),
         high_watermark: state.gap.high_watermark(),
+        queued_chunks: 0,
         unacknowledged: state.acks.len(),
         abandoned: state.acks.counts().abandoned,
         oldest_unacknowledged: state.acks.oldest_age(now),
