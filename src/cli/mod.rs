@@ -24,6 +24,7 @@
 //! - `message_progress`, `status_line`: the progress bar, and other lines on standard error
 //! - `terminal_log`, `warnings`: print the log, and keep its warnings
 //! - `held_lines`: holds all these lines back for `--quiet`
+//! - `keyboard`, `key_decoder`: read keys, and restore the terminal
 //! - `printable`: encodes control characters for the terminal
 //! - `files`: the files that options name
 //! - `commands`: what each command does
@@ -37,6 +38,8 @@ mod ending;
 mod exit_error;
 mod files;
 mod held_lines;
+mod key_decoder;
+mod keyboard;
 mod limits;
 mod message_progress;
 mod missing_topics;

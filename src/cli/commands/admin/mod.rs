@@ -6,14 +6,12 @@
 //! - `check`, `reset_offsets`, `top`, `topics`: the command of that name
 //! - `changes`: planned and applied changes, and notes
 //! - `table`, `live_table`: aligned columns or JSON, and a table that is redrawn
-//! - `keyboard`: reads the keys of `top`, and restores the terminal
 
 mod action_flags;
 pub(crate) mod arguments;
 mod changes;
 mod check;
 mod groups;
-mod keyboard;
 mod live_table;
 mod reset_offsets;
 mod table;

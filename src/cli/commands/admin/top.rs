@@ -13,11 +13,11 @@ use kafka_zk_consumer::{
 };
 
 use crate::cli::commands::admin::arguments::TopArguments;
-use crate::cli::commands::admin::keyboard::Keyboard;
 use crate::cli::commands::admin::live_table::LiveTable;
 use crate::cli::commands::admin::table::table;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::keyboard::Keyboard;
 
 /// The time without an owner that counts as a normal rebalance.
 const OWNER_GRACE: Duration = Duration::from_secs(10);

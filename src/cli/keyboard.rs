@@ -1,4 +1,4 @@
-//! Reads the keys of `kzc top` without echo, and restores the terminal.
+//! Reads keys without echo, and restores the terminal.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
@@ -18,9 +18,10 @@ use signal_hook::low_level::emulate_default_handler;
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::key_decoder::KeyDecoder;
 
 /// The signals that end, suspend or resume the process, and that [`Ending`] does not handle.
-const SIGNALS: [i32; 6] = [SIGALRM, SIGCONT, SIGQUIT, SIGTSTP, SIGUSR1, SIGUSR2];
+pub(crate) const SIGNALS: [i32; 6] = [SIGALRM, SIGCONT, SIGQUIT, SIGTSTP, SIGUSR1, SIGUSR2];
 
 /// Time between two checks for keys and signals.
 const SLICE: Duration = Duration::from_millis(20);
@@ -29,15 +30,16 @@ const SLICE: Duration = Duration::from_millis(20);
 const EXIT_LIMIT: Duration = Duration::from_secs(1);
 
 /// The input of the terminal. It has no echo while the process runs in the foreground.
-pub(super) struct Keyboard {
+pub(crate) struct Keyboard {
     terminal: File,
     /// The modes to restore. `None` while they are unchanged.
     saved: Option<Termios>,
+    decoder: KeyDecoder,
 }
 
 impl Keyboard {
     /// Calls `run`, and ends it through `ending` at `q`. Reads no keys unless standard output is a terminal.
-    pub(super) fn watch(
+    pub(crate) fn watch(
         ending: &Ending,
         run: impl FnOnce() -> Result<(), ExitError>,
     ) -> Result<(), ExitError> {
@@ -58,7 +60,8 @@ impl Keyboard {
         })
     }
 
-    fn open() -> Option<Self> {
+    /// Returns `None` unless standard output is a terminal.
+    pub(crate) fn open() -> Option<Self> {
         // In a pipe, the keys may belong to a pager.
         if !io::stdout().is_terminal() {
             return None;
@@ -71,6 +74,7 @@ impl Keyboard {
         Some(Self {
             terminal,
             saved: None,
+            decoder: KeyDecoder::default(),
         })
     }
 
@@ -78,18 +82,14 @@ impl Keyboard {
     fn read(mut self, ending: &Ending, mut signals: Signals, finished: &Receiver<()>) {
         let is_running = |time| finished.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
         while is_running(SLICE) {
-            for signal in signals.pending() {
-                self.restore();
-                // Fails only for an unknown signal.
-                let _ = emulate_default_handler(signal);
-            }
+            signals.pending().for_each(|signal| self.obey(signal));
             if ending.is_due() {
                 // The run can hang in a request, and a second signal ends the process at once.
                 self.restore();
                 continue;
             }
             self.disable_echo();
-            if self.has_quit() {
+            if self.keys().contains(&b'q') {
                 self.restore();
                 ending.end();
                 if is_running(EXIT_LIMIT) {
@@ -99,20 +99,25 @@ impl Keyboard {
         }
     }
 
-    /// Consumes the typed keys, and returns whether one is `q`.
-    fn has_quit(&mut self) -> bool {
-        let mut input = [PollFd::new(&self.terminal, PollFlags::IN)];
-        if !self.is_in_foreground() || poll(&mut input, Some(&Timespec::default())) != Ok(1) {
-            return false;
-        }
-        let mut keys = [0; 4096];
-        let count = self.terminal.read(&mut keys).unwrap_or(0);
-        // The sequence of F2 ends with `Q`.
-        keys.get(..count)
-            .is_some_and(|keys| keys.contains(&b'q') || keys == b"Q")
+    /// Restores the terminal, and then takes the default action of one of the [`SIGNALS`].
+    pub(crate) fn obey(&mut self, signal: i32) {
+        self.restore();
+        // Fails only for an unknown signal.
+        let _ = emulate_default_handler(signal);
     }
 
-    fn disable_echo(&mut self) {
+    /// Returns the keys that were typed since the last call. Does not wait.
+    pub(crate) fn keys(&mut self) -> Vec<u8> {
+        let mut input = [PollFd::new(&self.terminal, PollFlags::IN)];
+        let mut bytes = [0; 4096];
+        let mut count = 0;
+        if self.is_in_foreground() && poll(&mut input, Some(&Timespec::default())) == Ok(1) {
+            count = self.terminal.read(&mut bytes).unwrap_or(0);
+        }
+        self.decoder.decode(bytes.get(..count).unwrap_or_default())
+    }
+
+    pub(crate) fn disable_echo(&mut self) {
         if self.saved.is_some() || !self.is_in_foreground() {
             return;
         }
@@ -137,7 +142,7 @@ impl Keyboard {
     }
 
     /// A process in the background is suspended if it reads the terminal or changes its modes.
-    fn is_in_foreground(&self) -> bool {
+    pub(crate) fn is_in_foreground(&self) -> bool {
         tcgetpgrp(&self.terminal).map_or(true, |group| group == getpgrp())
     }
 }
