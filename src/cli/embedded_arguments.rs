@@ -16,6 +16,7 @@ Examples:
   kzc demo
   kzc demo --seconds 60 --brokers 5 --members 4
 
+On a terminal, the demo draws one member live. The first key ends its script, and q ends the run.
 The exit status is 1 if a message was lost.";
 
 pub(crate) const DEV_CLUSTER_EXAMPLE: &str = "\
@@ -33,7 +34,7 @@ Only --topic creates topics.";
 
 #[derive(Args, Debug)]
 pub(crate) struct DemoArguments {
-    /// Duration in seconds after all members have joined, at most 3600
+    /// Duration of the script in seconds, at most 3600
     #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "20", value_parser = seconds)]
     pub(crate) seconds: Duration,
 

@@ -15,10 +15,14 @@ mod dev_cluster;
 mod ending;
 #[cfg(feature = "embedded")]
 mod jobs;
+#[cfg(all(feature = "embedded", target_os = "linux"))]
+mod live_view;
 #[cfg(feature = "embedded")]
 mod output;
 #[cfg(feature = "embedded")]
 mod produce;
+#[cfg(all(feature = "embedded", target_os = "linux"))]
+mod pseudo_terminal;
 #[cfg(feature = "embedded")]
 mod reports;
 #[cfg(feature = "embedded")]

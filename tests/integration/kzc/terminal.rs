@@ -111,26 +111,26 @@ fn top_hides_typed_keys_and_restores_the_terminal() {
     }
 }
 
-/// The last table was printed and erased once per line below the verdict.
 #[test]
-fn demo_draws_a_live_table_on_a_terminal() {
-    let shown = on_terminal("xterm", "NO_COLOR=1 kzc demo --seconds 3");
-    let (live, verdict) = shown.split_once("Verdict\r\n").unwrap();
-    let table = "member-1   owns 0-1";
-    for part in ["\u{1b}[", "\u{2588}", table, "/s, lag "] {
-        assert!(live.contains(part), "no {part:?} in\n{live}");
-    }
-    assert!(verdict.contains("  lost      0\r\n"), "{verdict}");
-    assert!(!verdict.contains('\u{1b}'), "{verdict:?}");
-}
-
-#[test]
-fn demo_prints_lines_on_a_dumb_terminal() {
-    let shown = on_terminal("dumb", "kzc demo --seconds 3");
-    for part in ["member-1 owns 0-5", "/s, lag ", "Verdict\r\n"] {
-        assert!(shown.contains(part), "no {part:?} in\n{shown}");
-    }
-    assert!(!shown.contains('\u{1b}'), "{shown:?}");
+fn demo_prints_lines_unless_the_terminal_is_free() {
+    let demo = "NO_COLOR=1 kzc demo --seconds 1 --brokers 1 --members 1";
+    let cases = [
+        ("dumb", demo.to_owned()),
+        ("xterm", format!("{demo} | cat")),
+        ("xterm", format!("{demo} -v")),
+        ("xterm", format!("set -m; {demo} & wait")),
+    ];
+    std::thread::scope(|scope| {
+        for (kind, command) in &cases {
+            scope.spawn(move || {
+                let shown = on_terminal(kind, command);
+                for part in ["member-1 owns 0-1", "/s, lag ", "Verdict\r\n"] {
+                    assert!(shown.contains(part), "{command}: no {part:?} in\n{shown}");
+                }
+                assert!(!shown.contains('\u{1b}'), "{command}: {shown:?}");
+            });
+        }
+    });
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn uses_colours_unless_no_color_is_set() {
     let of = format!("--zookeeper {} --topic orders", cluster.connect_string());
     let consume = format!("kzc consume {of} --timeout-ms 1000");
     let demo = "kzc demo --seconds 1 --brokers 1 --members 1";
-    let red = "\u{1b}[31mbroker 0 is killed";
+    let red = "\u{1b}[31m\u{1b}[1mdead";
     let yellow = "\u{1b}[33mwarning";
     for (command, colour) in [(demo, red), (consume.as_str(), yellow)] {
         let shown = on_terminal("xterm", command);

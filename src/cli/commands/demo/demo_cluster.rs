@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use console::style;
-use kafka_zk_consumer::embedded::{EmbeddedCluster, PartitionDescription};
+use kafka_zk_consumer::embedded::{ClusterBuilder, EmbeddedCluster, PartitionDescription};
 
 use crate::cli::commands::demo::demo_member::DemoMember;
 use crate::cli::commands::demo::ledger::Ledger;
-use crate::cli::commands::demo::screen::Screen;
+use crate::cli::commands::demo::transcript::Transcript;
 use crate::cli::embedded_arguments::DemoArguments;
 use crate::cli::exit_error::ExitError;
 
@@ -25,25 +25,27 @@ pub(super) struct DemoCluster {
     victim: i32,
     joined: usize,
     ledger: Arc<Ledger>,
-    screen: Arc<Screen>,
+    transcript: Arc<Transcript>,
 }
 
 impl DemoCluster {
     pub(super) fn start(
         arguments: &DemoArguments,
+        builder: ClusterBuilder,
+        partitions_per_member: i32,
         ledger: &Arc<Ledger>,
-        screen: &Arc<Screen>,
+        transcript: &Arc<Transcript>,
     ) -> Result<Self, ExitError> {
         let brokers = arguments.brokers;
-        let partitions = arguments.members * 2;
+        let partitions = arguments.members * partitions_per_member;
         let replicas = usize::try_from(brokers.min(REPLICAS)).unwrap_or(1);
-        let cluster = EmbeddedCluster::builder()
+        let cluster = builder
             .brokers(brokers)
             .topic(TOPIC, partitions, replicas)
             .start()
             .map_err(|error| ExitError::runtime("starting the cluster", &error))?;
-        screen.print(&format!("ZooKeeper runs at {}", cluster.connect_string()));
-        screen.print(&format!(
+        transcript.print(&format!("ZooKeeper runs at {}", cluster.connect_string()));
+        transcript.print(&format!(
             "topic {TOPIC} has {partitions} partitions and {replicas} replicas on {brokers} brokers"
         ));
         Ok(Self {
@@ -53,14 +55,20 @@ impl DemoCluster {
             victim: brokers.min(partitions) - 1,
             joined: 0,
             ledger: Arc::clone(ledger),
-            screen: Arc::clone(screen),
+            transcript: Arc::clone(transcript),
         })
     }
 
-    pub(super) fn add_member(&mut self) -> Result<(), ExitError> {
+    /// Returns a name that no member has had.
+    pub(super) fn next_name(&mut self) -> String {
         self.joined += 1;
+        format!("member-{}", self.joined)
+    }
+
+    pub(super) fn add_member(&mut self) -> Result<(), ExitError> {
+        let name = self.next_name();
         let zookeeper = self.cluster.connect_string();
-        let member = DemoMember::join(self.joined, &zookeeper, TOPIC, &self.ledger, &self.screen)?;
+        let member = DemoMember::join(name, &zookeeper, TOPIC, &self.ledger, &self.transcript)?;
         self.members.push(member);
         Ok(())
     }
@@ -69,7 +77,7 @@ impl DemoCluster {
     pub(super) fn remove_member(&mut self) -> Result<(), ExitError> {
         if !self.members.is_empty() {
             let member = self.members.remove(0);
-            self.screen.print(&format!("{} leaves", member.name));
+            self.transcript.print(&format!("{} leaves", member.name));
         }
         Ok(())
     }
@@ -84,7 +92,7 @@ impl DemoCluster {
     pub(super) fn kill_broker(&mut self) -> Result<(), ExitError> {
         let victim = self.victim;
         let event = format!("broker {victim} is killed");
-        self.screen.print(&style(event).red().to_string());
+        self.transcript.print(&style(event).red().to_string());
         let led = self.partitions(|partition| partition.leader == Some(victim));
         let began = Instant::now();
         self.cluster
@@ -98,7 +106,7 @@ impl DemoCluster {
     pub(super) fn restart_broker(&mut self) -> Result<(), ExitError> {
         let victim = self.victim;
         let event = format!("broker {victim} restarts");
-        self.screen.print(&style(event).green().to_string());
+        self.transcript.print(&style(event).green().to_string());
         self.cluster
             .restart(victim)
             .map_err(|error| ExitError::runtime("restarting a broker", &error))
@@ -113,7 +121,7 @@ impl DemoCluster {
             return Ok(());
         }
         let event = format!("broker {victim} leads {} partitions again", moved.len());
-        self.screen.print(&event);
+        self.transcript.print(&event);
         let began = Instant::now();
         for partition in &moved {
             self.cluster

@@ -8,15 +8,18 @@ use std::time::Duration;
 
 use console::style;
 use kafka_zk_consumer::net::BrokerAddress;
-use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, ConsumerConnector, Event, MessageStream};
+use kafka_zk_consumer::{
+    AutoOffsetReset, BatchLimits, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, Event,
+    MessageStream,
+};
 
 use crate::cli::commands::demo::ledger::Ledger;
 use crate::cli::commands::demo::partition_list::numbers;
 use crate::cli::commands::demo::report::Rebalance;
-use crate::cli::commands::demo::screen::Screen;
+use crate::cli::commands::demo::transcript::Transcript;
 use crate::cli::exit_error::ExitError;
 
-const GROUP: &str = "demo";
+pub(super) const GROUP: &str = "demo";
 
 /// Longest wait for messages before the thread checks for the shutdown.
 const SLICE: Duration = Duration::from_millis(50);
@@ -31,15 +34,15 @@ pub(super) struct DemoMember {
 impl DemoMember {
     /// Joins the group, and returns after the first rebalance.
     pub(super) fn join(
-        number: usize,
+        name: String,
         zookeeper: &str,
         topic: &str,
         ledger: &Arc<Ledger>,
-        screen: &Arc<Screen>,
+        transcript: &Arc<Transcript>,
     ) -> Result<Self, ExitError> {
-        let name = format!("member-{number}");
-        screen.print(&format!("{name} joins the group"));
-        let config = config(&name, zookeeper).map_err(|error| ExitError::usage(&error))?;
+        transcript.print(&format!("{name} joins the group"));
+        let config = config(&name, zookeeper).build();
+        let config = config.map_err(|error| ExitError::usage(&error))?;
         let connector = ConsumerConnector::connect(config)
             .map_err(|error| ExitError::runtime("connecting", &error))?;
         let mut member = Self {
@@ -47,7 +50,7 @@ impl DemoMember {
             connector,
             threads: Vec::new(),
         };
-        member.start_reporting(ledger, screen)?;
+        member.start_reporting(ledger, transcript)?;
         let streams = member.connector.create_message_streams([(topic, 1)]);
         let streams = streams.map_err(|error| ExitError::runtime("joining the group", &error))?;
         for stream in streams.into_values().flatten() {
@@ -59,14 +62,14 @@ impl DemoMember {
     fn start_reporting(
         &mut self,
         ledger: &Arc<Ledger>,
-        screen: &Arc<Screen>,
+        transcript: &Arc<Transcript>,
     ) -> Result<(), ExitError> {
         let mut reporter = Reporter {
             member: self.name.clone(),
             trigger: String::new(),
             brokers: HashMap::new(),
             ledger: Arc::clone(ledger),
-            screen: Arc::clone(screen),
+            transcript: Arc::clone(transcript),
         };
         let events = self.connector.events();
         self.start("events", move || {
@@ -81,13 +84,7 @@ impl DemoMember {
     ) -> Result<(), ExitError> {
         let ledger = Arc::clone(ledger);
         self.start("stream", move || {
-            // Errors need no report, because the ledger detects missing messages.
-            while let Some(batch) = stream.next_batch(SLICE).unwrap_or(Some(Vec::new())) {
-                for message in &batch {
-                    let number = message.value().and_then(parse);
-                    ledger.read(number, message.partition(), message.offset());
-                }
-            }
+            while read_batch(&mut stream, SLICE.into(), &ledger) {}
         })
     }
 
@@ -114,7 +111,7 @@ impl Drop for DemoMember {
 }
 
 /// Returns a default configuration with shorter intervals, which suit a short demo.
-fn config(name: &str, zookeeper: &str) -> Result<ConsumerConfig, kafka_zk_consumer::Error> {
+pub(super) fn config(name: &str, zookeeper: &str) -> ConsumerConfigBuilder {
     ConsumerConfig::builder()
         .zookeeper_connect(zookeeper)
         .group_id(GROUP)
@@ -123,7 +120,17 @@ fn config(name: &str, zookeeper: &str) -> Result<ConsumerConfig, kafka_zk_consum
         .auto_offset_reset(AutoOffsetReset::Smallest)
         .auto_commit_interval(Duration::from_secs(1))
         .rebalance_backoff(Duration::from_millis(250))
-        .build()
+}
+
+/// Records the next messages in the ledger. Returns `false` after the shutdown.
+pub(super) fn read_batch(stream: &mut MessageStream, limits: BatchLimits, ledger: &Ledger) -> bool {
+    // Errors need no report, because the ledger detects missing messages.
+    let batch = stream.next_batch(limits).unwrap_or(Some(Vec::new()));
+    for message in batch.iter().flatten() {
+        let number = message.value().and_then(parse);
+        ledger.read(number, message.partition(), message.offset());
+    }
+    batch.is_some()
 }
 
 fn parse(value: &[u8]) -> Option<usize> {
@@ -135,13 +142,13 @@ struct Reporter {
     trigger: String,
     brokers: HashMap<BrokerAddress, i32>,
     ledger: Arc<Ledger>,
-    screen: Arc<Screen>,
+    transcript: Arc<Transcript>,
 }
 
 impl Reporter {
     fn report(&mut self, event: Event) {
         if let Some(text) = self.describe(&event) {
-            self.screen.print(&format!("{} {text}", self.member));
+            self.transcript.print(&format!("{} {text}", self.member));
         }
         match event {
             Event::RebalanceStarted { trigger } => self.trigger = trigger,
@@ -205,7 +212,7 @@ mod tests {
             trigger: String::new(),
             brokers: HashMap::new(),
             ledger: Arc::default(),
-            screen: Arc::new(Screen::new(Duration::ZERO)),
+            transcript: Arc::new(Transcript::new()),
         };
         assert_eq!(reporter.describe(&waits), None);
         let finished = Event::RebalanceFinished {

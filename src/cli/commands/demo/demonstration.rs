@@ -4,27 +4,31 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kafka_zk_consumer::embedded::EmbeddedCluster;
 use log::LevelFilter;
 
 use crate::cli::commands::demo::demo_cluster::{DemoCluster, TOPIC};
 use crate::cli::commands::demo::ledger::Ledger;
-use crate::cli::commands::demo::message_writer::MessageWriter;
-use crate::cli::commands::demo::screen::Screen;
+use crate::cli::commands::demo::message_writer::{MessageWriter, Pace};
 use crate::cli::commands::demo::status::Status;
+use crate::cli::commands::demo::transcript::Transcript;
+use crate::cli::commands::demo::view::{FullScreen, VIEW_PACE, play, view_cluster};
 use crate::cli::embedded_arguments::DemoArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::standard_output;
 
-/// Time between two updates of the screen.
+/// Time between two checks for a due step.
 const TICK: Duration = Duration::from_millis(200);
 
-/// Time limit for the members to read the last messages.
+/// Time without a new message after which the last ones count as lost.
 const LAST_MESSAGES: Duration = Duration::from_secs(20);
+
+const TOUR: &str = "docs/tour.md explains the steps that the view has named.";
 
 type DemoStep = fn(&mut DemoCluster) -> Result<(), ExitError>;
 
-/// All steps in order, each with its time in percent of the demo.
+/// The steps without the live view, in order, each with its time in percent of the demo.
 const STEPS: [(u32, DemoStep); 5] = [
     (20, DemoCluster::kill_broker),
     (40, DemoCluster::restart_broker),
@@ -36,30 +40,55 @@ const STEPS: [(u32, DemoStep); 5] = [
 
 /// Runs the demo until its end or a signal, and prints the report.
 pub(crate) fn demo(arguments: &DemoArguments, ending: &Ending) -> Result<(), ExitError> {
-    // Hides warnings, because the demo breaks connections on purpose and shows that on the screen.
+    // Hides warnings, because the demo breaks connections on purpose and reports that itself.
     if log::max_level() <= LevelFilter::Warn {
         log::set_max_level(LevelFilter::Error);
     }
     let ledger = Arc::new(Ledger::default());
-    let screen = Arc::new(Screen::new(arguments.seconds));
-    let result = run(arguments, ending, &ledger, &screen);
-    screen.close();
-    result?;
-    let report = ledger.report();
+    let transcript = Arc::new(Transcript::new());
+    let text = if let Some(screen) = FullScreen::open()? {
+        run_live(screen, arguments, ending, &ledger, &transcript)?;
+        // Durations would only measure the slow application.
+        format!("{}\n{TOUR}", ledger.report().verdict())
+    } else {
+        run_steps(arguments, ending, &ledger, &transcript)?;
+        ledger.report().to_string()
+    };
     // If the pipe is closed, the exit status still reports a failure.
-    let printed = standard_output::write(format!("\n{report}\n"));
-    report.check().and(printed.map(drop))
+    let printed = standard_output::write(format!("\n{text}\n"));
+    ledger.report().check().and(printed.map(drop))
 }
 
-fn run(
+fn run_live(
+    screen: FullScreen,
     arguments: &DemoArguments,
     ending: &Ending,
     ledger: &Arc<Ledger>,
-    screen: &Arc<Screen>,
+    transcript: &Arc<Transcript>,
 ) -> Result<(), ExitError> {
-    let mut cluster = DemoCluster::start(arguments, ledger, screen)?;
+    // More partitions than streams, so that an added member gets some.
+    let mut cluster = DemoCluster::start(arguments, view_cluster(), 3, ledger, transcript)?;
     ending.defer_signals();
-    let mut writer = MessageWriter::start(TOPIC, cluster.cluster.bootstrap(), ledger)?;
+    let mut writer = MessageWriter::start(TOPIC, cluster.cluster.bootstrap(), VIEW_PACE, ledger)?;
+    play(screen, arguments, ending, &mut cluster, ledger)?;
+    transcript.print("the writer stops, a fast member reads the rest from the last commits");
+    writer.finish();
+    cluster.add_member()?;
+    await_rest(ledger, || ());
+    cluster.remove_all_members()
+}
+
+fn run_steps(
+    arguments: &DemoArguments,
+    ending: &Ending,
+    ledger: &Arc<Ledger>,
+    transcript: &Arc<Transcript>,
+) -> Result<(), ExitError> {
+    let mut cluster =
+        DemoCluster::start(arguments, EmbeddedCluster::builder(), 2, ledger, transcript)?;
+    ending.defer_signals();
+    let brokers = cluster.cluster.bootstrap();
+    let mut writer = MessageWriter::start(TOPIC, brokers, Pace::default(), ledger)?;
     let mut status = Status::default();
     for _ in 0..arguments.members {
         if !ending.is_due() {
@@ -74,17 +103,28 @@ fn run(
         if let Some((_, step)) = steps.next_if(|(percent, _)| elapsed >= length * *percent / 100) {
             step(&mut cluster)?;
         }
-        screen.show(elapsed, &status.table(&cluster, ledger.counts()));
+        transcript.show(&status.table(&cluster, ledger.counts()));
     }
-    screen.print("the writer stops, the members read the rest");
+    transcript.print("the writer stops, the members read the rest");
     writer.finish();
-    let deadline = Instant::now() + LAST_MESSAGES;
-    while ledger.counts().unread > 0 && Instant::now() < deadline {
-        screen.show(began.elapsed(), &status.table(&cluster, ledger.counts()));
+    await_rest(ledger, || {
+        transcript.show(&status.table(&cluster, ledger.counts()))
+    });
+    cluster.remove_all_members()
+}
+
+/// Waits until all messages are read, or the reading has stalled. A long run can leave a large backlog.
+fn await_rest(ledger: &Ledger, mut on_tick: impl FnMut()) {
+    let (mut last, mut since) = (ledger.counts(), Instant::now());
+    while last.unread > 0 && since.elapsed() < LAST_MESSAGES {
+        on_tick();
         // `Ending::pause` would return immediately after a signal.
         thread::sleep(TICK / 4);
+        let counts = ledger.counts();
+        if counts.unread < last.unread {
+            (last, since) = (counts, Instant::now());
+        }
     }
-    cluster.remove_all_members()
 }
 
 #[cfg(test)]
@@ -110,10 +150,17 @@ mod tests {
             members: 1,
         };
         let ledger = Arc::new(Ledger::default());
-        let screen = Arc::new(Screen::new(arguments.seconds));
-        let mut cluster = DemoCluster::start(&arguments, &ledger, &screen).unwrap();
+        let transcript = Arc::new(Transcript::new());
+        let mut cluster = DemoCluster::start(
+            &arguments,
+            EmbeddedCluster::builder(),
+            2,
+            &ledger,
+            &transcript,
+        )
+        .unwrap();
         let brokers = cluster.cluster.bootstrap();
-        let mut writer = MessageWriter::start(TOPIC, brokers, &ledger).unwrap();
+        let mut writer = MessageWriter::start(TOPIC, brokers, Pace::default(), &ledger).unwrap();
         wait_until("messages", &ledger, |counts| counts.written >= 100);
         writer.finish();
         let written = cluster.cluster.describe();

@@ -37,6 +37,7 @@ pub(super) struct MessageCounts {
     pub(super) read: u64,
     /// Written but not read yet.
     pub(super) unread: u64,
+    pub(super) repeated: u64,
 }
 
 impl Ledger {
@@ -103,6 +104,7 @@ impl Ledger {
             written,
             read: records.report.read,
             unread: written.saturating_sub(records.complete),
+            repeated: records.report.repeated,
         }
     }
 

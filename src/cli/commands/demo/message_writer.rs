@@ -17,8 +17,22 @@ use crate::cli::exit_error::ExitError;
 
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Number of messages per partition and round.
-const MESSAGES: usize = 8;
+/// The size and the length of a round.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Pace {
+    /// Number of messages per partition.
+    pub(crate) messages: usize,
+    pub(crate) pause: Duration,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        Self {
+            messages: 8,
+            pause: PAUSE,
+        }
+    }
+}
 
 /// Time limit for the retries after the last round.
 const LAST_TRY: Duration = Duration::from_secs(5);
@@ -34,6 +48,7 @@ impl MessageWriter {
     pub(super) fn start(
         topic: &str,
         brokers: Vec<BrokerAddress>,
+        pace: Pace,
         ledger: &Arc<Ledger>,
     ) -> Result<Self, ExitError> {
         let servers = Vec::from_iter(brokers.iter().map(ToString::to_string)).join(",");
@@ -53,7 +68,7 @@ impl MessageWriter {
         let is_finished = Arc::clone(&is_over);
         let thread = thread::Builder::new()
             .name(String::from("writer"))
-            .spawn(move || rounds.write(&is_finished))
+            .spawn(move || rounds.write(pace, &is_finished))
             .map_err(|error| ExitError::runtime("starting a thread", &error))?;
         Ok(Self {
             is_over,
@@ -86,17 +101,23 @@ struct Rounds {
 }
 
 impl Rounds {
-    fn write(&mut self, is_over: &AtomicBool) {
-        while !is_over.load(Ordering::SeqCst) {
+    fn write(&mut self, pace: Pace, is_over: &AtomicBool) {
+        loop {
             let began = Instant::now();
             for partition in self.producer.partitions() {
                 let pending = self.pending.entry(partition).or_default();
                 if pending.is_empty() {
-                    pending.extend(self.ledger.allocate(MESSAGES));
+                    pending.extend(self.ledger.allocate(pace.messages));
                 }
             }
             self.send();
-            thread::sleep(PAUSE.saturating_sub(began.elapsed()));
+            while began.elapsed() < pace.pause && !is_over.load(Ordering::SeqCst) {
+                thread::sleep(PAUSE.min(pace.pause.saturating_sub(began.elapsed())));
+            }
+            // After the round, because a run without messages fails.
+            if is_over.load(Ordering::SeqCst) {
+                break;
+            }
         }
         let deadline = Instant::now() + LAST_TRY;
         while !self.pending.is_empty() && Instant::now() < deadline {

@@ -13,7 +13,8 @@
 //! - `message_writer`, `demo_member`: write and read numbered messages
 //! - `ledger`: records which messages were written and read
 //! - `report`: the counts at the end
-//! - `screen`, `status`, `partition_list`: the display
+//! - `view`: the live view on a terminal, with its keys
+//! - `transcript`, `status`, `partition_list`: the lines and the table for other outputs
 
 mod demo_cluster;
 mod demo_member;
@@ -22,7 +23,8 @@ mod ledger;
 mod message_writer;
 mod partition_list;
 mod report;
-mod screen;
 mod status;
+mod transcript;
+mod view;
 
 pub(crate) use demonstration::demo;

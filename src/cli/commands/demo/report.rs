@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use console::style;
 
-use crate::cli::commands::demo::screen::fit;
+use crate::cli::commands::demo::transcript::fit;
 use crate::cli::exit_error::ExitError;
 
 /// Maximum number of lost messages to list.
@@ -74,6 +74,24 @@ impl LeaderChange {
 }
 
 impl Report {
+    /// Returns the lines with the counts of messages.
+    pub(super) fn verdict(&self) -> String {
+        let lost = match self.lost.len() {
+            0 => style(0).green(),
+            lost => style(lost).red(),
+        };
+        let mut text = format!(
+            "Verdict\n  written   {}\n  read      {}\n  lost      {lost}\n  repeated  {}\n",
+            self.written, self.read, self.repeated
+        );
+        for (name, count) in [("rewritten", self.rewritten), ("strange", self.strange)] {
+            if count > 0 {
+                text += &format!("  {name:<9} {count}\n");
+            }
+        }
+        text
+    }
+
     /// Fails if messages were lost or never written.
     pub(super) fn check(&self) -> Result<(), ExitError> {
         let reason = if !self.lost.is_empty() {
@@ -93,21 +111,7 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lost = match self.lost.len() {
-            0 => style(0).green(),
-            lost => style(lost).red(),
-        };
-        writeln!(f, "Verdict")?;
-        writeln!(f, "  written   {}", self.written)?;
-        writeln!(f, "  read      {}", self.read)?;
-        writeln!(f, "  lost      {lost}")?;
-        writeln!(f, "  repeated  {}", self.repeated)?;
-        if self.rewritten > 0 {
-            writeln!(f, "  rewritten {}", self.rewritten)?;
-        }
-        if self.strange > 0 {
-            writeln!(f, "  strange   {}", self.strange)?;
-        }
+        write!(f, "{}", self.verdict())?;
         writeln!(f, "Rebalances")?;
         for it in &self.rebalances {
             let line = format!(
