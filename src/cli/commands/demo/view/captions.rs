@@ -81,7 +81,7 @@ fn explain(member: &str, event: &Event) -> Option<(u8, String)> {
         Event::LeaderLookupFailed { .. } => (4, "reaches no broker; its leader finder retries"),
         Event::NoLeader { .. } => (4, "waits until the brokers have elected a leader"),
         Event::LeaseEnded => (8, "stops reading: its lease is over, another may take over"),
-        Event::DrainTimedOut => (8, "gives up on an unfinished message, which is repeated"),
+        Event::DrainTimedOut => (8, "stops waiting for a message, which will be repeated"),
         Event::RebalanceFinished { owned, .. } => {
             let owned = numbers(owned);
             return Some((
