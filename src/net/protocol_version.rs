@@ -2,7 +2,31 @@
 
 /// The Kafka version of a broker, which decides the request versions to use.
 ///
-/// Trying a version is not safe: old brokers respond to unknown versions in the wrong layout.
+/// Trying a version is not safe: old brokers respond to unknown versions in the wrong layout. So a consumer chooses by
+/// the version of each broker's registration in ZooKeeper. Without ZooKeeper, the last column applies.
+///
+/// | request | registration 1: Kafka 0.8 | 2: 0.9, or an old `inter.broker.protocol.version` | 3 or higher: the highest common version |
+/// |---|---|---|---|
+/// | ApiVersions | | | 0, first on each connection |
+/// | Fetch | 0 | 1 | up to 11 |
+/// | ListOffsets | 0 | 0 | up to 5, and 8 to locate an offset in tiered storage |
+/// | Metadata | 0 | 0 | 4 to 10 from 0.11 on, otherwise 0; 2 or higher for the cluster id |
+/// | OffsetForLeaderEpoch | | | up to 3 |
+/// | FindCoordinator | 0 | 0 | up to 2 |
+/// | OffsetCommit, OffsetFetch | 1 and 1 | 2 and 1 | 2 to 6, and 1 to 7 |
+/// | JoinGroup; SyncGroup, Heartbeat, LeaveGroup | | | 5; 3 |
+/// | ListGroups, DescribeGroups | | | up to 4 |
+/// | ConsumerGroupDescribe, DeleteGroups, OffsetDelete | | | 0, 1 and 0 |
+///
+/// `SimpleConsumer` reads and commits offsets in ZooKeeper with version 0, and offsets in Kafka with version 1 to 3.
+/// `SyncProducer` uses Produce up to 7, and converts messages to the format of the broker.
+///
+/// | Kafka | effect |
+/// |---|---|
+/// | 0.11 | the broker converts no messages; after an unclean election, the consumer continues where the log was truncated (KIP-320) |
+/// | 1.1 | a fetch request contains only changes (KIP-227) |
+/// | 2.4 | requests contain the leader epoch, so a former leader rejects them |
+/// | 2.4 | if a leader refers to a follower (KIP-392), the consumer uses Fetch 10, and stays with the leader |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ProtocolVersion {
@@ -20,6 +44,9 @@ pub enum ProtocolVersion {
     ///
     /// The client requests the metadata of an illegal topic once, over a separate connection. The response shows
     /// whether the broker is 0.10.0 or later. An older one is treated as [`V0_8`](Self::V0_8).
+    ///
+    /// The mock cluster of librdkafka creates a topic `?` for this request. It also misreads LeaveGroup 3, so a member
+    /// warns there that it cannot leave.
     #[default]
     Probe,
 }
