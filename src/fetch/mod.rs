@@ -9,7 +9,8 @@
 //! ```
 //!
 //! A fetcher omits partitions that have messages and no room, and pushing never blocks. So a stream that is not read
-//! delays its own partitions only.
+//! delays its own partitions only. If a set exceeds its reservation and has no room, the fetcher drops it and fetches
+//! it again.
 //!
 //! - `fetcher_manager`: starts and stops the leader finder
 //! - `leaders`: the leader finder, which gives each partition to the fetcher of its leader
@@ -21,7 +22,8 @@
 //! - `fetch_failure`: why a partition returns to the leader finder
 //! - `leader_connection`: the requests that a fetcher can send
 //!
-//! This layer sends no request to ZooKeeper or to a group's coordinator, and reaches a stream only through its queue.
+//! This layer sends no request to ZooKeeper or to a group's coordinator. It reaches a stream only through the layer
+//! `queue`: it fills the stream's queue, and decompresses the batches that the stream has put into `Offers`.
 
 mod checks;
 mod fetch_context;

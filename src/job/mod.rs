@@ -7,6 +7,10 @@
 //!                          JobWatcher, thread job
 //! ```
 //!
+//! If the goals are committed in ZooKeeper alone, the worker does not join, unless it has a listener or the application
+//! needs its partitions. Each assignment gets the same limits, so a partition that is newer than the job delivers
+//! nothing. A reset passes only offsets that had expired before the start. New partitions go only to open streams.
+//!
 //! - `job`: shares the state of a worker between threads
 //! - `job_state`: the rules, without a lock or a clock
 //! - `job_partition`: the job's state of one partition

@@ -8,6 +8,9 @@
 //!                          OwnedPartitions     DualOffsets writes to both
 //! ```
 //!
+//! A commit that the coordinator finds too large takes several requests, so a failure can leave a part of it stored.
+//! Even without automatic commits, a rebalance in ZooKeeper stores offset 0 for a topic that was created again.
+//!
 //! - `committer`: commits consumed offsets, one commit at a time
 //! - `commit_hook`: calls the application before each commit
 //! - `auto_commit`: the thread that commits every `auto.commit.interval.ms`

@@ -9,6 +9,9 @@
 //! - `state`: the offsets, and everything that moves them
 //! - `ticket`: the position at which a request was sent
 //!
+//! A reset to a later offset keeps the queue, and appends a marker that moves the consumed offset. Damage counts once a
+//! second fetch returns it too. An empty response never moves the position; a job moves over a gap only after a proof.
+//!
 //! Each refinement sees only its own state, and returns a decision:
 //!
 //! - `acks`: unacknowledged messages

@@ -21,6 +21,9 @@ const TURN_TIME: Duration = Duration::from_millis(1);
 
 /// A [`MessageStream`] that registers a waker instead of waiting.
 ///
+/// The thread that changes the queue calls the waker, possibly under the lock of a partition or a job. So a waker must
+/// only schedule its task.
+///
 /// It takes a message from the queue only in the poll that returns it. So there is no buffer that a commit, a seek or
 /// a rebalance could miss, and a cancelled call loses nothing.
 #[derive(Debug)]

@@ -24,6 +24,10 @@
 //! - `bell`: wakes the supervisor
 //! - `error`: why a call, a request or a connection failed
 //!
+//! An idle client sends a `sync` every eighth of the session timeout, and connects to the next server after two fifths
+//! without a response. Rebalances and commits wait for a connection only until the lease ends, so that they cannot
+//! delay the release of the partitions.
+//!
 //! Only this layer uses the crate `zookeeper-client`, with one client per connection.
 //! Reconnection in that crate backs off without limit, cannot restore more than 128 KiB of watches,
 //! and ends sessions that the server still honours.

@@ -4,8 +4,8 @@
 //!  SimpleConsumer ---> ResponseSink ---> SetParts ---> PartitionTopicInfo::enqueue
 //! ```
 //!
-//! - `response_sink`: verifies offsets and checksums, and records where uncompressed messages begin
-//! - `parts`: splits a large message set
+//! - `response_sink`: verifies offsets and checksums, and adds hints for uncompressed messages of formats 0 and 1
+//! - `parts`: splits a large message set; the parts share its reservation, and each passes the checks of a response
 
 mod parts;
 mod response_sink;

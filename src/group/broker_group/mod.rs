@@ -7,6 +7,17 @@
 //!  BrokerSession, thread heartbeat ------> Membership ---> GroupChannel ---> coordinator
 //! ```
 //!
+//! If the lease ends or the coordinator rejects the generation, the member drops its partitions without a commit, and
+//! rejoins. A coordinator that restarts or moves within the lease causes no rebalance.
+//!
+//! The member sends FindCoordinator to another broker before a join, and after each quarter of the lease:
+//!
+//! | result | reaction |
+//! |---|---|
+//! | the same coordinator, or no other broker runs | the lease is renewed |
+//! | another coordinator | both connections search again, which also ends a wait in JoinGroup |
+//! | no other broker responds | the lease ends, and the member does not join until one responds |
+//!
 //! - `broker_rebalancer`: decides when to rebalance, and retries
 //! - `broker_member`: the steps of one attempt, and the checks for changed topics
 //! - `subscriptions`: the leader's assignment for all members
