@@ -22,7 +22,20 @@ use crate::protocol::{
 
 /// A Kafka version that the brokers emulate. Later versions compare greater.
 ///
-/// Real brokers from 0.10.2 on also support higher versions of some requests.
+/// The table shows the versions of the requests. Real brokers from 0.10.2 on also support some higher ones.
+///
+/// | version | message format | Produce | Fetch | ListOffsets | Metadata | OffsetCommit | OffsetFetch | OffsetForLeaderEpoch |
+/// |---|---|---|---|---|---|---|---|---|
+/// | 0.8.2 | 0 | 0 | 0 | 0 | 0 | 0 to 1 | 0 to 1 | |
+/// | 0.9.0 | 0 | 0 to 1 | 0 to 1 | 0 | 0 | 0 to 2 | 0 to 1 | |
+/// | 0.10.0 | 1 | 0 to 2 | 0 to 2 | 0 | 0 to 1 | 0 to 2 | 0 to 1 | |
+/// | 0.10.2 | 1 | 0 to 2 | 0 to 3 | 0 to 1 | 0 to 2 | 0 to 2 | 0 to 2 | |
+/// | 0.11.0 | 2 | 0 to 3 | 0 to 5 | 0 to 2 | 0 to 2 | 0 to 3 | 0 to 3 | 0 |
+/// | 1.1 | 2 | 0 to 5 | 0 to 7 | 0 to 2 | 0 to 2 | 0 to 3 | 0 to 3 | 0 |
+/// | 2.3 | 2, with zstd | 0 to 7 | 0 to 11 | 0 to 2 | 0 to 2 | 0 to 6 | 0 to 5 | 0 to 3 |
+/// | 4.4 | 2, with zstd | 3 to 7 | 4 to 11 | 1 to 8 | 0 to 10 | 2 to 6 | 1 to 7 | 2 to 3 |
+///
+/// An unknown request closes the connection, except that 0.9.0 ignores it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum BrokerVersion {
@@ -36,6 +49,11 @@ pub enum BrokerVersion {
     /// 2.3: stores record batches with headers (KIP-98, KIP-82), and has fetch sessions (KIP-227) and zstd (KIP-110).
     V2_3,
     /// 4.4: coordinates groups, has no ZooKeeper, and rejects the oldest versions of requests (KIP-896).
+    ///
+    /// - Members need JoinGroup 5. They survive a restart or move of the coordinator, but not of the whole cluster.
+    /// - The shortest session is 1 second, and a group uses the leader's first strategy that all members support.
+    /// - The brokers list, describe and delete groups, but report no hosts of members.
+    /// - Followers serve Fetch 11, and topics have ids, except those from a data folder.
     V4_4,
     // New variants go last, because programs can cast a version to an integer.
     /// 0.10.0: like 0.10.2, but without limits of whole responses and offsets by message time.

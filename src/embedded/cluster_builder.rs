@@ -62,7 +62,18 @@ impl ClusterBuilder {
 
     /// Stores all data in a folder, for the next cluster with the same folder.
     ///
-    /// Only one cluster may use the folder at a time. By default the data is lost when the cluster is dropped.
+    /// The folder keeps topics, messages, committed offsets, the cluster id and ZooKeeper's persistent nodes. Only one
+    /// cluster may use it at a time, and nothing checks that. By default the data is lost when the cluster is dropped,
+    /// and each cluster has a random id.
+    ///
+    /// | file | content |
+    /// |---|---|
+    /// | `logs/<topic>/<partition>/<base offset>.log` | one segment of the leader's log; all replicas start with it, and keep it in memory |
+    /// | `zookeeper/tree.journal` | the persistent nodes, and the changes of each transaction |
+    ///
+    /// The files are written before each acknowledgement, but not synced, so only a crash of the machine can lose data.
+    /// The next start removes an incomplete write at the end of a file. Other damage in a log reaches the consumers,
+    /// and a damaged journal fails the start.
     #[must_use]
     pub fn data_dir(mut self, folder: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(folder.into());
@@ -213,7 +224,8 @@ impl ClusterBuilder {
     /// Sets the protocol of the brokers' listener. Default `PLAINTEXT`.
     ///
     /// TLS needs brokers from 0.9.0 on. A login needs 0.10.2 and a [`user`](Self::user).
-    /// Clients connect with [`EmbeddedCluster::client_properties`].
+    /// Clients connect with [`EmbeddedCluster::client_properties`]. The brokers request no client certificate, and
+    /// ZooKeeper has neither TLS nor SASL.
     #[cfg(feature = "security")]
     #[must_use]
     pub fn listener(mut self, protocol: SecurityProtocol) -> Self {

@@ -246,6 +246,10 @@ impl EmbeddedCluster {
 
     /// Begins a transaction. It stays open until it is committed or aborted, and never times out.
     ///
+    /// Until then, a `read_committed` consumer stops before its first message. It survives a change of leader, the
+    /// deletion of its messages, and a new cluster on the same data folder. Batches that a client sends with its own
+    /// producer id count as ordinary messages.
+    ///
     /// Fails unless all brokers are [`BrokerVersion::V0_11_0`] or later, and store [message format 2].
     ///
     /// ```
@@ -306,7 +310,8 @@ impl EmbeddedCluster {
 
     /// Commits a transaction with its messages and offsets. Fails if it was aborted.
     ///
-    /// Appends a marker with the current time to each partition in which the transaction is open.
+    /// Appends a marker with the current time to each partition in which the transaction is open. The marker takes one
+    /// offset, so a search by time can return it. A truncation that removes it opens the transaction again.
     ///
     /// # Errors
     ///
@@ -323,7 +328,11 @@ impl EmbeddedCluster {
     /// Simulates that `time` passes for all groups, and deletes the offsets that expire.
     ///
     /// Offsets expire seven days after the last member has left, or after their commit if there never was a member.
-    /// Real time does not count. Fails unless all brokers are [`BrokerVersion::V4_4`].
+    /// While a group has members, only the offsets of topics without a subscriber expire, seven days after their
+    /// commit. An offset stays while a transaction has a pending one for its partition.
+    ///
+    /// Real time and the retention time of a commit do not count. A data folder stores neither the simulated time nor
+    /// whether a group has had members. Fails unless all brokers are [`BrokerVersion::V4_4`].
     ///
     /// # Errors
     ///
