@@ -35,6 +35,23 @@ type Source = Box<dyn std::error::Error + Send + Sync>;
 ///
 /// The text describes the failed operation. [`source`](std::error::Error::source) returns its cause.
 /// `Debug` prints both in one line, because a `main` that returns an error prints it that way.
+///
+/// These errors replace the exceptions of Kafka's consumer:
+///
+/// | exception | Rust |
+/// |---|---|
+/// | `ConsumerTimeoutException` | `StreamError::Timeout` |
+/// | `MessageSizeTooLargeException` | `StreamError::TooLarge` |
+/// | `InvalidMessageException` | `StreamError::Corrupt` |
+/// | `NoSuchElementException` | `None` at the end of the stream |
+/// | `ConsumerRebalanceFailedException` | `Error::RebalanceFailed` |
+/// | `MessageStreamsExistException` | `Error::MessageStreamsExist`, also for filters |
+/// | `KafkaException`, exceptions for error codes | `Error::Partition`, `Error::Refused`, `Error::Broker`, `Error::Bootstrap`; see `is_retriable` |
+/// | `InvalidConfigException`, `IllegalArgumentException` | `Error::InvalidConfig`, `Error::InvalidArgument` |
+/// | ZkClient's exceptions | `Error::ZooKeeper`; background failures are events |
+/// | a listener's exception | `Error::Listener` for `on_assign`, `Event::ListenerFailed` for `on_revoke` |
+/// | a logged commit failure | `Error::CommitFailed`, `Event::CommitFailed` |
+/// | `InterruptedException` | none; `shutdown` from any thread ends every wait |
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

@@ -26,6 +26,20 @@ macro_rules! counters {
         }
 
         /// Counters of a connector, and its positions in each partition that it owns.
+        ///
+        /// They replace these metrics of Kafka's consumer:
+        ///
+        /// | JVM | Rust |
+        /// |---|---|
+        /// | `MessagesPerSec`, `BytesPerSec` | `messages`, `bytes` |
+        /// | `ConsumerLag`, `MaxLag` | `lag()` of `partitions` |
+        /// | `RequestsPerSec`, `MinFetchRate` | `fetch_requests`, `fetch_failures` |
+        /// | `FetchRequestRateAndTimeMs` | `fetch_requests`, `fetch_time` |
+        /// | `FetchResponseSize` | `bytes`, `chunks` |
+        /// | `FetchQueueSize` | `fetched` minus `consumed` of `partitions` |
+        /// | `OwnedPartitionsCount` | `partitions.len()` |
+        /// | `RebalanceRateAndTime` | `rebalances`, `rebalance_failures`, `rebalance_time` |
+        /// | `KafkaCommitsPerSec`, `ZooKeeperCommitsPerSec` | `kafka_commits`, `zookeeper_commits` |
         #[derive(Clone, Debug, Default)]
         #[non_exhaustive]
         pub struct StatsSnapshot {

@@ -57,6 +57,18 @@ const IN_KAFKA: RangeInclusive<i16> = 1..=3;
 /// Each request uses the highest version that both sides support, according to
 /// [`broker_version`](SimpleConsumerOptions::broker_version). If there is none, the call fails with
 /// [`Error::UnsupportedVersion`].
+///
+/// These names replace those of Kafka's `SimpleConsumer`:
+///
+/// | JVM | Rust |
+/// |---|---|
+/// | `fetch`, `FetchRequestBuilder` | `fetch`, `FetchRequest` |
+/// | `FetchResponse.messageSet`, `ByteBufferMessageSet` | `FetchedPartition::message_set`, `MessageSet::messages` |
+/// | `send(TopicMetadataRequest)` | `topic_metadata` |
+/// | `getOffsetsBefore`, `earliestOrLatestOffset` | `offsets_before`, `earliest_or_latest_offset`; `OffsetTime` replaces -2 and -1 |
+/// | `commitOffsets`, `fetchOffsets` | `commit_offsets`, `fetch_offsets` |
+/// | `send(ConsumerMetadataRequest)`, `send(GroupCoordinatorRequest)` | `find_coordinator` |
+/// | `close` | `close`, which is permanent and interrupts a running request |
 pub struct SimpleConsumer {
     address: BrokerAddress,
     options: SimpleConsumerOptions,
