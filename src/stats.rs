@@ -36,7 +36,7 @@ macro_rules! counters {
         /// | `RequestsPerSec`, `MinFetchRate` | `fetch_requests`, `fetch_failures` |
         /// | `FetchRequestRateAndTimeMs` | `fetch_requests`, `fetch_time` |
         /// | `FetchResponseSize` | `bytes`, `chunks` |
-        /// | `FetchQueueSize` | `fetched` minus `consumed` of `partitions` |
+        /// | `FetchQueueSize` | `queued_chunks` of `partitions` |
         /// | `OwnedPartitionsCount` | `partitions.len()` |
         /// | `RebalanceRateAndTime` | `rebalances`, `rebalance_failures`, `rebalance_time` |
         /// | `KafkaCommitsPerSec`, `ZooKeeperCommitsPerSec` | `kafka_commits`, `zookeeper_commits` |
