@@ -11,6 +11,7 @@ use crate::support::*;
 const GROUPS: [&str; 2] = ["slow", "quick"];
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn groups_of_0_8_2_2_read_their_rest_on_4_4() {
     let settings = [
         ("log.retention.check.interval.ms", "300"),
