@@ -61,12 +61,14 @@ checkers() {
     step nice -n 19 cargo test "${features[@]}" --lib --bins checker::
 }
 
-# Runs a longer random run, and the ignored tests except that of tests/readme.sh.
+# Runs a longer random run, the ignored tests except that of tests/readme.sh, and some without the default features.
 # Only two of those with brokers run at a time, because these JVMs are larger.
 other_versions() {
     KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60} step cargo test "${features[@]}" --test integration random_run::
     step cargo test "${features[@]}" --lib --test integration -- --ignored --test-threads=4
     installed_brokers --test-threads=2 --ignored --skip readme::
+    # These modules have code that replaces a missing feature.
+    step cargo test --no-default-features --lib -- config:: net:: protocol::message_set:: security::
 }
 
 # Each example must print the values "order 1" to "order 20" once.
