@@ -111,22 +111,26 @@ pub(super) enum StoreError {
 impl StoreError {
     pub(super) fn describe(&self, store: &str, password_key: &str) -> String {
         let file = shell_word(if store == INLINE_STORE { "FILE" } else { store });
-        let convert = if password_key.contains("truststore") {
-            let new = unused_name(store, "ca", "pem");
-            format!("convert it with `keytool -list -rfc -keystore {file} > {new}`")
+        let is_trust_store = password_key.contains("truststore");
+        let (stem, keys) = if is_trust_store {
+            ("ca", "-nokeys")
         } else {
-            let new = unused_name(store, "client", "pem");
-            format!("convert it with `openssl pkcs12 -legacy -in {file} -nodes -out {new}`")
+            ("client", "-nodes")
         };
+        let new = unused_name(store, stem, "pem");
+        let convert =
+            format!("convert it with `openssl pkcs12 -legacy -in {file} {keys} -out {new}`");
         match self {
-            Self::Malformed if !password_key.contains("truststore") => format!(
+            Self::Malformed if is_trust_store => format!(
+                "{store} is not valid PEM, JKS or PKCS12; if it is intact, convert it with \
+                 `keytool -list -rfc -keystore {file} > {new}`, \
+                 or PKCS7 with `openssl pkcs7 -inform der -print_certs -in {file} -out {new}`"
+            ),
+            Self::Malformed => format!(
                 "{store} is not valid PEM, JKS or PKCS12; if it is intact, {convert}, \
                  or a key in DER with `openssl pkey -inform der -in {file} -out {}`",
                 unused_name(store, "key", "pem")
             ),
-            Self::Malformed => {
-                format!("{store} is not valid PEM, JKS or PKCS12; if it is intact, {convert}")
-            }
             Self::Password => format!(
                 "the password of {store} is wrong or missing, or its content was modified; set {password_key}"
             ),

@@ -342,6 +342,8 @@ fn unreadable_stores_name_the_key_or_a_command() {
             "ssl.keystore.location=@test-client-encrypted.pem => set ssl.key.password",
             "ssl.keystore.location=@test-client-legacy.p12 => set ssl.keystore.password",
             "ssl.keystore.location=@stores/test-rc4.p12|ssl.keystore.password=changeit => RC4, which is not supported; convert it with `openssl pkcs12 -legacy -in ",
+            "ssl.truststore.location=@stores/test-rc4.p12|ssl.truststore.password=changeit => -nokeys -out ca.pem`",
+            "ssl.truststore.location=@alice.json => or PKCS7 with `openssl pkcs7 -inform der ",
             "ssl.keystore.location=@stores/test-md5-des.pem => MD5 and DES, which is not supported; convert it with `openssl pkcs8",
             "ssl.keystore.location=@stores/test-short.pem => use RSA with 2048 bits",
             "ssl.truststore.location=@stores/test-trust.jceks => JCEKS, which is not supported; convert it with `keytool",
