@@ -89,7 +89,7 @@ pub enum StreamError {
     },
 
     /// A job has not read or not committed a partition up to its end. The stream returns this before it ends.
-    #[error("{topic_partition} was read up to {} of {}: {reason}", known(*position), known(*end))]
+    #[error("{topic_partition} {}: {reason}", progress(*position, *end))]
     Incomplete {
         /// The partition.
         topic_partition: TopicPartition,
@@ -143,6 +143,24 @@ fn excess(limit: i32, needed: Option<u64>) -> String {
     )
 }
 
+fn progress(position: Option<i64>, end: Option<i64>) -> String {
+    if position.or(end).is_none() {
+        return String::from("is incomplete");
+    }
+    format!("was read up to {} of {}", known(position), known(end))
+}
+
 fn known(offset: Option<i64>) -> String {
     offset.map_or_else(|| String::from("an unknown offset"), |it| it.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_omits_offsets_only_if_both_are_unknown() {
+        assert_eq!(progress(None, None), "is incomplete");
+        assert_eq!(progress(Some(3), Some(7)), "was read up to 3 of 7");
+    }
 }
