@@ -177,7 +177,7 @@ keys! {
         security_protocol("security.protocol"): SecurityProtocol = "PLAINTEXT";
     }
 
-    "Own keys" {
+    "Newer keys" {
         /// Maximum bytes of fetched and decompressed messages in all queues of a connector.
         ///
         /// Must not be less than `fetch.message.max.bytes`. Each stream has an equal share, but can always hold one
