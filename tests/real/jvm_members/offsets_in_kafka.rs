@@ -12,6 +12,7 @@ const TOPIC: &str = "orders";
 const PARTITIONS: i32 = 3;
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn members_of_0_8_2_2_and_ours_share_offsets_on_0_9_0_1() {
     take_turns(KafkaVersion::V0_9_0_1, KafkaVersion::V0_8_2_2);
 }

@@ -34,6 +34,7 @@ mod on_0_9_0_1 {
     use super::*;
 
     #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
     fn agrees_with_kafkas_tools() {
         let it = Comparison::start(KafkaVersion::V0_9_0_1);
         it.running_group();
