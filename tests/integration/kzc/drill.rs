@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::thread;
 
 use rustix::process::Signal;
@@ -79,6 +80,30 @@ fn a_command_that_cannot_start_has_status_1() {
         assert_eq!((status, stdout.as_str()), (1, ""), "{stderr}");
         assert_has(&stderr, &["cannot start `", "no-such-program`: "]);
     }
+}
+
+#[test]
+fn a_process_outside_the_group_prevents_a_verdict() {
+    // `timeout` starts its own process group. The loop ends with the pipe.
+    let outside = "timeout 600 sh -c 'while echo; do sleep 1; done'";
+    let script = format!("{outside} & {CONSUME}");
+    let (status, stdout, stderr) = kzc(&words("read", &script), "");
+    assert_eq!((status, stdout.as_str()), (1, ""), "{stderr}");
+    assert_has(&stderr, &["cannot end copy 1: a process has left"]);
+}
+
+#[test]
+fn the_property_file_has_an_absolute_path() {
+    let script = r#"cd / && [ -f "$CONSUMER_PROPERTIES" ] && exit 7"#;
+    let folder = tempfile::tempdir().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_kzc"))
+        .args(words("read", script))
+        .current_dir(folder.path())
+        .env("TMPDIR", ".")
+        .output();
+    let stdout = String::from_utf8(output.unwrap().stdout).unwrap();
+    assert_has(&stdout, &["(exit status: 7)"]);
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
 }
 
 #[test]

@@ -70,7 +70,11 @@ fn judge(
     let played = script.play(&mut run);
     // The messages of a shutdown would displace the reason of a failure.
     let errors = run.last_errors();
-    let result = played.and(run.stop());
+    let result = match (played, run.stop()) {
+        // A process that no signal reaches can be the cause of the failure.
+        (Err(DrillEnd::Failed(_)), stopped @ Err(DrillEnd::Aborted(_))) => stopped,
+        (played, stopped) => played.and(stopped),
+    };
     let seconds = began.elapsed().as_secs_f32();
     let has_passed = result.is_ok();
     let text = match result {

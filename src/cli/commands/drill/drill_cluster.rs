@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::Write;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{self, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -66,10 +66,12 @@ impl DrillCluster {
             .start()
             .map_err(|error| ExitError::runtime("starting the cluster", &error))?;
         let name = format!("kzc-drill-{}.properties", uuid::Uuid::new_v4());
+        let file = std::env::temp_dir().join(name);
         let cluster = Self {
             zookeeper: (version < BrokerVersion::V4_4).then(|| embedded.connect_string()),
             brokers: Vec::from_iter(embedded.bootstrap().iter().map(ToString::to_string)).join(","),
-            properties: std::env::temp_dir().join(name),
+            // `$TMPDIR` can be relative, and the program can change its directory.
+            properties: path::absolute(&file).unwrap_or(file),
             embedded,
         };
         let keys = match &cluster.zookeeper {

@@ -18,6 +18,9 @@ use crate::cli::exit_error::ExitError;
 
 pub(super) const ALL_PARTITIONS: &[usize] = &[0, 1, 2, 3, 4, 5];
 
+/// Time for a copy to exit after a signal.
+pub(super) const EXIT_TIME: Duration = Duration::from_secs(5);
+
 const BOTH_COPIES: &[usize] = &[1, 2];
 
 /// Pause of the loop while no copy prints.
@@ -65,6 +68,8 @@ pub(super) struct DrillRun<'a> {
     pub(super) codec: Option<Codec>,
     last_write: Instant,
     last_print: Instant,
+    /// The time between the last two printed messages.
+    pace: Duration,
     command: &'a [OsString],
     ending: &'a Ending,
 }
@@ -88,6 +93,7 @@ impl<'a> DrillRun<'a> {
             codec: None,
             last_write: Instant::now(),
             last_print: Instant::now(),
+            pace: Duration::ZERO,
             command: &arguments.command,
             ending,
         })
@@ -191,17 +197,26 @@ impl<'a> DrillRun<'a> {
 
     /// Ends all copies, and checks their last lines and commits.
     pub(super) fn stop(&mut self) -> Result<(), DrillEnd> {
-        for signal in [Signal::TERM, Signal::KILL] {
+        let grace = self.patience / 10;
+        for (signal, limit) in [(Signal::TERM, grace), (Signal::KILL, EXIT_TIME)] {
             for copy in &mut self.copies {
                 copy.set_slow(false);
                 copy.signal(signal);
                 copy.signal(Signal::CONT);
             }
-            // A process that has left its group can keep the pipes open.
-            let deadline = Instant::now() + self.patience / 10;
-            while !self.copies.iter().all(ProgramCopy::is_drained) && Instant::now() < deadline {
+            let mut waited = Duration::ZERO;
+            while !self.copies.iter().all(ProgramCopy::is_drained) && waited < limit {
+                let began = Instant::now();
                 self.read_copies();
+                waited += began.elapsed().min(LONGEST_TICK);
             }
+        }
+        // A process outside the group gets none of the faults, so a wrong program would pass.
+        if let Some(copy) = (1..=self.copies.len()).find(|copy| !self.has_ended(*copy)) {
+            return Err(DrillEnd::Aborted(ExitError::Runtime(format!(
+                "cannot end copy {copy}: a process has left its process group and still runs; \
+                 end it, and start the program without `setsid` or `timeout`"
+            ))));
         }
         self.check_rules()
     }
@@ -241,6 +256,7 @@ impl<'a> DrillRun<'a> {
         for (copy, number) in self.copies.iter_mut().zip(1..) {
             has_output |= copy.read(|id| {
                 self.history.on_print(number, id);
+                self.pace = self.last_print.elapsed();
                 self.last_print = Instant::now();
             });
         }
@@ -294,9 +310,11 @@ impl<'a> DrillRun<'a> {
 
     /// Writes as fast as the program reads, for programs that rebalance or commit only between messages.
     fn trickle(&mut self) -> Result<(), DrillEnd> {
+        // A write after each message of a slow program would grow its backlog without end.
+        let silence = (self.pace * 2).min(self.patience * 2 / 3).max(SILENCE);
         let is_due = match self.history.stall(ALL_PARTITIONS, self.history.written()) {
             None => self.last_write.elapsed() >= TRICKLE_PAUSE,
-            Some(_) => self.last_write.max(self.last_print).elapsed() >= SILENCE,
+            Some(_) => self.last_write.max(self.last_print).elapsed() >= silence,
         };
         if is_due && self.trickles {
             self.write(TRICKLE)?;

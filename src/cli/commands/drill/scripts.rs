@@ -11,7 +11,7 @@ use crate::cli::commands::drill::drill_cluster::{BROKERS, VICTIM};
 use crate::cli::commands::drill::drill_history::DrillRule::{
     self, CommitsAdvance, InOrder, Once, Resumes,
 };
-use crate::cli::commands::drill::drill_run::{ALL_PARTITIONS, DrillEnd, DrillRun};
+use crate::cli::commands::drill::drill_run::{ALL_PARTITIONS, DrillEnd, DrillRun, EXIT_TIME};
 
 /// Messages for each partition in a batch.
 const BATCH: usize = 10;
@@ -21,9 +21,6 @@ const BACKLOG: usize = 5;
 
 /// Time for a commit that is due: four times `auto.commit.interval.ms`.
 const COMMIT_TIME: Duration = Duration::from_secs(2);
-
-/// Time for a copy to exit after a signal.
-const EXIT_TIME: Duration = Duration::from_secs(5);
 
 type DrillSteps = fn(&mut DrillRun<'_>) -> Result<(), DrillEnd>;
 
