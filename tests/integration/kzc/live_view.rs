@@ -81,7 +81,9 @@ fn verdict_holds_without_any_broker_or_member() {
     // The unread messages are not lost, so the demo must read them after `q`.
     let mut terminal = demo("--members 1 --brokers 1");
     terminal.frame(|it| offsets(it).is_some_and(|[committed, at, ..]| committed < at));
-    terminal.press("sbccsz\t");
+    terminal.press("sb");
+    terminal.shows(&["no other broker can take over"]);
+    terminal.press("ccsz\t");
     let frame = terminal.shows(&["broker 0 dead", "no member reads", "no member is left"]);
     assert!(offsets(&frame).is_none(), "{frame:#?}");
     terminal.press("q");

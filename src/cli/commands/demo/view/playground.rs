@@ -204,7 +204,10 @@ impl<'a> Playground<'a> {
         let failed = |error| ExitError::runtime("switching a broker", &error);
         let text = if is_running {
             cluster.kill(id).map_err(failed)?;
-            format!("broker {id} is killed; the other brokers elect new leaders")
+            match self.cluster.brokers.len() {
+                1 => format!("broker {id} is killed, and no other broker can take over"),
+                _ => format!("broker {id} is killed; the other brokers elect new leaders"),
+            }
         } else {
             cluster.restart(id).map_err(failed)?;
             let partitions = self.cluster.partitions.iter();
