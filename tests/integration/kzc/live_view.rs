@@ -71,6 +71,12 @@ fn cut_off_or_crashed_member_loses_its_partitions() {
     terminal.press("c");
     // The owner node outlives the crash.
     terminal.shows(&["member-2 (1 of 1)", "    0      0 member-1-0"]);
+    terminal.frame(|lines| {
+        let mut lines = lines.iter();
+        ["key c", "ends the session", "member-2 rebalances"]
+            .iter()
+            .all(|part| lines.any(|it| it.contains(part)))
+    });
     terminal.shows(&[">   0      0 member-2-0", "member-2 owns 0-5"]);
     terminal.press("q");
     terminal.ends_without_loss();

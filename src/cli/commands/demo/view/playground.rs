@@ -107,18 +107,14 @@ impl<'a> Playground<'a> {
 
     /// Reads the events and the present values.
     pub(super) fn update(&mut self) {
-        for (number, member) in self.members.iter_mut().enumerate() {
-            let events = member.take_events();
-            for event in events.iter().filter(|_| number == self.shown) {
-                self.captions.add_event(&member.name, event);
-            }
-        }
         let mut members = self.members.iter_mut().enumerate();
         if let Some((number, failure)) = members.find_map(|(at, it)| Some((at, it.take_failure()?)))
         {
             let text = format!("{} ends: {}", self.crash(number), failure.text());
             self.captions.add_step(1, &text);
         }
+        // Taken before the rows and explained after them, so the end of a session precedes its rebalance.
+        let events = Vec::from_iter(self.members.iter_mut().map(SlowMember::take_events));
         let silent = self.silent_owners();
         self.update_rows();
         for name in silent
@@ -127,6 +123,11 @@ impl<'a> Playground<'a> {
         {
             let text = format!("ZooKeeper ends the session of {name}, and deletes its nodes");
             self.captions.add_step(2, &text);
+        }
+        if let Some((member, events)) = self.members.iter().zip(&events).nth(self.shown) {
+            for event in events {
+                self.captions.add_event(&member.name, event);
+            }
         }
         let is_stopped = self.member().is_some_and(SlowMember::is_stopped);
         let is_full = is_stopped && self.queued(0) >= Some(QUEUE_CHUNKS);
