@@ -82,6 +82,9 @@ fn explain(member: &str, event: &Event) -> Option<(u8, String)> {
         Event::NoLeader { .. } => (4, "waits until the brokers have elected a leader"),
         Event::LeaseEnded => (8, "stops reading: its lease is over, another may take over"),
         Event::DrainTimedOut => (8, "stops waiting for a message, which will be repeated"),
+        Event::RebalanceFinished { owned, .. } if owned.is_empty() => {
+            (1, "owns nothing: there are more streams than partitions")
+        }
         Event::RebalanceFinished { owned, .. } => {
             let owned = numbers(owned);
             return Some((
@@ -111,6 +114,17 @@ fn explain(member: &str, event: &Event) -> Option<(u8, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_without_partitions_gets_the_reason() {
+        let event = Event::RebalanceFinished {
+            generation: 1,
+            owned: Default::default(),
+            took: Default::default(),
+        };
+        let (_, text) = explain("member-9", &event).unwrap();
+        assert!(text.contains("more streams than partitions"), "{text}");
+    }
 
     #[test]
     fn the_last_key_stays_above_its_events() {
