@@ -71,6 +71,12 @@ fn cut_off_or_crashed_member_loses_its_partitions() {
     terminal.press("c");
     // The owner node outlives the crash.
     terminal.shows(&["member-2 (1 of 1)", "    0      0 member-1-0"]);
+    terminal.frame(|lines| {
+        let mut lines = lines.iter();
+        ["key c", "ends the session", "member-2 rebalances"]
+            .iter()
+            .all(|part| lines.any(|it| it.contains(part)))
+    });
     terminal.shows(&[">   0      0 member-2-0", "member-2 owns 0-5"]);
     terminal.press("q");
     terminal.ends_without_loss();
@@ -81,7 +87,9 @@ fn verdict_holds_without_any_broker_or_member() {
     // The unread messages are not lost, so the demo must read them after `q`.
     let mut terminal = demo("--members 1 --brokers 1");
     terminal.frame(|it| offsets(it).is_some_and(|[committed, at, ..]| committed < at));
-    terminal.press("sbccsz\t");
+    terminal.press("sb");
+    terminal.shows(&["no other broker can take over"]);
+    terminal.press("ccsz\t");
     let frame = terminal.shows(&["broker 0 dead", "no member reads", "no member is left"]);
     assert!(offsets(&frame).is_none(), "{frame:#?}");
     terminal.press("q");
