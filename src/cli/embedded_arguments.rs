@@ -16,7 +16,8 @@ Examples:
   kzc demo
   kzc demo --seconds 60 --brokers 5 --members 4
 
-On a terminal, the demo draws one member live. The first key ends its script, and q ends the run.
+On a terminal, the demo draws one member live.
+The first key ends its script, and q ends the run.
 The exit status is 1 if a message was lost.";
 
 pub(crate) const DEV_CLUSTER_EXAMPLE: &str = "\
