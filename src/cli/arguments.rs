@@ -160,7 +160,10 @@ mod tests {
                 .get_arguments()
                 .any(|it| it.get_long() == Some(name))
         };
-        let options = words.filter_map(|word| word.strip_prefix("--"));
+        // The words after `--` belong to another program.
+        let options = words
+            .take_while(|word| *word != "--")
+            .filter_map(|word| word.strip_prefix("--"));
         options.filter(|name| !is_known(name)).collect()
     }
 
@@ -174,6 +177,7 @@ mod tests {
             include_str!("../../README.md"),
             include_str!("../../docs/compatibility.md"),
             include_str!("../../docs/configuration.md"),
+            include_str!("../../docs/drills.md"),
             include_str!("../../docs/jobs.md"),
             include_str!("../../docs/kzc.md"),
             include_str!("../../docs/migration.md"),
