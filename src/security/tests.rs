@@ -342,8 +342,6 @@ fn unreadable_stores_name_the_key_or_a_command() {
             "ssl.keystore.location=@test-client-encrypted.pem => set ssl.key.password",
             "ssl.keystore.location=@test-client-legacy.p12 => set ssl.keystore.password",
             "ssl.keystore.location=@stores/test-rc4.p12|ssl.keystore.password=changeit => RC4, which is not supported; convert it with `openssl pkcs12 -legacy -in ",
-            "ssl.truststore.location=@stores/test-rc4.p12|ssl.truststore.password=changeit => -nokeys -out ca.pem`",
-            "ssl.truststore.location=@alice.json => or PKCS7 with `openssl pkcs7 -inform der ",
             "ssl.keystore.location=@stores/test-md5-des.pem => MD5 and DES, which is not supported; convert it with `openssl pkcs8",
             "ssl.keystore.location=@stores/test-short.pem => use RSA with 2048 bits",
             "ssl.truststore.location=@stores/test-trust.jceks => JCEKS, which is not supported; convert it with `keytool",
@@ -352,6 +350,17 @@ fn unreadable_stores_name_the_key_or_a_command() {
             "ssl.keystore.location=@alice.json => a key in DER with `openssl pkey -inform der -in ",
             "ssl.keystore.location=@missing => cannot read",
             "ssl.key.location=@test-client.pem|ssl.certificate.location=@test-ca.pem => no certificate",
+        ],
+    );
+}
+
+#[test]
+fn the_command_for_a_trust_store_suits_its_format() {
+    assert_errors(
+        "security.protocol=SSL",
+        &[
+            "ssl.truststore.location=@stores/test-rc4.p12|ssl.truststore.password=changeit => -nokeys -out ca.pem`",
+            "ssl.truststore.location=@alice.json => or PKCS7 with `openssl pkcs7 -inform der ",
         ],
     );
 }
