@@ -356,13 +356,13 @@ fn unreadable_stores_name_the_key_or_a_command() {
 
 #[test]
 fn the_command_for_a_trust_store_suits_its_format() {
-    assert_errors(
-        "security.protocol=SSL",
-        &[
-            "ssl.truststore.location=@stores/test-rc4.p12|ssl.truststore.password=changeit => -nokeys -out ca.pem`",
-            "ssl.truststore.location=@alice.json => or PKCS7 with `openssl pkcs7 -inform der ",
-        ],
-    );
+    use crate::security::key_store::StoreError;
+
+    let advice = |error: StoreError| error.describe("store", "ssl.truststore.password");
+    let pkcs12 = "`openssl pkcs12 -legacy -in store -nokeys -out ca.pem`";
+    assert!(advice(StoreError::StoreCipher("RC4")).contains(pkcs12));
+    let pkcs7 = "`openssl pkcs7 -inform der -print_certs -in store -out ca.pem`";
+    assert!(advice(StoreError::Malformed).contains(pkcs7));
 }
 
 #[test]
