@@ -21,14 +21,14 @@ old_offsets() {
         [ ! -s "$work/members" ] || fail "group ${groups[g]} is running; stop its members first"
         kzc groups export-offsets --csv "${old[@]}" -- "${groups[g]}" |
             awk -F, -v g="$g" -v t="$topic" '$(NF - 2) == t "" { print g, $(NF - 1), $NF; n++ } END { exit !n }' ||
-            fail "group ${groups[g]} has no offsets of $topic; check the names, and offsets.storage"
+            fail "group ${groups[g]} has no offsets of $topic; check the names"
     done
 }
 
 # copy PARTITION START END: copies a range of the old log, and moves $at to the new end.
 copy() {
     [ "$2" -lt "$3" ] || return 0
-    echo "$topic,$1,$2,$3" | kzc consume "${old[@]}" --ranges - --json --fail-on-data-loss |
+    echo "$topic,$1,$2,$3" | kzc consume "${old[@]}" --ranges - --json --fail-on-data-loss --property on.bad.message=fail |
         file=$work/count awk '{ print } END { printf "%.0f\n", NR > ENVIRON["file"] }' |
         kzc produce "${new[@]}" --topic "$topic" --json --keep-partitions
     at=$((at + $(<"$work/count")))
@@ -43,6 +43,8 @@ old_offsets >"$work/offsets"
 awk '$2 != $3 { exit 1 }' "$work/new" || fail "the new $topic is not empty; create it again"
 awk 'NR == FNR { start[$1] = $2; end[$1] = $3; next } $3 < start[$2] || $3 > end[$2] { exit 1 }' "$work/old" "$work/offsets" ||
     fail "an offset is outside the old log; see kzc groups describe, and reset it"
+awk -v n="${#groups[@]}" 'NR == FNR { count[$2]++; next } $2 != $3 && count[$1] != n { exit 1 }' "$work/offsets" "$work/old" ||
+    fail "a group has no offset in a partition with messages; set one with kzc groups reset-offsets"
 for group in "${groups[@]}"; do
     # This dry run fails if the group runs on the new cluster.
     echo "$topic,0,$(new_end 0)" | kzc groups reset-offsets "${new[@]}" --from-file - -- "$group" &>"$work/log" || fail "$(<"$work/log")"

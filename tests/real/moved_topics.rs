@@ -59,6 +59,9 @@ fn nothing_is_copied_if_the_result_would_be_wrong() {
     };
     let (old, new) = clusters(2);
     refuse(&old, &new, "as many partitions");
+    old.add_partitions("orders", 2).unwrap();
+    produce_numbers(&old, "orders", 2, 0..1);
+    refuse(&old, &new, "no offset in a partition");
 
     let (old, new) = clusters(1);
     for (config, part) in [
