@@ -20,7 +20,7 @@ use crate::cli::produce_arguments::ProduceArguments;
 #[derive(Debug, Parser)]
 #[command(name = "kzc", version, arg_required_else_help = true, after_help = BEGIN, after_long_help = format!("{BEGIN}{EXIT_STATUS}"))]
 pub(crate) struct Arguments {
-    /// Log more; -vv adds connections and retries, -vvv each fetch, enqueue and commit
+    /// Log more; -vv adds connections and retries, -vvv each fetch
     #[arg(short, long, global = true, display_order = LAST, action = ArgAction::Count)]
     pub(crate) verbose: u8,
 
