@@ -155,12 +155,13 @@ impl ConsoleConsumerOptions {
         let deserializer = |field, option: Option<&str>, keys: &[&str]| {
             let class = option.or(keys.iter().find_map(|key| properties.get(key)));
             let class = class.filter(|_| fields.contains(&field));
-            match class.map(Deserializer::of_class).transpose() {
-                Err(reason) if option.is_some() => Err(ExitError::Usage(reason)),
-                found => {
-                    let found = found.inspect_err(|it| log::warn!("printing raw bytes: {it}"));
-                    Ok(found.ok().flatten().unwrap_or_default())
+            match class.map(Deserializer::of_class) {
+                None => Ok(Deserializer::default()),
+                Some(Err(reason)) if option.is_none() => {
+                    log::warn!("printing raw bytes: {reason}");
+                    Ok(Deserializer::default())
                 }
+                Some(found) => found.map_err(ExitError::Usage),
             }
         };
         let (of_key, of_value) = (&self.key_deserializer, &self.value_deserializer);
