@@ -50,7 +50,7 @@ for group in "${groups[@]}"; do
     echo "$topic,0,$(new_end 0)" | kzc groups reset-offsets "${new[@]}" --from-file - -- "$group" &>"$work/log" || fail "$(<"$work/log")"
 done
 
-# Each group continues where the new log ends once all before its old offset is copied.
+# Copies each partition up to the offset of the next group. The end of the copy is then that group's new offset.
 while read -r partition from end; do
     at=$(new_end "$partition")
     while read -r g _ offset; do

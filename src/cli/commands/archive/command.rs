@@ -27,7 +27,7 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
 
-/// The receipts that a run checks although it does not need them. With all, it would get slower with the years.
+/// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;
 
 /// Stores what is new in the topics, or verifies the folder.
