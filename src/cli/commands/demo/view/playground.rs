@@ -11,10 +11,8 @@ use crate::cli::commands::demo::ledger::Ledger;
 use crate::cli::commands::demo::view::captions::Captions;
 use crate::cli::commands::demo::view::partition_row::PartitionRow;
 use crate::cli::commands::demo::view::slow_member::{QUEUE_CHUNKS, SESSION_TIMEOUT, SlowMember};
+use crate::cli::embedded_arguments::MOST_MEMBERS;
 use crate::cli::exit_error::ExitError;
-
-/// The limit of `--members`.
-const MOST_MEMBERS: usize = 20;
 
 /// A group of slow members, one of which is shown.
 pub(super) struct Playground<'a> {
@@ -94,7 +92,7 @@ impl<'a> Playground<'a> {
     }
 
     pub(super) fn add_member(&mut self) -> Result<String, ExitError> {
-        if self.members.len() >= MOST_MEMBERS {
+        if self.members.len() >= MOST_MEMBERS.into() {
             return Ok(format!("the demo has at most {MOST_MEMBERS} members"));
         }
         let name = self.demo.next_name();
