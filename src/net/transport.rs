@@ -5,7 +5,11 @@ mod frame;
 #[cfg(feature = "security")]
 mod handshake;
 #[cfg(feature = "security")]
+mod record_buffer;
+#[cfg(feature = "security")]
 mod sasl_login;
+#[cfg(feature = "security")]
+mod tls_session;
 #[cfg(feature = "security")]
 mod tls_socket;
 

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use rustls::client::UnbufferedClientConnection;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
 use rustls::version::{TLS12, TLS13};
@@ -19,6 +20,9 @@ use crate::security::secret::Secret;
 use crate::security::tls_failure;
 
 /// The trusted CAs, the client's certificate and the protocol options.
+///
+/// Connections resume the TLS sessions of earlier ones. A reload creates new settings without sessions, so that no
+/// session outlives the certificates with which it began.
 pub(crate) struct TlsSettings {
     /// The first part of the keys: `ssl`, `zookeeper.ssl`, or that of a token endpoint.
     pub(super) prefix: &'static str,
@@ -62,6 +66,15 @@ impl TlsSettings {
     /// Creates the state of a connection whose peer must have a certificate for `host`.
     pub(crate) fn connection(&self, host: &str) -> Result<ClientConnection, String> {
         ClientConnection::new(Arc::clone(self.config(host)), server_name(host)?)
+            .map_err(|error| error.to_string())
+    }
+
+    /// Like [`connection`](Self::connection), for a caller that owns the buffers.
+    pub(crate) fn unbuffered_connection(
+        &self,
+        host: &str,
+    ) -> Result<UnbufferedClientConnection, String> {
+        UnbufferedClientConnection::new(Arc::clone(self.config(host)), server_name(host)?)
             .map_err(|error| error.to_string())
     }
 

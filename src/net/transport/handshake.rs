@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::transport::sasl_login::{SaslSession, log_in, probe_login};
+use crate::net::transport::tls_session::TlsSession;
 use crate::net::transport::tls_socket::TlsSocket;
 use crate::net::transport::{DeadlineSocket, Transport, is_closed};
 use crate::security::{Rejection, TlsSettings};
@@ -71,12 +72,13 @@ fn open_transport(
         return Ok(Transport::Plain(socket));
     };
     let rejected = |reason| HandshakeError::Rejected(Rejection::Tls(reason));
-    let connection = tls.connection(&address.host).map_err(rejected)?;
-    let mut socket = Box::new(TlsSocket { socket, connection });
+    let connection = tls.unbuffered_connection(&address.host);
+    let session = TlsSession::new(connection.map_err(rejected)?);
+    let mut socket = Box::new(TlsSocket { socket, session });
     let Err(error) = socket.handshake() else {
         return Ok(Transport::Tls(socket));
     };
-    let is_negotiated = socket.connection.negotiated_cipher_suite().is_some();
+    let is_negotiated = socket.session.is_negotiated();
     if is_closed(&error) {
         let cure = if is_negotiated {
             "if this listener requires a client certificate, set ssl.keystore.location"

@@ -1,6 +1,7 @@
 //! Handshakes and logins with brokers that follow a script.
 
 mod script;
+mod sessions;
 
 use std::thread;
 use std::time::{Duration, Instant};

@@ -1,90 +1,75 @@
 //! TLS over a socket with a deadline.
 
 use std::io;
-use std::io::{ErrorKind, Read, Write};
+use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
-use rustls::{ClientConnection, IoState};
-
-use crate::net::transport::deadline_socket::{DeadlineSocket, closed_by_broker};
+use crate::net::transport::deadline_socket::DeadlineSocket;
+use crate::net::transport::tls_session::TlsSession;
 
 /// Limits reading from a peer that keeps sending records without data.
 const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 
+/// The most bytes to encrypt before a write, so that a large request is not in memory twice.
+const WRITE_BYTES: usize = 64 * 1024;
+
 /// A TLS connection. Errors of rustls are inside an [`io::Error`].
 pub(in crate::net) struct TlsSocket {
     pub(super) socket: DeadlineSocket,
-    pub(super) connection: ClientConnection,
+    pub(super) session: TlsSession,
 }
 
 impl TlsSocket {
     pub(super) fn handshake(&mut self) -> io::Result<()> {
-        self.flush()?;
-        while self.connection.is_handshaking() {
-            self.receive()?;
+        loop {
+            self.session.process()?;
             self.flush()?;
+            if !self.session.is_handshaking() {
+                return Ok(());
+            }
+            self.session.receive(&mut self.socket)?;
         }
-        Ok(())
     }
 
     pub(super) fn is_stale(&mut self) -> bool {
         !matches!(self.drain(), Ok(true))
     }
 
-    pub(super) fn write_all(&mut self, mut bytes: &[u8]) -> io::Result<()> {
-        while !bytes.is_empty() {
-            let written = self.connection.writer().write(bytes)?;
-            bytes = bytes.get(written..).unwrap_or_default();
-            self.flush()?;
-        }
-        Ok(())
+    pub(super) fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        bytes.chunks(WRITE_BYTES).try_for_each(|part| {
+            self.session.send(part)?;
+            self.flush()
+        })
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        while self.connection.wants_write() {
-            if let Err(error) = self.connection.write_tls(&mut self.socket) {
-                // The broker may have sent an alert with the cause before it closed the connection.
-                return Err(self.drain().err().unwrap_or(error));
-            }
-        }
-        Ok(())
+        let written = self.socket.write_all(&self.session.take_unsent());
+        // The broker may have sent an alert with the cause before it closed the connection.
+        written.map_err(|error| self.drain().err().unwrap_or(error))
     }
 
     /// Processes waiting records, such as session tickets. Returns whether the connection is open and idle.
     fn drain(&mut self) -> io::Result<bool> {
         self.socket.set_deadline(Instant::now() + DRAIN_LIMIT);
-        let mut state = self.process()?;
-        while state.plaintext_bytes_to_read() == 0 && !state.peer_has_closed() {
+        self.session.process()?;
+        while !self.session.has_unread() {
             if !self.socket.is_stale() {
                 return Ok(true);
             }
-            state = self.receive()?;
+            self.session.receive(&mut self.socket)?;
+            self.session.process()?;
         }
         Ok(false)
-    }
-
-    fn receive(&mut self) -> io::Result<IoState> {
-        match self.connection.read_tls(&mut self.socket)? {
-            0 => Err(closed_by_broker()),
-            _ => self.process(),
-        }
-    }
-
-    fn process(&mut self) -> io::Result<IoState> {
-        self.connection
-            .process_new_packets()
-            .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
     }
 }
 
 impl Read for TlsSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            match self.connection.reader().read(buffer) {
-                Ok(0) if !buffer.is_empty() => return Err(closed_by_broker()),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => self.receive()?,
-                result => return result,
-            };
+            match self.session.decrypt(buffer)? {
+                0 if !buffer.is_empty() => self.session.receive(&mut self.socket)?,
+                count => return Ok(count),
+            }
         }
     }
 }

@@ -27,7 +27,7 @@ use crate::protocol::{
 };
 use crate::security::{provider, to_pem};
 
-static TRUSTED: LazyLock<CertifiedIssuer<'static, KeyPair>> =
+pub(super) static TRUSTED: LazyLock<CertifiedIssuer<'static, KeyPair>> =
     LazyLock::new(|| authority("trusted"));
 
 #[derive(Clone)]
@@ -203,6 +203,14 @@ fn server(
     version: &'static SupportedProtocolVersion,
     is_mutual: bool,
 ) -> ServerConnection {
+    ServerConnection::new(Arc::new(server_config(kind, version, is_mutual))).unwrap()
+}
+
+pub(super) fn server_config(
+    kind: Certificate,
+    version: &'static SupportedProtocolVersion,
+    is_mutual: bool,
+) -> ServerConfig {
     let names = match kind {
         Certificate::Valid => vec!["kafka".into(), "kafka_1".into()],
         _ => vec!["elsewhere".into()],
@@ -232,15 +240,15 @@ fn server(
     } else {
         WebPkiClientVerifier::no_client_auth()
     };
-    let config = ServerConfig::builder_with_provider(provider())
+    ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[version])
         .unwrap()
         .with_client_cert_verifier(verifier)
-        .with_single_cert(chain, PrivateKeyDer::Pkcs8(key.serialize_der().into()));
-    ServerConnection::new(Arc::new(config.unwrap())).unwrap()
+        .with_single_cert(chain, PrivateKeyDer::Pkcs8(key.serialize_der().into()))
+        .unwrap()
 }
 
-fn authority(name: &str) -> CertifiedIssuer<'static, KeyPair> {
+pub(super) fn authority(name: &str) -> CertifiedIssuer<'static, KeyPair> {
     let mut parameters = CertificateParams::default();
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     parameters.distinguished_name.push(DnType::CommonName, name);
