@@ -12,8 +12,8 @@ use crate::ours::Mode;
 pub(crate) struct Arguments {
     /// Run only benchmarks whose names contain one of these
     ///
-    /// The default is backlog, quiet, start and produce. A part such as zstd or 0.8 selects one backlog.
-    /// The others are archive, jobs, latency, rebalance and tls.
+    /// The default is backlog, first, quiet, start and produce. A part such as zstd, 0.8 or TLS selects some of them.
+    /// The others are archive, jobs, latency and rebalance.
     filters: Vec<String>,
     /// Rounds of each benchmark
     #[arg(long, value_name = "N", default_value_t = 3)]

@@ -1,29 +1,37 @@
 //! Speed, CPU time and memory of each reader while it catches up with a topic.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use crate::arguments::Arguments;
+use crate::broker::Broker;
 use crate::peers;
 use crate::reader::{Reader, Reading};
 use crate::report::Report;
-use crate::support::{Cluster, KRaftNode, RealCluster};
-use crate::topic::{ON_0_8, Topic};
+use crate::support::{Cluster, RealCluster};
+use crate::topic::{BACKLOGS, LARGE, ON_0_8, SMALL, Topic};
 
 const PREFIX: &str = "backlog: ";
+
+/// The labels of the topics that are also read over TLS.
+const OVER_TLS: [&str; 2] = [SMALL.label, LARGE.label];
 
 /// The names of the [modes](crate::ours::Mode) of this crate.
 const OURS: [&str; 4] = ["loop", "async", "ack", "pool"];
 
 /// The heading, figure and decimals of each column in docs/benchmarks.md.
-const COLUMNS: [(&str, &str, usize); 9] = [
+const COLUMNS: [(&str, &str, usize); 12] = [
     ("million messages/s", "million messages/s, loop", 1),
     ("speed / JVM", "speed, loop / JVM", 1),
     ("speed / librdkafka", "speed, loop / librdkafka", 1),
+    ("speed / franz-go", "speed, loop / franz-go", 1),
+    ("speed / best peer", "speed, loop / best peer", 1),
     ("CPU time / best peer", "CPU, loop / best peer", 2),
     ("MiB", "MiB, loop", 0),
     ("MiB, JVM", "MiB, JVM", 0),
     ("MiB, librdkafka", "MiB, librdkafka", 0),
+    ("MiB, franz-go", "MiB, franz-go", 0),
     ("ack: speed / best peer", "speed, ack / best peer", 1),
     ("pool: speed / best peer", "speed, pool / best peer", 1),
 ];
@@ -32,22 +40,39 @@ pub(crate) fn name(topic: &Topic) -> String {
     format!("{PREFIX}{}", topic.label)
 }
 
-/// The readers for Kafka 4.4. All topics share them, so that the JVM stays warm.
-pub(crate) fn readers() -> Vec<Reader> {
-    beside_ours([peers::java(), peers::librdkafka(true)])
-}
-
+/// Measures each backlog for whose name `starts` returns `true`.
 pub(crate) fn on_4_4(
-    node: &KRaftNode,
-    topic: &Topic,
-    readers: &mut [Reader],
+    broker: &LazyCell<Broker>,
+    starts: impl Fn(&str) -> bool,
     arguments: &Arguments,
     report: &mut Report,
 ) {
-    let messages = topic.fill(&node.address(), arguments);
-    let brokers = format!("bootstrap.servers={}", node.address());
-    let settings = [&brokers, "auto.offset.reset=earliest"];
-    measure(topic, messages, &settings, readers, arguments, report);
+    // All topics share the readers, so that the JVM stays warm.
+    let mut readers = None;
+    let start_readers = || beside_ours([peers::java(), peers::librdkafka(true), peers::franz()]);
+    for topic in &BACKLOGS {
+        let messages = LazyCell::new(|| topic.fill(&broker.node.address(), arguments));
+        let mut run = |name: &str, settings: &[String]| {
+            let settings = Vec::from_iter(settings.iter().map(String::as_str));
+            let read = |it: &mut Reader| it.read(&topic.name(), &settings, *messages);
+            // The time to fill the topic must not shorten the warm-up.
+            LazyCell::force(&messages);
+            measure(
+                name,
+                read,
+                readers.get_or_insert_with(start_readers),
+                arguments,
+                report,
+            );
+        };
+        let (clear, tls) = (name(topic), format!("{}, TLS", name(topic)));
+        if starts(&clear) {
+            run(&clear, &broker.clear_text());
+        }
+        if OVER_TLS.contains(&topic.label) && starts(&tls) {
+            run(&tls, &broker.tls());
+        }
+    }
 }
 
 pub(crate) fn on_0_8(cluster: &RealCluster, arguments: &Arguments, report: &mut Report) {
@@ -55,7 +80,8 @@ pub(crate) fn on_0_8(cluster: &RealCluster, arguments: &Arguments, report: &mut 
     let zookeeper = format!("zookeeper.connect={}", cluster.connect_string());
     let settings = [&zookeeper, "auto.offset.reset=smallest"];
     let readers = &mut beside_ours([peers::scala()]);
-    measure(&ON_0_8, messages, &settings, readers, arguments, report);
+    let read = |it: &mut Reader| it.read(&ON_0_8.name(), &settings, messages);
+    measure(&name(&ON_0_8), read, readers, arguments, report);
 }
 
 /// The label and the benchmark of each topic that was measured.
@@ -91,14 +117,12 @@ fn beside_ours(peers: impl IntoIterator<Item = Reader>) -> Vec<Reader> {
 }
 
 fn measure(
-    topic: &Topic,
-    messages: i32,
-    settings: &[&str],
+    name: &str,
+    read: impl Fn(&mut Reader) -> Reading,
     readers: &mut [Reader],
     arguments: &Arguments,
     report: &mut Report,
 ) {
-    let read = |reader: &mut Reader| reader.read(&topic.name(), settings, messages);
     // The JVM and the broker compile their code for this kind of topic.
     let warm = Instant::now() + arguments.seconds(4);
     while Instant::now() < warm {
@@ -109,7 +133,7 @@ fn measure(
         // No reader is always the first.
         readers.rotate_left(1);
         let readings = readers.iter_mut().map(|it| (it.name, read(it)));
-        add_round(&name(topic), &readings.collect(), report);
+        add_round(name, &readings.collect(), report);
     }
 }
 
@@ -125,9 +149,15 @@ fn add_round(name: &str, readings: &BTreeMap<&str, Reading>, report: &mut Report
     }
     let (ours, mut best) = (readings["loop"], readings["JVM"]);
     add("speed, loop / JVM", ours.speed / best.speed);
-    if let Some(peer) = readings.get("librdkafka") {
-        add("speed, loop / librdkafka", ours.speed / peer.speed);
-        add("speed, librdkafka / JVM", peer.speed / best.speed);
+    for name in ["librdkafka", "franz-go"] {
+        let Some(peer) = readings.get(name) else {
+            continue;
+        };
+        add(&format!("speed, loop / {name}"), ours.speed / peer.speed);
+        add(
+            &format!("speed, {name} / JVM"),
+            peer.speed / readings["JVM"].speed,
+        );
         (best.speed, best.cpu) = (best.speed.max(peer.speed), best.cpu.min(peer.cpu));
     }
     for mode in OURS {

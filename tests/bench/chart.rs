@@ -7,7 +7,7 @@ const TITLE: &str =
     "Messages per second, relative to the JVM consumer of the broker's version (4.4, or 0.8.2.2)";
 
 /// The label, figure and colour of each bar. The JVM is the unit.
-const BARS: [(&str, Option<&str>, &str); 3] = [
+const BARS: [(&str, Option<&str>, &str); 4] = [
     ("this crate, for loop", Some("speed, loop / JVM"), "#0072b2"),
     ("JVM consumer, tuned", None, "#e69f00"),
     (
@@ -15,6 +15,7 @@ const BARS: [(&str, Option<&str>, &str); 3] = [
         Some("speed, librdkafka / JVM"),
         "#999999",
     ),
+    ("franz-go, tuned", Some("speed, franz-go / JVM"), "#009e73"),
 ];
 
 /// The start of the bars, and the length of the longest, in pixels.
@@ -34,7 +35,7 @@ pub(crate) fn svg(report: &Report) -> String {
     let unit = LONGEST / all.map(|(ratio, _)| ratio).fold(1.0, f64::max);
     let mut body = text(10.0, 22, TITLE);
     for (index, (label, _, colour)) in (0..).zip(BARS) {
-        body += &bar(LEFT + 180.0 * f64::from(index), 48, 12.0, colour, label);
+        body += &bar(10.0 + 180.0 * f64::from(index), 48, 12.0, colour, label);
     }
     let mut y = 80;
     for (label, name) in backlog::rows(report) {

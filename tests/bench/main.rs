@@ -2,7 +2,8 @@
 //!
 //! The default run:
 //!
-//! - `backlog`: speed, CPU time and memory while a member catches up
+//! - `backlog`: speed, CPU time and memory while a member catches up, in clear text and over TLS
+//! - `first_message`: the time to join and to receive a message, over TLS on a slow link
 //! - `quiet`: CPU time of a member with many partitions and few messages, or none
 //! - `start`: CPU time and memory to start with very many partitions
 //! - `produce`: `kzc produce` beside kcat
@@ -13,11 +14,11 @@
 //! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `latency`: the time from a producer to the application
 //! - `rebalance`: the time until two members share a topic
-//! - `tls`: speed and CPU time over TLS
 //!
 //! Their parts:
 //!
 //! - `arguments`: the command line
+//! - `broker`, `slow_link`: the node of Kafka 4.4, and a relay that delays its traffic
 //! - `topic`: the messages to read
 //! - `reader`: a consumer in its own process
 //! - `ours`, `peers`: the programs of those processes
@@ -39,7 +40,9 @@ mod support;
 mod archive;
 mod arguments;
 mod backlog;
+mod broker;
 mod chart;
+mod first_message;
 mod jobs;
 mod latency;
 mod ours;
@@ -49,8 +52,8 @@ mod quiet;
 mod reader;
 mod rebalance;
 mod report;
+mod slow_link;
 mod start;
-mod tls;
 mod topic;
 
 use std::cell::LazyCell;
@@ -60,8 +63,9 @@ use std::time::Instant;
 use clap::Parser;
 
 use arguments::Arguments;
+use broker::Broker;
 use report::Report;
-use support::{KRaftNode, KafkaVersion, RealCluster};
+use support::{KafkaVersion, RealCluster};
 
 /// The `kzc` of this build.
 pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
@@ -80,28 +84,24 @@ fn main() {
         is_selected
     };
 
-    let node = LazyCell::new(start_kafka_4_4);
-    let mut readers = None;
-    for topic in &topic::BACKLOGS {
-        if starts(&backlog::name(topic), true) {
-            let readers = readers.get_or_insert_with(backlog::readers);
-            backlog::on_4_4(&node, topic, readers, arguments, report);
-        }
+    let broker: LazyCell<Broker> = LazyCell::new(Broker::start);
+    backlog::on_4_4(&broker, |name| starts(name, true), arguments, report);
+    if starts(first_message::NAME, true) {
+        first_message::run(&broker, arguments, report);
     }
-    drop(readers);
     if starts("quiet", true) {
-        quiet::run(&node, arguments, report);
+        quiet::run(&broker.node, arguments, report);
     }
     if starts("produce", true) {
-        produce::run(&node, arguments, report);
+        produce::run(&broker.node, arguments, report);
     }
     if starts("latency", false) {
-        latency::run(&node, arguments, report);
+        latency::run(&broker.node, arguments, report);
     }
     if starts("archive", false) {
-        archive::run(&node, arguments, report);
+        archive::run(&broker.node, arguments, report);
     }
-    drop(node);
+    drop(broker);
 
     if starts(&backlog::name(&topic::ON_0_8), true) {
         backlog::on_0_8(&start_kafka_0_8(), arguments, report);
@@ -115,24 +115,12 @@ fn main() {
     if starts("rebalance", false) {
         rebalance::run(&start_kafka_0_8(), arguments, report);
     }
-    if starts("tls", false) {
-        tls::run(arguments, report);
-    }
     assert!(!report.is_empty(), "no benchmark has such a name");
     eprintln!("{:3} s: done", begin.elapsed().as_secs());
     print!("{}\n{}", report.table(), backlog::table(report));
     if let Some(path) = &arguments.chart {
         fs::write(path, chart::svg(report)).expect("write the chart");
     }
-}
-
-fn start_kafka_4_4() -> KRaftNode {
-    // Creating many partitions can delay the broker's heartbeats. The heartbeats of members have Kafka's defaults.
-    let settings = "auto.create.topics.enable=false\n\
-                    broker.session.timeout.ms=120000\n\
-                    group.consumer.min.heartbeat.interval.ms=5000\n\
-                    group.consumer.heartbeat.interval.ms=5000\n";
-    KRaftNode::start_at_full_speed(peers::KAFKA, settings)
 }
 
 fn start_kafka_0_8() -> RealCluster {

@@ -12,6 +12,7 @@ pub(crate) const KAFKA: &str = "4.4.0";
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/bench/peers");
 const LIBRDKAFKA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/librdkafka");
+const FRANZ_GO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/franz-go");
 const BUILDS: &str = env!("CARGO_TARGET_TMPDIR");
 
 /// The class path of the programs that use today's Java client.
@@ -40,11 +41,7 @@ pub(crate) fn scala() -> Reader {
 
 /// Batches are the fastest way to read a backlog, but they delay the messages of a slow topic until they are full.
 pub(crate) fn librdkafka(in_batches: bool) -> Reader {
-    let is_installed = Path::new(LIBRDKAFKA).exists();
-    assert!(
-        is_installed,
-        "librdkafka is missing: run tests/bench/setup.sh"
-    );
+    require(LIBRDKAFKA);
     let program = format!("{BUILDS}/librdkafka");
     run(Command::new("cc")
         .args(["-O2", "-pthread", "librdkafka.c", "-o", &program])
@@ -60,6 +57,17 @@ pub(crate) fn librdkafka(in_batches: bool) -> Reader {
     let mut command = Command::new(program);
     command.args(in_batches.then_some("batches"));
     Reader::new("librdkafka", command, tuning)
+}
+
+/// Its tuning is in the program, because franz-go has no properties.
+pub(crate) fn franz() -> Reader {
+    require(FRANZ_GO);
+    Reader::new("franz-go", Command::new(FRANZ_GO), &[])
+}
+
+fn require(path: &str) {
+    let is_installed = Path::new(path).exists();
+    assert!(is_installed, "{path} is missing: run tests/bench/setup.sh");
 }
 
 fn jvm(class_path: &str, main_class: &str, tuning: &'static [&'static str]) -> Reader {

@@ -34,6 +34,7 @@ pub(crate) fn run(node: &KRaftNode, arguments: &Arguments, report: &mut Report) 
         Reader::ours("loop"),
         peers::java(),
         peers::librdkafka(false),
+        peers::franz(),
     ];
 
     // The JVM and the broker compile their code.
@@ -59,8 +60,8 @@ pub(crate) fn run(node: &KRaftNode, arguments: &Arguments, report: &mut Report) 
     let cluster = WideCluster::start(partitions);
     let mut wide = cluster.read();
     // The pause covers the last commit. A shorter measurement would miss work that recurs every 5 s.
-    let [ours, java, librdkafka] = &mut readers;
-    let [idle @ .., wide] = loads([ours, java, librdkafka, &mut wide], 6, 10, arguments);
+    let [ours, java, librdkafka, franz] = &mut readers;
+    let [idle @ .., wide] = loads([ours, java, librdkafka, franz, &mut wide], 6, 10, arguments);
     add(
         &format!("quiet: idle, {} partitions", topic.partitions),
         idle,
@@ -84,9 +85,11 @@ fn loads<const N: usize>(
     std::array::from_fn(|index| after[index].load_since(&before[index]))
 }
 
-fn add(name: &str, [ours, java, librdkafka]: [f64; 3], report: &mut Report) {
+fn add(name: &str, [ours, java, librdkafka, franz]: [f64; 4], report: &mut Report) {
     report.add(name, "% of a core, loop", ours);
     report.add(name, "% of a core, JVM", java);
     report.add(name, "% of a core, librdkafka", librdkafka);
-    report.add(name, "CPU, loop / best peer", ours / java.min(librdkafka));
+    report.add(name, "% of a core, franz-go", franz);
+    let best = java.min(librdkafka).min(franz);
+    report.add(name, "CPU, loop / best peer", ours / best);
 }

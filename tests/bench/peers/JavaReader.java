@@ -16,6 +16,10 @@ public class JavaReader extends Reader {
 
     @Override
     void read(String topic, Properties settings) {
+        if (settings.remove("ssl.ca.location") instanceof String authority) {
+            settings.put("ssl.truststore.type", "PEM");
+            settings.put("ssl.truststore.location", authority);
+        }
         var consumer = new KafkaConsumer<>(settings, new ByteBufferDeserializer(), new ByteBufferDeserializer());
         try {
             consumer.subscribe(List.of(topic));

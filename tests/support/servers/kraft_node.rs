@@ -90,9 +90,13 @@ impl KRaftNode {
         Self::start_in(temporary_folder(), version, None, EXPIRING)
     }
 
-    /// Starts a node with all JIT compilers and more lines for `server.properties`, for benchmarks.
-    pub fn start_at_full_speed(version: &'static str, settings: &str) -> Self {
-        Self::launch(temporary_folder(), version, None, settings, true)
+    /// Like [`start_with_settings`](Self::start_with_settings), with all JIT compilers, for benchmarks.
+    pub fn start_at_full_speed(
+        version: &'static str,
+        secure: &SecureListeners,
+        settings: &str,
+    ) -> Self {
+        Self::launch(temporary_folder(), version, Some(secure), settings, true)
     }
 
     /// Starts another broker of this node's cluster. This node has the id 1.
