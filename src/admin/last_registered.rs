@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::config::ConsumerConfig;
 use crate::error::Error;
-use crate::net::{BrokerDirectory, ClusterIdentity, ForeignBroker, RegisteredBrokers};
+use crate::net::{BrokerDirectory, ConnectionPool, ForeignBroker, RegisteredBrokers};
 use crate::offsets::ZooKeeperDirectory;
 use crate::thread::StopSignal;
 use crate::zk::ZkClient;
@@ -48,8 +48,8 @@ impl BrokerDirectory for LastRegistered {
         self.zk.is_connected()
     }
 
-    fn identity(&self) -> ClusterIdentity {
-        self.directory.identity()
+    fn connections(&self) -> ConnectionPool {
+        self.directory.connections()
     }
 
     fn follow_successor(&self, foreign: &[ForeignBroker], stop: &StopSignal) -> bool {

@@ -419,6 +419,7 @@ impl Delivery {
             self.context.events.send(event);
         }
         self.session.close();
+        self.committer.disconnect();
         self.pauses.clear();
         self.state.set(ConnectorState::ShutDown);
         self.context.events.close();

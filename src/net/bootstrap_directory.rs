@@ -7,8 +7,9 @@ use crate::config::ConsumerConfig;
 use crate::error::Error;
 use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::canceller::Canceller;
-use crate::net::cluster_identity::{ClusterIdentity, ForeignBroker};
+use crate::net::cluster_identity::ForeignBroker;
 use crate::net::cluster_metadata::FIRST_TIMEOUT;
+use crate::net::connection_pool::ConnectionPool;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
@@ -25,7 +26,7 @@ const REGISTRATION: i32 = 5;
 pub(crate) struct BootstrapDirectory {
     servers: Vec<BrokerAddress>,
     listed: Mutex<Vec<Broker>>,
-    identity: ClusterIdentity,
+    connections: ConnectionPool,
     /// The first broker is older than 2.4. The others may then have any version.
     is_old: bool,
 }
@@ -73,17 +74,17 @@ impl BootstrapDirectory {
                     socket_timeout: timeout,
                     ..options.clone()
                 };
-                match request_brokers(server, options, needs_group) {
+                let canceller = Canceller::with_reason(|| false);
+                let mut channel = RequestChannel::new(server.clone(), options, canceller);
+                match request_brokers(&mut channel, needs_group) {
                     Err(error) if error.is_rejection() => rejections.push((server, error)),
                     Err(error) if error.is_retriable() => failures.push(error),
                     found => {
                         let (response, is_old) = found?;
-                        let identity = ClusterIdentity::default();
-                        identity.learn(response.cluster_id.as_deref());
                         return Ok(Self {
+                            connections: first_pool(server, channel, &response),
                             servers,
                             listed: Mutex::new(response.brokers),
-                            identity,
                             is_old,
                         });
                     }
@@ -116,8 +117,8 @@ impl BrokerDirectory for BootstrapDirectory {
         false
     }
 
-    fn identity(&self) -> ClusterIdentity {
-        self.identity.clone()
+    fn connections(&self) -> ConnectionPool {
+        self.connections.clone()
     }
 
     /// Follows the bootstrap servers if they agree, and outnumber the absent ones of the old cluster.
@@ -139,7 +140,7 @@ impl BrokerDirectory for BootstrapDirectory {
         };
         listed.clear();
         drop(listed);
-        self.identity.follow(successor);
+        self.identity().follow(successor);
         true
     }
 
@@ -167,16 +168,28 @@ impl BrokerDirectory for BootstrapDirectory {
     }
 }
 
-/// Returns metadata with the brokers, and whether `server` is older than 2.4.
+/// Returns a pool for the cluster of `response`. It has the `channel` to `server`, if that is a listed broker.
+fn first_pool(
+    server: &BrokerAddress,
+    channel: RequestChannel,
+    response: &MetadataResponse,
+) -> ConnectionPool {
+    let pool = ConnectionPool::default();
+    pool.cluster.learn(response.cluster_id.as_deref());
+    if let Some(broker) = response.brokers.iter().find(|it| it.address == *server) {
+        pool.keep(broker.clone(), channel, pool.cluster.id());
+    }
+    pool
+}
+
+/// Returns metadata with the brokers, and whether the server is older than 2.4.
 ///
 /// Probes it first, because ApiVersions harms a 0.9.0 broker.
 fn request_brokers(
-    server: &BrokerAddress,
-    options: SimpleConsumerOptions,
+    channel: &mut RequestChannel,
     needs_group: bool,
 ) -> Result<(MetadataResponse, bool), Error> {
-    let mut channel = RequestChannel::new(server.clone(), options, Canceller::new());
-    let is_old = match check_group_versions(&mut channel) {
+    let is_old = match check_group_versions(channel) {
         Err(Error::UnsupportedVersion { .. }) if !needs_group => true,
         checked => checked.map(|()| false)?,
     };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
 use crate::net::cluster_identity::{ClusterIdentity, ForeignBroker};
+use crate::net::connection_pool::ConnectionPool;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::thread::StopSignal;
 
@@ -38,9 +39,14 @@ pub(crate) trait BrokerDirectory: Send + Sync {
         true
     }
 
-    /// The cluster of the brokers. By default it has no id.
+    /// The connections for metadata and lookups. By default none stays open, and the cluster has no id.
+    fn connections(&self) -> ConnectionPool {
+        ConnectionPool::default()
+    }
+
+    /// The cluster of the brokers.
     fn identity(&self) -> ClusterIdentity {
-        ClusterIdentity::default()
+        self.connections().cluster
     }
 
     /// Changes to the cluster of `foreign` brokers if it has replaced ours. Returns whether to try the brokers again.

@@ -70,8 +70,6 @@ struct RefreshState {
     in_flight: bool,
     /// Stopped, and replaced by a new one, at the end of every refresh.
     finished: Stopper,
-    /// The id of the next metadata request.
-    correlation_id: i32,
 }
 
 impl RefreshState {
@@ -117,7 +115,6 @@ impl ClusterMetadata {
             last_success: None,
             in_flight: false,
             finished: Stopper::new(),
-            correlation_id: 0,
         };
         Self {
             directory,
@@ -153,6 +150,11 @@ impl ClusterMetadata {
     /// The cluster, for the connections to its brokers.
     pub(crate) fn identity(&self) -> ClusterIdentity {
         self.directory.identity()
+    }
+
+    /// Closes the idle connections, and keeps no later one.
+    pub(crate) fn close(&self) {
+        self.directory.connections().close();
     }
 
     /// The current view, even if it is out of date.
@@ -229,8 +231,8 @@ impl ClusterMetadata {
 
     /// Requests the metadata of the `topics` that exist, and returns the new view.
     ///
-    /// Waits until the backoff since the last refresh is over. Tries the brokers in random order, each over a new
-    /// connection, until one sends a valid response.
+    /// Waits until the backoff since the last refresh is over. Tries the brokers in random order until one
+    /// sends a valid response.
     ///
     /// # Errors
     ///
@@ -256,7 +258,7 @@ impl ClusterMetadata {
     ) -> Result<Arc<ClusterView>, Error> {
         let known = (confirmation == Confirmation::IfDoubtful).then(|| self.view().version());
         while !stop.is_stopped() {
-            match self.next_step(topics, known, stop) {
+            match self.next_step(topics, known) {
                 Step::Run(refresh) => return self.run(topics, refresh, confirmation, stop),
                 Step::Done(view) => return Ok(view),
                 Step::Pause(until) => {
@@ -294,13 +296,11 @@ impl ClusterMetadata {
         if names.is_empty() {
             return Ok(Default::default());
         }
-        let reason = end.clone();
-        let canceller = Canceller::with_reason(move || reason.is_reached());
         let query = MetadataQuery {
             finds_all: topics.is_none(),
             ..MetadataQuery::new(names, confirmation)
         };
-        let (_, full) = self.request(query, &canceller, &end.stop)?;
+        let (_, full) = self.request(query, end)?;
         let response = full.basic;
         // A broker that has just started knows no brokers and no topics, which does not mean that they were deleted.
         let mut codes = response.topics.iter().filter_map(|topic| topic.error);
@@ -331,7 +331,7 @@ impl ClusterMetadata {
             finds_all: true,
             ..MetadataQuery::new(&names, confirmation)
         };
-        let (_, full) = self.request(query, &Canceller::observing(stop), stop)?;
+        let (_, full) = self.request(query, &CallEnd::at(stop))?;
         Ok(full.basic)
     }
 
@@ -346,7 +346,7 @@ impl ClusterMetadata {
             may_create: true,
             ..MetadataQuery::new(&names, Confirmation::IfReachable)
         };
-        let (_, full) = self.request(query, &Canceller::observing(stop), stop)?;
+        let (_, full) = self.request(query, &CallEnd::at(stop))?;
         Ok(full.basic)
     }
 
@@ -363,7 +363,7 @@ impl ClusterMetadata {
             return Ok(Vec::new());
         }
         let query = MetadataQuery::new(&existing, Confirmation::IfDoubtful);
-        let (_, response) = self.request(query, &Canceller::observing(stop), stop)?;
+        let (_, response) = self.request(query, &CallEnd::at(stop))?;
         let denied = response
             .basic
             .topics
@@ -396,7 +396,7 @@ impl ClusterMetadata {
     }
 
     /// With a `known` version, keeps the backoff, and accepts a later view from another thread.
-    fn next_step(&self, topics: &[String], known: Option<u64>, stop: &StopSignal) -> Step<'_> {
+    fn next_step(&self, topics: &[String], known: Option<u64>) -> Step<'_> {
         let now = sync::now();
         let mut state = self.state.lock();
         let has_all = || topics.iter().all(|topic| state.refreshed.contains(topic));
@@ -416,7 +416,6 @@ impl ClusterMetadata {
         state.is_stale = false;
         Step::Run(Refresh {
             metadata: self,
-            canceller: Canceller::observing(stop),
             has_succeeded: false,
         })
     }
@@ -438,7 +437,7 @@ impl ClusterMetadata {
                 is_doubtful: &|response: &FullMetadata| self.state.lock().doubts(response),
                 ..MetadataQuery::new(&existing, confirmation)
             };
-            let (mut registered, mut response) = self.request(query, &refresh.canceller, stop)?;
+            let (mut registered, mut response) = self.request(query, &CallEnd::at(stop))?;
             // Other topics would stay in the view forever.
             let wanted: BTreeSet<&String> = existing.iter().collect();
             response
@@ -478,10 +477,9 @@ impl ClusterMetadata {
     fn request(
         &self,
         mut query: MetadataQuery<'_>,
-        canceller: &Canceller,
-        stop: &StopSignal,
+        end: &CallEnd,
     ) -> Result<(RegisteredBrokers, FullMetadata), Error> {
-        let longest = self.options.socket_timeout;
+        let (longest, stop) = (self.options.socket_timeout, &end.stop);
         let mut timeout = FIRST_TIMEOUT.min(longest);
         let avoids_names =
             !query.finds_all && !query.may_create && self.directory.may_create_topics();
@@ -492,17 +490,14 @@ impl ClusterMetadata {
             let mut round = MetadataRound {
                 directory: &*self.directory,
                 options: &self.options,
-                canceller,
+                end,
                 order: &self.order,
                 query,
                 timeout,
-                correlation_id: self.state.lock().correlation_id,
                 has_timed_out: false,
                 foreign: Vec::new(),
             };
-            let response = round.run(&registered);
-            self.state.lock().correlation_id = round.correlation_id;
-            match response {
+            match round.run(&registered) {
                 Err(_) if round.has_timed_out && timeout < longest => {
                     timeout = (timeout * 4).min(longest);
                 }
@@ -613,8 +608,13 @@ impl ClusterMetadata {
                 broker_version: view.broker_version(leader.id),
                 ..options.clone()
             };
-            let leader = SimpleConsumer::observing(leader.address.clone(), options, stop)?;
-            call(&leader.within(self.identity()), &led)?;
+            options.check()?;
+            let pool = self.directory.connections();
+            pool.lend(leader, options.clone(), &CallEnd::at(stop), |channel| {
+                let client = SimpleConsumer::over(channel, leader.address.clone(), options);
+                let result = call(&client, &led);
+                (client.into_channel(), result)
+            })?;
         }
         Ok(())
     }
@@ -649,7 +649,6 @@ enum Step<'a> {
 /// The refresh in flight. Its drop wakes the threads that wait for it, even after an error or a panic.
 struct Refresh<'a> {
     metadata: &'a ClusterMetadata,
-    canceller: Canceller,
     has_succeeded: bool,
 }
 

@@ -5,11 +5,11 @@ mod quorum;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::cluster::{Broker, BrokerAddress};
+use crate::cluster::Broker;
 use crate::error::Error;
 use crate::net::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::broker_order::{BrokerOrder, is_refused, is_timeout};
-use crate::net::canceller::Canceller;
+use crate::net::canceller::CallEnd;
 use crate::net::cluster_identity::ForeignBroker;
 use crate::net::cluster_metadata::ClusterMetadataOptions;
 use crate::net::metadata_round::quorum::{Opinion, Quorum};
@@ -66,13 +66,11 @@ impl<'a> MetadataQuery<'a> {
 pub(super) struct MetadataRound<'a> {
     pub(super) directory: &'a dyn BrokerDirectory,
     pub(super) options: &'a ClusterMetadataOptions,
-    pub(super) canceller: &'a Canceller,
+    pub(super) end: &'a CallEnd,
     pub(super) order: &'a BrokerOrder,
     pub(super) query: MetadataQuery<'a>,
     /// For connecting to one broker, and again for its response.
     pub(super) timeout: Duration,
-    /// The id of the next request.
-    pub(super) correlation_id: i32,
     /// Whether a broker did not respond in time.
     pub(super) has_timed_out: bool,
     /// The brokers of other clusters, if none of ours has responded.
@@ -86,10 +84,10 @@ impl MetadataRound<'_> {
         let (mut tried, mut failures) = (Vec::new(), Vec::new());
         let mut quorum = Quorum::default();
         while let Some(broker) = queue.pop_front().filter(|_| !quorum.is_complete()) {
-            if self.canceller.is_cancelled() {
+            if self.end.is_reached() {
                 return Err(Error::Closed);
             }
-            let response = self.request(&broker.address, self.version_of(&broker, registered));
+            let response = self.request(&broker, self.version_of(&broker, registered));
             self.order.note(broker.id, &response);
             tried.push(broker.address.clone());
             let response = match response {
@@ -179,36 +177,24 @@ impl MetadataRound<'_> {
         }
     }
 
-    fn request(
-        &mut self,
-        address: &BrokerAddress,
-        version: ProtocolVersion,
-    ) -> Result<FullMetadata, Error> {
+    fn request(&self, broker: &Broker, version: ProtocolVersion) -> Result<FullMetadata, Error> {
         let options = self.options.for_channel(version, self.timeout);
-        let mut channel = RequestChannel::new(address.clone(), options, self.canceller.clone())
-            .numbered_from(self.correlation_id);
-        let (query, cluster) = (self.query, self.directory.identity());
-        channel.restrict_to(cluster.clone());
+        let (query, pool) = (self.query, self.directory.connections());
         let topics = if query.finds_all { &[] } else { query.topics };
-        let mut response = FullMetadata::default();
-        let version = channel.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS);
-        let result = version.and_then(|common| {
-            let version = match common {
-                FIRST_WITHOUT_CREATION.. => common,
+        pool.call(broker, options, self.end, |channel| {
+            let ours = FullMetadataRequest::VERSIONS;
+            let version = match channel.common_version::<FullMetadataRequest>(ours)? {
+                common @ FIRST_WITHOUT_CREATION.. => common,
                 _ => OLDEST,
             };
-            request_in_parts(
-                &mut channel,
-                version,
-                topics,
-                query.may_create,
-                &mut response,
-            )?;
+            let mut response = FullMetadata::default();
+            request_in_parts(channel, version, topics, query.may_create, &mut response)?;
             // The client may not have had an id before.
-            cluster.check(address, response.basic.cluster_id.as_deref())
-        });
-        self.correlation_id = channel.next_correlation_id();
-        result.map(|()| response)
+            let found = response.basic.cluster_id.as_deref();
+            let checked = pool.cluster.check(&broker.address, found);
+            checked.inspect_err(|_| channel.disconnect())?;
+            Ok(response)
+        })
     }
 }
 

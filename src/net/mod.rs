@@ -75,6 +75,7 @@
 // - `coordinator`: the clients of a group's coordinator, for offsets and for members
 // - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
 // - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
+// - `connection_pool`: keeps connections open for metadata and lookups
 // - `request_channel`: a connection with its requests and responses; `request_channel/throttle` delays them for a quota
 // - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
 // - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
@@ -90,6 +91,7 @@ mod cluster_identity;
 mod cluster_metadata;
 pub(crate) mod cluster_view;
 mod connect;
+mod connection_pool;
 mod coordinator;
 mod fetch_session;
 mod metadata_round;
@@ -111,8 +113,9 @@ pub use crate::deprecated::{ClusterView, PartitionView, TopicView};
 pub(crate) use bootstrap_directory::BootstrapDirectory;
 pub(crate) use broker_directory::{BrokerDirectory, RegisteredBrokers};
 pub(crate) use canceller::CallEnd;
-pub(crate) use cluster_identity::{ClusterIdentity, ForeignBroker};
+pub(crate) use cluster_identity::ForeignBroker;
 pub(crate) use cluster_metadata::{ClusterMetadata, ClusterMetadataOptions, means_stale};
+pub(crate) use connection_pool::ConnectionPool;
 pub(crate) use coordinator::{
     CoordinatorDoubts, CoordinatorOptions, Generation, GroupChannel, OffsetChannel,
 };

@@ -18,7 +18,7 @@ const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 /// The usual reason for a port that does not respond like a Kafka broker.
 const NOT_KAFKA: &str = "the port belongs to another service; use the port of a Kafka broker";
 
-/// Sends Metadata v1 for an illegal topic. The caller closes the connection afterwards.
+/// Sends Metadata v1 for an illegal topic.
 ///
 /// This is safe for every broker, unlike ApiVersions. 0.8 and 0.9 brokers respond in the layout of version 0.
 pub(super) fn probe(

@@ -42,8 +42,8 @@ pub enum ProtocolVersion {
     V0_10,
     /// Unknown. The default.
     ///
-    /// The client requests the metadata of an illegal topic once, over a separate connection. The response shows
-    /// whether the broker is 0.10.0 or later. An older one is treated as [`V0_8`](Self::V0_8).
+    /// The client requests the metadata of an illegal topic once. The response shows whether the broker is 0.10.0 or
+    /// later. An older one is treated as [`V0_8`](Self::V0_8).
     ///
     /// The mock cluster of librdkafka creates a topic `?` for this request. It also misreads LeaveGroup 3, so a member
     /// warns there that it cannot leave.

@@ -137,14 +137,28 @@ impl RequestChannel {
         self.cluster = Some(cluster);
     }
 
-    /// Sets the first correlation id.
-    pub(super) fn numbered_from(mut self, correlation_id: i32) -> Self {
-        self.next_correlation_id = correlation_id;
-        self
+    pub(super) fn canceller(&self) -> &Canceller {
+        &self.canceller
     }
 
-    pub(super) fn next_correlation_id(&self) -> i32 {
-        self.next_correlation_id
+    /// Whether the connection equals one that was opened with `options`.
+    pub(super) fn suits(&self, options: &SimpleConsumerOptions) -> bool {
+        let mut ours = self.options.clone();
+        ours.socket_timeout = options.socket_timeout;
+        if self.version_without_probe() == Some(options.broker_version) {
+            ours.broker_version = options.broker_version;
+        }
+        ours == *options
+    }
+
+    /// Replaces the options. An open connection must [suit](Self::suits) them.
+    pub(super) fn set_options(&mut self, options: SimpleConsumerOptions) {
+        self.options = options;
+    }
+
+    /// Whether it is connected, and no quota delays the next request for long.
+    pub(super) fn is_ready(&self) -> bool {
+        self.is_connected() && self.throttle.wait() <= QUOTA_CHECK
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -434,11 +448,16 @@ impl RequestChannel {
             self.open(turn.target)?;
             let address = self.address.clone();
             let version = probe(self, &address);
-            self.disconnect();
+            // An older broker has not understood the request.
+            if !matches!(version, Ok(ProtocolVersion::V0_10)) {
+                self.disconnect();
+            }
             let version = self.probed.insert(version?);
             log::debug!("probed broker {address}: {version:?}");
         }
-        self.open(turn.target)?;
+        if !self.is_connected() {
+            self.open(turn.target)?;
+        }
         if !turn.is_last && self.version_without_probe() == Some(ProtocolVersion::V0_10) {
             self.supported = Some(self.request_versions()?);
         }

@@ -25,7 +25,6 @@ use crate::protocol::{
     PartitionHeader, Request, read_fetch_response,
 };
 use crate::sync::{self, Mutex};
-use crate::thread::StopSignal;
 
 /// The size of a Fetch response without its partitions, with a large reserve.
 const FETCH_OVERHEAD: usize = 1024 * 1024;
@@ -97,39 +96,39 @@ impl SimpleConsumer {
     /// [`Error::InvalidArgument`] if the client id contains other characters than the allowed ones, or the timeout is
     /// zero or above 2,147,483,647 ms.
     pub fn new(address: BrokerAddress, options: SimpleConsumerOptions) -> Result<Self, Error> {
-        Self::with(address, options, Canceller::new())
+        options.check()?;
+        let silence = SilenceTimer::default();
+        let channel = RequestChannel::new(address.clone(), options.clone(), Canceller::new());
+        let channel = channel.timed_by(silence.clone());
+        Ok(Self {
+            silence,
+            ..Self::over(channel, address, options)
+        })
     }
 
-    /// Like [`new`](Self::new), but `stop` ends the calls.
-    pub(crate) fn observing(
+    /// Creates a client that uses an existing channel, and measures no silence.
+    pub(super) fn over(
+        channel: RequestChannel,
         address: BrokerAddress,
         options: SimpleConsumerOptions,
-        stop: &StopSignal,
-    ) -> Result<Self, Error> {
-        Self::with(address, options, Canceller::observing(stop))
+    ) -> Self {
+        Self {
+            address,
+            options,
+            canceller: channel.canceller().clone(),
+            silence: SilenceTimer::default(),
+            channel: Mutex::new(channel),
+        }
+    }
+
+    pub(super) fn into_channel(self) -> RequestChannel {
+        self.channel.into_inner()
     }
 
     /// Makes all requests fail while the address leads to another cluster.
     pub(crate) fn within(self, cluster: ClusterIdentity) -> Self {
         self.channel.lock().restrict_to(cluster);
         self
-    }
-
-    fn with(
-        address: BrokerAddress,
-        options: SimpleConsumerOptions,
-        canceller: Canceller,
-    ) -> Result<Self, Error> {
-        options.check()?;
-        let silence = SilenceTimer::default();
-        let channel = RequestChannel::new(address.clone(), options.clone(), canceller.clone());
-        Ok(Self {
-            channel: Mutex::new(channel.timed_by(silence.clone())),
-            address,
-            options,
-            canceller,
-            silence,
-        })
     }
 
     /// The broker's address.

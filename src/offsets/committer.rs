@@ -71,6 +71,11 @@ impl Committer {
         self.store.may_expire()
     }
 
+    /// See [`OffsetStore::disconnect`].
+    pub(crate) fn disconnect(&self) {
+        self.store.disconnect();
+    }
+
     /// Returns the stored offsets of partitions that any member may own.
     pub(crate) fn peek(
         &self,

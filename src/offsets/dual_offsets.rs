@@ -49,6 +49,10 @@ impl<K: OffsetStore, Z: OffsetStore> OffsetStore for DualOffsets<K, Z> {
         }
         Ok(results)
     }
+
+    fn disconnect(&self) {
+        self.kafka.disconnect();
+    }
 }
 
 #[cfg(test)]

@@ -365,6 +365,10 @@ impl OffsetStore for KafkaOffsets {
             .add(u64::try_from(stored).unwrap_or(u64::MAX));
         Ok(results)
     }
+
+    fn disconnect(&self) {
+        self.channel.disconnect();
+    }
 }
 
 #[cfg(test)]

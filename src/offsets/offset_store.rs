@@ -41,6 +41,9 @@ pub(crate) trait OffsetStore: Send + Sync {
     ) -> Result<StoredOffsets, Error> {
         self.fetch(partitions, call)
     }
+
+    /// Closes the connections of the store, after the last commit.
+    fn disconnect(&self) {}
 }
 
 /// The context of one call to an [`OffsetStore`].

@@ -13,7 +13,7 @@ use crate::coordination::{BrokerRegistry, ListenerChoice, TopicRegistry};
 use crate::error::Error;
 use crate::events::{Event, event_channel};
 use crate::net::{
-    BrokerDirectory, ClusterIdentity, ForeignBroker, ProtocolVersion, RegisteredBrokers,
+    BrokerDirectory, ConnectionPool, ForeignBroker, ProtocolVersion, RegisteredBrokers,
 };
 use crate::thread::StopSignal;
 use crate::zk::{ZkClient, ZkConfig};
@@ -25,7 +25,7 @@ const LEADERS_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) struct ZooKeeperDirectory {
     context: Context,
     zk: Arc<ZkClient>,
-    identity: ClusterIdentity,
+    connections: ConnectionPool,
     /// Unusable brokers that were reported already, with the reason.
     reported: Arc<Mutex<BTreeSet<(String, String)>>>,
 }
@@ -35,7 +35,7 @@ impl ZooKeeperDirectory {
         Self {
             context,
             zk,
-            identity: ClusterIdentity::default(),
+            connections: ConnectionPool::default(),
             reported: Arc::default(),
         }
     }
@@ -56,7 +56,7 @@ impl ZooKeeperDirectory {
         Self {
             context: self.context.clone(),
             zk: self.zk.within_lease(),
-            identity: self.identity.clone(),
+            connections: self.connections.clone(),
             reported: Arc::clone(&self.reported),
         }
     }
@@ -69,8 +69,8 @@ impl BrokerDirectory for ZooKeeperDirectory {
         let may_have_id =
             |it: &i32| ProtocolVersion::of_registration(Some(*it)) == ProtocolVersion::V0_10;
         // Not from the first broker: the registration of a dead one can name an address of another cluster.
-        if self.identity.id().is_none() && live.registration_versions.values().any(may_have_id) {
-            self.identity.learn(registry.cluster_id()?.as_deref());
+        if self.identity().id().is_none() && live.registration_versions.values().any(may_have_id) {
+            self.identity().learn(registry.cluster_id()?.as_deref());
         }
         let skipped: BTreeSet<(String, String)> = live.skipped.into_iter().collect();
         let before = std::mem::replace(&mut *self.reported.lock(), skipped.clone());
@@ -88,8 +88,8 @@ impl BrokerDirectory for ZooKeeperDirectory {
         })
     }
 
-    fn identity(&self) -> ClusterIdentity {
-        self.identity.clone()
+    fn connections(&self) -> ConnectionPool {
+        self.connections.clone()
     }
 
     fn follow_successor(&self, foreign: &[ForeignBroker], stop: &StopSignal) -> bool {
@@ -99,7 +99,7 @@ impl BrokerDirectory for ZooKeeperDirectory {
         let stored = BrokerRegistry::new(self.zk.observing(stop)).cluster_id();
         let stored = stored.ok().flatten();
         let successor = foreign.iter().find(|it| Some(&it.found) == stored.as_ref());
-        successor.inspect(|it| self.identity.follow(it)).is_some()
+        successor.inspect(|it| self.identity().follow(it)).is_some()
     }
 
     fn existing_topics(&self, topics: &[String], stop: &StopSignal) -> Result<Vec<String>, Error> {

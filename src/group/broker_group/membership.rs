@@ -25,6 +25,9 @@ use crate::thread::{StopSignal, Stopper};
 /// Time limit for leaving. After a failure, the other members wait for the session timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(1500);
 
+/// After a longer pause, the pool would replace the connection, which fails if the password has changed.
+const LONGEST_CHECK_PAUSE: Duration = Duration::from_secs(60);
+
 /// Sends the requests of a member, and tracks its state. Shared by its threads.
 pub(super) struct Membership {
     context: Context,
@@ -162,7 +165,8 @@ impl Membership {
 
     /// Confirms the coordinator with another broker, unless the last confirmation is recent.
     pub(super) fn confirm_coordinator(&self, stop: &StopSignal) -> Result<(), Error> {
-        self.confirm_unless_left(self.context.config.heartbeat_lease() * 3 / 4, stop)
+        let lease = self.context.config.heartbeat_lease();
+        self.confirm_unless_left(lease - LONGEST_CHECK_PAUSE.min(lease / 4), stop)
     }
 
     /// Confirms the coordinator only if the lease needs that soon, because a failure restarts the group's rebalance.
@@ -248,6 +252,10 @@ impl Membership {
             };
         };
         log::warn!("cannot leave the group before session.timeout.ms has passed: {reason}");
+    }
+
+    pub(super) fn disconnect(&self) {
+        self.channel.disconnect();
     }
 
     /// Applies a response, unless the generation has changed since the request was sent.

@@ -39,26 +39,28 @@ fn refresh_returns_brokers_and_leaders() {
 }
 
 #[test]
-fn each_refresh_uses_a_new_connection_and_id() {
+fn refreshes_share_a_connection_until_the_close() {
     // KAFKA-1041: sockets leaked, and a stop waited for the socket timeout.
     let (ended, has_ended) = unbounded();
     let broker = FakeBroker::handling::<MetadataRequest>(move |received, stream| {
         received.send(stream, &healthy(received.decode()));
-        let then = await_hang_up(stream);
-        ended.send(()).unwrap();
-        then
+        if received.before == 2 {
+            ended.send(await_hang_up(stream)).unwrap();
+        }
+        Then::Continue
     });
     let metadata = metadata_of(&Directory::of(vec![broker.as_broker(1)]));
     for version in 1..=3 {
         let view = metadata.refresh(&names(&["a"]), &never().signal()).unwrap();
         assert_eq!(view.version(), version);
-        has_ended.recv_timeout(LONG).unwrap();
     }
+    metadata.close();
+    has_ended.recv_timeout(LONG).unwrap();
     let received = broker.received();
     let ids: Vec<i32> = received.iter().map(|it| it.correlation_id).collect();
     assert_eq!(ids, [0, 1, 2]);
     assert_eq!(received[0].client_id.as_deref(), Some("test-client"));
-    assert_eq!(broker.connections(), 3);
+    assert_eq!(broker.connections(), 1);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::{Broker, BrokerAddress};
+use crate::cluster::Broker;
 use crate::config::{BrokerAddressMap, ConsumerConfig};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker_directory::BrokerDirectory;
@@ -54,6 +54,17 @@ impl CoordinatorOptions {
             doubts: Arc::default(),
         }
     }
+
+    fn for_channel(&self, broker_version: ProtocolVersion) -> SimpleConsumerOptions {
+        SimpleConsumerOptions {
+            socket_timeout: self.socket_timeout,
+            receive_buffer_bytes: 0,
+            client_id: self.client_id.clone(),
+            broker_version,
+            address_map: self.address_map.clone(),
+            security: self.security.clone(),
+        }
+    }
 }
 
 /// A client of the coordinator of one group, which any live broker can name.
@@ -100,8 +111,13 @@ impl CoordinatorChannel {
         }
     }
 
+    /// Closes the connection, after the current call.
+    pub(super) fn disconnect(&self) {
+        *self.coordinator.lock() = None;
+    }
+
     /// Makes `end` cancel the requests of this channel.
-    pub(super) fn observe(&self, end: &CallEnd) {
+    fn observe(&self, end: &CallEnd) {
         let reason = end.clone();
         self.canceller.replace_reason(move || reason.is_reached());
     }
@@ -159,8 +175,12 @@ impl CoordinatorChannel {
         };
         *self.found.lock() = Some(broker.clone());
         let version = self.directory.version_of(broker.id, &end.stop)?;
+        let options = self.options.for_channel(version.without_probe());
+        let mut channel =
+            RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
+        channel.restrict_to(self.directory.identity());
         Ok(Coordinator {
-            channel: self.connection(&broker.address, version.without_probe()),
+            channel,
             broker,
             doubts,
         })
@@ -199,10 +219,7 @@ impl CoordinatorChannel {
         for broker in &brokers {
             let registration = registered.versions.get(&broker.id).copied();
             let version = ProtocolVersion::of_registration(registration).without_probe();
-            let response = self.request_from(
-                &broker.address,
-                &mut self.connection(&broker.address, version),
-            );
+            let response = self.request_from(broker, version, end);
             order.note(broker.id, &response);
             match response {
                 Ok(coordinator) => return coordinator,
@@ -228,15 +245,15 @@ impl CoordinatorChannel {
     /// Requests the coordinator from one broker. The inner error is the broker's.
     pub(super) fn request_from(
         &self,
-        address: &BrokerAddress,
-        connection: &mut RequestChannel,
+        broker: &Broker,
+        version: ProtocolVersion,
+        end: &CallEnd,
     ) -> Result<Result<Broker, Error>, Error> {
         let request = FindCoordinatorRequest {
             group: self.options.group.clone(),
         };
-        let version = connection
-            .common_version::<FindCoordinatorRequest>(FindCoordinatorRequest::VERSIONS)?;
-        let response = connection.call(&request, version)?;
+        let response = self.look_up(broker, version, &request, end)?;
+        let address = &broker.address;
         Ok(match (response.coordinator, response.error) {
             (Some(broker), None) => Ok(broker),
             (_, Some(code)) => {
@@ -250,22 +267,22 @@ impl CoordinatorChannel {
         })
     }
 
-    pub(super) fn connection(
+    /// Sends `request` to any broker, over a connection of the pool.
+    pub(super) fn look_up<Q: Request>(
         &self,
-        address: &BrokerAddress,
+        broker: &Broker,
         version: ProtocolVersion,
-    ) -> RequestChannel {
-        let options = SimpleConsumerOptions {
-            socket_timeout: self.options.socket_timeout,
-            receive_buffer_bytes: 0,
-            client_id: self.options.client_id.clone(),
-            broker_version: version,
-            address_map: self.options.address_map.clone(),
-            security: self.options.security.clone(),
-        };
-        let mut channel = RequestChannel::new(address.clone(), options, self.canceller.clone());
-        channel.restrict_to(self.directory.identity());
-        channel
+        request: &Q,
+        end: &CallEnd,
+    ) -> Result<Q::Response, Error> {
+        let (pool, options) = (
+            self.directory.connections(),
+            self.options.for_channel(version),
+        );
+        pool.call(broker, options, end, |channel| {
+            let version = channel.common_version::<Q>(Q::VERSIONS)?;
+            channel.call(request, version)
+        })
     }
 
     pub(super) fn not_found(

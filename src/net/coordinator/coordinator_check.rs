@@ -9,21 +9,15 @@ use crate::net::broker_directory::BrokerDirectory;
 use crate::net::broker_order::{BrokerOrder, is_refused};
 use crate::net::canceller::CallEnd;
 use crate::net::coordinator::coordinator_channel::{CoordinatorChannel, CoordinatorOptions};
-use crate::net::protocol_version::ProtocolVersion;
-use crate::net::request_channel::RequestChannel;
-use crate::protocol::{MetadataRequest, Request};
+use crate::net::protocol_version::ProtocolVersion::V0_10;
+use crate::protocol::MetadataRequest;
 use crate::sync;
 
-/// The most connections that stay open. Otherwise each member would keep one to each broker of a large cluster.
-const KEPT_CONNECTIONS: usize = 4;
-
-/// Runs the checks of a member. It has its own connections, so that it works while a JoinGroup waits.
+/// Runs the checks of a member, over connections of the pool, so that it works while a JoinGroup waits.
 ///
-/// They stay open, because brokers check a password only at the login, and it can change while the member runs.
+/// It prefers open connections, because brokers check a password only at the login, and it can change at any time.
 pub(super) struct CoordinatorCheck {
     channel: CoordinatorChannel,
-    /// The latest one is first.
-    kept: Vec<(Broker, RequestChannel)>,
 }
 
 /// The coordinator according to the rest of the cluster.
@@ -39,28 +33,22 @@ impl CoordinatorCheck {
     pub(super) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
         Self {
             channel: CoordinatorChannel::new(directory, options),
-            kept: Vec::new(),
         }
     }
 
-    pub(super) fn connections(&self) -> usize {
-        self.kept.len()
-    }
-
     pub(super) fn run(
-        &mut self,
+        &self,
         coordinator: &Broker,
         end: &CallEnd,
     ) -> Result<NamedCoordinator, Error> {
         let known = self.channel.directory.brokers(&end.stop)?.brokers;
-        self.channel.observe(end);
-        let first = match self.request_from_others(&known, coordinator) {
+        let first = match self.request_from_others(&known, coordinator, end) {
             Ok(Some(named)) if named.coordinator == *coordinator => return Ok(named),
             first => first,
         };
         // The other broker may itself be cut off, or dead. The coordinator does not list it then.
         let as_of = sync::now();
-        let listed = self.listed_by(coordinator);
+        let listed = self.listed_by(coordinator, end);
         // Otherwise each check would first wait for a broker that has left the cluster.
         listed
             .iter()
@@ -69,7 +57,7 @@ impl CoordinatorCheck {
             (Some(listed), Ok(Some(named))) if listed.iter().any(|it| it.id == named.by) => {
                 Ok(Some(named))
             }
-            (Some(listed), _) => self.request_from_others(&listed, coordinator),
+            (Some(listed), _) => self.request_from_others(&listed, coordinator, end),
             (None, first) => first,
         };
         Ok(named?.unwrap_or_else(|| NamedCoordinator {
@@ -81,9 +69,10 @@ impl CoordinatorCheck {
 
     /// Returns the first response that names a coordinator. `None` if no other of `brokers` runs.
     fn request_from_others(
-        &mut self,
+        &self,
         brokers: &[Broker],
         coordinator: &Broker,
+        end: &CallEnd,
     ) -> Result<Option<NamedCoordinator>, Error> {
         // Without a memory of failures. A former coordinator may be the only broker that knows of the next one.
         let mut others = BrokerOrder::default().sort(brokers);
@@ -91,14 +80,13 @@ impl CoordinatorCheck {
         others.retain(|it| it.id >= 0 && it.id != coordinator.id);
         // The first choice stays random, because a connected broker may be cut off together with the coordinator.
         if let Some((_, rest)) = others.split_first_mut() {
-            rest.sort_by_key(|it| self.kept.iter().all(|(kept, _)| kept != it));
+            let pool = self.channel.directory.connections();
+            rest.sort_by_cached_key(|it| !pool.has(it));
         }
         let mut failure = None;
         for broker in &others {
             let as_of = sync::now();
-            let response = self.with_connection(broker, |channel, connection| {
-                channel.request_from(&broker.address, connection)
-            });
+            let response = self.channel.request_from(broker, V0_10, end);
             match response.and_then(|named| named) {
                 Ok(coordinator) => {
                     return Ok(Some(NamedCoordinator {
@@ -115,42 +103,15 @@ impl CoordinatorCheck {
         failure.map_or(Ok(None), |error| Err(self.unconfirmed(coordinator, error)))
     }
 
-    fn listed_by(&mut self, coordinator: &Broker) -> Option<Vec<Broker>> {
+    fn listed_by(&self, coordinator: &Broker, end: &CallEnd) -> Option<Vec<Broker>> {
         let request = MetadataRequest {
             topics: Some(Vec::new()),
             allow_auto_topic_creation: false,
         };
-        let response = self.with_connection(coordinator, |_, connection| {
-            let version =
-                connection.common_version::<MetadataRequest>(MetadataRequest::VERSIONS)?;
-            connection.call(&request, version)
-        });
+        let response = self.channel.look_up(coordinator, V0_10, &request, end);
         let response = response.inspect_err(|error| log::debug!("{}", error.chain()));
         // A starting broker does not know its cluster yet.
         Some(response.ok()?.brokers).filter(|it| it.iter().any(|it| it.id == coordinator.id))
-    }
-
-    /// Runs `call` over the kept connection to `broker`, or over a new one.
-    fn with_connection<T>(
-        &mut self,
-        broker: &Broker,
-        call: impl FnOnce(&CoordinatorChannel, &mut RequestChannel) -> T,
-    ) -> T {
-        let mut connection = match self.kept.iter().position(|(it, _)| it == broker) {
-            Some(index) => self.kept.remove(index).1,
-            None => self
-                .channel
-                .connection(&broker.address, ProtocolVersion::V0_10),
-        };
-        if connection.is_stale() {
-            connection.disconnect();
-        }
-        let result = call(&self.channel, &mut connection);
-        if connection.is_connected() {
-            self.kept.insert(0, (broker.clone(), connection));
-            self.kept.truncate(KEPT_CONNECTIONS);
-        }
-        result
     }
 
     fn unconfirmed(&self, coordinator: &Broker, error: Error) -> Error {

@@ -16,7 +16,7 @@ use crate::net::canceller::CallEnd;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
 };
-use crate::net::coordinator::coordinator_check::{CoordinatorCheck, NamedCoordinator};
+use crate::net::coordinator::coordinator_check::CoordinatorCheck;
 use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::protocol::Request;
 use crate::protocol::group::consumer_protocol::decode_assignment;
@@ -33,10 +33,7 @@ pub(crate) struct GroupChannel {
     channel: CoordinatorChannel,
     /// The timeout of requests that wait for other members.
     long_timeout: Duration,
-    /// The timeout of each request of a confirmation.
-    check_timeout: Duration,
-    /// `None` during a confirmation. A second thread then runs its own, instead of waiting.
-    check: Mutex<Option<CoordinatorCheck>>,
+    check: CoordinatorCheck,
     /// Counts the coordinators that another broker has reported as replaced. Each one ends the current request.
     replacements: Arc<AtomicU64>,
     events: EventSender,
@@ -51,10 +48,13 @@ impl GroupChannel {
         // After a silent coordinator, enough of the lease must remain to find the next one.
         options.socket_timeout = options.socket_timeout.min(config.heartbeat_lease() / 3);
         options.rounds = 1;
-        Self {
+        let of_check = CoordinatorOptions {
             // After three silent brokers, the fourth can still confirm the coordinator within the lease.
-            check_timeout: options.socket_timeout.min(config.heartbeat_lease() / 5),
-            check: Mutex::default(),
+            socket_timeout: options.socket_timeout.min(config.heartbeat_lease() / 5),
+            ..options.clone()
+        };
+        Self {
+            check: CoordinatorCheck::new(Arc::clone(&directory), of_check),
             replacements: Arc::default(),
             channel: CoordinatorChannel::new(directory, options),
             long_timeout: config.rebalance_timeout() + RESPONSE_TIME,
@@ -87,7 +87,7 @@ impl GroupChannel {
     ///
     /// If it has another one, this fails, and the current request is sent again after a search.
     pub(crate) fn confirm(&self, target: &Broker, end: &CallEnd) -> Result<Instant, Error> {
-        let named = self.run_check(target, end)?;
+        let named = self.check.run(target, end)?;
         if named.coordinator == *target {
             return Ok(named.as_of);
         }
@@ -106,28 +106,6 @@ impl GroupChannel {
             self.replacements.fetch_add(1, Ordering::SeqCst);
         }
         Err(error)
-    }
-
-    fn run_check(&self, target: &Broker, end: &CallEnd) -> Result<NamedCoordinator, Error> {
-        let idle = self.check.lock().take();
-        let mut check = idle.unwrap_or_else(|| {
-            let options = CoordinatorOptions {
-                socket_timeout: self.check_timeout,
-                ..self.channel.options.clone()
-            };
-            CoordinatorCheck::new(Arc::clone(&self.channel.directory), options)
-        });
-        let named = check.run(target, end);
-        // The check of a second thread may have failed to log in, and must not replace open connections.
-        let mut idle = self.check.lock();
-        let replaced = match &*idle {
-            Some(other) if other.connections() > check.connections() => Some(check),
-            _ => idle.replace(check),
-        };
-        // Closing a connection takes locks that come earlier in the order.
-        drop(idle);
-        drop(replaced);
-        named
     }
 
     /// Waits for the next generation. [`ErrorCode::MemberIdRequired`] stays in the response, which has the id.
@@ -166,6 +144,10 @@ impl GroupChannel {
 
     pub(crate) fn leave(&self, request: &LeaveGroupRequest, end: &CallEnd) -> Result<(), Error> {
         self.call(request, None, end, |it| it.error).map(drop)
+    }
+
+    pub(crate) fn disconnect(&self) {
+        self.channel.disconnect();
     }
 
     /// Repeats the request after each `wait`, because other members may have longer rebalance timeouts.

@@ -248,6 +248,10 @@ impl OffsetChannel {
         self.channel.forget();
     }
 
+    pub(crate) fn disconnect(&self) {
+        self.channel.disconnect();
+    }
+
     /// Returns the results in the order of `wanted`, which may contain a partition twice.
     ///
     /// Forgets the coordinator if an error code shows that it has moved.

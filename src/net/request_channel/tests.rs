@@ -203,11 +203,8 @@ fn probes_again_after_invalid_response() {
     for _ in 0..2 {
         consumer.fetch(&FetchRequest::default()).unwrap();
     }
-    assert_eq!(
-        broker.connections(),
-        4,
-        "a probe, a connection, and both again"
-    );
+    let probes = requests(&broker).into_iter().filter(|it| *it == PROBE);
+    assert_eq!((probes.count(), broker.connections()), (2, 2));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The setup that these tests share.
 
 use super::*;
+use crate::net::ConnectionPool;
 use crate::security::Security;
 
 pub(super) const LONG: Duration = Duration::from_secs(20);
@@ -18,6 +19,7 @@ pub(super) struct Directory {
     /// The stored leader of all partitions. `None` if it is unreadable.
     pub(super) leader: Mutex<Option<i32>>,
     pub(super) leader_reads: AtomicUsize,
+    connections: ConnectionPool,
 }
 
 impl Directory {
@@ -30,6 +32,7 @@ impl Directory {
             is_deleting: AtomicBool::new(false),
             leader: Mutex::new(None),
             leader_reads: AtomicUsize::new(0),
+            connections: ConnectionPool::default(),
         })
     }
 }
@@ -44,6 +47,10 @@ impl BrokerDirectory for Directory {
                 ..RegisteredBrokers::default()
             },
         })
+    }
+
+    fn connections(&self) -> ConnectionPool {
+        self.connections.clone()
     }
 
     fn existing_topics(&self, topics: &[String], _stop: &StopSignal) -> Result<Vec<String>, Error> {

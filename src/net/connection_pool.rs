@@ -1,0 +1,161 @@
+//! Keeps connections open between requests for metadata, coordinators and offsets of logs.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::cluster::Broker;
+use crate::error::Error;
+use crate::net::canceller::{CallEnd, Canceller};
+use crate::net::cluster_identity::ClusterIdentity;
+use crate::net::request_channel::RequestChannel;
+use crate::net::simple_consumer_options::SimpleConsumerOptions;
+use crate::net::transport::is_closed;
+use crate::sync;
+
+/// The most idle connections. Otherwise each member would keep one to each broker of a large cluster.
+const MOST_IDLE: usize = 16;
+
+/// The most idle connections to one broker. The second exists only if two threads have needed one at the same time.
+const MOST_PER_BROKER: usize = 2;
+
+/// Load balancers drop connections without notice after four idle minutes. A request would then wait for its timeout.
+const LONGEST_IDLE: Duration = Duration::from_secs(200);
+
+/// The idle connections of one client to one cluster. Clones share them.
+///
+/// A call has its connection to itself. Another call opens a second one instead of waiting.
+#[derive(Clone, Default)]
+pub(crate) struct ConnectionPool {
+    pub(super) cluster: ClusterIdentity,
+    /// No method of a channel may run under this lock, because those take locks that come earlier in the order.
+    state: Arc<Mutex<PoolState>>,
+}
+
+#[derive(Default)]
+struct PoolState {
+    /// The latest one is first.
+    idle: Vec<IdleConnection>,
+    is_closed: bool,
+}
+
+struct IdleConnection {
+    broker: Broker,
+    channel: RequestChannel,
+    /// The id of the cluster with which the connection was checked.
+    cluster: Option<String>,
+    since: Instant,
+}
+
+impl ConnectionPool {
+    /// Runs `request` over a connection to `broker`. Repeats it if the broker has just closed an idle connection.
+    pub(super) fn call<T>(
+        &self,
+        broker: &Broker,
+        options: SimpleConsumerOptions,
+        end: &CallEnd,
+        mut request: impl FnMut(&mut RequestChannel) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        self.lend(broker, options, end, |mut channel| {
+            let was_idle = channel.is_connected();
+            let result = match request(&mut channel) {
+                Err(Error::Broker { source, .. }) if was_idle && is_closed(&source) => {
+                    request(&mut channel)
+                }
+                result => result,
+            };
+            (channel, result)
+        })
+    }
+
+    /// Passes a channel to `borrower`, which returns it with a result. The channel may be unconnected.
+    pub(super) fn lend<T>(
+        &self,
+        broker: &Broker,
+        options: SimpleConsumerOptions,
+        end: &CallEnd,
+        borrower: impl FnOnce(RequestChannel) -> (RequestChannel, T),
+    ) -> T {
+        // Before the call, because the client can learn the id or follow another cluster during it.
+        let cluster = self.cluster.id();
+        let mut channel = self.take(broker, &options).unwrap_or_else(|| {
+            let canceller = Canceller::with_reason(|| false);
+            RequestChannel::new(broker.address.clone(), options.clone(), canceller)
+        });
+        channel.set_options(options);
+        channel.restrict_to(self.cluster.clone());
+        let end = end.clone();
+        channel.canceller().replace_reason(move || end.is_reached());
+        let (channel, result) = borrower(channel);
+        self.keep(broker.clone(), channel, cluster);
+        result
+    }
+
+    /// Adds a channel whose broker belongs to the `cluster` with that id. Closes it unless it can serve the next call.
+    pub(super) fn keep(&self, broker: Broker, channel: RequestChannel, cluster: Option<String>) {
+        // A bootstrap server can be a load balancer, whose next connection may reach a broker that is not cut off.
+        if broker.id < 0 || !channel.is_ready() {
+            return;
+        }
+        // The reason can hold the owner of this pool, and neither would ever be freed.
+        channel.canceller().replace_reason(|| false);
+        let connection = IdleConnection {
+            broker,
+            channel,
+            cluster,
+            since: sync::now(),
+        };
+        let surplus = self.state.lock().add(connection);
+        drop(surplus);
+    }
+
+    /// Returns whether a connection to `broker` is idle.
+    pub(super) fn has(&self, broker: &Broker) -> bool {
+        self.state.lock().idle.iter().any(|it| it.broker == *broker)
+    }
+
+    /// Closes the idle connections, and the others when their calls end.
+    pub(crate) fn close(&self) {
+        let closed = PoolState {
+            idle: Vec::new(),
+            is_closed: true,
+        };
+        let before = std::mem::replace(&mut *self.state.lock(), closed);
+        drop(before);
+    }
+
+    /// Removes the latest usable connection to `broker`. Closes the unusable ones before it.
+    fn take(&self, broker: &Broker, options: &SimpleConsumerOptions) -> Option<RequestChannel> {
+        loop {
+            let mut idle = self.state.lock().remove(broker)?;
+            if idle.cluster == self.cluster.id()
+                && sync::now() - idle.since < LONGEST_IDLE
+                && idle.channel.suits(options)
+                && !idle.channel.is_stale()
+            {
+                return Some(idle.channel);
+            }
+        }
+    }
+}
+
+impl PoolState {
+    /// Returns the connection that must be closed to keep the limits.
+    fn add(&mut self, connection: IdleConnection) -> Option<IdleConnection> {
+        let of_broker = self.idle.iter().filter(|it| it.broker == connection.broker);
+        if self.is_closed || of_broker.count() >= MOST_PER_BROKER {
+            return Some(connection);
+        }
+        self.idle.insert(0, connection);
+        self.idle.split_off(self.idle.len().min(MOST_IDLE)).pop()
+    }
+
+    fn remove(&mut self, broker: &Broker) -> Option<IdleConnection> {
+        let index = self.idle.iter().position(|it| it.broker == *broker)?;
+        Some(self.idle.remove(index))
+    }
+}
+
+#[cfg(test)]
+mod tests;
