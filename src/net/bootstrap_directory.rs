@@ -176,6 +176,8 @@ fn first_pool(
 ) -> ConnectionPool {
     let pool = ConnectionPool::default();
     pool.cluster.learn(response.cluster_id.as_deref());
+    pool.cluster
+        .set_version_at(server, channel.version_with_cluster_id());
     if let Some(broker) = response.brokers.iter().find(|it| it.address == *server) {
         pool.keep(broker.clone(), channel, pool.cluster.id());
     }

@@ -1,5 +1,6 @@
 //! Recognises the brokers of another cluster.
 
+use std::collections::HashMap;
 use std::error::Error as _;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -20,6 +21,8 @@ pub(crate) struct ClusterIdentity(Arc<Mutex<KnownCluster>>);
 struct KnownCluster {
     id: Option<String>,
     reported: ReportedReasons,
+    /// The version of Metadata in which each broker has last sent the id.
+    versions: HashMap<BrokerAddress, i16>,
 }
 
 /// A broker of another cluster, at an address that was expected to lead to ours.
@@ -46,6 +49,20 @@ impl ClusterIdentity {
         if known.id.is_none() {
             known.id = id.filter(|it| !it.is_empty()).map(str::to_owned);
         }
+    }
+
+    /// Returns the version of Metadata in which the broker at `address` has last sent the id.
+    pub(super) fn version_at(&self, address: &BrokerAddress) -> Option<i16> {
+        self.0.lock().versions.get(address).copied()
+    }
+
+    /// Sets the result of [`version_at`](Self::version_at).
+    pub(super) fn set_version_at(&self, address: &BrokerAddress, version: Option<i16>) {
+        let versions = &mut self.0.lock().versions;
+        match version {
+            Some(version) => versions.insert(address.clone(), version),
+            None => versions.remove(address),
+        };
     }
 
     /// Fails if the broker at `address` has reported another id. Warns once for each such broker.

@@ -58,6 +58,9 @@ const MAY_REQUIRE_LOGIN: &str = "connection closed without a response; if this l
 /// The body of one response, after the correlation id.
 pub(super) type ResponseBody<'a> = Reader<&'a mut BufReader<Transport>>;
 
+/// The correlation id of a request, and the deadline of its response.
+type SentRequest = (i32, Instant);
+
 /// A connection to one broker, opened on demand.
 ///
 /// Any failure closes it, because the start of the next response is unknown then. Another thread can end a call with
@@ -201,6 +204,13 @@ impl RequestChannel {
         common
     }
 
+    /// Returns the version of Metadata in which the broker sends the id of its cluster. `None` before 0.10.1.
+    pub(super) fn version_with_cluster_id(&self) -> Option<i16> {
+        let (supported, ours) = (self.supported()?, FullMetadataRequest::VERSIONS);
+        let common = supported.common::<FullMetadataRequest>(ours, &self.address);
+        common.ok().filter(|it| *it >= FIRST_WITH_CLUSTER_ID)
+    }
+
     /// Returns the versions that the broker has last reported.
     pub(super) fn supported(&self) -> Option<&NodeApiVersions> {
         self.supported.as_ref()
@@ -230,7 +240,12 @@ impl RequestChannel {
         if let Some(supported) = self.supported.take() {
             return Ok(supported);
         }
-        let response = self.call(&ApiVersionsRequest, 0)?;
+        let sent = self.send(&ApiVersionsRequest, 0)?;
+        self.receive_versions(sent)
+    }
+
+    fn receive_versions(&mut self, sent: SentRequest) -> Result<NodeApiVersions, Error> {
+        let response = self.receive::<ApiVersionsRequest>(sent, 0)?;
         match response.error {
             None => Ok(NodeApiVersions::from_response(&response)),
             Some(code) => {
@@ -260,7 +275,16 @@ impl RequestChannel {
         request: &Q,
         version: i16,
     ) -> Result<Q::Response, Error> {
-        self.exchange(request, version, MAX_RESPONSE_BYTES, |body| {
+        let sent = self.send(request, version)?;
+        self.receive::<Q>(sent, version)
+    }
+
+    fn receive<Q: Request>(
+        &mut self,
+        sent: SentRequest,
+        version: i16,
+    ) -> Result<Q::Response, Error> {
+        self.read_response::<Q, _>(sent, MAX_RESPONSE_BYTES, |body| {
             Q::Response::decode(version, body)
         })
     }
@@ -286,7 +310,16 @@ impl RequestChannel {
         max_response_bytes: usize,
         decode: impl FnOnce(&mut ResponseBody<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, Error> {
-        let (id, deadline) = self.send(request, version)?;
+        let sent = self.send(request, version)?;
+        self.read_response::<Q, T>(sent, max_response_bytes, decode)
+    }
+
+    fn read_response<Q: Request, T>(
+        &mut self,
+        (id, deadline): SentRequest,
+        max_response_bytes: usize,
+        decode: impl FnOnce(&mut ResponseBody<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, Error> {
         // Other requests can make the broker delay the response.
         if !self.has_responded && matches!(Q::API, MetadataRequest::API | ApiVersionsRequest::API) {
             let first_byte = self.await_first_byte(deadline);
@@ -333,12 +366,12 @@ impl RequestChannel {
         }
     }
 
-    /// Sends `request` without waiting for a response. Returns its correlation id and the deadline of the response.
+    /// Sends `request` without waiting for a response.
     pub(super) fn send<Q: Request>(
         &mut self,
         request: &Q,
         version: i16,
-    ) -> Result<(i32, Instant), Error> {
+    ) -> Result<SentRequest, Error> {
         let id = self.next_correlation_id;
         self.next_correlation_id = id.checked_add(1).unwrap_or(0);
         let buffer = mem::take(&mut self.frame);
@@ -458,14 +491,17 @@ impl RequestChannel {
         if !self.is_connected() {
             self.open(turn.target)?;
         }
+        // Taken, so that the requests of the check start no further one.
+        let cluster = self.cluster.take();
+        let checked = cluster
+            .as_ref()
+            .map_or(Ok(()), |it| self.check_cluster(it, turn.target));
+        self.cluster = cluster;
+        checked.inspect_err(|_| self.disconnect())?;
         if !turn.is_last && self.version_without_probe() == Some(ProtocolVersion::V0_10) {
             self.supported = Some(self.request_versions()?);
         }
-        // Taken, so that the requests of the check start no further one.
-        let cluster = self.cluster.take();
-        let checked = cluster.as_ref().map_or(Ok(()), |it| self.check_cluster(it));
-        self.cluster = cluster;
-        checked.inspect_err(|_| self.disconnect())
+        Ok(())
     }
 
     fn open(&mut self, target: SocketAddr) -> Result<(), Error> {
@@ -479,23 +515,65 @@ impl RequestChannel {
     }
 
     /// Requests the broker's cluster id, and fails if it is another one. Sends nothing if `cluster` has no id.
-    fn check_cluster(&mut self, cluster: &ClusterIdentity) -> Result<(), Error> {
+    fn check_cluster(
+        &mut self,
+        cluster: &ClusterIdentity,
+        target: SocketAddr,
+    ) -> Result<(), Error> {
         if cluster.id().is_none() {
             return Ok(());
         }
-        let version = self.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
-        if version >= FIRST_WITH_CLUSTER_ID {
-            let request = FullMetadataRequest(MetadataRequest {
-                topics: Some(Vec::new()),
-                allow_auto_topic_creation: false,
-            });
-            let response = self.call(&request, version)?;
-            cluster.check(&self.address, response.basic.cluster_id.as_deref())?;
-            if !self.is_connected() {
-                return Err(self.lost(RECEIVING, ErrorKind::InvalidData.into()));
-            }
+        let request = FullMetadataRequest(MetadataRequest {
+            topics: Some(Vec::new()),
+            allow_auto_topic_creation: false,
+        });
+        let mut early = None;
+        if let Some(version) = cluster.version_at(&self.address)
+            && self.supported.is_none()
+            && self.version_without_probe() == Some(ProtocolVersion::V0_10)
+        {
+            early = self
+                .send_with_versions(&request, version, target)
+                // The broker may have another version now.
+                .inspect_err(|_| cluster.set_version_at(&self.address, None))?;
         }
-        Ok(())
+        let version = self.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
+        cluster.set_version_at(&self.address, self.version_with_cluster_id());
+        let response = match early {
+            Some((sent, version)) => self.receive::<FullMetadataRequest>(sent, version)?,
+            None if version >= FIRST_WITH_CLUSTER_ID => self.call(&request, version)?,
+            None => return Ok(()),
+        };
+        cluster.check(&self.address, response.basic.cluster_id.as_deref())?;
+        self.require_connection()
+    }
+
+    /// Sends ApiVersions and `request` in one round trip, and receives the versions.
+    ///
+    /// If they lack `version`, opens another connection to `target` and returns `None`.
+    fn send_with_versions<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+        target: SocketAddr,
+    ) -> Result<Option<(SentRequest, i16)>, Error> {
+        let first = self.send(&ApiVersionsRequest, 0)?;
+        let second = self.send(request, version)?;
+        self.supported = Some(self.receive_versions(first)?);
+        self.require_connection()?;
+        if self.common_version::<Q>(version..=version).is_ok() {
+            return Ok(Some((second, version)));
+        }
+        self.disconnect();
+        self.open(target).map(|()| None)
+    }
+
+    /// Fails if a response with surplus bytes has closed the connection. The next one would be unchecked.
+    fn require_connection(&mut self) -> Result<(), Error> {
+        if self.is_connected() {
+            return Ok(());
+        }
+        Err(self.lost(RECEIVING, ErrorKind::InvalidData.into()))
     }
 
     fn open_transport(&mut self, target: SocketAddr) -> Result<Transport, Error> {

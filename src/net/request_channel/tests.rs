@@ -225,3 +225,25 @@ fn close_ends_a_probe() {
         assert!(matches!(error, Error::Closed), "{error:?}");
     });
 }
+
+#[test]
+fn the_check_of_the_cluster_survives_a_downgrade() {
+    let broker = FakeBrokerBuilder::default()
+        .on::<ApiVersionsRequest>(|received, stream| {
+            let most = if received.before < 2 { 9 } else { 4 };
+            received.send(stream, &serving(&[(3, 0, most), (1, 0, 11)]));
+            Then::Continue
+        })
+        .respond(|_: FullMetadataRequest| MetadataResponse::default().into())
+        .respond(|_: FetchRequest| FetchResponse::default())
+        .start();
+    let cluster = ClusterIdentity::default();
+    cluster.learn(Some("home"));
+    let versions = [0; 4].map(|_| {
+        let consumer = consumer_of(&broker, ProtocolVersion::V0_10, LONG).within(cluster.clone());
+        consumer.fetch(&FetchRequest::default()).unwrap();
+        cluster.version_at(&broker.address())
+    });
+    assert_eq!(versions, [9, 9, 4, 4].map(Some));
+    assert_eq!(broker.connections(), 5, "one has used the old version");
+}
