@@ -117,8 +117,9 @@ impl BrokerMember {
         let (session_id, partitions) = membership.sync(joined, assignments, &end.stop)?;
         // Other members get the other partitions even if this attempt fails.
         self.delivery.pauses.keep_only(&partitions);
-        // SyncGroup may have waited for minutes, so it cannot start the lease.
-        membership.heartbeat(session_id, &end.stop)?;
+        if !matches!(membership.status(), MemberStatus::Stable(_)) {
+            membership.heartbeat(session_id, &end.stop)?;
+        }
         let assignment = self.assign_to_streams(&partitions)?;
         self.report_problems(&assignment);
         Ok((session_id, assignment.of_member(&self.id)))

@@ -148,18 +148,25 @@ impl Membership {
         assignments: Vec<MemberAssignment>,
         stop: &StopSignal,
     ) -> Result<(i64, Vec<TopicPartition>), Error> {
+        let config = &self.context.config;
         let request = SyncGroupRequest {
-            group: self.context.config.group_id().to_owned(),
+            group: config.group_id().to_owned(),
             generation: joined.generation,
             member: joined.member,
             instance: None,
             assignments,
         };
-        let partitions = self.channel.sync(&request, &CallEnd::at(stop));
-        let partitions = partitions.inspect_err(|error| self.drop_unknown_id(error))?;
+        let (lease, sent) = (config.heartbeat_lease(), sync::now());
+        let response = self.channel.sync(&request, &CallEnd::at(stop));
+        let (coordinator, partitions) = response.inspect_err(|it| self.drop_unknown_id(it))?;
         let session_id = self.state.lock().start(request.member, request.generation);
-        // The coordinator may have moved since JoinGroup, and the next heartbeat must start the lease.
+        // The coordinator may have moved since JoinGroup, and the lease needs its confirmation.
         self.ensure_confirmed(stop)?;
+        // SyncGroup counts as a heartbeat. After a long wait, its lease could end before the next one.
+        if sync::now() - sent < lease.saturating_sub(config.heartbeat_interval()) / 10 {
+            let result = Ok(coordinator);
+            self.update(session_id, |it| it.on_heartbeat(&result, sent + lease));
+        }
         Ok((session_id, partitions))
     }
 

@@ -171,7 +171,7 @@ impl CoordinatorChannel {
                 }
                 known.broker
             }
-            None => self.find(end)?,
+            None => self.find_or_adopt(doubts, end)?,
         };
         *self.found.lock() = Some(broker.clone());
         let version = self.directory.version_of(broker.id, &end.stop)?;
@@ -184,6 +184,15 @@ impl CoordinatorChannel {
             broker,
             doubts,
         })
+    }
+
+    /// Searches for the coordinator. The first call takes the result of another channel, unless a doubt has followed.
+    fn find_or_adopt(&self, count: u64, end: &CallEnd) -> Result<Broker, Error> {
+        let (doubts, is_first) = (&self.options.doubts, self.found.lock().is_none());
+        match doubts.found_after(count).filter(|_| is_first) {
+            Some(broker) => Ok(broker),
+            None => self.find(end).inspect(|it| doubts.on_found(it, count)),
+        }
     }
 
     /// Searches for the coordinator in rounds.

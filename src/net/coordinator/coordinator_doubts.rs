@@ -2,6 +2,9 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
+
+use crate::cluster::Broker;
 use crate::net::broker_order::BrokerOrder;
 
 /// The failures of coordinators, shared by the channels of one member.
@@ -11,6 +14,8 @@ use crate::net::broker_order::BrokerOrder;
 pub(crate) struct CoordinatorDoubts {
     pub(super) order: BrokerOrder,
     count: AtomicU64,
+    /// The result of the latest search, and the number of doubts before it.
+    latest: Mutex<Option<(Broker, u64)>>,
 }
 
 impl CoordinatorDoubts {
@@ -18,6 +23,17 @@ impl CoordinatorDoubts {
     pub(super) fn raise(&self, broker: i32) {
         self.order.put_last(broker);
         self.count.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Records the result of a search that began after `count` doubts.
+    pub(super) fn on_found(&self, coordinator: &Broker, count: u64) {
+        *self.latest.lock() = Some((coordinator.clone(), count));
+    }
+
+    /// Returns the result of the latest search, if that began after `count` doubts.
+    pub(super) fn found_after(&self, count: u64) -> Option<Broker> {
+        let (coordinator, before) = self.latest.lock().clone()?;
+        (before == count).then_some(coordinator)
     }
 
     pub(super) fn count(&self) -> u64 {

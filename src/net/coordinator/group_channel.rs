@@ -119,18 +119,20 @@ impl GroupChannel {
         Ok(self.call(request, Some(self.long_timeout), end, code)?.1)
     }
 
-    /// Waits for the partitions of this member.
+    /// Waits for the partitions of this member. Also returns the address of the broker that has responded.
     pub(crate) fn sync(
         &self,
         request: &SyncGroupRequest,
         end: &CallEnd,
-    ) -> Result<Vec<TopicPartition>, Error> {
+    ) -> Result<(BrokerAddress, Vec<TopicPartition>), Error> {
         let (broker, response) = self.call(request, Some(self.long_timeout), end, |it| it.error)?;
-        decode_assignment(&response.assignment).map_err(|source| Error::Response {
-            address: broker.address,
-            api: SyncGroupRequest::API,
-            source: source.into(),
-        })
+        let partitions =
+            decode_assignment(&response.assignment).map_err(|source| Error::Response {
+                address: broker.address.clone(),
+                api: SyncGroupRequest::API,
+                source: source.into(),
+            })?;
+        Ok((broker.address, partitions))
     }
 
     /// Returns the address of the broker that has responded.
