@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
 use crate::consumer::topic_description::TopicDescription;
 use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
-use crate::coordination::{TopicCount, TopicRegistry, invalid_filter, unknown_topic};
+use crate::coordination::{
+    TopicCount, TopicPartitions, TopicRegistry, invalid_filter, unknown_topic,
+};
 use crate::error::Error;
 use crate::job::{JobLogs, TopicStamp};
 use crate::net::{ClusterMetadata, Confirmation, OffsetMap, SimpleConsumerOptions, TimeLookup};
@@ -17,12 +20,16 @@ use crate::offsets::GroupSession;
 use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
 
+type Stamps = BTreeMap<String, TopicStamp>;
+
 pub(super) struct ClusterLogs {
     pub(super) selection: JobSelection,
     pub(super) session: Arc<dyn GroupSession>,
     pub(super) metadata: Arc<ClusterMetadata>,
     pub(super) context: Context,
     pub(super) window: WindowEnds,
+    /// The start of the job. The ends of the logs must cover all earlier messages.
+    pub(super) began: Instant,
 }
 
 /// What a job reads.
@@ -37,49 +44,17 @@ pub(super) enum JobSelection {
 
 impl JobLogs for ClusterLogs {
     fn partitions(&self, stop: &StopSignal) -> Result<Vec<TopicPartition>, Error> {
-        let topics = match &self.selection {
-            JobSelection::Topics {
-                topic_count,
-                ignores_missing,
-            } => self.selected_topics(topic_count, *ignores_missing, stop)?,
-            JobSelection::Partitions(partitions) => return Ok(partitions.clone()),
-        };
-        let found = self.session.partitions(&topics, stop)?;
-        let mut all = Vec::new();
-        for topic in &topics {
-            match found.partitions.get(topic).filter(|it| !it.is_empty()) {
-                Some(numbers) => all.extend(
-                    numbers
-                        .iter()
-                        .map(|it| TopicPartition::new(topic.as_str(), *it)),
-                ),
-                None if found.missing.contains(topic) => return Err(unknown_topic(topic, &[])),
-                None => return Err(TopicRegistry::without_partitions(topic)),
-            }
-        }
-        Ok(all)
+        self.list(stop).map(|(partitions, _)| partitions)
     }
 
-    fn topics(
-        &self,
-        topics: &[String],
-        stop: &StopSignal,
-    ) -> Result<BTreeMap<String, TopicStamp>, Error> {
-        let found = self.session.partitions(topics, stop)?;
-        let stamp = |topic: &String| {
-            let time = found.created_at.get(topic).copied();
-            let created = found
-                .created
-                .get(topic)
-                .map(|it| TopicStamp::Created(*it, time));
-            let id = found.ids.get(topic).copied().map(TopicStamp::Id);
-            (topic.clone(), created.or(id).unwrap_or(TopicStamp::Unknown))
-        };
-        let existing = topics.iter().filter(|it| !found.missing.contains(it));
-        Ok(existing.map(stamp).collect())
+    fn topics(&self, topics: &[String], stop: &StopSignal) -> Result<Stamps, Error> {
+        Ok(stamps(topics, &self.session.partitions(topics, stop)?))
     }
 
     fn confirm_leaders(&self, topics: &[String], stop: &StopSignal) -> Result<(), Error> {
+        if self.metadata.is_confirmed_since(topics, self.began) {
+            return Ok(());
+        }
         let view = self.metadata.confirm(topics, Confirmation::Required, stop);
         view.map(drop)
     }
@@ -118,6 +93,30 @@ impl JobLogs for ClusterLogs {
 }
 
 impl ClusterLogs {
+    /// Returns the selected partitions, and the stamps of their topics unless the application has chosen partitions.
+    pub(super) fn list(&self, stop: &StopSignal) -> Result<(Vec<TopicPartition>, Stamps), Error> {
+        let (topics, found) = match &self.selection {
+            JobSelection::Topics {
+                topic_count,
+                ignores_missing,
+            } => self.find_topics(topic_count, *ignores_missing, stop)?,
+            JobSelection::Partitions(partitions) => return Ok((partitions.clone(), Stamps::new())),
+        };
+        let mut all = Vec::new();
+        for topic in &topics {
+            match found.partitions.get(topic).filter(|it| !it.is_empty()) {
+                Some(numbers) => all.extend(
+                    numbers
+                        .iter()
+                        .map(|it| TopicPartition::new(topic.as_str(), *it)),
+                ),
+                None if found.missing.contains(topic) => return Err(unknown_topic(topic, &[])),
+                None => return Err(TopicRegistry::without_partitions(topic)),
+            }
+        }
+        Ok((all, stamps(&topics, &found)))
+    }
+
     /// Returns the start and the readable end of the log of each selected partition.
     pub(super) fn ranges(
         &self,
@@ -163,6 +162,25 @@ impl ClusterLogs {
         Ok(topics)
     }
 
+    /// Returns the selected topics with their partitions. Lists all topics only for a filter or a missing topic.
+    fn find_topics(
+        &self,
+        topic_count: &TopicCount,
+        ignores_missing: bool,
+        stop: &StopSignal,
+    ) -> Result<(Vec<String>, TopicPartitions), Error> {
+        if topic_count.regex().is_none() {
+            let topics = Vec::from_iter(topic_count.topics().map(str::to_owned));
+            let found = self.session.partitions(&topics, stop)?;
+            if found.missing.is_empty() {
+                return Ok((topics, found));
+            }
+        }
+        let topics = self.selected_topics(topic_count, ignores_missing, stop)?;
+        let found = self.session.partitions(&topics, stop)?;
+        Ok((topics, found))
+    }
+
     /// Returns the topics by name. Fails if one does not exist, or if none passes the filter.
     ///
     /// Otherwise a job with a misspelt topic would end at once, without an error.
@@ -192,4 +210,19 @@ impl ClusterLogs {
             None => Ok(topics),
         }
     }
+}
+
+/// Returns the stamps of those `topics` that exist.
+fn stamps(topics: &[String], found: &TopicPartitions) -> Stamps {
+    let stamp = |topic: &String| {
+        let time = found.created_at.get(topic).copied();
+        let created = found
+            .created
+            .get(topic)
+            .map(|it| TopicStamp::Created(*it, time));
+        let id = found.ids.get(topic).copied().map(TopicStamp::Id);
+        (topic.clone(), created.or(id).unwrap_or(TopicStamp::Unknown))
+    };
+    let existing = topics.iter().filter(|it| !found.missing.contains(it));
+    existing.map(stamp).collect()
 }

@@ -18,12 +18,12 @@ use crate::error::Error;
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::{FetchContext, FetcherManager, LeaderlessPartitions};
 use crate::group::{Delivery, FixedAssignment, Listener, Rebalancer};
-use crate::job::{Job, JobLogs, JobWatcher, Proof};
+use crate::job::{Job, JobWatcher, Proof};
 use crate::net::ClusterMetadata;
 use crate::offsets::AutoCommit;
 use crate::queue::{BufferPool, Offers};
 use crate::stream::StreamQueues;
-use crate::sync::{Mutex, MutexGuard};
+use crate::sync::{self, Mutex, MutexGuard};
 use crate::thread::ShutdownableThread;
 
 /// The state that all handles of a member share. Its threads hold only the `Delivery`, so that it can be dropped.
@@ -281,8 +281,9 @@ impl ConnectorCore {
             StreamEnding::Configured | StreamEnding::Bounded => Proof::OwnConsumed,
         };
         let logs = self.logs(selection);
-        let job = Job::new(proof, logs.partitions(stop)?, queues, config);
-        let (job, mut watcher) = self.watched(job, logs);
+        let (partitions, stamps) = logs.list(stop)?;
+        let (job, mut watcher) = self.watched(Job::new(proof, partitions, queues, config), logs);
+        watcher.note_stamps(&stamps);
         match watcher.find_ends(stop) {
             Err(error) if !error.is_retriable() => Err(error),
             _ => Ok(Some((job, watcher))),
@@ -313,6 +314,7 @@ impl ConnectorCore {
             session: Arc::clone(&self.delivery.session),
             metadata: Arc::clone(&self.metadata),
             context: self.delivery.context.clone(),
+            began: sync::now(),
         }
     }
 

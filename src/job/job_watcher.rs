@@ -1,6 +1,7 @@
 //! Sends the requests of a job.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,6 +14,7 @@ use crate::events::ReportedReasons;
 use crate::job::job::Job;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, Proof};
+use crate::job::job_topics::TopicStamp;
 use crate::job::log_ends::{JobLogs, LogEnds, find_ends};
 use crate::job::poll_schedule::PollSchedule;
 use crate::net::OffsetMap;
@@ -38,6 +40,8 @@ pub(crate) struct JobWatcher {
     reported: ReportedReasons,
     polls: PollSchedule,
     next_topic_check: Instant,
+    /// Whether the stamps of all topics have just been noted.
+    has_new_stamps: bool,
 }
 
 impl JobWatcher {
@@ -87,7 +91,15 @@ impl JobWatcher {
             reported: ReportedReasons::default(),
             polls: PollSchedule::new(sync::now()),
             next_topic_check: sync::now(),
+            has_new_stamps: false,
         }
+    }
+
+    /// Records the stamps of all topics, or none, from the response that has listed their partitions.
+    pub(crate) fn note_stamps(&mut self, stamps: &BTreeMap<String, TopicStamp>) {
+        let all = stamps.iter().map(|(topic, stamp)| (topic.as_str(), *stamp));
+        self.job.on_stamps(all);
+        self.has_new_stamps = !stamps.is_empty();
     }
 
     /// Finds the ends, unless they are known. After a retriable error, the thread tries again.
@@ -126,10 +138,12 @@ impl JobWatcher {
         }
     }
 
-    fn look_up(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
+    fn look_up(&mut self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
         // First, so that any later topic of the same name differs from that of the ends.
         let topics = topic_names(partitions);
-        self.check_topics(&topics, stop)?;
+        if !mem::take(&mut self.has_new_stamps) {
+            self.check_topics(&topics, stop)?;
+        }
         self.logs.confirm_leaders(&topics, stop)?;
         let mut shared = self.job.shared.lock();
         shared.refresh();

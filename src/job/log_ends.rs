@@ -29,7 +29,7 @@ pub(crate) trait JobLogs: Send {
         Ok(topics.iter().map(unknown).collect())
     }
 
-    /// Ensures that later requests do not go to leaders that were replaced before this call.
+    /// Ensures that later requests do not go to leaders that were replaced before the start of the job.
     fn confirm_leaders(&self, _topics: &[String], _stop: &StopSignal) -> Result<(), Error> {
         Ok(())
     }

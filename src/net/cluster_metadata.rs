@@ -66,6 +66,8 @@ struct RefreshState {
     is_stale: bool,
     last_try: Option<Instant>,
     last_success: Option<Instant>,
+    /// The time before the request for the first view, if a second broker has confirmed it. `None` for later views.
+    first_confirmed: Option<Instant>,
     /// Whether a refresh is running.
     in_flight: bool,
     /// Stopped, and replaced by a new one, at the end of every refresh.
@@ -76,6 +78,15 @@ impl RefreshState {
     fn doubts(&self, response: &FullMetadata) -> bool {
         let is_lower = |(of, least)| response.leader_epochs.get(of).is_some_and(|it| it < least);
         self.view.contradicts(response) || self.least_epochs.iter().any(is_lower)
+    }
+
+    /// Makes a confirmed response the view if there is none, which saves the first refresh.
+    fn adopt(&mut self, response: FullMetadata, registered: &RegisteredBrokers, began: Instant) {
+        if self.last_try.is_none() && self.view.version() == 0 && self.least_epochs.is_empty() {
+            self.view = Arc::new(self.view.updated(response, registered, |_| false));
+            self.refreshed = self.view.topics.keys().cloned().collect();
+            (self.first_confirmed, self.last_success) = (Some(began), Some(began));
+        }
     }
 }
 
@@ -113,6 +124,7 @@ impl ClusterMetadata {
             is_stale: false,
             last_try: None,
             last_success: None,
+            first_confirmed: None,
             in_flight: false,
             finished: Stopper::new(),
         };
@@ -272,9 +284,16 @@ impl ClusterMetadata {
         Err(Error::Closed)
     }
 
-    /// Requests the sorted partitions of `topics`, or of all topics, from two brokers. Does not change the view.
+    /// Returns whether the view of `topics` has passed [`Confirmation::Required`] after `time`. Knows only the first view.
+    pub(crate) fn is_confirmed_since(&self, topics: &[String], time: Instant) -> bool {
+        let state = self.state.lock();
+        let has_all = topics.iter().all(|it| state.refreshed.contains(it));
+        has_all && !state.is_stale && state.first_confirmed >= Some(time)
+    }
+
+    /// Requests the sorted partitions of `topics`, or of all topics, from two brokers.
     ///
-    /// A requested topic that does not exist has no partitions.
+    /// A requested topic that does not exist has no partitions. The response can become the first view.
     pub(crate) fn partitions(
         &self,
         topics: Option<&[String]>,
@@ -300,8 +319,9 @@ impl ClusterMetadata {
             finds_all: topics.is_none(),
             ..MetadataQuery::new(names, confirmation)
         };
-        let (_, full) = self.request(query, end)?;
-        let response = full.basic;
+        let began = sync::now();
+        let (registered, full, is_confirmed) = self.request(query, end)?;
+        let response = &full.basic;
         // A broker that has just started knows no brokers and no topics, which does not mean that they were deleted.
         let mut codes = response.topics.iter().filter_map(|topic| topic.error);
         let is_temporary =
@@ -313,11 +333,15 @@ impl ClusterMetadata {
                 source: None,
             });
         }
-        let topics = response.topics.into_iter().map(|topic| {
+        let listed = response.topics.iter().map(|topic| {
             let numbers: BTreeSet<i32> = topic.partitions.iter().map(|it| it.partition).collect();
-            (topic.topic, numbers.into_iter().collect())
+            (topic.topic.clone(), numbers.into_iter().collect())
         });
-        Ok((topics.collect(), full.topic_ids))
+        let found = (listed.collect(), full.topic_ids.clone());
+        if topics.is_some() && is_confirmed {
+            self.state.lock().adopt(full, &registered, began);
+        }
+        Ok(found)
     }
 
     /// Requests the metadata of all topics. Does not change the view.
@@ -331,7 +355,7 @@ impl ClusterMetadata {
             finds_all: true,
             ..MetadataQuery::new(&names, confirmation)
         };
-        let (_, full) = self.request(query, &CallEnd::at(stop))?;
+        let (_, full, _) = self.request(query, &CallEnd::at(stop))?;
         Ok(full.basic)
     }
 
@@ -346,7 +370,7 @@ impl ClusterMetadata {
             may_create: true,
             ..MetadataQuery::new(&names, Confirmation::IfReachable)
         };
-        let (_, full) = self.request(query, &CallEnd::at(stop))?;
+        let (_, full, _) = self.request(query, &CallEnd::at(stop))?;
         Ok(full.basic)
     }
 
@@ -363,7 +387,7 @@ impl ClusterMetadata {
             return Ok(Vec::new());
         }
         let query = MetadataQuery::new(&existing, Confirmation::IfDoubtful);
-        let (_, response) = self.request(query, &CallEnd::at(stop))?;
+        let (_, response, _) = self.request(query, &CallEnd::at(stop))?;
         let denied = response
             .basic
             .topics
@@ -437,7 +461,7 @@ impl ClusterMetadata {
                 is_doubtful: &|response: &FullMetadata| self.state.lock().doubts(response),
                 ..MetadataQuery::new(&existing, confirmation)
             };
-            let (mut registered, mut response) = self.request(query, &CallEnd::at(stop))?;
+            let (mut registered, mut response, _) = self.request(query, &CallEnd::at(stop))?;
             // Other topics would stay in the view forever.
             let wanted: BTreeSet<&String> = existing.iter().collect();
             response
@@ -464,6 +488,7 @@ impl ClusterMetadata {
                 .least_epochs
                 .retain(|of, _| !requested.contains(of.topic()));
             state.refreshed = requested;
+            state.first_confirmed = None;
             state.last_success = Some(sync::now());
             view
         };
@@ -474,11 +499,12 @@ impl ClusterMetadata {
     /// Requests metadata from the registered brokers, in rounds with increasing timeouts.
     ///
     /// A silent broker must not delay the request to one that has just started.
+    /// Also returns whether the response would pass [`Confirmation::Required`].
     fn request(
         &self,
         mut query: MetadataQuery<'_>,
         end: &CallEnd,
-    ) -> Result<(RegisteredBrokers, FullMetadata), Error> {
+    ) -> Result<(RegisteredBrokers, FullMetadata, bool), Error> {
         let (longest, stop) = (self.options.socket_timeout, &end.stop);
         let mut timeout = FIRST_TIMEOUT.min(longest);
         let avoids_names =
@@ -495,6 +521,7 @@ impl ClusterMetadata {
                 query,
                 timeout,
                 has_timed_out: false,
+                is_confirmed: false,
                 foreign: Vec::new(),
             };
             match round.run(&registered) {
@@ -513,7 +540,7 @@ impl ClusterMetadata {
                         listed.retain(|it| query.topics.contains(&it.topic));
                     }
                     self.directory.update(&response.basic.brokers);
-                    return Ok((registered, response));
+                    return Ok((registered, response, round.is_confirmed));
                 }
             }
         }

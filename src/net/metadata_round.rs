@@ -73,6 +73,8 @@ pub(super) struct MetadataRound<'a> {
     pub(super) timeout: Duration,
     /// Whether a broker did not respond in time.
     pub(super) has_timed_out: bool,
+    /// Whether the result would also have passed [`Confirmation::Required`].
+    pub(super) is_confirmed: bool,
     /// The brokers of other clusters, if none of ours has responded.
     pub(super) foreign: Vec<ForeignBroker>,
 }
@@ -140,9 +142,9 @@ impl MetadataRound<'_> {
         } else {
             // A broker that may be running can have replaced the responding one as leader.
             failures.retain(|(broker, error)| quorum.lists(broker.id) && !is_refused(error));
-            let accepts_single = self.query.confirmation != Confirmation::Required
-                || self.directory.is_authoritative()
-                || failures.is_empty();
+            self.is_confirmed = self.directory.is_authoritative() || failures.is_empty();
+            let accepts_single =
+                self.is_confirmed || self.query.confirmation != Confirmation::Required;
             if let Some(response) = quorum.decide(accepts_single) {
                 return Ok(response);
             }
