@@ -1,5 +1,7 @@
 //! Knows the brokers of a cluster without ZooKeeper.
 
+use std::time::Instant;
+
 use parking_lot::Mutex;
 
 use crate::cluster::{Broker, BrokerAddress};
@@ -17,6 +19,7 @@ use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
 use crate::protocol::{FullMetadataRequest, MetadataRequest, MetadataResponse, Request};
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// A version of registrations that means [`ProtocolVersion::V0_10`].
@@ -26,6 +29,8 @@ const REGISTRATION: i32 = 5;
 pub(crate) struct BootstrapDirectory {
     servers: Vec<BrokerAddress>,
     listed: Mutex<Vec<Broker>>,
+    /// The brokers of the first response, and the time before its request.
+    first: (Vec<Broker>, Instant),
     connections: ConnectionPool,
     /// The first broker is older than 2.4. The others may then have any version.
     is_old: bool,
@@ -60,7 +65,7 @@ impl BootstrapDirectory {
         options: &SimpleConsumerOptions,
         needs_group: bool,
     ) -> Result<Self, Error> {
-        let longest = options.socket_timeout;
+        let (longest, began) = (options.socket_timeout, sync::now());
         let (mut failures, mut rejections) = (Vec::new(), Vec::new());
         // A silent server must not delay the request to the next one for long.
         for timeout in [FIRST_TIMEOUT.min(longest), longest] {
@@ -84,6 +89,7 @@ impl BootstrapDirectory {
                         return Ok(Self {
                             connections: first_pool(server, channel, &response),
                             servers,
+                            first: (response.brokers.clone(), began),
                             listed: Mutex::new(response.brokers),
                             is_old,
                         });
@@ -115,6 +121,11 @@ impl BrokerDirectory for BootstrapDirectory {
 
     fn is_authoritative(&self) -> bool {
         false
+    }
+
+    fn alone_since(&self, broker: &Broker) -> Option<Instant> {
+        let ((first, began), only) = (&self.first, std::slice::from_ref(broker));
+        (first == only && *self.listed.lock() == only).then_some(*began)
     }
 
     fn connections(&self) -> ConnectionPool {

@@ -41,6 +41,16 @@ impl CoordinatorCheck {
         coordinator: &Broker,
         end: &CallEnd,
     ) -> Result<NamedCoordinator, Error> {
+        // At the start, the coordinator has just listed the brokers. A later check needs a later time.
+        let is_recent = |time: &Instant| sync::now() - *time < self.channel.options.socket_timeout;
+        let alone = self.channel.directory.alone_since(coordinator);
+        if let Some(as_of) = alone.filter(is_recent) {
+            return Ok(NamedCoordinator {
+                coordinator: coordinator.clone(),
+                by: coordinator.id,
+                as_of,
+            });
+        }
         let known = self.channel.directory.brokers(&end.stop)?.brokers;
         let first = match self.request_from_others(&known, coordinator, end) {
             Ok(Some(named)) if named.coordinator == *coordinator => return Ok(named),
