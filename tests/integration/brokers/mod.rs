@@ -2,6 +2,7 @@
 
 mod advertised_addresses;
 mod bad_messages;
+mod connections;
 mod failing_brokers;
 mod isolated_broker;
 mod keeping;

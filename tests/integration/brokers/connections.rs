@@ -1,0 +1,91 @@
+//! The connections and round trips that a client needs.
+
+use std::time::Duration;
+
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, MessageStream};
+
+use crate::members::*;
+use crate::support::*;
+
+#[test]
+fn a_member_needs_5_connections_and_20_round_trips() {
+    assert_budget(false, 20, |mut stream| {
+        take(&mut stream, 1);
+        stream
+    });
+}
+
+#[test]
+fn a_job_needs_5_connections_and_25_round_trips() {
+    assert_budget(true, 25, |mut stream| {
+        assert_eq!(stream.by_ref().map(Result::unwrap).count(), 8);
+        stream
+    });
+}
+
+#[test]
+fn a_shutdown_closes_all_connections() {
+    for version in [
+        BrokerVersion::V0_8_2,
+        BrokerVersion::V2_3,
+        BrokerVersion::V4_4,
+    ] {
+        let cluster = start(version);
+        let (relay, config) = relayed(&cluster, GROUP);
+        let connector = connect(config.set("offsets.storage", "kafka"));
+        let mut stream = only_stream(&connector, TOPIC);
+        take(&mut stream, 8);
+        connector.shutdown();
+        wait_until(LIMIT, "closed connections", || relay.open() == 0);
+    }
+}
+
+#[test]
+fn connections_that_were_closed_while_idle_fail_no_call() {
+    for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
+        let cluster = start(version);
+        let config = cluster.consumer_config(GROUP).build().unwrap();
+        let connector = ConsumerConnector::connect(config).unwrap();
+        for _ in 0..3 {
+            assert_eq!(connector.log_ranges([orders(0)]).unwrap()[&orders(0)], 0..2);
+            cluster.cut_connections(0).unwrap();
+        }
+    }
+}
+
+fn start(version: BrokerVersion) -> EmbeddedCluster {
+    let builder = quick_cluster().version(version).offsets_topic(1, 1);
+    let cluster = builder.topic(TOPIC, 4, 1).start().unwrap();
+    cluster.create_topic("__consumer_offsets", 1, 1).unwrap();
+    produce_numbers(&cluster, TOPIC, 4, 0..2);
+    cluster
+}
+
+/// Returns a relay to the only broker, and the default configuration of a member that uses it.
+fn relayed(cluster: &EmbeddedCluster, group: &str) -> (Relay, ConsumerConfigBuilder) {
+    let broker = cluster.bootstrap().remove(0);
+    let relay = Relay::start(broker.port);
+    let map = format!("{broker}={}", relay.connect_string());
+    let config = cluster.consumer_config(group);
+    (relay, config.set("broker.address.map", map))
+}
+
+/// Checks a run in a new group, from the connection to the end of the shutdown.
+///
+/// On a busy machine, timers add requests. So the best of several runs counts.
+fn assert_budget(is_job: bool, round_trips: usize, read: fn(MessageStream) -> MessageStream) {
+    let (cluster, mut counts) = (start(BrokerVersion::V4_4), Vec::new());
+    for run in 0..8 {
+        let (relay, config) = relayed(&cluster, &format!("run-{run}"));
+        relay.delay(Duration::from_millis(60));
+        let connector = connect(config.stop_at_end(is_job));
+        let _stream = read(only_stream(&connector, TOPIC));
+        connector.shutdown();
+        counts.push((relay.accepted(), relay.round_trips()));
+        if relay.accepted() <= 5 && relay.round_trips() <= round_trips {
+            return println!("connections and round trips: {counts:?}");
+        }
+    }
+    panic!("connections and round trips: {counts:?}");
+}
