@@ -95,6 +95,8 @@ keys! {
         /// Maximum time to collect `fetch.min.bytes`; must not exceed `socket.timeout.ms`.
         ///
         /// With 0 the broker responds at once. After an empty response, the next fetch then waits 10 ms.
+        ///
+        /// Unless this key is set, an idle member can let the broker wait for 900 ms, which delays no message.
         fetch_wait_max("fetch.wait.max.ms"): Duration = "100";
 
         /// Pause between two searches for partition leaders, and after a failed fetch.

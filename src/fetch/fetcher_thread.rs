@@ -16,9 +16,10 @@ use crate::events::Event;
 use crate::fetch::checks::{GapChecks, Lookup, Lookups};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::leader_connection::LeaderConnection;
+use crate::fetch::long_polls::{LONG_POLL, LongPolls};
 use crate::fetch::request::{FetchRound, Plan};
 use crate::fetch::response::ResponseSink;
-use crate::net::{FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
 use crate::protocol::FetchRequest;
 use crate::queue::{PartitionTopicInfo, TURN_RENEWAL};
 use crate::sync::{self, Mutex};
@@ -34,6 +35,7 @@ pub(crate) struct Fetcher {
     /// Receives a token when there may be more to request, and at the stop.
     woken: Receiver<()>,
     session: FetchSession,
+    long_polls: LongPolls,
     /// Whether the last step was a verification.
     has_verified: bool,
     context: FetchContext,
@@ -71,7 +73,7 @@ impl Fetcher {
             .lock()
             .plan(self.context.config(), &mut self.session);
         match plan {
-            Plan::Fetch(request, idle_pause) => self.fetch(&request, idle_pause, stop),
+            Plan::Fetch(request, idle_pause) => self.fetch(request, idle_pause, stop),
             Plan::LookUp(lookup) => self.look_up(&lookup, stop),
             Plan::Wait => Pause::Idle(self.backoff().clamp(Duration::from_millis(1), TURN_RENEWAL)),
         }
@@ -80,20 +82,24 @@ impl Fetcher {
     /// Sends the request. The sink queues each message set of the response, and moves its fetch offset.
     fn fetch(
         &mut self,
-        request: &FetchRequest,
+        mut request: FetchRequest,
         idle_pause: Option<Duration>,
         stop: &StopSignal,
     ) -> Pause {
-        log::trace!("{}", self.describe(request));
+        let is_long = self.begin_long_poll(&mut request, stop);
+        log::trace!("{}", self.describe(&request));
         let mut sink = ResponseSink::new(&self.round, &self.context);
         let result = self
             .consumer
-            .fetch_into(&mut self.session, request, &mut sink);
-        let response = sink.finish(result.as_ref().ok().copied());
-        if let Err(error) = result {
-            return self.release_all(&error, stop);
+            .fetch_into(&mut self.session, &request, &mut sink);
+        let absence = result.as_ref().ok().copied();
+        let response = sink.finish(absence);
+        let is_interrupted = is_long && self.end_long_poll(absence, response.took);
+        match result {
+            Ok(_) => self.report_recovered(),
+            Err(_) if is_interrupted => {}
+            Err(error) => return self.release_all(&error, stop),
         }
-        self.report_recovered();
         let out_of_range = self.round.lock().finish();
         let has_failed = self.release_failed();
         if !response.gap_steps.is_empty() {
@@ -107,13 +113,43 @@ impl Fetcher {
         }
         if !out_of_range.is_empty() {
             self.look_up(&Lookup::Resets(out_of_range), stop)
-        } else if response.has_data || has_failed {
+        } else if response.has_data || has_failed || is_interrupted {
             Pause::None
         } else {
             // An early empty response must not start a busy loop.
             let wait = request.max_wait.min(self.context.config().fetch_wait_max());
             Pause::Idle(idle_pause.unwrap_or(wait.saturating_sub(response.took)))
         }
+    }
+
+    /// Makes `request` a long poll if all partitions have been idle for a while. Returns whether it is one.
+    fn begin_long_poll(&mut self, request: &mut FetchRequest, stop: &StopSignal) -> bool {
+        // Brokers that are too old for sessions may not end the wait when a partition gets another leader.
+        let is_idle = self.session.is_incremental() && self.round.lock().is_idle();
+        if !self.long_polls.on_request(is_idle, sync::now()) {
+            return false;
+        }
+        request.max_wait = LONG_POLL;
+        self.consumer.begin_long_poll();
+        // A change before this point has found nothing to interrupt.
+        if stop.is_stopped() || !self.round.lock().is_idle() {
+            self.consumer.interrupt();
+        }
+        true
+    }
+
+    /// Returns whether the long poll was interrupted.
+    fn end_long_poll(&mut self, absence: Option<Absence>, took: Duration) -> bool {
+        let is_interrupted = self.consumer.end_long_poll();
+        let mut round = self.round.lock();
+        if is_interrupted {
+            self.long_polls.on_interrupt();
+        } else if absence == Some(Absence::Unchanged) && round.is_idle() {
+            // Any other response can have arrived early, while this process was suspended.
+            let usual = self.context.config().fetch_wait_max();
+            round.record_long_poll(took.min(LONG_POLL).saturating_sub(usual));
+        }
+        is_interrupted
     }
 
     /// Creates a fetcher without partitions. Returns it, and the table for its partitions.
@@ -123,13 +159,17 @@ impl Fetcher {
         context: FetchContext,
     ) -> (Self, Arc<Mutex<FetchRound>>) {
         let (wake, woken) = bounded(1);
-        let round = Arc::new(Mutex::new(FetchRound::new(wake)));
+        // Weak, because the partitions keep this function after the end of the fetcher.
+        let polling = Arc::downgrade(&consumer);
+        let interrupt = move || polling.upgrade().iter().for_each(|it| it.interrupt());
+        let round = Arc::new(Mutex::new(FetchRound::new(wake, interrupt)));
         let fetcher = Self {
             broker,
             consumer,
             round: Arc::clone(&round),
             woken,
             session: FetchSession::new(),
+            long_polls: LongPolls::new(context.config()),
             has_verified: false,
             context,
         };

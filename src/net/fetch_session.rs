@@ -122,7 +122,7 @@ impl FetchSession {
     }
 
     /// Whether the next request and its response contain only changes.
-    pub(super) fn is_incremental(&self) -> bool {
+    pub(crate) fn is_incremental(&self) -> bool {
         self.next.is_incremental()
     }
 

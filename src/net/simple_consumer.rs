@@ -151,6 +151,25 @@ impl SimpleConsumer {
         self.channel.lock().await_quota();
     }
 
+    /// Lets [`interrupt`](Self::interrupt) end the next fetch. Its whole wait counts as [`silence`](Self::silence).
+    pub(crate) fn begin_long_poll(&self) {
+        self.canceller.begin_long_poll();
+    }
+
+    /// Makes a long poll fail with [`Error::Closed`]. Does not block, and has no effect on other requests.
+    pub(crate) fn interrupt(&self) {
+        self.canceller.interrupt();
+    }
+
+    /// Returns whether the long poll was interrupted, which has closed the connection.
+    pub(crate) fn end_long_poll(&self) -> bool {
+        let is_interrupted = self.canceller.end_long_poll();
+        if is_interrupted {
+            self.channel.lock().disconnect();
+        }
+        is_interrupted
+    }
+
     /// Fetches messages. Sends the session fields of `request` as they are.
     ///
     /// # Errors
@@ -395,7 +414,10 @@ impl SimpleConsumer {
         may_repeat: impl Fn() -> bool,
     ) -> Result<T, Error> {
         let mut channel = self.channel.lock();
-        self.silence.start(max_wait);
+        // Otherwise a long poll would delay the detection of a silent broker.
+        let is_long = self.canceller.is_long_poll();
+        self.silence
+            .start(if is_long { Duration::ZERO } else { max_wait });
         let result = match attempt(&mut channel) {
             Err(error) if is_repeatable(&error) && may_repeat() => {
                 log::debug!("retrying: {}", error.chain());

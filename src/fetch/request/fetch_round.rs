@@ -61,11 +61,11 @@ struct Draft<'a> {
 }
 
 impl FetchRound {
-    /// `wake` receives a token when there may be more to request.
-    pub(crate) fn new(wake: Sender<()>) -> Self {
+    /// `wake` receives a token when there may be more to request. `interrupt` must then end a long poll.
+    pub(crate) fn new(wake: Sender<()>, interrupt: impl Fn() + Send + Sync + 'static) -> Self {
         Self {
             slots: Slots::default(),
-            changes: Changes::new(wake),
+            changes: Changes::new(wake, interrupt),
             id_timer: IdTimer::new(sync::now()),
             number: 0,
         }
@@ -235,6 +235,11 @@ impl FetchRound {
         self.id_timer.on_check(all, took, sync::now());
     }
 
+    /// Records that the broker has held the last request for this much longer than `fetch.wait.max.ms`.
+    pub(crate) fn record_long_poll(&mut self, longer: Duration) {
+        self.id_timer.on_long_poll(longer);
+    }
+
     // During the response.
 
     /// Records that a log still ends at `end`. Returns whether its partition is idle there, and so needs nothing.
@@ -392,6 +397,13 @@ impl FetchRound {
             self.remove(info.topic_partition());
         }
         all
+    }
+
+    /// Whether all partitions are idle or parked, so that each change calls [`wake`](Self::wake).
+    pub(crate) fn is_idle(&self) -> bool {
+        self.slots.due().next().is_none()
+            && self.slots.lines().is_empty()
+            && self.changes.is_empty()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

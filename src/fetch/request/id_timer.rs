@@ -39,6 +39,11 @@ impl IdTimer {
         self.is_too_long(now.duration_since(last), wait)
     }
 
+    /// Records that the last request has waited `longer` at the broker, where a deletion would have ended it.
+    pub(super) fn on_long_poll(&mut self, longer: Duration) {
+        self.last_request += longer;
+    }
+
     /// Records that a request includes a partition. Returns whether that needs a check first.
     pub(super) fn on_partition(&self, seen: &mut LastSeen, now: Instant, wait: Duration) -> bool {
         let last = seen.replace(now);
@@ -107,6 +112,16 @@ mod tests {
         timer.on_idle_end(&mut seen);
         assert!(!timer.on_partition(&mut seen, start + WAIT * 10, WAIT));
         assert!(timer.on_request(start + WAIT * 13, WAIT));
+    }
+
+    #[test]
+    fn only_the_wait_of_a_long_poll_is_no_pause() {
+        let start = Instant::now();
+        for (pause, is_due) in [(11, false), (12, true)] {
+            let mut timer = IdTimer::new(start);
+            timer.on_long_poll(8 * WAIT);
+            assert_eq!(timer.on_request(start + pause * WAIT, WAIT), is_due);
+        }
     }
 
     #[test]

@@ -94,6 +94,8 @@ pub(super) struct Servers {
     pub(super) books: Vec<Mutex<Book>>,
     pub(super) faults: Mutex<Faults>,
     pub(super) broken: Mutex<Option<String>>,
+    /// The number of long polls that have ended.
+    pub(super) long_polls: Mutex<usize>,
     cancel: Stopper,
 }
 
@@ -125,6 +127,7 @@ impl Servers {
                 listener_fails: false,
             }),
             broken: Mutex::default(),
+            long_polls: Mutex::default(),
             cancel: Stopper::new(),
         }
     }
@@ -255,12 +258,33 @@ pub(super) struct ModelBroker {
     pub(super) id: usize,
     pub(super) servers: Arc<Servers>,
     pub(super) session: Mutex<Vec<SessionPartition>>,
+    pub(super) connection: Mutex<ModelConnection>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum ModelConnection {
+    #[default]
+    Open,
+    LongPoll,
+    /// An interrupt has closed it.
+    Closed,
 }
 
 /// A requested partition, and the end of its log in the last response.
 type SessionPartition = (FetchPartition, Option<i64>);
 
 impl ModelBroker {
+    fn wait(&self, time: Duration) {
+        if *self.connection.lock() == ModelConnection::Open {
+            return simulation::sleep(time);
+        }
+        simulation::wait_for(Some(simulation::now() + time), || self.is_closed());
+    }
+
+    fn is_closed(&self) -> bool {
+        *self.connection.lock() == ModelConnection::Closed
+    }
+
     /// Returns the body of a response in version 4, and whether it has an error or messages.
     ///
     /// `session` gets the changes of the request. The response omits the partitions that have not changed since.
@@ -351,11 +375,12 @@ impl LeaderConnection for ModelBroker {
         };
         if !has_data {
             // Without a round trip, a request that does not wait would stop the clock.
-            simulation::sleep(request.max_wait + Duration::from_micros(100));
+            self.wait(request.max_wait + Duration::from_micros(100));
         }
         reach(Point::Response);
         let size = body.len();
-        let arrived = &body[..size - if reply == Reply::Broken { 3 } else { 0 }];
+        let is_broken = reply == Reply::Broken || self.is_closed();
+        let arrived = &body[..size - if is_broken { 3 } else { 0 }];
         // A part is split off only if less than an eighth of it must be copied.
         let has_parts = self.servers.setup.has_parts;
         let part_size = has_parts.then(|| 9 * self.servers.books[0].lock().log.entry_size);
@@ -432,8 +457,28 @@ impl LeaderConnection for ModelBroker {
         })
     }
 
+    fn begin_long_poll(&self) {
+        simulation::switch();
+        *self.connection.lock() = ModelConnection::LongPoll;
+    }
+
+    fn interrupt(&self) {
+        let mut connection = self.connection.lock();
+        if *connection == ModelConnection::LongPoll {
+            *connection = ModelConnection::Closed;
+        }
+    }
+
+    fn end_long_poll(&self) -> bool {
+        *self.servers.long_polls.lock() += 1;
+        if !self.is_closed() {
+            *self.connection.lock() = ModelConnection::Open;
+        }
+        self.is_closed()
+    }
+
     fn needs_connection(&self) -> bool {
-        false
+        std::mem::take(&mut *self.connection.lock()) == ModelConnection::Closed
     }
 
     fn may_have_tiered_storage(&self) -> bool {

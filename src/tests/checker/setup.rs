@@ -50,6 +50,8 @@ pub(super) struct Settings {
     pub(super) waits: bool,
     /// Whether the topic has an id, and Kafka stores each offset with its origin.
     pub(super) has_origins: bool,
+    /// Whether `fetch.wait.max.ms` has its default, which allows long polls.
+    pub(super) polls_long: bool,
 }
 
 impl Setup {
@@ -80,6 +82,7 @@ impl Setup {
                 stops_at_end: random.is_one_in(4),
                 waits: false,
                 has_origins: false,
+                polls_long: false,
             },
             format: [MessageFormat::V0, MessageFormat::V2][random.below(2)],
             is_compressed: random.is_one_in(3),
@@ -188,6 +191,7 @@ impl Settings {
         stops_at_end: false,
         waits: false,
         has_origins: false,
+        polls_long: false,
     };
 
     pub(super) fn config(self) -> Arc<ConsumerConfig> {
@@ -215,7 +219,11 @@ impl Settings {
             ("auto.commit.interval.ms", "1000"),
             ("consumer.timeout.ms", if self.waits { "-1" } else { "0" }),
             ("fetch.message.max.bytes", &FETCH_SIZE.to_string()),
-            ("fetch.wait.max.ms", "5"),
+            if self.polls_long {
+                ("fetch.min.bytes", "1")
+            } else {
+                ("fetch.wait.max.ms", "5")
+            },
             ("isolation.level", "read_committed"),
             ("drain.timeout.ms", "300"),
             ("offsets.commit.max.retries", "1"),

@@ -121,6 +121,21 @@ fn a_resume_or_a_seek_wakes_the_fetcher_at_any_moment() {
     });
 }
 
+#[test]
+fn no_change_waits_for_a_long_poll() {
+    search(300, |random| {
+        let mut scenario = Scenario::random(random);
+        let setup = &mut scenario.setup;
+        (setup.format, setup.has_parts) = (MessageFormat::V2, false);
+        (setup.settings.polls_long, setup.settings.stops_at_end) = (true, false);
+        if random.is_one_in(2) {
+            // A later step could end the wait that the first one has missed.
+            scenario.steps.truncate(1);
+        }
+        scenario
+    });
+}
+
 /// Runs `count` scenarios, each in one order.
 fn search(count: u64, scenario: impl Fn(&mut Random) -> Scenario) {
     let (began, seeds) = (Instant::now(), seeds(count));
@@ -289,7 +304,7 @@ fn run(scenario: &Scenario, seed: u64) -> Checked {
     scenario.setup.settings.waits = true;
     let body = move || {
         let (run, streams) = Run::new(scenario.clone());
-        let (run, began) = (Arc::new(run), sync::now());
+        let (run, mut began) = (Arc::new(run), sync::now());
         let in_thread = |body: Box<dyn FnOnce(&Run) + Send>| {
             let run = Arc::clone(&run);
             spawn(move || body(&run))
@@ -301,6 +316,13 @@ fn run(scenario: &Scenario, seed: u64) -> Checked {
             .map(|stream| in_thread(Box::new(|run| run.read(stream))));
         let mut others: Vec<_> = readers.collect();
         others.push(in_thread(Box::new(Run::acknowledge)));
+        if scenario.setup.settings.polls_long {
+            // The steps then come around the start of the next long poll.
+            let servers = &run.rig.servers;
+            let has_polled = wait_for(Some(began + 100 * TIMER), || *servers.long_polls.lock() > 0);
+            servers.require(has_polled, "stall: an idle fetcher sends no long poll");
+            began = sync::now();
+        }
         let actors = [0, 1].map(|thread| in_thread(Box::new(move |run| run.act(thread))));
         actors.into_iter().for_each(|actor| actor.join().unwrap());
         if !scenario.has(Action::Shutdown) {
@@ -564,7 +586,9 @@ impl Run {
         let has_timers = setup.partitions > setup.streams || *reading == Reading::FullBatch;
         let is_failure = |step: &Step| matches!(step.action, Action::Expire(_) | Action::Move(_));
         let can_fail = self.scenario.steps.iter().any(is_failure);
-        let is_prompt = sync::now() - began < TIMER;
+        // Outside a long poll, a fetch then waits as long as a timer.
+        let timers = if setup.settings.polls_long { 5 } else { 1 };
+        let is_prompt = sync::now() - began < timers * TIMER;
         servers.require(
             is_prompt || has_timers || can_fail || may_time_out,
             "wake: a thread waited for its timer",

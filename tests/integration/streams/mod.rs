@@ -7,4 +7,5 @@ mod async_streams;
 mod batches;
 mod chosen;
 mod gaps;
+mod idle_members;
 mod positions;
