@@ -22,6 +22,9 @@ use crate::cli::status_line::print_status;
 /// Longest wait for an event before the watching thread checks everything else.
 const SLICE: Duration = Duration::from_millis(50);
 
+/// The same after the join, if nothing on the terminal needs an update. The shutdown ends this wait too.
+const IDLE_SLICE: Duration = Duration::from_secs(1);
+
 /// Time that a job gets to request its ends, even with a shorter `consumer.timeout.ms`.
 const SHORTEST_START: Duration = Duration::from_secs(5);
 
@@ -190,7 +193,10 @@ impl ConnectorRun<'_> {
         let mut rebalance_report = RebalanceReport::default();
         loop {
             let closed = self.connector.state() == ConnectorState::ShutDown;
-            match events.next_timeout(SLICE) {
+            let is_idle = self.joined.load(Ordering::SeqCst)
+                && !self.progress.is_shown()
+                && !wait_report.is_due;
+            match events.next_timeout(if is_idle { IDLE_SLICE } else { SLICE }) {
                 Some(event) => {
                     let last = self.closing.load(Ordering::SeqCst);
                     // Both events mean that the last offsets may not be committed.

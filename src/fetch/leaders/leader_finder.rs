@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::cluster::{Broker, TopicPartition, java_hash};
 use crate::config::GroupCoordination;
@@ -24,6 +24,12 @@ use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::thread::StopSignal;
 
+/// The pause between two searches for due reminders, for each partition. A search locks all of them.
+const PAUSE_PER_PARTITION: Duration = Duration::from_millis(5);
+
+/// More partitions do not lengthen that pause.
+const MOST_PAUSES: u32 = 1000;
+
 /// The fetcher of a partition: broker id, and number among the broker's fetchers.
 type FetcherKey = (i32, usize);
 
@@ -38,6 +44,7 @@ pub(crate) struct LeaderFinder {
     silent_brokers: SilentBrokers,
     /// When the leaders were last confirmed.
     confirmed: Instant,
+    next_reminders: Instant,
     reported: ReportedReasons,
 }
 
@@ -154,6 +161,7 @@ impl LeaderFinder {
             places: HashMap::new(),
             silent_brokers: SilentBrokers::new(),
             confirmed: sync::now(),
+            next_reminders: sync::now(),
             reported: ReportedReasons::default(),
         }
     }
@@ -174,7 +182,13 @@ impl LeaderFinder {
         self.silent_brokers
             .check(self.fetchers.values(), &self.context, stop);
         self.confirm_leaders(stop);
-        for event in due_reminders(&self.infos, sync::now()) {
+        let now = sync::now();
+        if now < self.next_reminders {
+            return;
+        }
+        let count = u32::try_from(self.infos.len()).unwrap_or(u32::MAX);
+        self.next_reminders = now + PAUSE_PER_PARTITION * count.min(MOST_PAUSES);
+        for event in due_reminders(&self.infos, now) {
             self.context.report(event);
         }
     }
