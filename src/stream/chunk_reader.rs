@@ -142,7 +142,13 @@ impl ChunkReader {
 
     /// Returns the message that the last visit left.
     pub(super) fn left(&self) -> Option<&Message> {
-        self.is_left.then(|| &self.level().lent)
+        self.is_left.then(|| self.lent())
+    }
+
+    /// Returns the message to which the last visitor has moved.
+    #[inline]
+    pub(super) fn lent(&self) -> &Message {
+        &self.level().lent
     }
 
     /// Passes messages to `visit`, starting at the position. Returns how many it took.
@@ -261,6 +267,7 @@ impl ChunkReader {
         (1, visited.is_break().then_some(Rest::Stopped))
     }
 
+    #[inline]
     fn level(&self) -> &Level {
         self.inner.last().unwrap_or(&self.outer)
     }

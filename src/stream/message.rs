@@ -54,6 +54,16 @@ impl Message {
         }
     }
 
+    /// Returns the same message. Unlike `clone`, this does not add a holder to the partition's count.
+    #[inline(always)]
+    pub(crate) fn copy(&self, is_holder: bool) -> Self {
+        Self {
+            buffer: Arc::clone(&self.buffer),
+            raw: self.raw.clone(),
+            is_holder: AtomicBool::new(is_holder),
+        }
+    }
+
     /// Sets whether the partition counts this value as a holder. Returns whether it did before.
     #[inline]
     pub(crate) fn replace_holder(&mut self, is_holder: bool) -> bool {

@@ -63,12 +63,11 @@ impl MessageStream {
         self.reader.mark_consumed();
         // A shutdown waits for the thread that has a message, so it must know that thread.
         self.reader.follow_thread();
-        // Most messages come from the chunk that the stream has open. `keep` stops the visit at its next message.
-        let mut next = None;
-        let has_message = self.reader.visit_chunk(&mut keep(&mut next)).is_break();
-        if has_message {
-            self.returned.add(1);
-            return next.map(Ok);
+        // Most messages come from the chunk that the stream has open. `take_one` stops the visit at its next message.
+        let mut is_holder = false;
+        let visited = self.reader.visit_chunk(&mut take_one(&mut is_holder));
+        if visited.is_break() {
+            return self.taken(is_holder);
         }
         // Take the next chunk from the queue, or wait until a fetcher has pushed one.
         self.wait_for_next(wait(self))
@@ -265,10 +264,23 @@ impl MessageStream {
     /// Takes chunks from the queue until one has a message. Blocks while the queue is empty.
     fn wait_for_next(&mut self, wait: Wait) -> Option<Result<Message, StreamError>> {
         let mut demand = Demand::new(wait, false);
-        let mut next = None;
-        let filled = self.reader.fill(&mut demand, &mut keep(&mut next));
-        self.returned.add(usize::from(next.is_some()));
-        filled.map(|_| next).transpose()
+        let mut is_holder = false;
+        let filled = self.reader.fill(&mut demand, &mut take_one(&mut is_holder));
+        match filled {
+            Ok(Some(_)) => self.taken(is_holder),
+            Ok(None) => None,
+            Err(error) => Some(Err(error)),
+        }
+    }
+
+    /// Returns the message at which [`take_one`] has stopped.
+    ///
+    /// A message from the visitor itself would be copied just after it was written, which stalls the CPU.
+    #[inline(always)]
+    fn taken(&self, is_holder: bool) -> Option<Result<Message, StreamError>> {
+        debug_assert!(self.reader.current.is_some(), "a visit has left its chunk");
+        self.returned.add(1);
+        Some(Ok(self.reader.current.as_ref()?.lent().copy(is_holder)))
     }
 
     pub(super) fn consumer_timeout(&self) -> Wait {
@@ -276,12 +288,13 @@ impl MessageStream {
     }
 }
 
-/// Returns a visitor that puts one message into `slot`.
+/// Returns a visitor that takes one message, and stores whether the partition counts it as a holder.
 #[inline]
-fn keep(slot: &mut Option<Message>) -> impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop> {
+fn take_one(is_holder: &mut bool) -> impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop> {
     #[inline(always)]
     |lent, raw| {
-        *slot = Some(lent.at(raw));
+        lent.move_to(raw);
+        *is_holder = lent.replace_holder(false);
         Break(Stop::Taken)
     }
 }
