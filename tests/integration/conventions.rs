@@ -77,11 +77,12 @@ fn mod_files_contain_no_code() {
 #[test]
 fn every_thread_has_an_owner_and_every_wait_a_limit() {
     // Resolving a host name can be neither limited nor cancelled, so its thread may outlive its owner.
-    // The `sleep` of the ZooKeeper supervisor is a timer, which ends with its task.
+    // The `sleep` of the ZooKeeper supervisor is a timer, which ends with its task. That of TLS takes 0.2 ms.
     let exceptions = [
         ("thread.rs", "spawn("),
         ("connect.rs", "spawn("),
         ("supervisor.rs", "sleep("),
+        ("tls_socket.rs", "sleep("),
     ];
     let mut violations = Vec::new();
     for source in sources().iter().filter(|source| !source.is_test()) {

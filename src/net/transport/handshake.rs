@@ -29,7 +29,7 @@ pub(in crate::net) fn handshake(
     version: ProtocolVersion,
 ) -> Result<(Transport, Option<SaslSession>), HandshakeError> {
     let credentials = options.security.credentials();
-    let mut transport = open_transport(socket, credentials.tls.as_ref(), address)?;
+    let mut transport = open_transport(socket, credentials.tls.as_ref(), address, options)?;
     let session = credentials
         .login
         .as_ref()
@@ -45,7 +45,7 @@ pub(in crate::net) fn probe_listener(
     options: &SimpleConsumerOptions,
 ) -> Result<ProtocolVersion, HandshakeError> {
     let credentials = options.security.credentials();
-    let mut transport = open_transport(socket, credentials.tls.as_ref(), address)?;
+    let mut transport = open_transport(socket, credentials.tls.as_ref(), address, options)?;
     let login = credentials.login.as_ref();
     login.map_or(Ok(ProtocolVersion::Probe), |login| {
         probe_login(&mut transport, login, address, options)
@@ -67,6 +67,7 @@ fn open_transport(
     socket: DeadlineSocket,
     tls: Option<&TlsSettings>,
     address: &BrokerAddress,
+    options: &SimpleConsumerOptions,
 ) -> Result<Transport, HandshakeError> {
     let Some(tls) = tls else {
         return Ok(Transport::Plain(socket));
@@ -74,7 +75,11 @@ fn open_transport(
     let rejected = |reason| HandshakeError::Rejected(Rejection::Tls(reason));
     let connection = tls.unbuffered_connection(&address.host);
     let session = TlsSession::new(connection.map_err(rejected)?);
-    let mut socket = Box::new(TlsSocket { socket, session });
+    let mut socket = Box::new(TlsSocket {
+        socket,
+        session,
+        gathers: options.receive_buffer_bytes == 0,
+    });
     let Err(error) = socket.handshake() else {
         return Ok(Transport::Tls(socket));
     };

@@ -8,7 +8,7 @@ use std::mem;
 const LEAST_BYTES: usize = 4 * 1024;
 
 /// The largest size. It holds a handshake message of 64 KiB, the most that rustls accepts.
-const MOST_BYTES: usize = 128 * 1024;
+pub(super) const MOST_BYTES: usize = 128 * 1024;
 
 /// A buffer that grows while reads fill it, so that one system call receives many records.
 #[derive(Default)]
@@ -49,6 +49,11 @@ impl RecordBuffer {
         self.end += socket.read(free)?;
         self.peak = self.peak.max(self.end);
         Ok(())
+    }
+
+    /// Whether the last read has left room, so that the socket had no more bytes.
+    pub(super) fn has_drained(&self) -> bool {
+        self.end < self.bytes.len()
     }
 
     /// Frees the memory of a large buffer that was hardly used since the previous call.

@@ -57,6 +57,11 @@ impl TlsSession {
         !self.unread.is_empty()
     }
 
+    /// Whether the last read has emptied the socket.
+    pub(super) fn has_drained(&self) -> bool {
+        self.received.has_drained()
+    }
+
     /// Returns the records that the caller must send next.
     pub(super) fn take_unsent(&mut self) -> Vec<u8> {
         mem::take(&mut self.unsent)

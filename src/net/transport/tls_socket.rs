@@ -1,10 +1,11 @@
 //! TLS over a socket with a deadline.
 
-use std::io;
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use crate::net::transport::deadline_socket::DeadlineSocket;
+use crate::net::transport::record_buffer::MOST_BYTES;
 use crate::net::transport::tls_session::TlsSession;
 
 /// Limits reading from a peer that keeps sending records without data.
@@ -13,10 +14,17 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 /// The most bytes to encrypt before a write, so that a large request is not in memory twice.
 const WRITE_BYTES: usize = 64 * 1024;
 
+/// The pause in which records gather in the socket. A broker needs longer to encrypt [`MOST_BYTES`].
+///
+/// It sends one record at a time, and waking for each would cost more CPU time than decrypting it.
+const GATHERING: Duration = Duration::from_micros(200);
+
 /// A TLS connection. Errors of rustls are inside an [`io::Error`].
 pub(in crate::net) struct TlsSocket {
     pub(super) socket: DeadlineSocket,
     pub(super) session: TlsSession,
+    /// Whether reads may pause. A socket with a fixed size could fill up in that time.
+    pub(super) gathers: bool,
 }
 
 impl TlsSocket {
@@ -66,10 +74,15 @@ impl TlsSocket {
 impl Read for TlsSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            match self.session.decrypt(buffer)? {
-                0 if !buffer.is_empty() => self.session.receive(&mut self.socket)?,
-                count => return Ok(count),
+            let count = self.session.decrypt(buffer)?;
+            if count > 0 || buffer.is_empty() {
+                return Ok(count);
             }
+            // Only the body of a large response is read into such a buffer.
+            if self.gathers && buffer.len() >= MOST_BYTES && self.session.has_drained() {
+                thread::sleep(GATHERING);
+            }
+            self.session.receive(&mut self.socket)?;
         }
     }
 }
