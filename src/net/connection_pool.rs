@@ -87,7 +87,10 @@ impl ConnectionPool {
         channel.restrict_to(self.cluster.clone());
         let end = end.clone();
         channel.canceller().replace_reason(move || end.is_reached());
+        let was_idle = channel.is_connected();
         let (channel, result) = borrower(channel);
+        // After a silent connection, each further one would take another timeout.
+        while was_idle && !channel.is_connected() && self.remove(broker).is_some() {}
         self.keep(broker.clone(), channel, cluster);
         result
     }
@@ -128,7 +131,7 @@ impl ConnectionPool {
     /// Removes the latest usable connection to `broker`. Closes the unusable ones before it.
     fn take(&self, broker: &Broker, options: &SimpleConsumerOptions) -> Option<RequestChannel> {
         loop {
-            let mut idle = self.state.lock().remove(broker)?;
+            let mut idle = self.remove(broker)?;
             if idle.cluster == self.cluster.id()
                 && sync::now() - idle.since < LONGEST_IDLE
                 && idle.channel.suits(options)
@@ -137,6 +140,12 @@ impl ConnectionPool {
                 return Some(idle.channel);
             }
         }
+    }
+
+    fn remove(&self, broker: &Broker) -> Option<IdleConnection> {
+        let idle = &mut self.state.lock().idle;
+        let index = idle.iter().position(|it| it.broker == *broker)?;
+        Some(idle.remove(index))
     }
 }
 
@@ -149,11 +158,6 @@ impl PoolState {
         }
         self.idle.insert(0, connection);
         self.idle.split_off(self.idle.len().min(MOST_IDLE)).pop()
-    }
-
-    fn remove(&mut self, broker: &Broker) -> Option<IdleConnection> {
-        let index = self.idle.iter().position(|it| it.broker == *broker)?;
-        Some(self.idle.remove(index))
     }
 }
 

@@ -110,6 +110,26 @@ fn a_connection_that_was_idle_for_long_is_replaced() {
     assert_eq!(broker.connections(), 2);
 }
 
+#[test]
+fn a_silent_connection_also_closes_the_other_one() {
+    let silent = FakeBroker::handling::<MetadataRequest>(|request, stream| {
+        if request.before == 2 {
+            return await_hang_up(stream);
+        }
+        request.send(stream, &MetadataResponse::default());
+        Then::Continue
+    });
+    let (pool, mut options, broker) = (ConnectionPool::default(), options(), &silent.as_broker(1));
+    let never = Stopper::new();
+    let end = CallEnd::at(&never.signal());
+    let both = |channel: &mut _| metadata(channel).and(request(&pool, broker, &options));
+    pool.call(broker, options.clone(), &end, both).unwrap();
+    assert_eq!(pool.state.lock().idle.len(), 2);
+    options.socket_timeout = Duration::from_millis(50);
+    request(&pool, broker, &options).unwrap_err();
+    assert!(!pool.has(broker));
+}
+
 fn responding() -> FakeBroker {
     FakeBroker::responding(|_: MetadataRequest| MetadataResponse::default())
 }
