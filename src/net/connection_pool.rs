@@ -49,6 +49,14 @@ struct IdleConnection {
 }
 
 impl ConnectionPool {
+    /// Returns an empty pool for the same cluster.
+    pub(super) fn separate(&self) -> Self {
+        Self {
+            cluster: self.cluster.clone(),
+            state: Arc::default(),
+        }
+    }
+
     /// Runs `request` over a connection to `broker`. Repeats it if the broker has just closed an idle connection.
     pub(super) fn call<T>(
         &self,

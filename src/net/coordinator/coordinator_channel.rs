@@ -12,6 +12,7 @@ use crate::net::broker_directory::BrokerDirectory;
 use crate::net::broker_order::is_timeout;
 use crate::net::canceller::{CallEnd, Canceller};
 use crate::net::cluster_identity::ForeignBroker;
+use crate::net::connection_pool::ConnectionPool;
 use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::net::protocol_version::ProtocolVersion;
 use crate::net::request_channel::RequestChannel;
@@ -78,6 +79,8 @@ impl CoordinatorOptions {
 pub(super) struct CoordinatorChannel {
     pub(super) directory: Arc<dyn BrokerDirectory>,
     pub(super) options: CoordinatorOptions,
+    /// For the requests to other brokers.
+    pub(super) pool: ConnectionPool,
     canceller: Canceller,
     /// The result of the last search. Unlike `coordinator`, it can be read during a call.
     pub(super) found: Mutex<Option<Broker>>,
@@ -95,6 +98,7 @@ pub(super) struct Coordinator {
 impl CoordinatorChannel {
     pub(super) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
         Self {
+            pool: directory.connections(),
             directory,
             options,
             canceller: Canceller::with_reason(|| false),
@@ -284,11 +288,8 @@ impl CoordinatorChannel {
         request: &Q,
         end: &CallEnd,
     ) -> Result<Q::Response, Error> {
-        let (pool, options) = (
-            self.directory.connections(),
-            self.options.for_channel(version),
-        );
-        pool.call(broker, options, end, |channel| {
+        let options = self.options.for_channel(version);
+        self.pool.call(broker, options, end, |channel| {
             let version = channel.common_version::<Q>(Q::VERSIONS)?;
             channel.call(request, version)
         })

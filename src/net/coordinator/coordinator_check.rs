@@ -31,9 +31,17 @@ pub(super) struct NamedCoordinator {
 
 impl CoordinatorCheck {
     pub(super) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
-        Self {
-            channel: CoordinatorChannel::new(directory, options),
+        let mut channel = CoordinatorChannel::new(directory, options);
+        if channel.options.security.protocol().has_login() {
+            // Another call could lose a connection, which a changed password cannot open again.
+            channel.pool = channel.pool.separate();
         }
+        Self { channel }
+    }
+
+    /// Closes the pool at the shutdown. Without a login, it is that of the whole client.
+    pub(super) fn close(&self) {
+        self.channel.pool.close();
     }
 
     pub(super) fn run(
@@ -44,7 +52,9 @@ impl CoordinatorCheck {
         // At the start, the coordinator has just listed the brokers. A later check needs a later time.
         let is_recent = |time: &Instant| sync::now() - *time < self.channel.options.socket_timeout;
         let alone = self.channel.directory.alone_since(coordinator);
-        if let Some(as_of) = alone.filter(is_recent) {
+        // With a login, the connection must be opened while the password is valid.
+        let has_login = self.channel.options.security.protocol().has_login();
+        if let Some(as_of) = alone.filter(|it| is_recent(it) && !has_login) {
             return Ok(NamedCoordinator {
                 coordinator: coordinator.clone(),
                 by: coordinator.id,
@@ -90,8 +100,7 @@ impl CoordinatorCheck {
         others.retain(|it| it.id >= 0 && it.id != coordinator.id);
         // The first choice stays random, because a connected broker may be cut off together with the coordinator.
         if let Some((_, rest)) = others.split_first_mut() {
-            let pool = self.channel.directory.connections();
-            rest.sort_by_cached_key(|it| !pool.has(it));
+            rest.sort_by_cached_key(|it| !self.channel.pool.has(it));
         }
         let mut failure = None;
         for broker in &others {

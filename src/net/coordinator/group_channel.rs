@@ -150,6 +150,7 @@ impl GroupChannel {
 
     pub(crate) fn disconnect(&self) {
         self.channel.disconnect();
+        self.check.close();
     }
 
     /// Repeats the request after each `wait`, because other members may have longer rebalance timeouts.
