@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, PartitionAssignmentStrategy};
@@ -22,6 +23,10 @@ use crate::group::reported_problems::ReportedProblems;
 use crate::net::{CallEnd, Confirmation};
 use crate::offsets::{GroupSession, KnownTopics};
 use crate::partition::Successor;
+use crate::sync;
+
+/// After a longer join, the leaders from before it are requested again.
+const LONG_JOIN: Duration = Duration::from_secs(1);
 
 /// A member with everything that a rebalance needs.
 pub(super) struct BrokerMember {
@@ -76,7 +81,12 @@ impl BrokerMember {
         // A JoinGroup for each request of a pending offset would stop the whole group.
         let is_stable = matches!(self.session.membership.status(), MemberStatus::Stable(_));
         let unstarted = self.unstarted.take().filter(|_| is_stable);
-        let (session_id, mine) = unstarted.map_or_else(|| self.join(), Ok)?;
+        let began = sync::now();
+        let joined = unstarted.map_or_else(|| self.join(), Ok);
+        if sync::now() - began > LONG_JOIN {
+            self.session.metadata.request_refresh();
+        }
+        let (session_id, mine) = joined?;
         let started = self
             .delivery
             .start(&mine, Some(session_id), &BTreeSet::new());
