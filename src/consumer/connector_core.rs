@@ -224,7 +224,7 @@ impl ConnectorCore {
             drop(mem::take(threads));
         }
         self.delivery.shut_down();
-        self.metadata.close();
+        self.metadata.connections().close();
         // The hook may hold a clone of the connector, and neither would ever be freed.
         self.delivery.committer.hook.set(None);
     }

@@ -304,7 +304,7 @@ impl FetcherThread {
             ..SimpleConsumerOptions::of(context.config())
         };
         let consumer = SimpleConsumer::new(broker.address.clone(), options)?;
-        let consumer = Arc::new(consumer.within(context.metadata.identity()));
+        let consumer = Arc::new(consumer.supplied_by(&context.metadata.connections(), &broker));
         log::debug!("fetching from broker {broker}");
         let (fetcher, round) = Fetcher::new(broker.clone(), consumer.clone(), context);
         let thread = ShutdownableThread::start(name, move |stop| fetcher.run(&stop))?;

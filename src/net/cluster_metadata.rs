@@ -19,6 +19,7 @@ use crate::net::canceller::{CallEnd, Canceller};
 use crate::net::cluster_identity::ClusterIdentity;
 use crate::net::cluster_metadata::elected_leaders::ElectedLeaders;
 use crate::net::cluster_view::ClusterView;
+use crate::net::connection_pool::ConnectionPool;
 use crate::net::metadata_round::{Confirmation, MetadataQuery, MetadataRound};
 use crate::net::probe::probe;
 use crate::net::protocol_version::ProtocolVersion;
@@ -164,9 +165,8 @@ impl ClusterMetadata {
         self.directory.identity()
     }
 
-    /// Closes the idle connections, and keeps no later one.
-    pub(crate) fn close(&self) {
-        self.directory.connections().close();
+    pub(crate) fn connections(&self) -> ConnectionPool {
+        self.directory.connections()
     }
 
     /// The current view, even if it is out of date.

@@ -12,6 +12,7 @@ use crate::net::cluster_identity::ClusterIdentity;
 use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::transport::is_closed;
+use crate::protocol::{MetadataRequest, Request};
 use crate::sync;
 
 /// The most idle connections. Otherwise each member would keep one to each broker of a large cluster.
@@ -22,6 +23,9 @@ const MOST_PER_BROKER: usize = 2;
 
 /// Load balancers drop connections without notice after four idle minutes. A request would then wait for its timeout.
 const LONGEST_IDLE: Duration = Duration::from_secs(200);
+
+/// The longest idle time of a connection that is handed over. A fetcher would notice late that it has gone silent.
+const LONGEST_SPARE: Duration = Duration::from_secs(10);
 
 /// The idle connections of one client to one cluster. Clones share them.
 ///
@@ -85,9 +89,45 @@ impl ConnectionPool {
         end: &CallEnd,
         borrower: impl FnOnce(RequestChannel) -> (RequestChannel, T),
     ) -> T {
+        self.run(true, broker, options, end, borrower)
+    }
+
+    /// Restricts `channel` to the cluster. It can take over a recent connection to `broker`.
+    pub(super) fn supply(&self, channel: &mut RequestChannel, broker: &Broker) {
+        let (pool, broker) = (self.clone(), broker.clone());
+        channel.restrict_to(self.cluster.clone());
+        channel.start_with(Box::new(move |options| {
+            // The size of the buffer must be set before a socket connects.
+            let is_usable = options.receive_buffer_bytes == 0
+                && pool.idle_time(&broker).is_some_and(|it| it < LONGEST_SPARE);
+            is_usable.then(|| pool.take(&broker, options)).flatten()
+        }));
+    }
+
+    /// Adds a new connection to `broker`, for a later request.
+    pub(super) fn open(&self, broker: &Broker, options: SimpleConsumerOptions, end: &CallEnd) {
+        self.run(false, broker, options, end, |mut channel| {
+            let version = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS);
+            if let Err(error) = version {
+                log::debug!("cannot open a spare connection: {}", error.chain());
+            }
+            (channel, ())
+        });
+    }
+
+    /// Passes a channel to `borrower`, and keeps it afterwards. The channel is new unless the call `reuses` one.
+    fn run<T>(
+        &self,
+        reuses: bool,
+        broker: &Broker,
+        options: SimpleConsumerOptions,
+        end: &CallEnd,
+        borrower: impl FnOnce(RequestChannel) -> (RequestChannel, T),
+    ) -> T {
         // Before the call, because the client can learn the id or follow another cluster during it.
         let cluster = self.cluster.id();
-        let mut channel = self.take(broker, &options).unwrap_or_else(|| {
+        let idle = reuses.then(|| self.take(broker, &options));
+        let mut channel = idle.flatten().unwrap_or_else(|| {
             let canceller = Canceller::with_reason(|| false);
             RequestChannel::new(broker.address.clone(), options.clone(), canceller)
         });
@@ -123,7 +163,13 @@ impl ConnectionPool {
 
     /// Returns whether a connection to `broker` is idle.
     pub(super) fn has(&self, broker: &Broker) -> bool {
-        self.state.lock().idle.iter().any(|it| it.broker == *broker)
+        self.idle_time(broker).is_some()
+    }
+
+    /// Returns how long the latest connection to `broker` has been idle.
+    fn idle_time(&self, broker: &Broker) -> Option<Duration> {
+        let idle = &self.state.lock().idle;
+        Some(sync::now() - idle.iter().find(|it| it.broker == *broker)?.since)
     }
 
     /// Closes the idle connections, and the others when their calls end.

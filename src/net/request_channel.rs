@@ -61,6 +61,9 @@ pub(super) type ResponseBody<'a> = Reader<&'a mut BufReader<Transport>>;
 /// The correlation id of a request, and the deadline of its response.
 type SentRequest = (i32, Instant);
 
+/// Returns a connected channel that suits the options, if there is one.
+type SpareSource = Box<dyn FnOnce(&SimpleConsumerOptions) -> Option<RequestChannel> + Send>;
+
 /// A connection to one broker, opened on demand.
 ///
 /// Any failure closes it, because the start of the next response is unknown then. Another thread can end a call with
@@ -73,6 +76,8 @@ pub(super) struct RequestChannel {
     canceller: Canceller,
     /// The cluster to which each new connection must lead.
     cluster: Option<ClusterIdentity>,
+    /// Can provide the first connection.
+    spares: Option<SpareSource>,
     silence: SilenceTimer,
     throttle: Throttle,
     connection: Option<BufReader<Transport>>,
@@ -112,6 +117,7 @@ impl RequestChannel {
             options,
             canceller,
             cluster: None,
+            spares: None,
             silence: SilenceTimer::default(),
             throttle: Throttle::None,
             connection: None,
@@ -138,6 +144,11 @@ impl RequestChannel {
     /// Makes each new connection fail if it leads to another cluster, before any request that could affect that.
     pub(super) fn restrict_to(&mut self, cluster: ClusterIdentity) {
         self.cluster = Some(cluster);
+    }
+
+    /// Makes the first request try a connection from `spares` before it opens one.
+    pub(super) fn start_with(&mut self, spares: SpareSource) {
+        self.spares = Some(spares);
     }
 
     pub(super) fn canceller(&self) -> &Canceller {
@@ -425,6 +436,9 @@ impl RequestChannel {
             self.disconnect();
             return Err(Error::Closed);
         }
+        if let Some(spare) = self.spares.take().and_then(|it| it(&self.options)) {
+            self.take_over(spare);
+        }
         if self.renewal.is_some_and(|time| time <= sync::now()) {
             self.disconnect();
         }
@@ -443,6 +457,20 @@ impl RequestChannel {
             return Err(self.options.security.rejected(&self.address, rejection));
         }
         connected
+    }
+
+    /// Continues with the connection of `spare`, unless this channel is cancelled.
+    fn take_over(&mut self, mut spare: Self) {
+        let Some(mut connection) = spare.connection.take() else {
+            return;
+        };
+        if connection.get_mut().pass_to(&self.canceller, &self.silence) {
+            (self.connection, self.connections) = (Some(connection), self.connections + 1);
+            (self.target, self.probed, self.renewal) = (spare.target, spare.probed, spare.renewal);
+            (self.has_responded, self.is_admitted) = (spare.has_responded, spare.is_admitted);
+            self.supported = spare.supported.take();
+            mem::swap(&mut self.throttle, &mut spare.throttle);
+        }
     }
 
     /// Tries the addresses of the advertised name, or of its replacement in `broker.address.map`.

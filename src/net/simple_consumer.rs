@@ -5,11 +5,12 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 use std::{fmt, iter};
 
-use crate::cluster::{BrokerAddress, TopicPartition};
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::config::{IsolationLevel, OffsetsStorage};
 use crate::error::Error;
 use crate::net::canceller::Canceller;
 use crate::net::cluster_identity::ClusterIdentity;
+use crate::net::connection_pool::ConnectionPool;
 use crate::net::fetch_session;
 use crate::net::fetch_session::{FetchSession, RequestedSizes};
 use crate::net::request_channel::RequestChannel;
@@ -128,6 +129,12 @@ impl SimpleConsumer {
     /// Makes all requests fail while the address leads to another cluster.
     pub(crate) fn within(self, cluster: ClusterIdentity) -> Self {
         self.channel.lock().restrict_to(cluster);
+        self
+    }
+
+    /// Restricts the client to the cluster of `pool`, which can provide its first connection.
+    pub(crate) fn supplied_by(self, pool: &ConnectionPool, broker: &Broker) -> Self {
+        pool.supply(&mut self.channel.lock(), broker);
         self
     }
 

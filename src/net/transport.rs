@@ -17,6 +17,9 @@ use std::io;
 use std::io::{ErrorKind, Read, Write};
 use std::time::Instant;
 
+use crate::net::canceller::Canceller;
+use crate::net::silence_timer::SilenceTimer;
+
 pub(super) use deadline_socket::DeadlineSocket;
 pub(super) use frame::{REQUIRES_TLS, ReceiveError, read_frame};
 #[cfg(feature = "security")]
@@ -32,6 +35,17 @@ pub(super) enum Transport {
 }
 
 impl Transport {
+    /// Passes the connection to another client. Returns `false` if that is cancelled.
+    pub(super) fn pass_to(&mut self, canceller: &Canceller, silence: &SilenceTimer) -> bool {
+        match self {
+            Self::Plain(socket) => socket.pass_to(canceller, silence),
+            #[cfg(feature = "security")]
+            Self::Tls(tls) => tls.socket.pass_to(canceller, silence),
+            #[cfg(test)]
+            Self::Memory(socket) => socket.pass_to(canceller),
+        }
+    }
+
     pub(super) fn set_deadline(&mut self, deadline: Instant) {
         match self {
             Self::Plain(socket) => socket.set_deadline(deadline),

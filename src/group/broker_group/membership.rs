@@ -123,6 +123,7 @@ impl Membership {
         self.state.lock().end_generation(false);
         // Without a confirmation, the member would take partitions from the others and could not read them.
         self.channel.locate(&CallEnd::at(stop))?;
+        let _connecting = self.channel.open_spares(stop);
         self.ensure_confirmed(stop)?;
         // A new member gets only its id in the first response (KIP-394).
         for _ in 0..2 {

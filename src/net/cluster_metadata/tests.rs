@@ -54,7 +54,7 @@ fn refreshes_share_a_connection_until_the_close() {
         let view = metadata.refresh(&names(&["a"]), &never().signal()).unwrap();
         assert_eq!(view.version(), version);
     }
-    metadata.close();
+    metadata.connections().close();
     has_ended.recv_timeout(LONG).unwrap();
     let received = broker.received();
     let ids: Vec<i32> = received.iter().map(|it| it.correlation_id).collect();

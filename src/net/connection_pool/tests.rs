@@ -130,6 +130,41 @@ fn a_silent_connection_also_closes_the_other_one() {
     assert!(!pool.has(broker));
 }
 
+#[test]
+fn a_channel_keeps_a_recent_connection_and_can_cancel_it() {
+    let (fake, pool, options) = (responding(), ConnectionPool::default(), options());
+    let (broker, canceller) = (&fake.as_broker(1), Canceller::new());
+    let supplied = || {
+        let mut channel = RequestChannel::new(fake.address(), options.clone(), canceller.clone());
+        pool.supply(&mut channel, broker);
+        metadata(&mut channel).unwrap();
+        channel
+    };
+    request(&pool, broker, &options).unwrap();
+    let mut channel = supplied();
+    assert_eq!((fake.connections(), pool.has(broker)), (1, false));
+    canceller.cancel();
+    assert!(channel.is_stale());
+}
+
+#[test]
+fn a_channel_leaves_connections_that_it_cannot_take_over() {
+    for (receive_buffer_bytes, idle) in [(65536, Duration::ZERO), (0, LONGEST_SPARE)] {
+        let (fake, pool, options) = (responding(), ConnectionPool::default(), options());
+        let broker = &fake.as_broker(1);
+        request(&pool, broker, &options).unwrap();
+        pool.state.lock().idle[0].since -= idle;
+        let options = SimpleConsumerOptions {
+            receive_buffer_bytes,
+            ..options
+        };
+        let mut channel = RequestChannel::new(fake.address(), options, Canceller::new());
+        pool.supply(&mut channel, broker);
+        metadata(&mut channel).unwrap();
+        assert_eq!((fake.connections(), pool.has(broker)), (2, true));
+    }
+}
+
 fn responding() -> FakeBroker {
     FakeBroker::responding(|_: MetadataRequest| MetadataResponse::default())
 }

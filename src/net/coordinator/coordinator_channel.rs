@@ -19,7 +19,11 @@ use crate::net::request_channel::RequestChannel;
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{FindCoordinatorRequest, Request};
 use crate::security::Security;
-use crate::sync::Mutex;
+use crate::sync::{self, Mutex};
+use crate::thread::{ShutdownableThread, StopSignal};
+
+/// The time limit for opening a spare connection. The whole group can wait for it.
+const SPARE_LIMIT: Duration = Duration::from_secs(1);
 
 /// The options of [`CoordinatorChannel`].
 #[derive(Clone, Debug)]
@@ -79,7 +83,7 @@ impl CoordinatorOptions {
 pub(super) struct CoordinatorChannel {
     pub(super) directory: Arc<dyn BrokerDirectory>,
     pub(super) options: CoordinatorOptions,
-    /// For the requests to other brokers.
+    /// For lookups. It can also provide the connection to the coordinator.
     pub(super) pool: ConnectionPool,
     canceller: Canceller,
     /// The result of the last search. Unlike `coordinator`, it can be read during a call.
@@ -133,6 +137,15 @@ impl CoordinatorChannel {
         Ok(())
     }
 
+    /// Starts a thread that opens a connection to the coordinator, for the pool. The drop waits for it.
+    pub(super) fn open_spare(&self, stop: &StopSignal) -> Option<ShutdownableThread> {
+        let (pool, broker) = (self.pool.clone(), self.found.lock().clone()?);
+        let options = self.options.for_channel(ProtocolVersion::V0_10);
+        let deadline = sync::now() + SPARE_LIMIT;
+        let end = CallEnd::unless(stop, move || sync::now() < deadline);
+        ShutdownableThread::start("connect", move |_| pool.open(&broker, options, &end)).ok()
+    }
+
     /// Returns the coordinator and its response. `timeout` replaces the socket timeout for this response.
     pub(super) fn call<Q: Request>(
         &self,
@@ -182,7 +195,7 @@ impl CoordinatorChannel {
         let options = self.options.for_channel(version.without_probe());
         let mut channel =
             RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
-        channel.restrict_to(self.directory.identity());
+        self.pool.supply(&mut channel, &broker);
         Ok(Coordinator {
             channel,
             broker,

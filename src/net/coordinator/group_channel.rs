@@ -1,7 +1,7 @@
 //! Sends the requests of a member to the coordinator of its group.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -24,6 +24,7 @@ use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 use crate::sync;
+use crate::thread::{ShutdownableThread, StopSignal};
 
 /// Time for a response that the coordinator sends at the end of the rebalance timeout.
 const RESPONSE_TIME: Duration = Duration::from_secs(5);
@@ -36,6 +37,7 @@ pub(crate) struct GroupChannel {
     check: CoordinatorCheck,
     /// Counts the coordinators that another broker has reported as replaced. Each one ends the current request.
     replacements: Arc<AtomicU64>,
+    has_opened_spares: AtomicBool,
     events: EventSender,
     /// `None` if the last request did not reach the coordinator.
     coordinator: Mutex<Option<Broker>>,
@@ -56,6 +58,7 @@ impl GroupChannel {
         Self {
             check: CoordinatorCheck::new(Arc::clone(&directory), of_check),
             replacements: Arc::default(),
+            has_opened_spares: AtomicBool::new(false),
             channel: CoordinatorChannel::new(directory, options),
             long_timeout: config.rebalance_timeout() + RESPONSE_TIME,
             events: context.events.clone(),
@@ -76,6 +79,14 @@ impl GroupChannel {
         self.channel
             .locate(end)
             .inspect_err(|error| self.report_lost(error))
+    }
+
+    /// Opens two spare connections to the coordinator in the background.
+    ///
+    /// Only the first call does that. The drop of the result waits until they are open, or have failed.
+    pub(crate) fn open_spares(&self, stop: &StopSignal) -> [Option<ShutdownableThread>; 2] {
+        let is_first = !self.has_opened_spares.swap(true, Ordering::SeqCst);
+        [(); 2].map(|()| is_first.then(|| self.channel.open_spare(stop)).flatten())
     }
 
     /// Returns the broker that gets the requests, even if it has not responded yet.

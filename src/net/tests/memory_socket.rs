@@ -48,6 +48,11 @@ impl MemorySocket {
         is_over().then_some(()).ok_or(ErrorKind::TimedOut.into())
     }
 
+    pub(in crate::net) fn pass_to(&mut self, canceller: &Canceller) -> bool {
+        self.canceller = canceller.clone();
+        !canceller.is_cancelled()
+    }
+
     pub(in crate::net) fn set_deadline(&mut self, deadline: Instant) {
         self.deadline = deadline;
     }

@@ -43,6 +43,13 @@ impl DeadlineSocket {
         }
     }
 
+    /// Passes the socket to another client. Returns `false` if that is cancelled.
+    pub(super) fn pass_to(&mut self, canceller: &Canceller, silence: &SilenceTimer) -> bool {
+        self.canceller.release();
+        (self.canceller, self.silence) = (canceller.clone(), silence.clone());
+        canceller.adopt(&self.socket)
+    }
+
     pub(super) fn set_deadline(&mut self, deadline: Instant) {
         self.deadline = deadline;
     }
