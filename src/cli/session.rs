@@ -22,7 +22,7 @@ use crate::cli::status_line::print_status;
 /// Longest wait for an event before the watching thread checks everything else.
 const SLICE: Duration = Duration::from_millis(50);
 
-/// The same after the join, if nothing on the terminal needs an update. The shutdown ends this wait too.
+/// Longest wait after the join, if nothing on the terminal needs an update. The shutdown ends it too.
 const IDLE_SLICE: Duration = Duration::from_secs(1);
 
 /// Time that a job gets to request its ends, even with a shorter `consumer.timeout.ms`.

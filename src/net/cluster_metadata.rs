@@ -284,7 +284,7 @@ impl ClusterMetadata {
         Err(Error::Closed)
     }
 
-    /// Returns whether the view of `topics` has passed [`Confirmation::Required`] after `time`. Knows only the first view.
+    /// Returns whether the view is still the first one, has `topics`, and was confirmed after `time`.
     pub(crate) fn is_confirmed_since(&self, topics: &[String], time: Instant) -> bool {
         let state = self.state.lock();
         let has_all = topics.iter().all(|it| state.refreshed.contains(it));

@@ -28,7 +28,7 @@ use crate::thread::StopSignal;
 const PAUSE_PER_PARTITION: Duration = Duration::from_millis(5);
 
 /// More partitions do not lengthen that pause.
-const MOST_PAUSES: u32 = 1000;
+const MOST_COUNTED_PARTITIONS: u32 = 1000;
 
 /// The fetcher of a partition: broker id, and number among the broker's fetchers.
 type FetcherKey = (i32, usize);
@@ -187,7 +187,7 @@ impl LeaderFinder {
             return;
         }
         let count = u32::try_from(self.infos.len()).unwrap_or(u32::MAX);
-        self.next_reminders = now + PAUSE_PER_PARTITION * count.min(MOST_PAUSES);
+        self.next_reminders = now + PAUSE_PER_PARTITION * count.min(MOST_COUNTED_PARTITIONS);
         for event in due_reminders(&self.infos, now) {
             self.context.report(event);
         }

@@ -112,7 +112,7 @@ impl FetchRound {
     /// Puts the due partitions that can be fetched into the lines of their queues.
     fn line_up(&mut self, draft: &mut Draft) {
         for partition in self.changes.take() {
-            self.interrupt(&partition, Place::Due);
+            self.end_idle(&partition, Place::Due);
         }
         for partition in self.slots.take_due() {
             if self.next_fetch(&partition, draft).is_some() {
@@ -123,7 +123,7 @@ impl FetchRound {
 
     /// Adds the front of each line to the request. Returns the number of idle partitions that need a request.
     ///
-    /// Those of a full queue need none. The fetcher waits for room instead, which a long poll would not notice.
+    /// Those of a full queue need none. The fetcher waits for room instead, which a waiting fetch would not notice.
     fn serve_lines(&mut self, draft: &mut Draft) -> usize {
         let mut blocked = 0;
         for queue in self.slots.lines().queues() {
@@ -215,7 +215,7 @@ impl FetchRound {
     }
 
     /// Moves a partition that may be idle, because another thread or the response has changed it.
-    fn interrupt(&mut self, partition: &TopicPartition, place: Place) {
+    fn end_idle(&mut self, partition: &TopicPartition, place: Place) {
         let slot = self.slots.get_mut(partition);
         if let Some(slot) = slot.filter(|slot| slot.place().is_idle()) {
             self.id_timer.on_idle_end(&mut slot.seen);
@@ -288,7 +288,7 @@ impl FetchRound {
     /// Makes an idle partition an ordinary one of the current request.
     fn activate(&mut self, request: RequestedPartition) {
         let partition = request.info.topic_partition().clone();
-        self.interrupt(&partition, Place::requested(request));
+        self.end_idle(&partition, Place::requested(request));
     }
 
     /// Returns the partitions that the response lacks, and releases their room.
@@ -374,7 +374,7 @@ impl FetchRound {
             // A notification would wake this fetcher again, forever if it opens no connection.
             info.watcher.set(None);
             info.update(|state| state.on_new_leader());
-            self.interrupt(info.topic_partition(), Place::Due);
+            self.end_idle(info.topic_partition(), Place::Due);
         }
     }
 

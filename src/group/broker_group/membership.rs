@@ -25,7 +25,7 @@ use crate::thread::{StopSignal, Stopper};
 /// Time limit for leaving. After a failure, the other members wait for the session timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// After a longer pause, the pool would replace the connection, which fails if the password has changed.
+/// The longest pause between two checks. The pool would replace an idle connection, which needs a valid password.
 const LONGEST_CHECK_PAUSE: Duration = Duration::from_secs(60);
 
 /// Sends the requests of a member, and tracks its state. Shared by its threads.
