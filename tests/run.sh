@@ -2,7 +2,7 @@
 # Installs missing packages, runs the tests, and prints the seconds of each step.
 #
 # --quick        skips the tests that need Java
-# --all-brokers  also runs the tests on Kafka 0.10 to 4.0, and the repeats of scenarios on further servers
+# --all-brokers  also runs the tests on Kafka 0.10 to 4.0, the repeats of scenarios on further servers, and a static kzc
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source tests/steps.sh
@@ -66,6 +66,7 @@ checkers() {
 other_versions() {
     KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60} step cargo test "${features[@]}" --test integration random_run::
     step cargo test "${features[@]}" --lib --test integration -- --ignored --test-threads=4
+    step cargo build --locked --target "$(uname -m)-unknown-linux-musl"
     installed_brokers --test-threads=2 --ignored --skip readme::
     # These modules have code that replaces a missing feature.
     step cargo test --no-default-features --lib -- config:: net:: protocol::message_set:: security::

@@ -2,7 +2,7 @@
 # Installs the packages and jars for the tests on real servers. Verifies what is already installed.
 #
 # With --build, installs only the packages that a build with all features needs. With --lints, also shellcheck.
-# With --all-brokers, also installs Kafka 0.10 to 4.0. Versions after 0.9 that Maven cannot fetch are
+# With --all-brokers, also installs musl and Kafka 0.10 to 4.0. Versions after 0.9 that Maven cannot fetch are
 # reported and listed in the file brokers-not-there beside the jars.
 #
 # The jars are stored in $KZC_COMPONENTS, by default target/real-components.
@@ -65,6 +65,7 @@ main() {
 
 later_brokers() {
     promtool
+    musl
     # Kafka 0.10 and 0.11 need classes that Java 11 removed. ZooKeeper 3.4.14 of Kafka 2.3 cannot connect on Java 14
     # and later (ZOOKEEPER-3779).
     kafka 0.10.2.2 kafka_2.11 \
@@ -113,6 +114,14 @@ debian_package() {
 refresh_lists() {
     [ -n "${lists_are_fresh:-}" ] || quietly apt-get update
     lists_are_fresh=yes
+}
+
+# Installs what the static build of kzc needs.
+musl() {
+    local target
+    target=$(uname -m)-unknown-linux-musl
+    debian_package "$(command -v musl-gcc)" musl-tools
+    [ -d "$(rustc --print target-libdir --target "$target")" ] || quietly rustup target add "$target"
 }
 
 # Unpacks only this program, because the package of Debian 12 would start a server.

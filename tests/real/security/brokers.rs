@@ -1,7 +1,10 @@
 //! Brokers with a listener for each protocol.
 
+use std::env::consts::ARCH;
 use std::fs;
+use std::path::Path;
 
+use assert_cmd::Command;
 use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage};
 
 use super::zookeeper::{assert_acls, assert_fails, secure_zookeeper};
@@ -19,6 +22,43 @@ mod on_0_9_0_1 {
     fn reads_with_each_key_store() {
         let (cluster, _) = start(KafkaVersion::V0_9_0_1, &["SSL"]);
         check_certificates(&config(&cluster.connect_string(), GROUP), &["TLSv1.2"]);
+    }
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers, which builds kzc for musl"]
+    fn a_static_kzc_reads_over_tls() {
+        let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
+        let kzc = target.join(format!("{ARCH}-unknown-linux-musl/debug/kzc"));
+        let libraries = Command::new("ldd").arg(&kzc).output().unwrap();
+        let libraries = [libraries.stdout, libraries.stderr].concat();
+        let libraries = String::from_utf8(libraries).unwrap();
+        let is_static = ["statically linked", "not a dynamic"].map(|it| libraries.contains(it));
+        assert!(is_static.contains(&true), "{libraries}");
+
+        let (cluster, _) = start(KafkaVersion::V0_9_0_1, &["SSL"]);
+        let (ca, key) = (
+            security_fixture("test-ca.pem"),
+            security_fixture("test-client.p12"),
+        );
+        let properties = [
+            "security.protocol=SSL",
+            &format!("ssl.truststore.location={ca}"),
+            &format!("ssl.keystore.location={key}"),
+            "ssl.keystore.password=changeit",
+        ];
+        let consumed = Command::new(kzc)
+            .args(["consume", "--zookeeper", &cluster.connect_string()])
+            .args(["--topic", TOPIC, "--from-beginning", "--exit-at-end"])
+            .args(["--print", "partition,offset"])
+            .args(properties.iter().flat_map(|it| ["--property", it]))
+            .timeout(LIMIT)
+            .assert()
+            .success();
+        let lines = String::from_utf8_lossy(&consumed.get_output().stdout);
+        let mut lines = Vec::from_iter(lines.lines());
+        lines.sort_unstable();
+        let expected = (0..10).map(|it| format!("{}\t{}", it / 5, it % 5));
+        assert_eq!(lines, Vec::from_iter(expected));
     }
 }
 
