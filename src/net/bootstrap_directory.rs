@@ -13,7 +13,7 @@ use crate::net::cluster_identity::ForeignBroker;
 use crate::net::cluster_metadata::FIRST_TIMEOUT;
 use crate::net::connection_pool::ConnectionPool;
 use crate::net::protocol_version::ProtocolVersion;
-use crate::net::request_channel::RequestChannel;
+use crate::net::request_channel::{FIRST_WITH_CLUSTER_ID, RequestChannel};
 use crate::net::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
@@ -202,10 +202,15 @@ fn request_brokers(
     channel: &mut RequestChannel,
     needs_group: bool,
 ) -> Result<(MetadataResponse, bool), Error> {
+    // A group needs Kafka 2.4, which supports this version.
+    let identified = channel.identify(needs_group.then_some(FIRST_WITH_CLUSTER_ID))?;
     let is_old = match check_group_versions(channel) {
         Err(Error::UnsupportedVersion { .. }) if !needs_group => true,
         checked => checked.map(|()| false)?,
     };
+    if let Some(response) = identified {
+        return Ok((response, is_old));
+    }
     let version = channel.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
     let request = MetadataRequest {
         // Version 0 cannot request an empty list of topics.

@@ -27,8 +27,8 @@ use crate::net::transport::{
 #[cfg(feature = "security")]
 use crate::net::transport::{HandshakeError, handshake, probe_listener, tls_rejection};
 use crate::protocol::{
-    ApiVersionsRequest, DecodeError, FullMetadataRequest, MetadataRequest, Reader, Request,
-    Response, request_frame,
+    ApiVersionsRequest, DecodeError, FullMetadataRequest, MetadataRequest, MetadataResponse,
+    Reader, Request, Response, request_frame,
 };
 #[cfg(feature = "security")]
 use crate::security::Rejection;
@@ -47,7 +47,7 @@ const WARN_AFTER: Duration = Duration::from_secs(3);
 const QUOTA_CHECK: Duration = Duration::from_millis(250);
 
 /// The first version of Metadata with the id of the cluster (0.10.1, KIP-78).
-const FIRST_WITH_CLUSTER_ID: i16 = 2;
+pub(super) const FIRST_WITH_CLUSTER_ID: i16 = 2;
 
 /// The operation in the error for a lost response.
 pub(super) const RECEIVING: &str = "waiting for the response";
@@ -521,9 +521,7 @@ impl RequestChannel {
         }
         // Taken, so that the requests of the check start no further one.
         let cluster = self.cluster.take();
-        let checked = cluster
-            .as_ref()
-            .map_or(Ok(()), |it| self.check_cluster(it, turn.target));
+        let checked = cluster.as_ref().map_or(Ok(()), |it| self.check_cluster(it));
         self.cluster = cluster;
         checked.inspect_err(|_| self.disconnect())?;
         if !turn.is_last && self.version_without_probe() == Some(ProtocolVersion::V0_10) {
@@ -543,37 +541,47 @@ impl RequestChannel {
     }
 
     /// Requests the broker's cluster id, and fails if it is another one. Sends nothing if `cluster` has no id.
-    fn check_cluster(
-        &mut self,
-        cluster: &ClusterIdentity,
-        target: SocketAddr,
-    ) -> Result<(), Error> {
+    fn check_cluster(&mut self, cluster: &ClusterIdentity) -> Result<(), Error> {
         if cluster.id().is_none() {
             return Ok(());
         }
+        let response = self.identify(cluster.version_at(&self.address));
+        // After a failure, the broker may have another version.
+        let version = self.version_with_cluster_id().filter(|_| response.is_ok());
+        cluster.set_version_at(&self.address, version);
+        let Some(response) = response? else {
+            return Ok(());
+        };
+        cluster.check(&self.address, response.cluster_id.as_deref())?;
+        self.require_connection()
+    }
+
+    /// Requests the brokers and the id of their cluster. Returns `None` before 0.10.1.
+    ///
+    /// If the broker supports the `expected` version of Metadata, ApiVersions shares the round trip.
+    pub(super) fn identify(
+        &mut self,
+        expected: Option<i16>,
+    ) -> Result<Option<MetadataResponse>, Error> {
         let request = FullMetadataRequest(MetadataRequest {
             topics: Some(Vec::new()),
             allow_auto_topic_creation: false,
         });
+        self.connect()?;
         let mut early = None;
-        if let Some(version) = cluster.version_at(&self.address)
+        if let Some((version, target)) = expected.zip(self.target)
             && self.supported.is_none()
             && self.version_without_probe() == Some(ProtocolVersion::V0_10)
         {
-            early = self
-                .send_with_versions(&request, version, target)
-                // The broker may have another version now.
-                .inspect_err(|_| cluster.set_version_at(&self.address, None))?;
+            early = self.send_with_versions(&request, version, target)?;
         }
         let version = self.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
-        cluster.set_version_at(&self.address, self.version_with_cluster_id());
         let response = match early {
             Some((sent, version)) => self.receive::<FullMetadataRequest>(sent, version)?,
             None if version >= FIRST_WITH_CLUSTER_ID => self.call(&request, version)?,
-            None => return Ok(()),
+            None => return Ok(None),
         };
-        cluster.check(&self.address, response.basic.cluster_id.as_deref())?;
-        self.require_connection()
+        Ok(Some(response.basic))
     }
 
     /// Sends ApiVersions and `request` in one round trip, and receives the versions.

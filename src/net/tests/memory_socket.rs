@@ -1,7 +1,8 @@
 //! A connection to a broker in memory, for simulations. The broker responds in the thread of the caller.
 
 use std::cell::RefCell;
-use std::io::{self, Cursor, ErrorKind, Read};
+use std::collections::VecDeque;
+use std::io::{self, BufRead, Cursor, ErrorKind, Read};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -22,7 +23,8 @@ pub(crate) struct MemorySocket {
     broker: Arc<dyn MemoryBroker>,
     canceller: Canceller,
     deadline: Instant,
-    request: Vec<u8>,
+    /// The frames that have no response yet. Each write has one.
+    requests: VecDeque<Vec<u8>>,
     response: Cursor<Vec<u8>>,
 }
 
@@ -33,7 +35,7 @@ impl MemorySocket {
             broker: BROKER.with_borrow(Clone::clone)?,
             canceller: canceller.clone(),
             deadline: now(),
-            request: Vec::new(),
+            requests: VecDeque::new(),
             response: Cursor::default(),
         })
     }
@@ -58,15 +60,16 @@ impl MemorySocket {
     }
 
     pub(in crate::net) fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.request.extend(bytes);
+        self.requests.push_back(bytes.to_vec());
         Ok(())
     }
 }
 
 impl Read for MemorySocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let request = std::mem::take(&mut self.request);
-        if !request.is_empty() {
+        if self.response.fill_buf()?.is_empty()
+            && let Some(request) = self.requests.pop_front()
+        {
             self.response = Cursor::new(self.broker.respond(&request, self)?);
         }
         self.response.read(buffer)
