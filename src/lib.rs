@@ -16,7 +16,7 @@
 //!
 //! A message is consumed when its thread asks the stream for the next one, so a crash repeats messages.
 //! Messages that other threads or async tasks process need `consumed.on=ack` and [`Message::ack`].
-//! `docs/compatibility.md` lists when a message can be lost or repeated.
+//! The [`manual`] lists [when a message can be lost or repeated](manual::compatibility).
 //!
 //! ```text
 //!            threads of the connector                      threads of the application
@@ -49,7 +49,7 @@
 //! | inspect, reset or delete groups | [`GroupAdmin`] |
 //! | send requests to a single broker | [`net`] |
 //!
-//! The folder `docs/examples` has programs for thread pools, tokio, databases and batch jobs.
+//! The [examples](manual::examples) are programs for thread pools, tokio, databases and batch jobs.
 //!
 //! Seven features are on by default, and the library works without them: `async` adds the async stream, `cli` builds the
 //! tool `kzc`, `embedded` adds a cluster inside the process, `libdeflate` decompresses gzip faster, `security` adds TLS
@@ -78,6 +78,14 @@ mod job;
 // Only for `kzc`, which is a separate crate.
 #[doc(hidden)]
 pub mod json_object;
+/// The guides and examples. Begin with [`migration`](manual::migration) to replace a JVM consumer, or with the
+/// [`tour`](manual::tour) to learn how a consumer works.
+///
+/// This module exists only in the documentation.
+#[cfg(all(doc, not(doctest)))]
+pub mod manual {
+    include!(concat!(env!("OUT_DIR"), "/manual.rs"));
+}
 pub mod net;
 mod offsets;
 mod partition;

@@ -175,7 +175,7 @@ keys! {
         /// Protocol of the connections to brokers.
         ///
         /// [`set`](Self::set) and property files accept Kafka's `ssl.*`, `sasl.*` and `zookeeper.ssl.*` keys, which
-        /// `docs/security.md` describes.
+        /// the [manual](crate::manual::security) describes.
         security_protocol("security.protocol"): SecurityProtocol = "PLAINTEXT";
     }
 
