@@ -133,12 +133,15 @@ impl ConnectionPool {
         });
         channel.set_options(options);
         channel.restrict_to(self.cluster.clone());
-        let end = end.clone();
-        channel.canceller().replace_reason(move || end.is_reached());
+        let reason = end.clone();
+        channel
+            .canceller()
+            .replace_reason(move || reason.is_reached());
         let was_idle = channel.is_connected();
         let (channel, result) = borrower(channel);
         // After a silent connection, each further one would take another timeout.
-        while was_idle && !channel.is_connected() && self.remove(broker).is_some() {}
+        let has_failed = was_idle && !channel.is_connected() && !end.is_reached();
+        while has_failed && self.remove(broker).is_some() {}
         self.keep(broker.clone(), channel, cluster);
         result
     }
