@@ -17,17 +17,18 @@ new_end() { logs "${new[@]}" | awk -v p="$1" '$1 == p { print $3 }'; }
 # Prints the index of the group, the partition and the offset.
 old_offsets() {
     for g in "${!groups[@]}"; do
-        kzc groups describe --members --json "${old[@]}" -- "${groups[g]}" >"$work/members" || exit
+        kzc groups describe --members --json "${old[@]}" -- "${groups[g]}" >"$work/members" 2>"$work/log" || fail "$(<"$work/log")"
         [ ! -s "$work/members" ] || fail "group ${groups[g]} is running; stop its members first"
         kzc groups export-offsets --csv "${old[@]}" -- "${groups[g]}" |
             awk -F, -v g="$g" -v t="$topic" '$(NF - 2) == t "" { print g, $(NF - 1), $NF; n++ } END { exit !n }' ||
-            fail "group ${groups[g]} has no offsets of $topic; check the names"
+            fail "group ${groups[g]} has no offsets of $topic in ${old[1]}; check the names, and the order of the files"
     done
 }
 
 # copy PARTITION START END: copies a range of the old log, and moves $at to the new end.
 copy() {
     [ "$2" -lt "$3" ] || return 0
+    echo "copying $topic/$1 from offset $2 to $3" >&2
     echo "$topic,$1,$2,$3" | kzc consume "${old[@]}" --ranges - --json --fail-on-data-loss --property on.bad.message=fail |
         file=$work/count awk '{ print } END { printf "%.0f\n", NR > ENVIRON["file"] }' |
         kzc produce "${new[@]}" --topic "$topic" --json --keep-partitions
@@ -35,12 +36,13 @@ copy() {
     [ "$(new_end "$1")" = "$at" ] || fail "the copy of $topic/$1 does not end at $at; create it again, and repeat"
 }
 
-logs "${old[@]}" >"$work/old"
-logs "${new[@]}" >"$work/new"
+logs "${old[@]}" >"$work/old" || fail "cannot read $topic in ${old[1]}"
+logs "${new[@]}" >"$work/new" || fail "cannot read $topic in ${new[1]}; create it there first"
 old_offsets >"$work/offsets"
 ! grep -qvE '^[0-9]+ [0-9]+ [0-9]+$' "$work/old" "$work/new" || fail "$topic lacks a leader; see kzc topics"
-[ "$(wc -l <"$work/old")" = "$(wc -l <"$work/new")" ] || fail "the new $topic needs as many partitions as the old one"
-awk '$2 != $3 { exit 1 }' "$work/new" || fail "the new $topic is not empty; create it again"
+partitions=$(wc -l <"$work/old")
+[ "$(wc -l <"$work/new")" = "$partitions" ] || fail "$topic in ${new[1]} needs as many partitions as the old one: $partitions"
+awk '$2 != $3 { exit 1 }' "$work/new" || fail "$topic in ${new[1]} is not empty; if that is the new cluster, delete and create the topic"
 awk 'NR == FNR { start[$1] = $2; end[$1] = $3; next } $3 < start[$2] || $3 > end[$2] { exit 1 }' "$work/old" "$work/offsets" ||
     fail "an offset is outside the old log; see kzc groups describe, and reset it"
 awk -v n="${#groups[@]}" 'NR == FNR { count[$2]++; next } $2 != $3 && count[$1] != n { exit 1 }' "$work/offsets" "$work/old" ||
@@ -49,7 +51,10 @@ for group in "${groups[@]}"; do
     # This dry run fails if the group runs on the new cluster.
     echo "$topic,0,$(new_end 0)" | kzc groups reset-offsets "${new[@]}" --from-file - -- "$group" &>"$work/log" || fail "$(<"$work/log")"
 done
+kzc groups export-offsets --csv "${old[@]}" 2>"$work/log" | awk -F, -v t="$topic" 'NF == 4 && $2 == t "" { print $1 }' | sort -u |
+    grep -vxFf <(printf '%s\n' "${groups[@]}") | sed 's/.*/move_topic.sh: group & also reads the topic, but is not named; its offsets are not moved/' >&2 || true
 
+trap 'fail "the copy is incomplete; delete and create $topic in ${new[1]}, and repeat"' INT TERM
 # Copies each partition up to the offset of the next group. The end of the copy is then that group's new offset.
 while read -r partition from end; do
     at=$(new_end "$partition")

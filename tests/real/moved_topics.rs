@@ -33,17 +33,23 @@ fn groups_of_0_8_2_2_read_their_rest_on_4_4() {
     of_old.import("slow", "orders,0,130\norders,1,10\n");
     of_old.import("quick", "orders,0,295\norders,1,0\n");
 
-    assert_eq!(move_topic(&old, &new.address()), Ok(()));
+    move_topic(&old, &new.address()).unwrap();
     let rest = rest_of_groups(&new.address());
     assert_eq!(rest[0], Vec::from_iter(130..300));
     assert_eq!(rest[1], Vec::from_iter((295..300).chain(1000..1010)));
 }
 
 #[test]
-fn an_offset_in_a_gap_is_translated() {
+fn a_gap_is_translated_and_an_unnamed_group_reported() {
     let (old, new) = clusters(1);
     old.compact("orders", 0, 3..8).unwrap();
-    assert_eq!(move_topic(&old, &new.address(0).to_string()), Ok(()));
+    Operator::of(&old).import("forgotten", "orders,0,1\n");
+    let log = move_topic(&old, &new.address(0).to_string()).unwrap();
+    let warnings = Vec::from_iter(log.lines().filter(|it| it.contains("is not named")));
+    assert!(
+        matches!(warnings[..], [it] if it.contains("forgotten")),
+        "{log}"
+    );
     let rest = rest_of_groups(&new.address(0).to_string());
     assert_eq!(rest, [vec![2, 8, 9], vec![8, 9]]);
 }
@@ -90,8 +96,8 @@ fn clusters(partitions: i32) -> (EmbeddedCluster, EmbeddedCluster) {
     (old, new.start().unwrap())
 }
 
-/// Runs the script. Returns standard error if it fails.
-fn move_topic(old: &impl Cluster, new: &str) -> Result<(), String> {
+/// Runs the script. Returns its standard error, as `Err` if it fails.
+fn move_topic(old: &impl Cluster, new: &str) -> Result<String, String> {
     let folder = tempfile::tempdir().unwrap();
     let write = |name, text: String| fs::write(folder.path().join(name), text).unwrap();
     let zookeeper = old.connect_string();
@@ -116,7 +122,11 @@ fn move_topic(old: &impl Cluster, new: &str) -> Result<(), String> {
         .output()
         .unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
-    output.status.success().then_some(()).ok_or(stderr)
+    if output.status.success() {
+        Ok(stderr)
+    } else {
+        Err(stderr)
+    }
 }
 
 /// Returns the sorted numbers that each group reads.
