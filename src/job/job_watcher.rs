@@ -65,6 +65,12 @@ impl JobWatcher {
             return;
         }
         let failure = self.confirm_fetched(stop).err().map(|it| it.chain());
+        if let Some(reason) = &failure
+            && !stop.is_stopped()
+            && self.reported.is_new(reason)
+        {
+            log::warn!("cannot check the topics after the last fetch, retrying: {reason}");
+        }
         self.job.shared.lock().state.check_failure = failure;
         self.commit_finished(stop);
         self.job.warn_of_passed_over();

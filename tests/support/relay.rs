@@ -24,6 +24,8 @@ struct State {
     refused: AtomicUsize,
     connections: Mutex<Vec<TcpStream>>,
     accepted: AtomicUsize,
+    /// The most open connections.
+    limit: Mutex<Option<usize>>,
     /// Connections that the client has not closed.
     open: AtomicUsize,
     /// The least time between a request and its response.
@@ -51,7 +53,9 @@ impl Relay {
                 if shared.is_over.load(Ordering::SeqCst) {
                     return;
                 }
-                if shared.is_cut.load(Ordering::SeqCst) {
+                let is_full =
+                    *shared.limit.lock().unwrap() == Some(shared.open.load(Ordering::SeqCst));
+                if is_full || shared.is_cut.load(Ordering::SeqCst) {
                     shared.refused.fetch_add(1, Ordering::SeqCst);
                 } else if let Ok(server) = connect(server, patience) {
                     State::join(&shared, client, server);
@@ -92,6 +96,11 @@ impl Relay {
     /// Holds each response back until `time` after its request.
     pub fn delay(&self, time: Duration) {
         *self.state.delay.lock().unwrap() = time;
+    }
+
+    /// Refuses connections while `open` ones are open.
+    pub fn limit(&self, open: usize) {
+        *self.state.limit.lock().unwrap() = Some(open);
     }
 
     /// The number of connections so far.

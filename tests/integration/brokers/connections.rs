@@ -54,6 +54,25 @@ fn connections_that_were_closed_while_idle_fail_no_call() {
     }
 }
 
+#[test]
+fn a_job_that_gets_no_connection_for_its_last_check_warns() {
+    let cluster = start(BrokerVersion::V4_4);
+    let broker = cluster.bootstrap().remove(0);
+    // Which thread gets the last connection depends on timing.
+    let warns = |_| {
+        let relay = Relay::start(broker.port);
+        relay.limit(3);
+        let words = format!(
+            "consume --topic {TOPIC} --from-beginning --exit-at-end --property stop.wait.ms=1500 \
+             --property broker.address.map={broker}={}",
+            relay.connect_string()
+        );
+        let (_, log) = Operator::of_brokers(&cluster.servers()).run(&words, "", 1);
+        log.contains("cannot check the topics after the last fetch")
+    };
+    assert!((0..5).any(warns));
+}
+
 fn start(version: BrokerVersion) -> EmbeddedCluster {
     let builder = quick_cluster().version(version).offsets_topic(1, 1);
     let cluster = builder.topic(TOPIC, 4, 1).start().unwrap();
