@@ -21,17 +21,11 @@ const OVER_TLS: [&str; 2] = [SMALL.label, LARGE.label];
 const OURS: [&str; 4] = ["loop", "async", "ack", "pool"];
 
 /// The heading, figure and decimals of each column in docs/benchmarks.md.
-const COLUMNS: [(&str, &str, usize); 12] = [
+const COLUMNS: [(&str, &str, usize); 6] = [
     ("million messages/s", "million messages/s, loop", 1),
-    ("speed / JVM", "speed, loop / JVM", 1),
-    ("speed / librdkafka", "speed, loop / librdkafka", 1),
-    ("speed / franz-go", "speed, loop / franz-go", 1),
     ("speed / best peer", "speed, loop / best peer", 1),
     ("CPU time / best peer", "CPU, loop / best peer", 2),
     ("MiB", "MiB, loop", 0),
-    ("MiB, JVM", "MiB, JVM", 0),
-    ("MiB, librdkafka", "MiB, librdkafka", 0),
-    ("MiB, franz-go", "MiB, franz-go", 0),
     ("ack: speed / best peer", "speed, ack / best peer", 1),
     ("pool: speed / best peer", "speed, pool / best peer", 1),
 ];
