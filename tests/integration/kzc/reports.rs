@@ -65,20 +65,18 @@ fn reports_each_outage_of_a_broker_once() {
         .start()
         .unwrap();
     let mut consumer = Consumer::start(&cluster, &["--topic", "orders"]);
-    for outage in 1..4 {
-        consumer.wait_for(outage, "fetching orders/1");
+    consumer.wait_for(1, "fetching orders/1");
+    for _ in 0..3 {
+        consumer.log.clear();
         cluster.kill(1).unwrap();
-        consumer.wait_for(outage, "cannot fetch orders/1");
+        consumer.wait_for(1, "cannot fetch orders/1");
         // Long enough for several attempts.
         std::thread::sleep(Duration::from_secs(1));
         cluster.restart(1).unwrap();
+        consumer.wait_for(1, "fetching orders/1");
+        // A slow restart adds other reasons, such as NotLeaderOrFollower.
+        consumer.assert_no_repeated_warning();
     }
-    consumer.wait_for(4, "fetching orders/1");
-    let warnings = consumer.warnings();
-    let outages = warnings.iter().filter(|line| line.contains("cannot fetch"));
-    assert_eq!(outages.count(), 3, "{warnings:#?}");
-    // Brokers may need longer than an election to report the leader.
-    assert!(warnings.len() <= 6, "{warnings:#?}");
 }
 
 #[test]
@@ -93,12 +91,7 @@ fn reports_an_outage_of_zookeeper_once() {
     consumer.wait_for(1, "delivery stops");
     cluster.zookeeper().restart().unwrap();
     consumer.wait_for(2, "fetching orders/");
-    let mut warnings = consumer.warnings();
-    assert!(!warnings.is_empty());
-    let all = warnings.len();
-    warnings.sort_unstable();
-    warnings.dedup();
-    assert_eq!(warnings.len(), all, "{:#?}", consumer.log);
+    consumer.assert_no_repeated_warning();
 }
 
 #[test]
@@ -179,6 +172,17 @@ impl Consumer {
             self.log.push(line);
         }
         &self.log
+    }
+
+    /// Asserts that the log has warnings, and none of them twice.
+    #[track_caller]
+    fn assert_no_repeated_warning(&self) {
+        let mut warnings = self.warnings();
+        assert!(!warnings.is_empty());
+        let all = warnings.len();
+        warnings.sort_unstable();
+        warnings.dedup();
+        assert_eq!(warnings.len(), all, "{:#?}", self.log);
     }
 
     /// Lines above level info, without timestamps.
