@@ -89,7 +89,16 @@ impl ConnectionPool {
         end: &CallEnd,
         borrower: impl FnOnce(RequestChannel) -> (RequestChannel, T),
     ) -> T {
-        self.run(true, broker, options, end, borrower)
+        // Before the call, because the client can learn the id or follow another cluster during it.
+        let cluster = self.cluster.id();
+        let channel = self.prepare(self.take(broker, &options), broker, options, end);
+        let was_idle = channel.is_connected();
+        let (channel, result) = borrower(channel);
+        // After a silent connection, each further one would take another timeout.
+        let has_failed = was_idle && !channel.is_connected() && !end.is_reached();
+        while has_failed && self.remove(broker).is_some() {}
+        self.keep(broker.clone(), channel, cluster);
+        result
     }
 
     /// Restricts `channel` to the cluster. It can take over a recent connection to `broker`.
@@ -106,28 +115,23 @@ impl ConnectionPool {
 
     /// Adds a new connection to `broker`, for a later request.
     pub(super) fn open(&self, broker: &Broker, options: SimpleConsumerOptions, end: &CallEnd) {
-        self.run(false, broker, options, end, |mut channel| {
-            let version = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS);
-            if let Err(error) = version {
-                log::debug!("cannot open a spare connection: {}", error.chain());
-            }
-            (channel, ())
-        });
+        let cluster = self.cluster.id();
+        let mut channel = self.prepare(None, broker, options, end);
+        if let Err(error) = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS) {
+            log::debug!("cannot open a spare connection: {}", error.chain());
+        }
+        self.keep(broker.clone(), channel, cluster);
     }
 
-    /// Passes a channel to `borrower`, and keeps it afterwards. The channel is new unless the call `reuses` one.
-    fn run<T>(
+    /// Returns the `idle` channel or a new one, with the options and the end of a call.
+    fn prepare(
         &self,
-        reuses: bool,
+        idle: Option<RequestChannel>,
         broker: &Broker,
         options: SimpleConsumerOptions,
         end: &CallEnd,
-        borrower: impl FnOnce(RequestChannel) -> (RequestChannel, T),
-    ) -> T {
-        // Before the call, because the client can learn the id or follow another cluster during it.
-        let cluster = self.cluster.id();
-        let idle = reuses.then(|| self.take(broker, &options));
-        let mut channel = idle.flatten().unwrap_or_else(|| {
+    ) -> RequestChannel {
+        let mut channel = idle.unwrap_or_else(|| {
             let canceller = Canceller::with_reason(|| false);
             RequestChannel::new(broker.address.clone(), options.clone(), canceller)
         });
@@ -137,13 +141,7 @@ impl ConnectionPool {
         channel
             .canceller()
             .replace_reason(move || reason.is_reached());
-        let was_idle = channel.is_connected();
-        let (channel, result) = borrower(channel);
-        // After a silent connection, each further one would take another timeout.
-        let has_failed = was_idle && !channel.is_connected() && !end.is_reached();
-        while has_failed && self.remove(broker).is_some() {}
-        self.keep(broker.clone(), channel, cluster);
-        result
+        channel
     }
 
     /// Adds a channel whose broker belongs to the `cluster` with that id. Closes it unless it can serve the next call.
