@@ -563,10 +563,7 @@ impl RequestChannel {
         &mut self,
         expected: Option<i16>,
     ) -> Result<Option<MetadataResponse>, Error> {
-        let request = FullMetadataRequest(MetadataRequest {
-            topics: Some(Vec::new()),
-            allow_auto_topic_creation: false,
-        });
+        let request = FullMetadataRequest(MetadataRequest::NO_TOPICS);
         self.connect()?;
         let mut early = None;
         if let Some((version, target)) = expected.zip(self.target)

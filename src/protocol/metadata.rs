@@ -26,6 +26,14 @@ pub struct MetadataRequest {
     pub allow_auto_topic_creation: bool,
 }
 
+impl MetadataRequest {
+    /// Requests only the brokers and the id of the cluster. Needs version 1.
+    pub(crate) const NO_TOPICS: Self = Self {
+        topics: Some(Vec::new()),
+        allow_auto_topic_creation: false,
+    };
+}
+
 /// The response to a [`MetadataRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetadataResponse {

@@ -123,10 +123,7 @@ impl CoordinatorCheck {
     }
 
     fn listed_by(&self, coordinator: &Broker, end: &CallEnd) -> Option<Vec<Broker>> {
-        let request = MetadataRequest {
-            topics: Some(Vec::new()),
-            allow_auto_topic_creation: false,
-        };
+        let request = MetadataRequest::NO_TOPICS;
         let response = self.channel.look_up(coordinator, V0_10, &request, end);
         let response = response.inspect_err(|error| log::debug!("{}", error.chain()));
         // A starting broker does not know its cluster yet.
