@@ -93,10 +93,9 @@ keys! {
         fetch_min_bytes("fetch.min.bytes"): i32 = "1";
 
         /// Maximum time to collect `fetch.min.bytes`; must not exceed `socket.timeout.ms`.
+        /// Unless it is set, an idle member can wait 900 ms, which delays no message.
         ///
         /// With 0 the broker responds at once. After an empty response, the next fetch then waits 10 ms.
-        ///
-        /// Unless this key is set, an idle member can let the broker wait for 900 ms, which delays no message.
         fetch_wait_max("fetch.wait.max.ms"): Duration = "100";
 
         /// Pause between two searches for partition leaders, and after a failed fetch.
