@@ -84,6 +84,25 @@ fn join_waits_for_slow_members_until_the_shutdown() {
 }
 
 #[test]
+fn a_long_join_renews_the_leaders() {
+    let builder = kafka_4().brokers(3).topic("other", 1, 1);
+    let cluster = builder.start().unwrap();
+    cluster.create_assigned_topic(TOPIC, &[vec![1, 2]]).unwrap();
+    let of = |id| broker_config(&cluster.servers(), GROUP).client_id(id);
+    let (slow, calls, release) = blocking_in("revoke", of("a"));
+    let _other = only_stream(&slow, "other");
+    let connector = connect(of("b").consumer_timeout(Some(LIMIT)));
+    let joining = thread::spawn(move || only_stream(&connector, TOPIC));
+    expect_calls(&calls, &["assign", "revoke"]);
+    // The old leader still responds, so no error makes the member request the new one.
+    cluster.set_isolated(1, true).unwrap();
+    cluster.produce(TOPIC, 0, values(0, 0..1)).unwrap();
+    assert!(calls.recv_timeout(Duration::from_secs(2)).is_err());
+    drop(release);
+    assert_eq!(take(&mut joining.join().unwrap(), 1), values(0, 0..1));
+}
+
+#[test]
 fn streams_share_partitions_and_a_surplus_one_is_idle() {
     let cluster = kafka_4().topic(TOPIC, 2, 1).start().unwrap();
     produce_numbers(&cluster, TOPIC, 2, 0..3);
