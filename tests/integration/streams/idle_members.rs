@@ -50,8 +50,9 @@ fn a_long_poll_ends_when_its_topic_is_created_again() {
     let (cluster, _connector, mut stream) = idle_member(|_| ());
     cluster.delete_topic(TOPIC).unwrap();
     cluster.create_topic(TOPIC, 2, 1).unwrap();
-    cluster.produce(TOPIC, 0, values(0, 10..13)).unwrap();
-    assert_eq!(take(&mut stream, 3), values(0, 10..13));
+    // The new log is shorter than the position, so a fetch fails even if none saw the deletion.
+    cluster.produce(TOPIC, 0, values(0, 10..11)).unwrap();
+    assert_eq!(take(&mut stream, 1), values(0, 10..11));
 }
 
 #[test]
