@@ -167,8 +167,7 @@ fn missing_topic_without_backoff_causes_no_busy_loop() {
     let _stream = only_stream(&connect(config), TOPIC);
     let ((), took) = timed(|| {
         cluster.take_requests();
-        // Each request follows the check of its connection.
-        wait_for_requests(&cluster, GROUP, Api::Metadata, 42);
+        wait_for_requests(&cluster, GROUP, Api::Metadata, 25);
     });
     assert!(took >= Duration::from_millis(900), "{took:?}");
 }
