@@ -9,7 +9,7 @@ use tempfile::NamedTempFile;
 
 use super::kzc;
 use super::running::Running;
-use crate::support::{ZooKeeperShell, security_fixture};
+use crate::support::{ZooKeeperShell, repeat_after_stall, security_fixture};
 
 const CONSUME: [&str; 3] = ["consume", "--from-beginning", "--exit-at-end"];
 
@@ -30,6 +30,11 @@ fn commands_connect_with_the_file_of_dev_cluster() {
 
 #[test]
 fn operator_commands_log_in_and_protect_new_znodes() {
+    // With ZooKeeper, a rejection that takes longer than 3 s is only a warning.
+    repeat_after_stall(check_operator_commands);
+}
+
+fn check_operator_commands() {
     for version in ["2.3", "4.4"] {
         let (_cluster, file) =
             dev_cluster(&["--kafka-version", version], "zookeeper.digest.auth=bob:b");
