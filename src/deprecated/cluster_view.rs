@@ -9,7 +9,7 @@ use crossbeam_channel::{at, never, select};
 use crate::cluster::{Broker, TopicPartition};
 use crate::consumer::ConsumerConnector;
 use crate::error::ErrorCode;
-use crate::net::cluster_view as present;
+use crate::net::cluster::cluster_view as present;
 
 /// The brokers and the topics of a member, as of the last metadata response.
 #[deprecated = "use `GroupAdmin::topics`"]

@@ -53,81 +53,39 @@
 //! Every call blocks, and has a deadline for the whole response. No thread outlives a call, except one that resolves a
 //! host name.
 
-//  SimpleConsumer    SyncProducer    ClusterMetadata    OffsetChannel
-//        |                |            |      |            |     |
-//        |                |            |      +---> BrokerDirectory (ZooKeeper)
-//        v                v            v                   v
-//      RequestChannel: one connection, numbered requests, negotiated versions
-//                                  |
-//                                  v
-//      Transport: TCP, TLS, login <--- Canceller, from any thread
+//  coordinator ---> cluster ---> broker
 //
-// - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
-// - `simple_consumer_options`: the timeout, client id and security of a connection
-// - `simple_consumer/offset_lookup`: requests the start, the end or the offset of a time in a log
-// - `simple_consumer/time_lookup`: finds the first message of a time, with `message_search` and `searched_log`
-// - `simple_consumer/found_offset`: the result of a lookup, and its warnings
-// - `sync_producer`: produces messages, without retries
-// - `cluster_metadata`, `metadata_round`, `cluster_view`: leaders of partitions, their refresh, and its result
-// - `metadata_round/quorum`: chooses between the responses of several brokers
-// - `cluster_identity`: the id of the cluster, with which each new connection is checked
-// - `cluster_metadata/elected_leaders`: corrects outdated leaders from ZooKeeper
+// - `broker`: how do I talk to one broker?
+// - `cluster`: what does the cluster look like?
 // - `coordinator`: the clients of a group's coordinator, for offsets and for members
-// - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
-// - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
-// - `connection_pool`: keeps connections open for metadata and lookups
-// - `request_channel`: a connection with its requests and responses; `request_channel/throttle` delays them for a quota
-// - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
-// - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
-// - `address_turns`: tries one address of a host name after the other
-// - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
 
-mod address_turns;
-mod bootstrap_directory;
-mod broker_directory;
-mod broker_order;
-mod canceller;
-mod cluster_identity;
-mod cluster_metadata;
-pub(crate) mod cluster_view;
-mod connect;
-mod connection_pool;
+mod broker;
+pub(crate) mod cluster;
 mod coordinator;
-mod fetch_session;
-mod metadata_round;
-mod node_api_versions;
-mod probe;
-mod protocol_version;
-mod request_channel;
-mod silence_timer;
-mod simple_consumer;
-mod simple_consumer_options;
-mod sync_producer;
-mod transport;
 
 pub use crate::cluster::{Broker, BrokerAddress, java_hash};
 pub use crate::coordination::registered_brokers;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::deprecated::{ClusterView, PartitionView, TopicView};
-pub(crate) use bootstrap_directory::BootstrapDirectory;
-pub(crate) use broker_directory::{BrokerDirectory, RegisteredBrokers};
-pub(crate) use canceller::CallEnd;
-pub(crate) use cluster_identity::ForeignBroker;
-pub(crate) use cluster_metadata::{ClusterMetadata, ClusterMetadataOptions, means_stale};
-pub(crate) use connection_pool::ConnectionPool;
+pub(crate) use broker::canceller::CallEnd;
+pub(crate) use broker::cluster_identity::ForeignBroker;
+pub(crate) use broker::connection_pool::ConnectionPool;
+pub(crate) use broker::fetch_session::FetchSession;
+pub use broker::protocol_version::ProtocolVersion;
+pub use broker::simple_consumer::SimpleConsumer;
+pub(crate) use broker::simple_consumer::{
+    Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, TimeLookup,
+};
+pub use broker::simple_consumer_options::SimpleConsumerOptions;
+pub use broker::sync_producer::{SyncProducer, SyncProducerOptions};
+pub(crate) use cluster::bootstrap_directory::BootstrapDirectory;
+pub(crate) use cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
+pub(crate) use cluster::cluster_metadata::{ClusterMetadata, ClusterMetadataOptions, means_stale};
+pub(crate) use cluster::metadata_round::Confirmation;
 pub(crate) use coordinator::{
     CoordinatorDoubts, CoordinatorOptions, Generation, GroupChannel, OffsetChannel,
 };
-pub(crate) use fetch_session::FetchSession;
-pub(crate) use metadata_round::Confirmation;
-pub use protocol_version::ProtocolVersion;
-pub use simple_consumer::SimpleConsumer;
-pub(crate) use simple_consumer::{
-    Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, TimeLookup,
-};
-pub use simple_consumer_options::SimpleConsumerOptions;
-pub use sync_producer::{SyncProducer, SyncProducerOptions};
 
 #[cfg(test)]
 mod tests;

@@ -60,7 +60,7 @@ impl<'a> ImportGraph<'a> {
     }
 }
 
-/// Modules by their path, such as `crate::net::connect`.
+/// Modules by their path, such as `crate::net::broker::connect`.
 type Modules<'a> = BTreeMap<String, Module<'a>>;
 
 struct Module<'a> {

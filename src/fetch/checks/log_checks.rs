@@ -11,7 +11,7 @@ use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::{ELECTION_TIME, Failures, FetchFailure};
 use crate::fetch::leader_connection::LeaderConnection;
 use crate::net::Confirmation;
-use crate::net::cluster_view::ClusterView;
+use crate::net::cluster::cluster_view::ClusterView;
 use crate::partition::LookupTicket;
 use crate::queue::PartitionTopicInfo;
 use crate::thread::StopSignal;

@@ -19,7 +19,7 @@ use crate::fetch::fetcher_thread::FetcherThread;
 use crate::fetch::leaders::reminders::due_reminders;
 use crate::fetch::leaders::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
 use crate::net::Confirmation;
-use crate::net::cluster_view::ClusterView;
+use crate::net::cluster::cluster_view::ClusterView;
 use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::thread::StopSignal;

@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use crate::cluster::Broker;
 use crate::error::Error;
-use crate::net::broker_directory::BrokerDirectory;
-use crate::net::broker_order::{BrokerOrder, is_refused};
-use crate::net::canceller::CallEnd;
+use crate::net::broker::canceller::CallEnd;
+use crate::net::broker::protocol_version::ProtocolVersion::V0_10;
+use crate::net::cluster::broker_directory::BrokerDirectory;
+use crate::net::cluster::broker_order::{BrokerOrder, is_refused};
 use crate::net::coordinator::coordinator_channel::{CoordinatorChannel, CoordinatorOptions};
-use crate::net::protocol_version::ProtocolVersion::V0_10;
 use crate::protocol::MetadataRequest;
 use crate::sync;
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use crate::cluster::Broker;
-use crate::net::broker_order::BrokerOrder;
+use crate::net::cluster::broker_order::BrokerOrder;
 
 /// The failures of coordinators, shared by the channels of one member.
 ///

@@ -10,9 +10,9 @@ use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::events::{Event, EventSender};
-use crate::net::broker_directory::BrokerDirectory;
-use crate::net::broker_order::is_timeout;
-use crate::net::canceller::CallEnd;
+use crate::net::broker::canceller::CallEnd;
+use crate::net::cluster::broker_directory::BrokerDirectory;
+use crate::net::cluster::broker_order::is_timeout;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
 };

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use crate::cluster::{Broker, BrokerAddress, LogOrigin, TopicPartition};
 use crate::error::{Error, ErrorCode};
-use crate::net::broker_directory::BrokerDirectory;
-use crate::net::canceller::CallEnd;
+use crate::net::broker::canceller::CallEnd;
+use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
 };

@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Cursor, ErrorKind, Read};
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::net::canceller::Canceller;
+use crate::net::broker::canceller::Canceller;
 use crate::tests::simulation::{now, wait_for};
 
 thread_local! {

@@ -8,7 +8,7 @@ use crossbeam_channel::bounded;
 use parking_lot::Mutex;
 
 use crate::config::BrokerAddressMap;
-use crate::net::broker_directory::RegisteredBrokers;
+use crate::net::cluster::broker_directory::RegisteredBrokers;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Then, await_hang_up, closed_port};
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, CommittedOffset, FetchedOffset,

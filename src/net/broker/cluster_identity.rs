@@ -1,0 +1,148 @@
+//! Recognises the brokers of another cluster.
+
+use std::collections::HashMap;
+use std::error::Error as _;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::cluster::BrokerAddress;
+use crate::error::Error;
+use crate::events::ReportedReasons;
+
+/// The id of the cluster that a client belongs to (KIP-78). Clones share it.
+///
+/// Addresses pass from one cluster to another, and both can have a topic of the same name.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClusterIdentity(Arc<Mutex<KnownCluster>>);
+
+#[derive(Debug, Default)]
+struct KnownCluster {
+    id: Option<String>,
+    reported: ReportedReasons,
+    /// The version of Metadata in which each broker has last sent the id.
+    versions: HashMap<BrokerAddress, i16>,
+}
+
+/// A broker of another cluster, at an address that was expected to lead to ours.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error(
+    "this broker belongs to cluster {found:?}, but the client to cluster {expected:?}; \
+     if this persists, check bootstrap.servers and the advertised.listeners of both clusters"
+)]
+pub(crate) struct ForeignBroker {
+    pub(crate) address: BrokerAddress,
+    pub(crate) found: String,
+    expected: String,
+}
+
+impl ClusterIdentity {
+    /// Returns `None` until the id is known. Brokers before 0.10.1 have none.
+    pub(crate) fn id(&self) -> Option<String> {
+        self.0.lock().id.clone()
+    }
+
+    /// Sets the id, unless one is known.
+    pub(crate) fn learn(&self, id: Option<&str>) {
+        let mut known = self.0.lock();
+        if known.id.is_none() {
+            known.id = id.filter(|it| !it.is_empty()).map(str::to_owned);
+        }
+    }
+
+    /// Returns the version of Metadata in which the broker at `address` has last sent the id.
+    pub(crate) fn version_at(&self, address: &BrokerAddress) -> Option<i16> {
+        self.0.lock().versions.get(address).copied()
+    }
+
+    /// Sets the result of [`version_at`](Self::version_at).
+    pub(crate) fn set_version_at(&self, address: &BrokerAddress, version: Option<i16>) {
+        let versions = &mut self.0.lock().versions;
+        match version {
+            Some(version) => versions.insert(address.clone(), version),
+            None => versions.remove(address),
+        };
+    }
+
+    /// Fails if the broker at `address` has reported another id. Warns once for each such broker.
+    ///
+    /// The error is a refused connection, because no broker of this cluster listens there.
+    pub(crate) fn check(&self, address: &BrokerAddress, found: Option<&str>) -> Result<(), Error> {
+        self.learn(found);
+        let found = found.filter(|it| !it.is_empty());
+        let Some((expected, found)) = self.id().zip(found).filter(|(ours, it)| ours != it) else {
+            return Ok(());
+        };
+        let foreign = ForeignBroker {
+            address: address.clone(),
+            found: found.to_owned(),
+            expected,
+        };
+        let warning = format!("not using {address}: {foreign}");
+        if self.0.lock().reported.is_new(&warning) {
+            log::warn!("{warning}");
+        }
+        Err(Error::Broker {
+            address: address.clone(),
+            doing: "connecting",
+            source: io::Error::new(ErrorKind::ConnectionRefused, foreign),
+        })
+    }
+
+    /// Changes to the cluster of `successor`, unless another thread has changed the id since its response.
+    pub(crate) fn follow(&self, successor: &ForeignBroker) {
+        let (old, new) = (&successor.expected, &successor.found);
+        let mut known = self.0.lock();
+        if known.id.as_ref() == Some(old) {
+            known.id = Some(new.clone());
+            known.reported = ReportedReasons::default();
+            drop(known);
+            log::warn!("no broker of cluster {old:?} responds; continuing in cluster {new:?}");
+        }
+    }
+}
+
+impl ForeignBroker {
+    /// Returns the brokers of other clusters among `failures`. Empty if a broker that may be ours has rejected a login.
+    pub(crate) fn among<'a>(failures: impl Iterator<Item = &'a Error> + Clone) -> Vec<Self> {
+        if failures.clone().any(Error::is_rejection) {
+            return Vec::new();
+        }
+        failures.filter_map(Self::of).collect()
+    }
+
+    /// Returns the broker that [`ClusterIdentity::check`] has refused with `error`.
+    pub(crate) fn of(error: &Error) -> Option<Self> {
+        let source: &io::Error = error.source()?.downcast_ref()?;
+        source.get_ref()?.downcast_ref().cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_another_id_is_foreign() {
+        let (identity, address) = (ClusterIdentity::default(), BrokerAddress::new("b", 1));
+        for id in [None, Some(""), Some("home"), None, Some(""), Some("home")] {
+            identity.check(&address, id).unwrap();
+        }
+        let error = identity.check(&address, Some("other")).unwrap_err();
+        assert!(error.is_retriable());
+        assert!(error.chain().contains(r#"belongs to cluster "other""#));
+        assert_eq!(ForeignBroker::of(&error).unwrap().found, "other");
+    }
+
+    #[test]
+    fn a_late_response_does_not_change_the_id_again() {
+        let (identity, address) = (ClusterIdentity::default(), BrokerAddress::new("b", 1));
+        identity.learn(Some("old"));
+        let refused = |id| ForeignBroker::of(&identity.check(&address, Some(id)).unwrap_err());
+        for successor in [refused("new"), refused("other")] {
+            identity.follow(&successor.unwrap());
+        }
+        assert_eq!(identity.id().as_deref(), Some("new"));
+    }
+}

@@ -1,0 +1,158 @@
+//! Resolves a broker's host name and connects to it, with a timeout and cancellation.
+
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
+use socket2::{Domain, Protocol, SockAddr, Socket, Type};
+
+use crate::cluster::BrokerAddress;
+use crate::net::broker::canceller::Canceller;
+
+/// The longest time to block without checking for a cancellation.
+const SLICE: Duration = Duration::from_millis(50);
+
+/// The pause between two checks of a connection attempt that outlasted the first slice.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Returns the addresses of a host. Callers resolve it for each connection, since a broker may move.
+pub(super) fn resolve(
+    address: &BrokerAddress,
+    timeout: Duration,
+    canceller: &Canceller,
+) -> io::Result<Vec<SocketAddr>> {
+    #[cfg(test)]
+    if let Some(targets) = crate::cluster::address_order::tests::addresses_of(address) {
+        return Ok(targets);
+    }
+    #[cfg(test)]
+    if crate::net::memory_socket::BROKER.with_borrow(Option::is_some) {
+        return Ok(vec![SocketAddr::from(([127, 0, 0, 1], address.port))]);
+    }
+    if let Ok(ip) = address.host.parse::<IpAddr>() {
+        return Ok(vec![SocketAddr::new(ip, address.port)]);
+    }
+    let deadline = Instant::now() + timeout;
+    let response = start_resolver(address)?;
+    loop {
+        let now = Instant::now();
+        if now >= deadline {
+            return Err(io::Error::new(
+                ErrorKind::TimedOut,
+                "host name not resolved in time",
+            ));
+        }
+        match response.recv_deadline(deadline.min(now + SLICE)) {
+            // The standard library sets no specific kind.
+            Ok(resolved) => {
+                return resolved.map_err(|error| io::Error::new(ErrorKind::NotFound, error));
+            }
+            Err(RecvTimeoutError::Timeout) if !canceller.is_cancelled() => {}
+            Err(_) => return Err(io::Error::other("host name not resolved")),
+        }
+    }
+}
+
+/// Resolves the host name in a detached thread. The system's resolver has no timeout and cannot be cancelled.
+fn start_resolver(address: &BrokerAddress) -> io::Result<Receiver<io::Result<Vec<SocketAddr>>>> {
+    let (sender, response) = bounded(1);
+    let target = (address.host.clone(), address.port);
+    thread::Builder::new()
+        // Without the host: a peer chooses it, and a zero byte in a thread name panics.
+        .name(String::from("resolver"))
+        .spawn(move || {
+            let resolved = target.to_socket_addrs().map(Iterator::collect);
+            // The caller may have timed out.
+            drop(sender.send(resolved));
+        })?;
+    Ok(response)
+}
+
+/// Connects to one address. `receive_buffer_bytes` 0 keeps the system's default.
+pub(super) fn connect(
+    target: SocketAddr,
+    receive_buffer_bytes: usize,
+    timeout: Duration,
+    canceller: &Canceller,
+) -> io::Result<TcpStream> {
+    let deadline = Instant::now() + timeout;
+    let socket = Socket::new(
+        Domain::for_address(target),
+        Type::STREAM,
+        Some(Protocol::TCP),
+    )?;
+    if receive_buffer_bytes > 0 {
+        // Has no full effect after connecting: the first packet fixes the window scale.
+        socket.set_recv_buffer_size(receive_buffer_bytes)?;
+    }
+    socket.set_keepalive(true)?;
+    socket.set_tcp_nodelay(true)?;
+    let slice = SLICE.min(deadline.saturating_duration_since(Instant::now()));
+    match socket.connect_timeout(&SockAddr::from(target), slice) {
+        Ok(()) => {}
+        // Without an OS error, only the slice is over and the attempt continues.
+        Err(error) if error.kind() == ErrorKind::TimedOut && error.raw_os_error().is_none() => {
+            await_connection(&socket, deadline, canceller)?;
+        }
+        Err(error) => return Err(error),
+    }
+    refuse_own_port(&socket)?;
+    // The standard library's socket, since its writes raise no SIGPIPE.
+    Ok(socket.into())
+}
+
+fn await_connection(socket: &Socket, deadline: Instant, canceller: &Canceller) -> io::Result<()> {
+    loop {
+        if socket.peer_addr().is_ok() {
+            return Ok(());
+        }
+        if let Some(error) = socket.take_error()? {
+            return Err(error);
+        }
+        let now = Instant::now();
+        if now >= deadline {
+            return Err(io::Error::new(ErrorKind::TimedOut, "not connected in time"));
+        }
+        if canceller.wait_until(deadline.min(now + CHECK_INTERVAL)) {
+            return Err(io::Error::other("cancelled"));
+        }
+    }
+}
+
+/// Rejects a connection to itself, which the system can create when a local port is free.
+fn refuse_own_port(socket: &Socket) -> io::Result<()> {
+    if socket.local_addr()? == socket.peer_addr()? {
+        return Err(io::Error::from(ErrorKind::ConnectionRefused));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn invalid_host_name_is_an_error_not_a_panic() {
+        let canceller = Canceller::new();
+        for host in ["a\0b", "", " ", "\n", "..", &"x".repeat(40_000)] {
+            let address = BrokerAddress::new(host, 9092);
+            assert!(resolve(&address, Duration::from_secs(20), &canceller).is_err());
+        }
+    }
+
+    #[test]
+    fn sets_socket_options() {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
+        let target = listener.local_addr().unwrap();
+        let timeout = Duration::from_secs(20);
+        let stream = connect(target, 100_000, timeout, &Canceller::new()).unwrap();
+        assert!(stream.nodelay().unwrap());
+        let socket = Socket::from(stream);
+        assert!(socket.keepalive().unwrap());
+        assert!(socket.recv_buffer_size().unwrap() >= 100_000);
+    }
+}

@@ -1,0 +1,32 @@
+//! Sends requests to one broker.
+//!
+//! ```text
+//!  SimpleConsumer, SyncProducer ---> RequestChannel ---> Transport <--- Canceller, from any thread
+//! ```
+//!
+//! - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
+//! - `simple_consumer_options`: the timeout, client id and security of a connection
+//! - `sync_producer`: produces messages, without retries
+//! - `request_channel`: a connection with its requests and responses
+//! - `connection_pool`: keeps connections open between calls
+//! - `cluster_identity`: the id of the cluster, with which each new connection is checked
+//! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
+//! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
+//! - `address_turns`: tries one address of a host name after the other
+//! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
+
+mod address_turns;
+pub(crate) mod canceller;
+pub(crate) mod cluster_identity;
+mod connect;
+pub(crate) mod connection_pool;
+pub(crate) mod fetch_session;
+mod node_api_versions;
+pub(crate) mod probe;
+pub(crate) mod protocol_version;
+pub(crate) mod request_channel;
+mod silence_timer;
+pub(crate) mod simple_consumer;
+pub(crate) mod simple_consumer_options;
+pub(crate) mod sync_producer;
+pub(crate) mod transport;

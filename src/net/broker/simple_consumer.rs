@@ -1,0 +1,573 @@
+//! Requests messages, offsets and metadata from one broker.
+
+use std::cell::Cell;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+use std::{fmt, iter};
+
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
+use crate::config::{IsolationLevel, OffsetsStorage};
+use crate::error::Error;
+use crate::net::broker::canceller::Canceller;
+use crate::net::broker::cluster_identity::ClusterIdentity;
+use crate::net::broker::connection_pool::ConnectionPool;
+use crate::net::broker::fetch_session;
+use crate::net::broker::fetch_session::{FetchSession, RequestedSizes};
+use crate::net::broker::request_channel::RequestChannel;
+use crate::net::broker::silence_timer::SilenceTimer;
+use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::protocol::group::list_groups::{ListGroupsRequest, ListedGroup};
+use crate::protocol::{
+    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FIRST_WITH_TOPIC_IDS, FetchRequest, FetchResponse,
+    FetchResponseHeader, FetchSink, FindCoordinatorRequest, FindCoordinatorResponse, FullMetadata,
+    FullMetadataRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
+    MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime,
+    PartitionHeader, Request, read_fetch_response,
+};
+use crate::sync::{self, Mutex};
+
+/// The size of a Fetch response without its partitions, with a large reserve.
+const FETCH_OVERHEAD: usize = 1024 * 1024;
+
+/// The size of a partition in a Fetch response, without its message set and topic name.
+const PARTITION_OVERHEAD: usize = 64;
+
+/// The first version of Fetch for which brokers do not convert messages, which can make them larger.
+const FIRST_WITHOUT_CONVERSION: i16 = 4;
+
+/// The largest single message. By default, brokers reject requests above 100 MiB.
+const ONE_MESSAGE: usize = 256 * 1024 * 1024;
+
+/// The shortest time in which a broker can restart.
+const SHORTEST_RESTART: Duration = Duration::from_secs(1);
+
+/// The version of OffsetCommit and OffsetFetch that uses ZooKeeper.
+const IN_ZOOKEEPER: RangeInclusive<i16> = 0..=0;
+
+/// The versions that use Kafka's offsets topic.
+const IN_KAFKA: RangeInclusive<i16> = 1..=3;
+
+/// A client of one broker, without a consumer group or leader discovery.
+///
+/// Connects at the first request. Threads can share it; their requests run one at a time. A failed request is repeated
+/// once over a new connection, because brokers close idle connections. After a response with a throttle time, the next
+/// request waits for that time in addition to the socket timeout (KIP-219).
+///
+/// Each request uses the highest version that both sides support, according to
+/// [`broker_version`](SimpleConsumerOptions::broker_version). If there is none, the call fails with
+/// [`Error::UnsupportedVersion`].
+///
+/// These names replace those of Kafka's `SimpleConsumer`:
+///
+/// | JVM | Rust |
+/// |---|---|
+/// | `fetch`, `FetchRequestBuilder` | `fetch`, `FetchRequest` |
+/// | `FetchResponse.messageSet`, `ByteBufferMessageSet` | `FetchedPartition::message_set`, `MessageSet::messages` |
+/// | `send(TopicMetadataRequest)` | `topic_metadata` |
+/// | `getOffsetsBefore`, `earliestOrLatestOffset` | `offsets_before`, `earliest_or_latest_offset`; `OffsetTime` replaces -2 and -1 |
+/// | `commitOffsets`, `fetchOffsets` | `commit_offsets`, `fetch_offsets` |
+/// | `send(ConsumerMetadataRequest)`, `send(GroupCoordinatorRequest)` | `find_coordinator` |
+/// | `close` | `close`, which is permanent and interrupts a running request |
+pub struct SimpleConsumer {
+    address: BrokerAddress,
+    options: SimpleConsumerOptions,
+    canceller: Canceller,
+    silence: SilenceTimer,
+    /// Held during a whole request: one connection serves one request at a time.
+    channel: Mutex<RequestChannel>,
+}
+
+/// The reason why a response lacks a requested partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Absence {
+    /// The broker failed: a response to a full request must contain every partition.
+    Failed,
+    /// The partition has no new messages and the same high watermark. Only within a fetch session.
+    Unchanged,
+    /// The client is over its quota, so the broker sent no partitions.
+    Throttled,
+}
+
+impl SimpleConsumer {
+    /// Creates an unconnected client of the broker at `address`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::InvalidArgument`] if the client id contains other characters than the allowed ones, or the timeout is
+    /// zero or above 2,147,483,647 ms.
+    pub fn new(address: BrokerAddress, options: SimpleConsumerOptions) -> Result<Self, Error> {
+        options.check()?;
+        let silence = SilenceTimer::default();
+        let channel = RequestChannel::new(address.clone(), options.clone(), Canceller::new());
+        let channel = channel.timed_by(silence.clone());
+        Ok(Self {
+            silence,
+            ..Self::over(channel, address, options)
+        })
+    }
+
+    /// Creates a client that uses an existing channel, and measures no silence.
+    pub(crate) fn over(
+        channel: RequestChannel,
+        address: BrokerAddress,
+        options: SimpleConsumerOptions,
+    ) -> Self {
+        Self {
+            address,
+            options,
+            canceller: channel.canceller().clone(),
+            silence: SilenceTimer::default(),
+            channel: Mutex::new(channel),
+        }
+    }
+
+    pub(crate) fn into_channel(self) -> RequestChannel {
+        self.channel.into_inner()
+    }
+
+    /// Makes all requests fail while the address leads to another cluster.
+    pub(crate) fn within(self, cluster: ClusterIdentity) -> Self {
+        self.channel.lock().restrict_to(cluster);
+        self
+    }
+
+    /// Restricts the client to the cluster of `pool`, which can provide its first connection.
+    pub(crate) fn supplied_by(self, pool: &ConnectionPool, broker: &Broker) -> Self {
+        pool.supply(&mut self.channel.lock(), broker);
+        self
+    }
+
+    /// The broker's address.
+    pub fn address(&self) -> &BrokerAddress {
+        &self.address
+    }
+
+    /// How long the broker has sent nothing of a response that is due. Does not block.
+    pub(crate) fn silence(&self) -> Duration {
+        self.silence.elapsed()
+    }
+
+    /// Returns the last throttle time since the previous call. Does not block.
+    pub(crate) fn take_throttle_time(&self) -> Option<Duration> {
+        self.silence.take_throttle_time()
+    }
+
+    /// Waits until the broker's quota allows the next request. [`close`](Self::close) ends the wait.
+    pub(crate) fn await_quota(&self) {
+        self.channel.lock().await_quota();
+    }
+
+    /// Lets [`interrupt`](Self::interrupt) end the next fetch. Its whole wait counts as [`silence`](Self::silence).
+    pub(crate) fn begin_long_poll(&self) {
+        self.canceller.begin_long_poll();
+    }
+
+    /// Makes a long poll fail with [`Error::Closed`]. Does not block, and has no effect on other requests.
+    pub(crate) fn interrupt(&self) {
+        self.canceller.interrupt();
+    }
+
+    /// Returns whether the long poll was interrupted, which has closed the connection.
+    pub(crate) fn end_long_poll(&self) -> bool {
+        let is_interrupted = self.canceller.end_long_poll();
+        if is_interrupted {
+            self.channel.lock().disconnect();
+        }
+        is_interrupted
+    }
+
+    /// Fetches messages. Sends the session fields of `request` as they are.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::InvalidArgument`] if `max_wait` is longer than the socket timeout. The response contains the errors of
+    /// single partitions.
+    pub fn fetch(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
+        self.fetch_in(request, FetchRequest::VERSIONS)
+    }
+
+    /// Like [`fetch`](Self::fetch), in a version that a former leader refuses, and that never names a follower.
+    pub(crate) fn fetch_from_leader(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
+        self.fetch_in(request, fetch_session::FROM_LEADERS)
+    }
+
+    fn fetch_in(
+        &self,
+        request: &FetchRequest,
+        ours: RangeInclusive<i16>,
+    ) -> Result<FetchResponse, Error> {
+        self.options.check_wait("max_wait", request.max_wait)?;
+        self.with_retry(
+            request.max_wait,
+            |channel| {
+                let version = channel.common_version::<FetchRequest>(ours.clone())?;
+                let sizes = RequestedSizes::of(&request.partitions);
+                let most = largest_set(version, sizes);
+                let most_in_all = largest_response(version, request, sizes);
+                channel.exchange(request, version, most_in_all, |body| {
+                    FetchResponse::decode_within(version, most, body)
+                })
+            },
+            || true,
+        )
+    }
+
+    /// Fetches messages and passes each partition to `sink` while the response arrives.
+    ///
+    /// Returns why partitions can be absent from the response. `session` adds the partitions that it keeps to `wanted`,
+    /// and leaves out the unchanged ones.
+    ///
+    /// Does not repeat a failed request if the sink has received a partition, because the offsets are out of date then,
+    /// nor after a second, because the broker may have restarted and lost the end of its logs.
+    ///
+    /// # Errors
+    ///
+    /// As [`fetch`](Self::fetch), and [`Error::Refused`]. The partitions that the sink received before the error are
+    /// valid. Buffers lent to the failed request are lost.
+    pub(crate) fn fetch_into(
+        &self,
+        session: &mut FetchSession,
+        wanted: &FetchRequest,
+        sink: &mut dyn FetchSink,
+    ) -> Result<Absence, Error> {
+        self.options.check_wait("max_wait", wanted.max_wait)?;
+        let begin = sync::now();
+        let has_received = Cell::new(false);
+        let mut sink = ObservedSink {
+            sink,
+            has_received: &has_received,
+            names_follower: false,
+        };
+        self.with_retry(
+            wanted.max_wait,
+            |channel| {
+                let version = channel.common_version::<FetchRequest>(session.versions())?;
+                session.use_connection(channel.connection());
+                let is_incremental = session.is_incremental();
+                match fetch_once(channel, version, session, wanted, &mut sink) {
+                    // The broker has dropped the session. The next request is a full one.
+                    Err(Error::Refused { code, .. })
+                        if is_incremental && fetch_session::ends_session(code) =>
+                    {
+                        log::debug!("new fetch session with {}: {code}", self.address);
+                        fetch_once(channel, version, session, wanted, &mut sink)
+                    }
+                    result => result,
+                }
+            },
+            || !has_received.get() && sync::now() - begin < SHORTEST_RESTART,
+        )
+    }
+
+    /// Requests the metadata of `topics`, or of all topics if the list is empty.
+    ///
+    /// A broker with `auto.create.topics.enable` creates missing topics.
+    pub fn topic_metadata(&self, topics: &[&str]) -> Result<MetadataResponse, Error> {
+        let topics = topics.iter().map(|topic| String::from(*topic));
+        let topics = Some(topics.collect()).filter(|topics: &Vec<String>| !topics.is_empty());
+        let request = MetadataRequest {
+            topics,
+            allow_auto_topic_creation: true,
+        };
+        self.call(&request, MetadataRequest::VERSIONS)
+    }
+
+    /// Requests the metadata of `topics` in a version with their ids.
+    pub(crate) fn metadata_with_ids(&self, topics: Vec<String>) -> Result<FullMetadata, Error> {
+        let request = FullMetadataRequest(MetadataRequest {
+            topics: Some(topics),
+            allow_auto_topic_creation: false,
+        });
+        self.call(
+            &request,
+            FIRST_WITH_TOPIC_IDS..=*FullMetadataRequest::VERSIONS.end(),
+        )
+    }
+
+    /// Requests where leader epochs end. The response contains the errors of single partitions.
+    pub(crate) fn epoch_end_offsets(
+        &self,
+        request: &OffsetForLeaderEpochRequest,
+    ) -> Result<OffsetForLeaderEpochResponse, Error> {
+        self.call(request, OffsetForLeaderEpochRequest::VERSIONS)
+    }
+
+    /// Requests offsets before a time.
+    ///
+    /// # Errors
+    ///
+    /// The response contains the error of each partition.
+    pub fn offsets_before(
+        &self,
+        request: &ListOffsetsRequest,
+    ) -> Result<ListOffsetsResponse, Error> {
+        self.call(request, ListOffsetsRequest::USUAL_VERSIONS)
+    }
+
+    /// Requests the offset at `time` in a partition that this broker leads.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Partition`] with the broker's code. [`Error::Incomplete`] if the response contains neither offset nor
+    /// code, as for a time before the log's first segment.
+    pub fn earliest_or_latest_offset(
+        &self,
+        topic_partition: &TopicPartition,
+        time: OffsetTime,
+    ) -> Result<i64, Error> {
+        let lookup = OffsetLookup::new(self, IsolationLevel::default());
+        let offset = lookup.ends(iter::once(topic_partition), time)?.pop();
+        offset.unwrap_or(Err(Error::Closed))
+    }
+
+    /// Finds the broker that stores the offsets of `group` in Kafka. Works with any broker from 0.8.2 on.
+    ///
+    /// On a new cluster, the first request returns an error code and creates the offsets topic.
+    ///
+    /// # Errors
+    ///
+    /// The response contains the broker's error code.
+    pub fn find_coordinator(&self, group: &str) -> Result<FindCoordinatorResponse, Error> {
+        let request = FindCoordinatorRequest {
+            group: group.to_owned(),
+        };
+        self.call(&request, FindCoordinatorRequest::VERSIONS)
+    }
+
+    /// Requests the groups that this broker coordinates.
+    pub(crate) fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
+        let response = self.call(&ListGroupsRequest::default(), ListGroupsRequest::VERSIONS)?;
+        match response.error {
+            Some(code) => Err(self.channel.lock().refused(ListGroupsRequest::API, code)),
+            None => Ok(response.groups),
+        }
+    }
+
+    /// Stores offsets of a group, without checking which member owns the partitions.
+    ///
+    /// Any broker can store them in ZooKeeper, but only the [coordinator](Self::find_coordinator) in Kafka.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::UnsupportedVersion`] if the broker does not support this storage. The response contains the errors of
+    /// single partitions.
+    pub fn commit_offsets(
+        &self,
+        request: &OffsetCommitRequest,
+        storage: OffsetsStorage,
+    ) -> Result<OffsetCommitResponse, Error> {
+        self.call(request, versions_of(storage))
+    }
+
+    /// Fetches the stored offsets of a group.
+    ///
+    /// Any broker can read them from ZooKeeper, but only the [coordinator](Self::find_coordinator) from Kafka.
+    ///
+    /// # Errors
+    ///
+    /// As [`commit_offsets`](Self::commit_offsets).
+    pub fn fetch_offsets(
+        &self,
+        request: &OffsetFetchRequest,
+        storage: OffsetsStorage,
+    ) -> Result<OffsetFetchResponse, Error> {
+        self.call(request, versions_of(storage))
+    }
+
+    /// Whether the next request needs a new connection. Disconnects if the broker has closed the present one.
+    pub(crate) fn needs_connection(&self) -> bool {
+        let mut channel = self.channel.lock();
+        if channel.is_stale() {
+            channel.disconnect();
+        }
+        !channel.is_connected()
+    }
+
+    /// Whether the broker of the last response may have tiered storage.
+    pub(crate) fn may_have_tiered_storage(&self) -> bool {
+        let channel = self.channel.lock();
+        channel
+            .supported()
+            .is_none_or(|it| it.allows_tiered_storage())
+    }
+
+    /// Cancels the request in flight and closes the connection. Later calls fail with [`Error::Closed`].
+    pub fn close(&self) {
+        self.canceller.cancel();
+        self.channel.lock().disconnect();
+    }
+
+    /// Sends `request` in the highest version of `ours` that the broker supports.
+    fn call<Q: Request>(
+        &self,
+        request: &Q,
+        ours: RangeInclusive<i16>,
+    ) -> Result<Q::Response, Error> {
+        let attempt = |channel: &mut RequestChannel| {
+            let version = channel.common_version::<Q>(ours.clone())?;
+            channel.call(request, version)
+        };
+        self.with_retry(Duration::ZERO, attempt, || true)
+    }
+
+    /// Runs `attempt`, and once more over a new connection if that can help and `may_repeat` returns `true`.
+    ///
+    /// The broker may delay the response by `max_wait`.
+    fn with_retry<T>(
+        &self,
+        max_wait: Duration,
+        mut attempt: impl FnMut(&mut RequestChannel) -> Result<T, Error>,
+        may_repeat: impl Fn() -> bool,
+    ) -> Result<T, Error> {
+        let mut channel = self.channel.lock();
+        // Otherwise a long poll would delay the detection of a silent broker.
+        let is_long = self.canceller.is_long_poll();
+        self.silence
+            .start(if is_long { Duration::ZERO } else { max_wait });
+        let result = match attempt(&mut channel) {
+            Err(error) if is_repeatable(&error) && may_repeat() => {
+                log::debug!("retrying: {}", error.chain());
+                attempt(&mut channel)
+            }
+            result => result,
+        };
+        self.silence.stop();
+        result
+    }
+}
+
+impl fmt::Debug for SimpleConsumer {
+    /// Omits the frames, which contain data of the application.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SimpleConsumer")
+            .field("address", &self.address)
+            .finish_non_exhaustive()
+    }
+}
+
+fn versions_of(storage: OffsetsStorage) -> RangeInclusive<i16> {
+    match storage {
+        OffsetsStorage::ZooKeeper => IN_ZOOKEEPER,
+        OffsetsStorage::Kafka => IN_KAFKA,
+    }
+}
+
+/// Whether a new connection can help: after a lost connection or an invalid response (KAFKA-1228).
+fn is_repeatable(error: &Error) -> bool {
+    matches!(error, Error::Broker { .. } | Error::Response { .. })
+}
+
+/// Sends one request of a session and reads its response.
+fn fetch_once(
+    channel: &mut RequestChannel,
+    version: i16,
+    session: &mut FetchSession,
+    wanted: &FetchRequest,
+    sink: &mut ObservedSink<'_>,
+) -> Result<Absence, Error> {
+    let sizes = session.sizes_with(&wanted.partitions);
+    let max_response_bytes = largest_response(version, wanted, sizes);
+    let most = largest_set(version, sizes);
+    let is_incremental = session.is_incremental();
+    let request = session.request(version, wanted);
+    let header = channel.exchange(request, version, max_response_bytes, |body| {
+        read_fetch_response(version, most, body, sink)
+    })?;
+    session.handle_response(&header);
+    if sink.names_follower {
+        session.require_leader();
+    }
+    if let Some(code) = header.error {
+        return Err(channel.refused(FetchRequest::API, code));
+    }
+    Ok(if is_emptied_by_quota(&header, sink) {
+        Absence::Throttled
+    } else if is_incremental {
+        Absence::Unchanged
+    } else {
+        Absence::Failed
+    })
+}
+
+/// Whether the response is empty because the client is over its quota, as from 2.0 on.
+fn is_emptied_by_quota(header: &FetchResponseHeader, sink: &ObservedSink<'_>) -> bool {
+    !sink.has_received.get() && header.throttle_time.is_some_and(|time| !time.is_zero())
+}
+
+/// The size of the largest valid response.
+fn largest_response(version: i16, request: &FetchRequest, sizes: RequestedSizes) -> usize {
+    let mut data = usize::try_from(sizes.sets).unwrap_or(usize::MAX);
+    let overhead = FETCH_OVERHEAD + sizes.names + sizes.partitions * PARTITION_OVERHEAD;
+    if version >= FIRST_WITH_ONE_MESSAGE {
+        let most = usize::try_from(request.max_bytes).unwrap_or(0);
+        data = data.min(most).saturating_add(ONE_MESSAGE);
+    }
+    data.saturating_add(overhead)
+}
+
+/// The size of the largest valid message set with more than one message.
+fn largest_set(version: i16, sizes: RequestedSizes) -> usize {
+    let most = usize::try_from(sizes.largest_set).unwrap_or(0);
+    match version {
+        FIRST_WITHOUT_CONVERSION.. => most,
+        _ => most.saturating_add(FETCH_OVERHEAD),
+    }
+}
+
+/// A sink that records what passes through it.
+struct ObservedSink<'a> {
+    sink: &'a mut dyn FetchSink,
+    /// Whether the sink has received a partition, or a part of one.
+    has_received: &'a Cell<bool>,
+    /// Whether the leader has redirected to a follower.
+    names_follower: bool,
+}
+
+impl FetchSink for ObservedSink<'_> {
+    fn buffer(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        size: usize,
+    ) -> ArrivingSet {
+        self.sink.buffer(topic, partition, header, size)
+    }
+
+    fn part(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: &PartitionHeader,
+        message_set: &mut ArrivingSet,
+    ) {
+        self.has_received.set(true);
+        self.sink.part(topic, partition, header, message_set);
+    }
+
+    fn partition(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        header: PartitionHeader,
+        message_set: ArrivingSet,
+    ) {
+        self.has_received.set(true);
+        self.names_follower |= header.preferred_read_replica.is_some();
+        self.sink.partition(topic, partition, header, message_set);
+    }
+}
+
+mod found_offset;
+mod message_search;
+mod offset_lookup;
+mod searched_log;
+mod time_lookup;
+
+pub(crate) use found_offset::{FoundOffset, FoundOffsets};
+pub(crate) use offset_lookup::{OffsetLookup, OffsetMap};
+pub(crate) use time_lookup::TimeLookup;
+
+#[cfg(test)]
+mod tests;

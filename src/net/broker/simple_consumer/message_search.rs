@@ -1,0 +1,140 @@
+//! Reads logs up to their first message of a time.
+
+use std::collections::BTreeMap;
+use std::iter;
+use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
+
+use crate::cluster::TopicPartition;
+use crate::config::IsolationLevel;
+use crate::error::{Error, ErrorCode};
+use crate::net::broker::simple_consumer::SimpleConsumer;
+use crate::net::broker::simple_consumer::offset_lookup::OffsetLookup;
+use crate::net::broker::simple_consumer::searched_log::SearchedLog;
+use crate::protocol::{FetchRequest, FetchedPartition, OffsetTime, Request};
+
+/// Bytes of a partition in the first fetch and in later ones. Most searches end in the first batch.
+const FETCH_SIZES: RangeInclusive<i32> = 32 << 10..=1 << 20;
+
+/// Bytes of all partitions in a fetch.
+const RESPONSE_SIZE: i32 = 16 << 20;
+
+/// The first wait for a partition that is fetched alone. Reads of tiered storage need longer ones.
+const FIRST_WAIT: Duration = Duration::from_millis(50);
+
+pub(super) type SearchedLogs = BTreeMap<TopicPartition, SearchedLog>;
+
+/// Fetches from one leader until the search in each log has ended.
+pub(super) struct MessageSearch<'a> {
+    pub(super) leader: &'a SimpleConsumer,
+    pub(super) isolation: IsolationLevel,
+}
+
+impl MessageSearch<'_> {
+    pub(super) fn run(&self, logs: &mut SearchedLogs) -> Result<(), Error> {
+        let mut size = *FETCH_SIZES.start();
+        loop {
+            let open = logs.iter().filter(|(_, log)| !log.is_over());
+            let request = open.fold(self.request(Duration::ZERO), |request, (of, log)| {
+                request.fetch(of.clone(), log.position(), size)
+            });
+            let Some(first) = request.partitions.first() else {
+                return Ok(());
+            };
+            let mut has_moved = false;
+            for fetched in self.leader.fetch_from_leader(&request)?.partitions {
+                let log = logs.get_mut(&fetched.topic_partition);
+                if let Some(log) = log.filter(|it| !it.is_over()) {
+                    has_moved |= self.apply(&fetched, log)?;
+                }
+            }
+            let of = &first.topic_partition;
+            if let Some(log) = logs.get_mut(of).filter(|_| !has_moved) {
+                self.fetch_alone(of, log)?;
+            }
+            size = *FETCH_SIZES.end();
+        }
+    }
+
+    /// Fetches one partition until its search moves. Fails after the socket timeout.
+    ///
+    /// An empty response is a gap of compaction only if it is repeated, unthrottled, and from the leader's own disk.
+    fn fetch_alone(&self, of: &TopicPartition, log: &mut SearchedLog) -> Result<(), Error> {
+        let timeout = self.leader.options.socket_timeout;
+        let (deadline, mut wait) = (Instant::now() + timeout, FIRST_WAIT);
+        let mut was_empty = false;
+        while Instant::now() < deadline {
+            let request = self.request(wait.min(timeout / 2));
+            let request = request.fetch(of.clone(), log.position(), *FETCH_SIZES.end());
+            let response = self.leader.fetch_from_leader(&request)?;
+            wait = timeout.min(wait * 2);
+            let mut partitions = response.partitions.iter();
+            let Some(fetched) = partitions.find(|it| it.topic_partition == *of) else {
+                continue;
+            };
+            if self.apply(fetched, log)? {
+                return Ok(());
+            }
+            if !fetched.message_set.is_empty() {
+                break;
+            }
+            let is_empty = response.throttle_time.is_none_or(|it| it.is_zero());
+            if was_empty && is_empty && self.is_local(of, log.position())? {
+                log.on_gap();
+                return Ok(());
+            }
+            was_empty = is_empty;
+        }
+        Err(Error::Incomplete {
+            address: self.leader.address().clone(),
+            api: FetchRequest::API,
+            what: format!("a readable message at offset {} of {of}", log.position()),
+        })
+    }
+
+    fn request(&self, max_wait: Duration) -> FetchRequest {
+        FetchRequest {
+            max_wait,
+            min_bytes: 1,
+            max_bytes: RESPONSE_SIZE,
+            isolation: self.isolation,
+            ..FetchRequest::default()
+        }
+    }
+
+    /// Returns whether the search has moved or ended.
+    fn apply(&self, fetched: &FetchedPartition, log: &mut SearchedLog) -> Result<bool, Error> {
+        let (of, before) = (&fetched.topic_partition, log.position());
+        let refused = |code| Error::Partition {
+            address: self.leader.address().clone(),
+            api: FetchRequest::API,
+            topic_partition: of.clone(),
+            code,
+        };
+        match fetched.header.error {
+            None => log.on_fetched(fetched, self.isolation),
+            // ListOffsets needs only the right to describe the topic. Such a client gets the broker's result.
+            Some(ErrorCode::TopicAuthorizationFailed) => log.cancel(),
+            // Retention may have passed the position.
+            Some(code @ ErrorCode::OffsetOutOfRange) => {
+                let time = OffsetTime::Earliest;
+                let start = self.leader.earliest_or_latest_offset(of, time)?;
+                if start <= before {
+                    return Err(refused(code));
+                }
+                log.on_later_start(start);
+            }
+            Some(code) => return Err(refused(code)),
+        }
+        Ok(log.is_over() || log.position() > before)
+    }
+
+    fn is_local(&self, of: &TopicPartition, offset: i64) -> Result<bool, Error> {
+        if !self.leader.may_have_tiered_storage() {
+            return Ok(true);
+        }
+        let lookup = OffsetLookup::new(self.leader, IsolationLevel::default());
+        let start = lookup.local_starts(iter::once(of))?.pop().transpose()?;
+        Ok(start.is_some_and(|start| start <= offset))
+    }
+}

@@ -1,0 +1,113 @@
+//! The bytes of one connection, in clear text or over TLS.
+
+mod deadline_socket;
+mod frame;
+#[cfg(feature = "security")]
+mod handshake;
+#[cfg(feature = "security")]
+mod record_buffer;
+#[cfg(feature = "security")]
+mod sasl_login;
+#[cfg(feature = "security")]
+mod tls_session;
+#[cfg(feature = "security")]
+mod tls_socket;
+
+use std::io;
+use std::io::{ErrorKind, Read, Write};
+use std::time::Instant;
+
+use crate::net::broker::canceller::Canceller;
+use crate::net::broker::silence_timer::SilenceTimer;
+
+pub(super) use deadline_socket::DeadlineSocket;
+pub(super) use frame::{REQUIRES_TLS, ReceiveError, read_frame};
+#[cfg(feature = "security")]
+pub(super) use handshake::{HandshakeError, handshake, probe_listener, tls_rejection};
+
+/// A connection whose reads and writes end at a deadline.
+pub(super) enum Transport {
+    Plain(DeadlineSocket),
+    #[cfg(feature = "security")]
+    Tls(Box<tls_socket::TlsSocket>),
+    #[cfg(test)]
+    Memory(crate::net::memory_socket::MemorySocket),
+}
+
+impl Transport {
+    /// Passes the connection to another client. Returns `false` if that is cancelled.
+    pub(super) fn pass_to(&mut self, canceller: &Canceller, silence: &SilenceTimer) -> bool {
+        match self {
+            Self::Plain(socket) => socket.pass_to(canceller, silence),
+            #[cfg(feature = "security")]
+            Self::Tls(tls) => tls.socket.pass_to(canceller, silence),
+            #[cfg(test)]
+            Self::Memory(socket) => socket.pass_to(canceller),
+        }
+    }
+
+    pub(super) fn set_deadline(&mut self, deadline: Instant) {
+        match self {
+            Self::Plain(socket) => socket.set_deadline(deadline),
+            #[cfg(feature = "security")]
+            Self::Tls(tls) => tls.socket.set_deadline(deadline),
+            #[cfg(test)]
+            Self::Memory(socket) => socket.set_deadline(deadline),
+        }
+    }
+
+    #[cfg(feature = "security")]
+    fn socket(&self) -> &DeadlineSocket {
+        match self {
+            Self::Plain(socket) => socket,
+            Self::Tls(tls) => &tls.socket,
+            #[cfg(test)]
+            Self::Memory(_) => unreachable!("a simulation has no login"),
+        }
+    }
+
+    /// Whether the peer has closed the connection or sent unexpected bytes. Does not block.
+    pub(super) fn is_stale(&mut self) -> bool {
+        match self {
+            Self::Plain(socket) => socket.is_stale(),
+            #[cfg(feature = "security")]
+            Self::Tls(tls) => tls.is_stale(),
+            #[cfg(test)]
+            Self::Memory(_) => false,
+        }
+    }
+
+    pub(super) fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match self {
+            Self::Plain(socket) => socket.write_all(bytes),
+            #[cfg(feature = "security")]
+            Self::Tls(tls) => tls.write_all(bytes),
+            #[cfg(test)]
+            Self::Memory(socket) => socket.write_all(bytes),
+        }
+    }
+}
+
+impl Read for Transport {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Plain(socket) => socket.read(buffer),
+            #[cfg(feature = "security")]
+            Self::Tls(tls) => tls.read(buffer),
+            #[cfg(test)]
+            Self::Memory(socket) => socket.read(buffer),
+        }
+    }
+}
+
+/// Whether the error means that the peer closed the connection.
+pub(crate) fn is_closed(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
+    )
+}
+
+#[cfg(test)]
+#[cfg(feature = "security")]
+mod tests;

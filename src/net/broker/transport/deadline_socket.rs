@@ -1,0 +1,142 @@
+//! A connected socket whose reads and writes end at a deadline.
+
+use std::io;
+use std::io::{ErrorKind, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::net::broker::canceller::Canceller;
+use crate::net::broker::silence_timer::SilenceTimer;
+
+/// The shortest timeout to set. Zero means no timeout.
+const SHORTEST: Duration = Duration::from_millis(1);
+
+/// A socket whose reads and writes fail with [`TimedOut`](ErrorKind::TimedOut) at a deadline.
+///
+/// Unlike Kafka 0.8.2.2, where the timeout restarts with every byte.
+///
+/// The socket's own timeout is short and rarely changes, so most reads need a single system call. Reads and writes
+/// repeat until the deadline. The end of the stream is an error ([`UnexpectedEof`](ErrorKind::UnexpectedEof)).
+pub(in crate::net) struct DeadlineSocket {
+    socket: Arc<TcpStream>,
+    canceller: Canceller,
+    silence: SilenceTimer,
+    deadline: Instant,
+    /// The timeout set on the socket for reads and writes.
+    timeout: Option<Duration>,
+}
+
+impl DeadlineSocket {
+    pub(in crate::net) fn new(
+        socket: Arc<TcpStream>,
+        canceller: Canceller,
+        silence: SilenceTimer,
+        deadline: Instant,
+    ) -> Self {
+        Self {
+            socket,
+            canceller,
+            silence,
+            deadline,
+            timeout: None,
+        }
+    }
+
+    /// Passes the socket to another client. Returns `false` if that is cancelled.
+    pub(super) fn pass_to(&mut self, canceller: &Canceller, silence: &SilenceTimer) -> bool {
+        self.canceller.release();
+        (self.canceller, self.silence) = (canceller.clone(), silence.clone());
+        canceller.adopt(&self.socket)
+    }
+
+    pub(super) fn set_deadline(&mut self, deadline: Instant) {
+        self.deadline = deadline;
+    }
+
+    /// Returns the conditions that also end a wait for something other than the broker.
+    #[cfg(feature = "security")]
+    pub(super) fn limits(&self) -> (Instant, &Canceller) {
+        (self.deadline, &self.canceller)
+    }
+
+    /// Whether the peer has closed the connection or sent unexpected bytes. Does not block.
+    pub(super) fn is_stale(&self) -> bool {
+        if self.socket.set_nonblocking(true).is_err() {
+            return true;
+        }
+        let peeked = self.socket.peek(&mut [0]);
+        if self.socket.set_nonblocking(false).is_err() {
+            return true;
+        }
+        !matches!(peeked, Err(error) if error.kind() == ErrorKind::WouldBlock)
+    }
+
+    /// Sets the socket's timeout. Fails with `late` at the deadline.
+    fn limit_wait(&mut self, late: &'static str) -> io::Result<()> {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Err(io::Error::new(ErrorKind::TimedOut, late));
+        }
+        let wait = Some(left.min(self.canceller.longest_wait()).max(SHORTEST));
+        if self.timeout != wait {
+            self.socket.set_read_timeout(wait)?;
+            self.socket.set_write_timeout(wait)?;
+            self.timeout = wait;
+        }
+        Ok(())
+    }
+
+    fn can_retry(&self, error: &io::Error) -> bool {
+        is_temporary(error) && !self.canceller.is_cancelled()
+    }
+}
+
+impl Read for DeadlineSocket {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            self.limit_wait("no complete response in time")?;
+            match (&*self.socket).read(buffer) {
+                Ok(0) if !buffer.is_empty() => {
+                    return Err(closed_by_broker());
+                }
+                Err(error) if self.can_retry(&error) => {}
+                Ok(read) => {
+                    self.silence.restart();
+                    return Ok(read);
+                }
+                error => return error,
+            }
+        }
+    }
+}
+
+impl Write for DeadlineSocket {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        loop {
+            self.limit_wait("request not sent in time")?;
+            match (&*self.socket).write(bytes) {
+                Err(error) if self.can_retry(&error) => {}
+                result => return result,
+            }
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+pub(super) fn closed_by_broker() -> io::Error {
+    io::Error::new(ErrorKind::UnexpectedEof, "connection closed by the broker")
+}
+
+/// Whether only the socket's own timeout or a signal ended the call.
+fn is_temporary(error: &io::Error) -> bool {
+    match error.kind() {
+        ErrorKind::WouldBlock | ErrorKind::Interrupted => true,
+        // The socket's own timeout on Windows. On other systems, the peer no longer responds.
+        ErrorKind::TimedOut => cfg!(windows),
+        _ => false,
+    }
+}

@@ -1,0 +1,363 @@
+//! Logs in to a broker: ApiVersions, SaslHandshake, and then the tokens of the mechanism.
+
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use zeroize::Zeroizing;
+
+use crate::cluster::BrokerAddress;
+use crate::error::{Error, ErrorCode};
+use crate::net::broker::node_api_versions::NodeApiVersions;
+use crate::net::broker::protocol_version::ProtocolVersion;
+use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::net::broker::transport::{
+    HandshakeError, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
+};
+use crate::protocol::sasl::{
+    MAX_LOGIN_FRAME, SaslAuthenticateRequest, SaslHandshakeRequest, token_frame,
+};
+use crate::protocol::{ApiVersionsRequest, Reader, Request, Response, request_frame};
+use crate::security::{
+    Exchange, KerberosLogin, Login, Mechanism, OauthLogin, Rejection, SaslToken, SharedToken,
+    TicketRequest, TokenFailure, printable,
+};
+
+const LOGGING_IN: &str = "logging in";
+
+/// The result of a login.
+pub(in crate::net) struct SaslSession {
+    pub(in crate::net) supported: NodeApiVersions,
+    /// When to replace the connection. `None` if the session does not expire.
+    pub(in crate::net) renewal: Option<Instant>,
+}
+
+/// `version` is that of the broker. Only Kerberos depends on it.
+pub(super) fn log_in(
+    transport: &mut Transport,
+    login: &Login,
+    address: &BrokerAddress,
+    options: &SimpleConsumerOptions,
+    version: ProtocolVersion,
+) -> Result<SaslSession, HandshakeError> {
+    let mut sasl = SaslLogin::new(transport, login, address, options);
+    let supported = match (login, version) {
+        // Kafka 0.9 expects a ticket as the first frame. Later brokers up to 3.9 accept that too.
+        (Login::Kerberos(_), ProtocolVersion::V0_8 | ProtocolVersion::V0_9) => {
+            NodeApiVersions::v0_9()
+        }
+        _ => {
+            let supported = sasl.request_versions()?;
+            sasl.select_mechanism(&supported)?;
+            supported
+        }
+    };
+    match login {
+        Login::Password(login) => {
+            let mut exchange = login.start().map_err(|reason| sasl.rejected(reason))?;
+            sasl.run(&mut *exchange)?;
+        }
+        Login::Oauth(login) => sasl.present_token(login, options.security.token())?,
+        Login::Kerberos(login) => sasl.present_ticket(login)?,
+    }
+    Ok(SaslSession {
+        supported,
+        renewal: sasl.renewal,
+    })
+}
+
+/// Finds out whether a SASL listener is that of Kafka 0.9, which closes the connection at SaslHandshake.
+pub(super) fn probe_login(
+    transport: &mut Transport,
+    login: &Login,
+    address: &BrokerAddress,
+    options: &SimpleConsumerOptions,
+) -> Result<ProtocolVersion, HandshakeError> {
+    let mechanism = login.mechanism().name().to_owned();
+    match SaslLogin::new(transport, login, address, options)
+        .call(&SaslHandshakeRequest { mechanism }, 0)
+    {
+        Err(HandshakeError::Lost(_, error)) if is_closed(&error) => Ok(ProtocolVersion::V0_9),
+        response => response.map(|_| ProtocolVersion::V0_10),
+    }
+}
+
+struct SaslLogin<'a> {
+    transport: &'a mut Transport,
+    login: &'a Login,
+    address: &'a BrokerAddress,
+    client_id: &'a str,
+    correlation_id: i32,
+    /// The version of SaslAuthenticate. `None` for frames without a header.
+    version: Option<i16>,
+    renewal: Option<Instant>,
+}
+
+impl<'a> SaslLogin<'a> {
+    fn new(
+        transport: &'a mut Transport,
+        login: &'a Login,
+        address: &'a BrokerAddress,
+        options: &'a SimpleConsumerOptions,
+    ) -> Self {
+        Self {
+            transport,
+            login,
+            address,
+            client_id: &options.client_id,
+            correlation_id: 0,
+            version: None,
+            renewal: None,
+        }
+    }
+
+    /// Brokers from 1.0 on close the connection at a second ApiVersions before the login.
+    fn request_versions(&mut self) -> Result<NodeApiVersions, HandshakeError> {
+        match self.call(&ApiVersionsRequest, 0) {
+            Err(HandshakeError::Lost(doing, error))
+                if is_closed(&error) && self.login.mechanism() != Mechanism::Gssapi =>
+            {
+                let reason =
+                    format!("{error}; PLAIN needs brokers from 0.10 on, and SCRAM from 0.10.2 on");
+                Err(HandshakeError::Lost(
+                    doing,
+                    io::Error::new(error.kind(), reason),
+                ))
+            }
+            response => Ok(NodeApiVersions::from_response(&response?)),
+        }
+    }
+
+    fn select_mechanism(&mut self, supported: &NodeApiVersions) -> Result<(), HandshakeError> {
+        let version = self.common_version::<SaslHandshakeRequest>(supported)?;
+        if version > 0 {
+            self.version = Some(self.common_version::<SaslAuthenticateRequest>(supported)?);
+        }
+        let name = self.login.mechanism().name();
+        let response = self.call(
+            &SaslHandshakeRequest {
+                mechanism: name.to_owned(),
+            },
+            version,
+        )?;
+        let (usable, others): (Vec<_>, Vec<_>) = response
+            .mechanisms
+            .into_iter()
+            .partition(|name| Mechanism::named(name).is_some_and(|it| it != Mechanism::Gssapi));
+        Err(self.rejected(match response.error {
+            None => return Ok(()),
+            Some(ErrorCode::UnsupportedSaslMechanism) if usable.is_empty() => {
+                let others = printable(&others.join(", "));
+                format!("broker only supports {others}; add {name} to its sasl.enabled.mechanisms")
+            }
+            Some(ErrorCode::UnsupportedSaslMechanism) => {
+                let usable = printable(&usable.join(" or "));
+                format!("broker does not support {name}; set sasl.mechanism to {usable}")
+            }
+            Some(ErrorCode::IllegalSaslState) => {
+                "this listener does not support SASL; set security.protocol to SSL or PLAINTEXT"
+                    .into()
+            }
+            Some(code) => format!("broker rejected {name}: {code}"),
+        }))
+    }
+
+    fn run(&mut self, exchange: &mut dyn Exchange) -> Result<(), HandshakeError> {
+        let mut received = Bytes::new();
+        while let Some(token) = exchange
+            .step(&received)
+            .map_err(|reason| self.rejected(reason))?
+        {
+            received = self.exchange(token, exchange)?;
+        }
+        Ok(())
+    }
+
+    fn present_ticket(&mut self, login: &KerberosLogin) -> Result<(), HandshakeError> {
+        let (deadline, canceller) = self.transport.socket().limits();
+        let (_, mut exchange) = TicketRequest::start(login, &self.address.host)
+            .wait(deadline, || canceller.is_cancelled())
+            .map_err(|failure| self.lacks_token(failure))?;
+        self.run(&mut *exchange)
+    }
+
+    /// Logs in with OAUTHBEARER, whose first refusal has the error code 0 and a non-empty token (RFC 7628).
+    fn present_token(
+        &mut self,
+        login: &Arc<OauthLogin>,
+        shared: &Arc<SharedToken>,
+    ) -> Result<(), HandshakeError> {
+        let too_old = || self.rejected("OAUTHBEARER needs brokers from 2.0 on".into());
+        let version = self.version.ok_or_else(too_old)?;
+        let (deadline, canceller) = self.transport.socket().limits();
+        let token = shared.get(login, deadline, || canceller.is_cancelled());
+        let token = token.map_err(|failure| self.lacks_token(failure))?;
+        let request = |message| SaslAuthenticateRequest {
+            token: Bytes::from_owner(SaslToken::new(message)),
+        };
+        let sent = Instant::now();
+        let response = self.call(&request(token.message()), version)?;
+        let refusal = match response.error {
+            Some(code) => response.message.unwrap_or_else(|| code.to_string()),
+            None if response.token.is_empty() => {
+                self.renewal = renewal(sent, response.session_lifetime_ms);
+                return Ok(());
+            }
+            None => {
+                // The broker only records the failure after this acknowledgement. No response can undo it.
+                drop(self.call(&request(vec![1]), version));
+                String::from_utf8_lossy(&response.token).into_owned()
+            }
+        };
+        shared.refused(&token);
+        let (refusal, cure) = (printable(&token.hide_in(&refusal)), token.cure());
+        Err(self.rejected(format!("broker rejected the token: {refusal}; {cure}")))
+    }
+
+    /// Sends a token, and returns the broker's.
+    fn exchange(
+        &mut self,
+        token: SaslToken,
+        exchange: &dyn Exchange,
+    ) -> Result<Bytes, HandshakeError> {
+        let token = Bytes::from_owner(token);
+        let login = format!(
+            "the login of {} ({})",
+            self.login.user(),
+            self.login.mechanism().name()
+        );
+        let probable_cause = exchange.probable_cause();
+        let Some(version) = self.version else {
+            return self
+                .exchange_raw(&token, exchange.awaits_response())
+                .map_err(|error| match error {
+                    ReceiveError::Socket(error) if is_closed(&error) => self.rejected(format!(
+                        "connection closed during {login}; {probable_cause}"
+                    )),
+                    error => self.failed("SASL", error),
+                });
+        };
+        let sent = Instant::now();
+        let response = self.call(&SaslAuthenticateRequest { token }, version)?;
+        if let Some(code) = response.error {
+            let message = response.message.unwrap_or_else(|| code.to_string());
+            let mut reason = format!("broker rejected {login}: {}", printable(&message));
+            // Brokers report every failure of Kerberos as "invalid credentials".
+            if self.login.mechanism() == Mechanism::Gssapi {
+                reason = format!("{reason}; {probable_cause}");
+            }
+            return Err(self.rejected(reason));
+        }
+        self.renewal = renewal(sent, response.session_lifetime_ms);
+        Ok(response.token)
+    }
+
+    fn exchange_raw(&mut self, token: &[u8], awaits_response: bool) -> Result<Bytes, ReceiveError> {
+        self.send(token_frame(token))?;
+        if !awaits_response {
+            return Ok(Bytes::new());
+        }
+        let mut frame = Reader::next_frame(&mut *self.transport, 0, MAX_LOGIN_FRAME)?;
+        let mut token = Vec::new();
+        frame.fill("token", frame.remaining(), &mut token)?;
+        Ok(token.into())
+    }
+
+    fn call<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+    ) -> Result<Q::Response, HandshakeError> {
+        self.correlation_id += 1;
+        let id = self.correlation_id;
+        let frame = request_frame(request, version, id, Some(self.client_id), Vec::new()).map_err(
+            |source| {
+                HandshakeError::Other(Error::Request {
+                    api: Q::API,
+                    source: source.into(),
+                })
+            },
+        )?;
+        self.send(frame)
+            .and_then(|()| {
+                read_frame(&mut *self.transport, id, MAX_LOGIN_FRAME, |body| {
+                    Q::Response::decode(version, body)
+                })
+            })
+            .map(|(response, _)| response)
+            .map_err(|error| self.failed(Q::API, error))
+    }
+
+    fn send(&mut self, frame: Vec<u8>) -> Result<(), ReceiveError> {
+        self.transport
+            .write_all(&Zeroizing::new(frame))
+            .map_err(ReceiveError::Socket)
+    }
+
+    fn common_version<Q: Request>(
+        &self,
+        supported: &NodeApiVersions,
+    ) -> Result<i16, HandshakeError> {
+        supported
+            .common::<Q>(Q::VERSIONS, self.address)
+            .map_err(HandshakeError::Other)
+    }
+
+    fn lacks_token(&self, failure: TokenFailure) -> HandshakeError {
+        match failure {
+            TokenFailure::Temporary(reason) => {
+                HandshakeError::Lost(LOGGING_IN, io::Error::other(reason))
+            }
+            TokenFailure::Permanent(reason) => self.rejected(reason),
+        }
+    }
+
+    fn rejected(&self, reason: String) -> HandshakeError {
+        HandshakeError::Rejected(Rejection::Login(self.login.mechanism(), reason))
+    }
+
+    fn failed(&self, api: &'static str, error: ReceiveError) -> HandshakeError {
+        match error {
+            ReceiveError::Socket(error) => HandshakeError::Lost(LOGGING_IN, error),
+            ReceiveError::TlsAlert => HandshakeError::Rejected(Rejection::Tls(REQUIRES_TLS.into())),
+            ReceiveError::Invalid(source) => HandshakeError::Other(Error::Response {
+                address: self.address.clone(),
+                api,
+                source,
+            }),
+        }
+    }
+}
+
+/// Selects 85 to 95 % of the lifetime, so that connections do not all reconnect together.
+///
+/// A broker closes the connection if it reads a request after the end, so a short session ends up to 1 s earlier.
+fn renewal(start: Instant, lifetime_ms: i64) -> Option<Instant> {
+    let lifetime = u64::try_from(lifetime_ms)
+        .ok()
+        .filter(|millis| *millis > 0)?;
+    let percent = 85 + RandomState::new().hash_one(start) % 11;
+    let latest = lifetime - (lifetime / 4).min(1000);
+    let millis = latest.min(lifetime.checked_mul(percent)? / 100);
+    start.checked_add(Duration::from_millis(millis))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_session_leaves_time_for_its_last_request() {
+        let start = Instant::now();
+        for (lifetime, expected) in [
+            (2000, 1500..=1500),
+            (4000, 3000..=3000),
+            (100_000, 85_000..=95_000),
+        ] {
+            let millis = (renewal(start, lifetime).unwrap() - start).as_millis();
+            assert!(expected.contains(&millis), "{lifetime}: {millis}");
+        }
+    }
+}

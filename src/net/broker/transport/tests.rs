@@ -1,0 +1,201 @@
+//! Handshakes and logins with brokers that follow a script.
+
+mod script;
+mod sessions;
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::bounded;
+
+use crate::cluster::address_order::tests::name_of;
+use crate::error::ErrorCode::{IllegalSaslState, UnsupportedSaslMechanism};
+use crate::net::broker::canceller::Canceller;
+use crate::protocol::{ApiVersionsRequest, MetadataRequest};
+use crate::support::{LIMIT, wait_until};
+use script::Certificate::{Expired, OfStranger, Valid, WrongName};
+use script::Step::*;
+use script::{Step, channel, channel_at, serve};
+
+const ALERT: &[u8] = b"\x15\x03\x03\x00\x02\x02\x28";
+const CORRUPTED_RECORD: &[u8] = b"\x17\x03\x03\x00\x14twenty random bytes.";
+const NO_NAME: (&str, &str) = ("ssl.endpoint.identification.algorithm", "");
+
+#[test]
+fn each_failure_names_its_cause_and_cure() {
+    let certificate = "requires a client certificate that it trusts; set ssl.keystore.location";
+    let (requires, probably) = (
+        format!("broker {certificate}"),
+        format!("probably {certificate}"),
+    );
+    let (login, tls) = (
+        "SASL_PLAINTEXT",
+        "this listener requires TLS; set security.protocol to SSL or SASL_SSL",
+    );
+    #[rustfmt::skip]
+    let rows = [
+        (login, vec![Versions(1), Mechanisms(Some(UnsupportedSaslMechanism))],
+            "broker does not support PLAIN; set sasl.mechanism to SCRAM-SHA-256 or SCRAM-SHA-512"),
+        (login, vec![Versions(1), Mechanisms(Some(IllegalSaslState))],
+            "this listener does not support SASL; set security.protocol to SSL or PLAINTEXT"),
+        (login, vec![Versions(1), Mechanisms(None), Reject("bad\n password")],
+            "broker rejected the login of alice (PLAIN): bad password"),
+        (login, vec![Versions(0), Mechanisms(None), Receive],
+            "closed during the login of alice (PLAIN); the user name or password is probably wrong"),
+        (login, vec![Versions(0), Mechanisms(None), Receive, Send(&[0, 1, 0, 1])], "not within 0 to 65536"),
+        (login, vec![Receive, Send(ALERT)], tls),
+        ("PLAINTEXT", vec![Receive, Send(ALERT)], tls),
+        ("PLAINTEXT", vec![Receive],
+            "if this listener requires a login, set security.protocol to SASL_PLAINTEXT or SASL_SSL"),
+        ("SSL", vec![Receive],
+            "if this listener does not use TLS, set security.protocol to PLAINTEXT or SASL_PLAINTEXT"),
+        ("SSL", vec![Tls(OfStranger)],
+            "certificate is not signed by a CA in ssl.truststore.certificates; set ssl.truststore.location"),
+        ("SSL", vec![Tls(WrongName)], "certificate is valid for elsewhere, not for kafka"),
+        ("SSL", vec![Tls(Expired)], "certificate has expired"),
+        ("SSL", vec![MutualTls], &requires),
+        ("SASL_SSL", vec![MutualTls], &requires),
+        ("SSL", vec![Tls(Valid), Receive, Send(CORRUPTED_RECORD)], &probably),
+        ("SSL", vec![RepeatedHello], &probably),
+        ("SSL", vec![Receive, Send(ALERT)], "no common cipher suite; the broker needs Java 8 or later"),
+    ];
+    for (protocol, steps, expected) in rows {
+        let error = failure(protocol, &[], steps);
+        assert!(error.contains(expected), "{expected}: {error}");
+    }
+}
+
+#[test]
+fn continues_with_the_next_address_of_a_name() {
+    let tls = || vec![Tls(Valid), Versions(1)];
+    let login = || vec![Versions(1), Mechanisms(None), Token(""), Versions(1)];
+    for (protocol, failing, working) in [
+        ("SSL", vec![Receive], tls()),
+        ("SSL", vec![Tls(WrongName)], tls()),
+        ("SSL", vec![Tls(Valid), Receive], tls()),
+        ("SASL_PLAINTEXT", vec![Receive], login()),
+        (
+            "SASL_SSL",
+            vec![Receive],
+            [vec![Tls(Valid)], login()].concat(),
+        ),
+    ] {
+        let name = name_of(&[serve(failing), serve(working)]);
+        let mut channel = channel_at(&name, "kafka", protocol, &[], Canceller::new());
+        channel.call(&ApiVersionsRequest, 0).unwrap();
+    }
+}
+
+#[test]
+fn a_wrong_password_goes_to_only_one_address() {
+    let rejecting = serve(vec![Versions(1), Mechanisms(None), Reject("wrong")]);
+    let accepting = serve(vec![Versions(1), Mechanisms(None), Token(""), Versions(1)]);
+    let name = name_of(&[rejecting, accepting]);
+    let mut channel = channel_at(&name, "kafka", "SASL_PLAINTEXT", &[], Canceller::new());
+    let error = channel.call(&ApiVersionsRequest, 0).unwrap_err();
+    assert!(error.is_rejection(), "{error}");
+}
+
+#[test]
+fn a_refused_token_is_an_error_even_with_code_0() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "hunter2").unwrap();
+    let url = format!("file:{}", file.path().display());
+    let oauth = [
+        ("sasl.mechanism", "OAUTHBEARER"),
+        ("sasl.oauthbearer.token.endpoint.url", &url),
+    ];
+    let refusal = Token("invalid hunter2");
+    for last in [
+        vec![refusal.clone(), Reject("other")],
+        vec![refusal.clone(), Token("")],
+        vec![refusal],
+        vec![Reject("invalid hunter2")],
+    ] {
+        let steps = [vec![Versions(1), Mechanisms(None)], last].concat();
+        let error = failure("SASL_PLAINTEXT", &oauth, steps);
+        assert!(
+            error.contains("broker rejected the token: invalid (hidden);"),
+            "{error}"
+        );
+    }
+}
+
+/// The rejected certificates have a wrong name too, which must not hide their other fault.
+#[test]
+fn without_name_verification_the_chain_is_still_verified() {
+    let steps = vec![Tls(WrongName), Versions(1)];
+    channel("kafka", "SSL", &[NO_NAME], steps, Canceller::new())
+        .call(&ApiVersionsRequest, 0)
+        .unwrap();
+    for (certificate, expected) in [(OfStranger, "not signed"), (Expired, "expired")] {
+        assert!(failure("SSL", &[NO_NAME], vec![Tls(certificate)]).contains(expected));
+    }
+}
+
+#[test]
+fn sni_is_the_advertised_name_unless_it_has_an_underscore() {
+    for (host, sni) in [("kafka", Some("kafka")), ("kafka_1", None)] {
+        let steps = vec![Tls(Valid), ExpectSni(sni), Versions(1)];
+        channel(host, "SSL", &[], steps, Canceller::new())
+            .call(&ApiVersionsRequest, 0)
+            .unwrap();
+    }
+}
+
+#[test]
+fn tickets_are_not_stale_but_a_closed_connection_is() {
+    let (sender, reached) = bounded(0);
+    let steps = vec![Tls(Valid), Receive, Meet(sender.clone()), Meet(sender)];
+    let mut channel = channel("kafka", "SSL", &[], steps, Canceller::new());
+    channel.send(&ApiVersionsRequest, 0).unwrap();
+    reached.recv_timeout(LIMIT).unwrap();
+    assert!(!channel.is_stale());
+    reached.recv_timeout(LIMIT).unwrap();
+    wait_until(LIMIT, "a stale connection", || channel.is_stale());
+}
+
+/// One fast attempt suffices, because a busy machine can delay any thread.
+#[test]
+fn cancelling_ends_a_handshake_and_a_login_within_100_ms() {
+    for start in [vec![], vec![Tls(Valid), Versions(1), Mechanisms(None)]] {
+        wait_until(LIMIT, "a fast cancellation", || {
+            let ((sender, reached), canceller) = (bounded(0), Canceller::new());
+            let steps = [
+                start.clone(),
+                vec![Receive, Meet(sender.clone()), Meet(sender)],
+            ]
+            .concat();
+            let mut channel = channel("kafka", "SASL_SSL", &[], steps, canceller.clone());
+            let call = thread::spawn(move || channel.call(&ApiVersionsRequest, 0));
+            reached.recv_timeout(LIMIT).unwrap();
+            let cancelled = Instant::now();
+            canceller.cancel();
+            assert!(matches!(call.join().unwrap(), Err(crate::Error::Closed)));
+            cancelled.elapsed() < Duration::from_millis(100)
+        });
+    }
+}
+
+/// With a timeout for each step, the client would receive the rejection.
+#[test]
+fn one_timeout_covers_the_handshake_and_the_login() {
+    let delay = Duration::from_millis(700);
+    let steps = vec![
+        Delay(delay),
+        Tls(Valid),
+        Delay(delay),
+        Versions(1),
+        Mechanisms(None),
+        Reject("late"),
+    ];
+    let error = failure("SASL_SSL", &[("socket.timeout.ms", "1000")], steps);
+    assert!(error.contains("in time"), "{error}");
+}
+
+fn failure(protocol: &str, properties: &[(&str, &str)], steps: Vec<Step>) -> String {
+    channel("kafka", protocol, properties, steps, Canceller::new())
+        .call(&MetadataRequest::default(), 0)
+        .unwrap_err()
+        .chain()
+}

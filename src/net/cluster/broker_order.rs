@@ -1,0 +1,62 @@
+//! Orders brokers for requests that any of them can serve.
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
+use std::io::ErrorKind;
+
+use parking_lot::Mutex;
+
+use crate::cluster::Broker;
+use crate::error::Error;
+
+/// The order in which to try brokers: at random, and unresponsive ones last.
+#[derive(Debug, Default)]
+pub(crate) struct BrokerOrder {
+    unresponsive: Mutex<BTreeSet<i32>>,
+}
+
+impl BrokerOrder {
+    /// Random, so that no broker gets the requests of all clients (KAFKA-890).
+    pub(crate) fn sort(&self, brokers: &[Broker]) -> Vec<Broker> {
+        let random = RandomState::new();
+        let unresponsive = self.unresponsive.lock();
+        let mut brokers = brokers.to_vec();
+        brokers.sort_by_cached_key(|broker| {
+            let is_last = unresponsive.contains(&broker.id);
+            let is_bootstrap = broker.id < 0;
+            (is_last, is_bootstrap, random.hash_one(broker.id))
+        });
+        brokers
+    }
+
+    /// Whether the last request to broker `id` has timed out.
+    pub(crate) fn is_last(&self, id: i32) -> bool {
+        self.unresponsive.lock().contains(&id)
+    }
+
+    /// Puts a broker last until it responds.
+    pub(crate) fn put_last(&self, id: i32) {
+        self.unresponsive.lock().insert(id);
+    }
+
+    /// Remembers whether broker `id` has responded.
+    pub(crate) fn note<T>(&self, id: i32, result: &Result<T, Error>) {
+        match result {
+            Ok(_) => {
+                self.unresponsive.lock().remove(&id);
+            }
+            Err(error) if is_timeout(error) => self.put_last(id),
+            Err(_) => {}
+        }
+    }
+}
+
+/// Whether the broker did not respond in time.
+pub(crate) fn is_timeout(error: &Error) -> bool {
+    matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::TimedOut)
+}
+
+/// Whether no broker of the cluster listens at the address, so that it cannot lead or coordinate.
+pub(crate) fn is_refused(error: &Error) -> bool {
+    matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::ConnectionRefused)
+}

@@ -1,0 +1,698 @@
+//! Caches the metadata of the cluster and refreshes it.
+
+mod elected_leaders;
+mod options;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{mem, slice};
+
+use parking_lot::Mutex;
+
+use crate::cluster::{Broker, TopicId, TopicPartition, topic_names};
+use crate::config::{IsolationLevel, SecurityProtocol};
+use crate::error::{Error, ErrorCode};
+use crate::net::broker::canceller::{CallEnd, Canceller};
+use crate::net::broker::cluster_identity::ClusterIdentity;
+use crate::net::broker::connection_pool::ConnectionPool;
+use crate::net::broker::probe::probe;
+use crate::net::broker::protocol_version::ProtocolVersion;
+use crate::net::broker::request_channel::RequestChannel;
+use crate::net::broker::simple_consumer::{FoundOffsets, SimpleConsumer, TimeLookup};
+use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
+use crate::net::cluster::broker_order::BrokerOrder;
+use crate::net::cluster::cluster_metadata::elected_leaders::ElectedLeaders;
+use crate::net::cluster::cluster_view::ClusterView;
+use crate::net::cluster::metadata_round::{Confirmation, MetadataQuery, MetadataRound};
+use crate::protocol::{FullMetadata, MetadataResponse, OffsetTime};
+use crate::sync;
+use crate::thread::{StopSignal, Stopper};
+
+pub(crate) use options::ClusterMetadataOptions;
+
+/// Attempts to find offsets. The second one finds a leader that has just moved.
+const LOOKUP_ROUNDS: usize = 2;
+
+/// The pause before another request to a leader whose offsets are not available.
+const UNAVAILABLE_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long the first request to each broker may take.
+pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The sorted partitions of each topic.
+type Partitions = BTreeMap<String, Vec<i32>>;
+
+/// Brokers, partitions and leaders, as immutable [`ClusterView`]s with increasing versions.
+///
+/// A refresh runs in the thread that requests it. Other threads wait for its result instead of starting a second one.
+pub(crate) struct ClusterMetadata {
+    directory: Arc<dyn BrokerDirectory>,
+    options: ClusterMetadataOptions,
+    order: BrokerOrder,
+    elected: ElectedLeaders,
+    state: Mutex<RefreshState>,
+}
+
+struct RefreshState {
+    view: Arc<ClusterView>,
+    /// The topics of the last successful refresh, including missing ones.
+    refreshed: BTreeSet<String>,
+    /// The topics that a view keeps when a refresh is for others. `None` keeps all.
+    kept: Option<BTreeSet<String>>,
+    /// Leader epochs that the next refresh expects, beside those of the view.
+    least_epochs: BTreeMap<TopicPartition, i32>,
+    /// Whether the view is known to be out of date.
+    is_stale: bool,
+    last_try: Option<Instant>,
+    last_success: Option<Instant>,
+    /// The time before the request for the first view, if a second broker has confirmed it. `None` for later views.
+    first_confirmed: Option<Instant>,
+    /// Whether a refresh is running.
+    in_flight: bool,
+    /// Stopped, and replaced by a new one, at the end of every refresh.
+    finished: Stopper,
+}
+
+impl RefreshState {
+    fn doubts(&self, response: &FullMetadata) -> bool {
+        let is_lower = |(of, least)| response.leader_epochs.get(of).is_some_and(|it| it < least);
+        self.view.contradicts(response) || self.least_epochs.iter().any(is_lower)
+    }
+
+    /// Makes a confirmed response the view if there is none, which saves the first refresh.
+    fn adopt(&mut self, response: FullMetadata, registered: &RegisteredBrokers, began: Instant) {
+        if self.last_try.is_none() && self.view.version() == 0 && self.least_epochs.is_empty() {
+            self.view = Arc::new(self.view.updated(response, registered, |_| false));
+            self.refreshed = self.view.topics.keys().cloned().collect();
+            (self.first_confirmed, self.last_success) = (Some(began), Some(began));
+        }
+    }
+}
+
+/// Whether an error code means that the metadata is out of date.
+///
+/// Unknown codes count too: a refresh costs less than staying with the wrong broker.
+pub(crate) fn means_stale(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::UnknownServerError
+            | ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::LeaderNotAvailable
+            | ErrorCode::NotLeaderOrFollower
+            | ErrorCode::BrokerNotAvailable
+            | ErrorCode::ReplicaNotAvailable
+            | ErrorCode::NetworkException
+            | ErrorCode::KafkaStorageError
+            | ErrorCode::ListenerNotFound
+            | ErrorCode::FencedLeaderEpoch
+            | ErrorCode::UnknownLeaderEpoch
+            | ErrorCode::Other(_)
+    )
+}
+
+impl ClusterMetadata {
+    pub(crate) fn new(
+        directory: Arc<dyn BrokerDirectory>,
+        options: ClusterMetadataOptions,
+    ) -> Self {
+        let state = RefreshState {
+            view: Arc::default(),
+            refreshed: BTreeSet::new(),
+            kept: None,
+            least_epochs: BTreeMap::new(),
+            is_stale: false,
+            last_try: None,
+            last_success: None,
+            first_confirmed: None,
+            in_flight: false,
+            finished: Stopper::new(),
+        };
+        Self {
+            directory,
+            options,
+            order: BrokerOrder::default(),
+            elected: ElectedLeaders::default(),
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Fails if every broker rejects the TLS handshake or the login. Leaves other failures to later requests.
+    pub(crate) fn check_security(&self, stop: &StopSignal) -> Result<(), Error> {
+        if self.options.security.protocol() == SecurityProtocol::Plaintext {
+            return Ok(());
+        }
+        let timeout = FIRST_TIMEOUT.min(self.options.socket_timeout);
+        let mut result = Ok(());
+        let registered = self.directory.brokers(stop)?;
+        for broker in &registered.brokers {
+            let version =
+                ProtocolVersion::of_registration(registered.versions.get(&broker.id).copied());
+            let options = self.options.for_channel(version, timeout);
+            let mut channel =
+                RequestChannel::new(broker.address.clone(), options, Canceller::observing(stop));
+            match probe(&mut channel, &broker.address) {
+                Err(error) if error.is_rejection() => result = Err(error),
+                _ => return Ok(()),
+            }
+        }
+        result
+    }
+
+    /// The cluster, for the connections to its brokers.
+    pub(crate) fn identity(&self) -> ClusterIdentity {
+        self.directory.identity()
+    }
+
+    pub(crate) fn connections(&self) -> ConnectionPool {
+        self.directory.connections()
+    }
+
+    /// The current view, even if it is out of date.
+    pub(crate) fn view(&self) -> Arc<ClusterView> {
+        Arc::clone(&self.state.lock().view)
+    }
+
+    /// Returns a signal that stops at the end of the next refresh.
+    pub(crate) fn next_refresh(&self) -> StopSignal {
+        self.state.lock().finished.signal()
+    }
+
+    /// When a refresh last began.
+    pub(crate) fn last_try(&self) -> Option<Instant> {
+        self.state.lock().last_try
+    }
+
+    /// When a refresh last succeeded.
+    pub(crate) fn last_success(&self) -> Option<Instant> {
+        self.state.lock().last_success
+    }
+
+    /// Makes the next [`view_of`](Self::view_of) refresh the view.
+    ///
+    /// Call it after a lost connection, a timeout, or a code that [`means_stale`].
+    pub(crate) fn request_refresh(&self) {
+        self.state.lock().is_stale = true;
+    }
+
+    /// Makes the view reach these leader epochs, unless the brokers agree on lower ones.
+    pub(crate) fn expect_epochs(&self, mut epochs: BTreeMap<TopicPartition, i32>) {
+        let mut state = self.state.lock();
+        epochs.retain(|of, epoch| state.view.leader_epoch(of) < Some(*epoch));
+        state.is_stale |= epochs
+            .keys()
+            .any(|of| state.view.leader_epoch(of).is_some());
+        for (partition, epoch) in epochs {
+            let least = state.least_epochs.entry(partition).or_insert(epoch);
+            *least = epoch.max(*least);
+        }
+    }
+
+    /// Sends requests to broker `id` only if no other broker responds.
+    pub(crate) fn put_last(&self, id: i32) {
+        self.order.put_last(id);
+    }
+
+    /// Makes later refreshes drop all topics except `topics` and the requested ones.
+    ///
+    /// Otherwise, deleted topics would stay in the view.
+    pub(crate) fn keep_only(&self, topics: BTreeSet<String>) {
+        self.state.lock().kept = Some(topics);
+    }
+
+    /// Returns a view with `partitions`.
+    ///
+    /// Refreshes it first if a leader is unknown, a refresh was requested, or the view is too old.
+    ///
+    /// # Errors
+    ///
+    /// As [`refresh`](Self::refresh).
+    pub(crate) fn view_of(
+        &self,
+        partitions: &[TopicPartition],
+        stop: &StopSignal,
+    ) -> Result<Arc<ClusterView>, Error> {
+        if let Some(view) = self.fresh_view_of(partitions) {
+            return Ok(view);
+        }
+        let topics: BTreeSet<&str> = partitions.iter().map(TopicPartition::topic).collect();
+        let topics: Vec<String> = topics.into_iter().map(str::to_owned).collect();
+        self.refresh(&topics, stop)
+    }
+
+    /// Requests the metadata of the `topics` that exist, and returns the new view.
+    ///
+    /// Waits until the backoff since the last refresh is over. Tries the brokers in random order until one
+    /// sends a valid response.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Metadata`] if no broker sent a valid response, [`Error::Closed`] if stopped or cancelled, or the error
+    /// of the [`BrokerDirectory`].
+    pub(crate) fn refresh(
+        &self,
+        topics: &[String],
+        stop: &StopSignal,
+    ) -> Result<Arc<ClusterView>, Error> {
+        self.confirm(topics, Confirmation::IfDoubtful, stop)
+    }
+
+    /// As [`refresh`](Self::refresh), at once, and with metadata that a second broker has confirmed.
+    ///
+    /// Call it before a decision that skips, rewinds or ends. A leader that is cut off from its cluster still names
+    /// itself, and its log lacks the newest messages.
+    pub(crate) fn confirm(
+        &self,
+        topics: &[String],
+        confirmation: Confirmation,
+        stop: &StopSignal,
+    ) -> Result<Arc<ClusterView>, Error> {
+        let known = (confirmation == Confirmation::IfDoubtful).then(|| self.view().version());
+        while !stop.is_stopped() {
+            match self.next_step(topics, known) {
+                Step::Run(refresh) => return self.run(topics, refresh, confirmation, stop),
+                Step::Done(view) => return Ok(view),
+                Step::Pause(until) => {
+                    stop.pause_until(until);
+                }
+                Step::Await(finished) => {
+                    stop.receive(finished.receiver());
+                }
+            }
+        }
+        Err(Error::Closed)
+    }
+
+    /// Returns whether the view is still the first one, has `topics`, and was confirmed after `time`.
+    pub(crate) fn is_confirmed_since(&self, topics: &[String], time: Instant) -> bool {
+        let state = self.state.lock();
+        let has_all = topics.iter().all(|it| state.refreshed.contains(it));
+        has_all && !state.is_stale && state.first_confirmed >= Some(time)
+    }
+
+    /// Requests the sorted partitions of `topics`, or of all topics, from two brokers.
+    ///
+    /// A requested topic that does not exist has no partitions. The response can become the first view.
+    pub(crate) fn partitions(
+        &self,
+        topics: Option<&[String]>,
+        end: &CallEnd,
+    ) -> Result<Partitions, Error> {
+        self.identified_partitions(topics, Confirmation::IfReachable, end)
+            .map(|(partitions, _)| partitions)
+    }
+
+    /// As [`partitions`](Self::partitions), with the ids of the topics that have one.
+    pub(crate) fn identified_partitions(
+        &self,
+        topics: Option<&[String]>,
+        confirmation: Confirmation,
+        end: &CallEnd,
+    ) -> Result<(Partitions, BTreeMap<String, TopicId>), Error> {
+        let all = [String::from("all topics")];
+        let names = topics.unwrap_or(&all);
+        if names.is_empty() {
+            return Ok(Default::default());
+        }
+        let query = MetadataQuery {
+            finds_all: topics.is_none(),
+            ..MetadataQuery::new(names, confirmation)
+        };
+        let began = sync::now();
+        let (registered, full, is_confirmed) = self.request(query, end)?;
+        let response = &full.basic;
+        // A broker that has just started knows no brokers and no topics, which does not mean that they were deleted.
+        let mut codes = response.topics.iter().filter_map(|topic| topic.error);
+        let is_temporary =
+            |code: ErrorCode| code.is_retriable() && code != ErrorCode::UnknownTopicOrPartition;
+        if response.brokers.is_empty() || codes.any(is_temporary) {
+            return Err(Error::Metadata {
+                topics: names.to_vec(),
+                brokers: vec![String::from("a broker with complete metadata")],
+                source: None,
+            });
+        }
+        let listed = response.topics.iter().map(|topic| {
+            let numbers: BTreeSet<i32> = topic.partitions.iter().map(|it| it.partition).collect();
+            (topic.topic.clone(), numbers.into_iter().collect())
+        });
+        let found = (listed.collect(), full.topic_ids.clone());
+        if topics.is_some() && is_confirmed {
+            self.state.lock().adopt(full, &registered, began);
+        }
+        Ok(found)
+    }
+
+    /// Requests the metadata of all topics. Does not change the view.
+    pub(crate) fn all_topics(
+        &self,
+        confirmation: Confirmation,
+        stop: &StopSignal,
+    ) -> Result<MetadataResponse, Error> {
+        let names = [String::from("all topics")];
+        let query = MetadataQuery {
+            finds_all: true,
+            ..MetadataQuery::new(&names, confirmation)
+        };
+        let (_, full, _) = self.request(query, &CallEnd::at(stop))?;
+        Ok(full.basic)
+    }
+
+    /// Requests the metadata of `topic` from two brokers, which may create it. Does not change the view.
+    pub(crate) fn find_or_create(
+        &self,
+        topic: &str,
+        stop: &StopSignal,
+    ) -> Result<MetadataResponse, Error> {
+        let names = [topic.to_owned()];
+        let query = MetadataQuery {
+            may_create: true,
+            ..MetadataQuery::new(&names, Confirmation::IfReachable)
+        };
+        let (_, full, _) = self.request(query, &CallEnd::at(stop))?;
+        Ok(full.basic)
+    }
+
+    /// Returns the `topics` that an ACL hides. Only a request by name reveals them.
+    pub(crate) fn denied(
+        &self,
+        topics: &[String],
+        stop: &StopSignal,
+    ) -> Result<Vec<String>, Error> {
+        // A broker before 0.11 would create a missing topic.
+        let is_deleting = self.directory.is_deleting(topics, stop)?;
+        let existing = self.directory.existing_topics(topics, stop)?;
+        if is_deleting || existing.is_empty() {
+            return Ok(Vec::new());
+        }
+        let query = MetadataQuery::new(&existing, Confirmation::IfDoubtful);
+        let (_, response, _) = self.request(query, &CallEnd::at(stop))?;
+        let denied = response
+            .basic
+            .topics
+            .into_iter()
+            .filter(|it| it.error == Some(ErrorCode::TopicAuthorizationFailed));
+        Ok(denied.map(|it| it.topic).collect())
+    }
+
+    /// Replaces [`Error::UnknownTopic`] by [`Error::TopicDenied`] if an ACL hides the topic.
+    pub(crate) fn or_denied(&self, error: Error, stop: &StopSignal) -> Error {
+        let is_denied = |topic: &String| {
+            self.denied(slice::from_ref(topic), stop)
+                .is_ok_and(|it| it.contains(topic))
+        };
+        match error {
+            Error::UnknownTopic { topic, nearest } if is_denied(&topic) => {
+                Error::TopicDenied { topic, nearest }
+            }
+            error => error,
+        }
+    }
+
+    fn fresh_view_of(&self, partitions: &[TopicPartition]) -> Option<Arc<ClusterView>> {
+        let state = self.state.lock();
+        let is_young = state
+            .last_success
+            .is_some_and(|then| sync::now() - then < self.options.max_age);
+        let is_fresh = is_young && !state.is_stale && state.view.is_complete_for(partitions);
+        is_fresh.then(|| Arc::clone(&state.view))
+    }
+
+    /// With a `known` version, keeps the backoff, and accepts a later view from another thread.
+    fn next_step(&self, topics: &[String], known: Option<u64>) -> Step<'_> {
+        let now = sync::now();
+        let mut state = self.state.lock();
+        let has_all = || topics.iter().all(|topic| state.refreshed.contains(topic));
+        if known.is_some_and(|it| state.view.version() > it) && has_all() {
+            return Step::Done(Arc::clone(&state.view));
+        }
+        if state.in_flight {
+            return Step::Await(state.finished.signal());
+        }
+        let due = state.last_try.map(|last| last + self.options.backoff);
+        if let Some(due) = due.filter(|due| known.is_some() && *due > now) {
+            return Step::Pause(due);
+        }
+        state.in_flight = true;
+        state.last_try = Some(now);
+        // A refresh requested from here on needs another request after this one.
+        state.is_stale = false;
+        Step::Run(Refresh {
+            metadata: self,
+            has_succeeded: false,
+        })
+    }
+
+    fn run(
+        &self,
+        topics: &[String],
+        refresh: Refresh<'_>,
+        confirmation: Confirmation,
+        stop: &StopSignal,
+    ) -> Result<Arc<ClusterView>, Error> {
+        let is_deleting = self.directory.is_deleting(topics, stop)?;
+        let existing = self.directory.existing_topics(topics, stop)?;
+        let (registered, response) = if existing.is_empty() {
+            (RegisteredBrokers::default(), FullMetadata::default())
+        } else {
+            let query = MetadataQuery {
+                finds_all: is_deleting,
+                is_doubtful: &|response: &FullMetadata| self.state.lock().doubts(response),
+                ..MetadataQuery::new(&existing, confirmation)
+            };
+            let (mut registered, mut response, _) = self.request(query, &CallEnd::at(stop))?;
+            // Other topics would stay in the view forever.
+            let wanted: BTreeSet<&String> = existing.iter().collect();
+            response
+                .basic
+                .topics
+                .retain(|topic| wanted.contains(&topic.topic));
+            if has_unregistered_leader(&response.basic, &registered) {
+                // The leader has registered since, and its registration contains its version.
+                registered = self.directory.brokers(stop)?;
+            }
+            self.elected
+                .correct(&mut response, &registered, &*self.directory, stop);
+            (registered, response)
+        };
+        let requested: BTreeSet<String> = topics.iter().cloned().collect();
+        let view = {
+            let mut state = self.state.lock();
+            let kept = state.kept.as_ref();
+            let is_kept = |topic: &str| kept.is_none_or(|kept| kept.contains(topic));
+            let is_kept = |topic: &str| !requested.contains(topic) && is_kept(topic);
+            let view = Arc::new(state.view.updated(response, &registered, is_kept));
+            state.view = Arc::clone(&view);
+            state
+                .least_epochs
+                .retain(|of, _| !requested.contains(of.topic()));
+            state.refreshed = requested;
+            state.first_confirmed = None;
+            state.last_success = Some(sync::now());
+            view
+        };
+        refresh.succeed();
+        Ok(view)
+    }
+
+    /// Requests metadata from the registered brokers, in rounds with increasing timeouts.
+    ///
+    /// A silent broker must not delay the request to one that has just started.
+    /// Also returns whether the response would pass [`Confirmation::Required`].
+    fn request(
+        &self,
+        mut query: MetadataQuery<'_>,
+        end: &CallEnd,
+    ) -> Result<(RegisteredBrokers, FullMetadata, bool), Error> {
+        let (longest, stop) = (self.options.socket_timeout, &end.stop);
+        let mut timeout = FIRST_TIMEOUT.min(longest);
+        let avoids_names =
+            !query.finds_all && !query.may_create && self.directory.may_create_topics();
+        query.finds_all |= avoids_names;
+        let mut has_followed = false;
+        loop {
+            let registered = self.directory.brokers(stop)?;
+            let mut round = MetadataRound {
+                directory: &*self.directory,
+                options: &self.options,
+                end,
+                order: &self.order,
+                query,
+                timeout,
+                has_timed_out: false,
+                is_confirmed: false,
+                foreign: Vec::new(),
+            };
+            match round.run(&registered) {
+                Err(_) if round.has_timed_out && timeout < longest => {
+                    timeout = (timeout * 4).min(longest);
+                }
+                Err(_)
+                    if !has_followed && self.directory.follow_successor(&round.foreign, stop) =>
+                {
+                    has_followed = true;
+                }
+                Err(error) => return Err(error),
+                Ok(mut response) => {
+                    if avoids_names {
+                        let listed = &mut response.basic.topics;
+                        listed.retain(|it| query.topics.contains(&it.topic));
+                    }
+                    self.directory.update(&response.basic.brokers);
+                    return Ok((registered, response, round.is_confirmed));
+                }
+            }
+        }
+    }
+
+    /// Returns an offset per partition that misses no message of its time or later. See [`TimeLookup::starts`].
+    pub(crate) fn offsets_for_times(
+        &self,
+        times: &BTreeMap<TopicPartition, OffsetTime>,
+        isolation: IsolationLevel,
+        options: &SimpleConsumerOptions,
+        stop: &StopSignal,
+    ) -> Result<FoundOffsets, Error> {
+        let partitions: Vec<_> = times.keys().cloned().collect();
+        if !partitions.is_empty() {
+            self.confirm(&topic_names(&partitions), Confirmation::Required, stop)?;
+        }
+        self.request_from_leaders(&partitions, options, stop, |leader, led| {
+            let times = led
+                .iter()
+                .filter_map(|of| Some((of.clone(), *times.get(of)?)));
+            TimeLookup::new(leader, isolation).starts(&times.collect())
+        })
+    }
+
+    /// Calls `request` with each leader and its share of `partitions`, in the calling thread. Joins the results.
+    ///
+    /// Waits up to the socket timeout for a new leader whose high watermark is still too low (KIP-207).
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NoLeader`], [`Error::Broker`] or [`Error::Partition`] if the request for any partition fails.
+    pub(crate) fn request_from_leaders<T>(
+        &self,
+        partitions: &[TopicPartition],
+        options: &SimpleConsumerOptions,
+        stop: &StopSignal,
+        request: impl Fn(
+            &SimpleConsumer,
+            &[TopicPartition],
+        ) -> Result<BTreeMap<TopicPartition, T>, Error>,
+    ) -> Result<BTreeMap<TopicPartition, T>, Error> {
+        let mut found = BTreeMap::new();
+        let deadline = sync::now() + options.socket_timeout;
+        let mut rounds = 1;
+        loop {
+            let missing = partitions.iter().filter(|of| !found.contains_key(*of));
+            let missing: Vec<_> = missing.cloned().collect();
+            if missing.is_empty() {
+                return Ok(found);
+            }
+            let Err(error) = self.with_leaders(missing, options, stop, |leader, led| {
+                request(leader, led).map(|results| found.extend(results))
+            }) else {
+                return Ok(found);
+            };
+            let may_retry = match &error {
+                Error::Partition {
+                    code: ErrorCode::OffsetNotAvailable,
+                    ..
+                } => sync::now() < deadline && stop.pause(UNAVAILABLE_PAUSE),
+                error if can_have_moved(error) => {
+                    self.request_refresh();
+                    rounds += 1;
+                    rounds <= LOOKUP_ROUNDS && !stop.is_stopped()
+                }
+                _ => false,
+            };
+            if !may_retry {
+                return Err(error);
+            }
+        }
+    }
+
+    fn with_leaders(
+        &self,
+        partitions: Vec<TopicPartition>,
+        options: &SimpleConsumerOptions,
+        stop: &StopSignal,
+        mut call: impl FnMut(&SimpleConsumer, &[TopicPartition]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let view = self.view_of(&partitions, stop)?;
+        let mut by_leader: BTreeMap<&Broker, Vec<_>> = BTreeMap::new();
+        for topic_partition in partitions {
+            match view.leader(&topic_partition) {
+                Some(leader) => by_leader.entry(leader).or_default().push(topic_partition),
+                None => return Err(Error::NoLeader { topic_partition }),
+            }
+        }
+        for (leader, led) in by_leader {
+            let options = SimpleConsumerOptions {
+                broker_version: view.broker_version(leader.id),
+                ..options.clone()
+            };
+            options.check()?;
+            let pool = self.directory.connections();
+            pool.lend(leader, options.clone(), &CallEnd::at(stop), |channel| {
+                let client = SimpleConsumer::over(channel, leader.address.clone(), options);
+                let result = call(&client, &led);
+                (client.into_channel(), result)
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether a request to a leader can have failed because another broker leads now.
+fn can_have_moved(error: &Error) -> bool {
+    match error {
+        Error::Partition { code, .. } => means_stale(*code),
+        Error::Broker { .. } | Error::Response { .. } | Error::NoLeader { .. } => true,
+        _ => false,
+    }
+}
+
+/// Whether a leader in the response was not registered when the registrations were read.
+fn has_unregistered_leader(response: &MetadataResponse, registered: &RegisteredBrokers) -> bool {
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let mut leaders = partitions.filter_map(|partition| partition.leader);
+    leaders.any(|leader| !registered.versions.contains_key(&leader))
+}
+
+/// The next step towards a new view.
+enum Step<'a> {
+    /// The caller runs the refresh.
+    Run(Refresh<'a>),
+    /// Another thread has finished one.
+    Done(Arc<ClusterView>),
+    Pause(Instant),
+    Await(StopSignal),
+}
+
+/// The refresh in flight. Its drop wakes the threads that wait for it, even after an error or a panic.
+struct Refresh<'a> {
+    metadata: &'a ClusterMetadata,
+    has_succeeded: bool,
+}
+
+impl Refresh<'_> {
+    fn succeed(mut self) {
+        self.has_succeeded = true;
+    }
+}
+
+impl Drop for Refresh<'_> {
+    fn drop(&mut self) {
+        let mut state = self.metadata.state.lock();
+        state.in_flight = false;
+        state.is_stale |= !self.has_succeeded;
+        mem::replace(&mut state.finished, Stopper::new()).stop();
+    }
+}
+
+#[cfg(test)]
+mod tests;

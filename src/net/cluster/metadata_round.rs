@@ -1,0 +1,248 @@
+//! Requests metadata from one broker after the other.
+
+mod quorum;
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::cluster::Broker;
+use crate::error::Error;
+use crate::net::broker::canceller::CallEnd;
+use crate::net::broker::cluster_identity::ForeignBroker;
+use crate::net::broker::protocol_version::ProtocolVersion;
+use crate::net::broker::request_channel::RequestChannel;
+use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
+use crate::net::cluster::broker_order::{BrokerOrder, is_refused, is_timeout};
+use crate::net::cluster::cluster_metadata::ClusterMetadataOptions;
+use crate::net::cluster::metadata_round::quorum::{Opinion, Quorum};
+use crate::protocol::{
+    FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
+};
+
+/// The version that all brokers from 0.8.0 on support.
+const OLDEST: i16 = 0;
+
+/// The first version with `allow_auto_topic_creation` (0.11, KAFKA-5291).
+const FIRST_WITHOUT_CREATION: i16 = 4;
+
+/// Whether metadata needs the response of a second broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Confirmation {
+    /// Only if it contradicts what the client knows.
+    IfDoubtful,
+    /// Unless no other broker responds.
+    IfReachable,
+    /// Unless ZooKeeper lists the only broker that responds, or the others refuse connections.
+    Required,
+}
+
+/// What to request, and when to believe a response.
+#[derive(Clone, Copy)]
+pub(super) struct MetadataQuery<'a> {
+    /// Before 0.11, a broker with `auto.create.topics.enable` creates missing ones.
+    pub(super) topics: &'a [String],
+    /// Whether to request all topics instead, which never creates one.
+    pub(super) finds_all: bool,
+    /// Whether later brokers may create missing topics too.
+    pub(super) may_create: bool,
+    pub(super) confirmation: Confirmation,
+    /// Whether a response contradicts what is known. A broker that is cut off from its cluster sends such ones.
+    pub(super) is_doubtful: &'a dyn Fn(&FullMetadata) -> bool,
+}
+
+impl<'a> MetadataQuery<'a> {
+    pub(super) fn new(topics: &'a [String], confirmation: Confirmation) -> Self {
+        Self {
+            topics,
+            finds_all: false,
+            may_create: false,
+            confirmation,
+            is_doubtful: &|_| false,
+        }
+    }
+}
+
+/// Sends the request to each broker once, in random order, until the responses suffice.
+pub(super) struct MetadataRound<'a> {
+    pub(super) directory: &'a dyn BrokerDirectory,
+    pub(super) options: &'a ClusterMetadataOptions,
+    pub(super) end: &'a CallEnd,
+    pub(super) order: &'a BrokerOrder,
+    pub(super) query: MetadataQuery<'a>,
+    /// For connecting to one broker, and again for its response.
+    pub(super) timeout: Duration,
+    /// Whether a broker did not respond in time.
+    pub(super) has_timed_out: bool,
+    /// Whether the result would also have passed [`Confirmation::Required`].
+    pub(super) is_confirmed: bool,
+    /// The brokers of other clusters, if none of ours has responded.
+    pub(super) foreign: Vec<ForeignBroker>,
+}
+
+impl MetadataRound<'_> {
+    /// Returns the response that the [`Quorum`] chooses, or the first one that needs no confirmation.
+    pub(super) fn run(&mut self, registered: &RegisteredBrokers) -> Result<FullMetadata, Error> {
+        let mut queue = VecDeque::from(self.order.sort(&registered.brokers));
+        let (mut tried, mut failures) = (Vec::new(), Vec::new());
+        let mut quorum = Quorum::default();
+        while let Some(broker) = queue.pop_front().filter(|_| !quorum.is_complete()) {
+            if self.end.is_reached() {
+                return Err(Error::Closed);
+            }
+            let response = self.request(&broker, self.version_of(&broker, registered));
+            self.order.note(broker.id, &response);
+            tried.push(broker.address.clone());
+            let response = match response {
+                Ok(response) => response,
+                Err(Error::Closed) => return Err(Error::Closed),
+                Err(error) => {
+                    self.has_timed_out |= is_timeout(&error);
+                    log::debug!("no metadata from broker {broker}: {}", error.chain());
+                    failures.push((broker, error));
+                    continue;
+                }
+            };
+            let is_doubtful = (self.query.is_doubtful)(&response);
+            if !is_doubtful && self.query.confirmation == Confirmation::IfDoubtful {
+                return Ok(response);
+            }
+            let listed = response.basic.brokers.clone();
+            // A bootstrap server has no real id.
+            let same = listed.iter().find(|it| it.address == broker.address);
+            let id = Some(same.map_or(broker.id, |it| it.id)).filter(|id| *id >= 0);
+            quorum.add(Opinion::new(id, response, is_doubtful));
+            // The directory may have its list from a broker that is cut off.
+            if !self.directory.is_authoritative() {
+                enqueue(listed, &mut queue);
+            }
+            let is_done = |it: &Broker| quorum.has_heard(it.id) || tried.contains(&it.address);
+            // A silent address that no broker lists would delay each request.
+            let is_hopeless = |it: &Broker| !quorum.lists(it.id) && self.order.is_last(it.id);
+            queue.retain(|it| !is_done(it) && !is_hopeless(it));
+            queue
+                .make_contiguous()
+                .sort_by_key(|it| !quorum.lists(it.id));
+        }
+        self.conclude(quorum, failures, registered)
+    }
+
+    fn conclude(
+        &mut self,
+        quorum: Quorum,
+        mut failures: Vec<(Broker, Error)>,
+        registered: &RegisteredBrokers,
+    ) -> Result<FullMetadata, Error> {
+        // By id, so that the error does not depend on the random order.
+        failures.sort_by_key(|(broker, _)| broker.id);
+        let brokers = if quorum.is_empty() {
+            let errors = failures.iter().map(|(_, error)| error);
+            self.foreign = ForeignBroker::among(errors);
+            let addresses = registered.brokers.iter().map(|it| it.address.to_string());
+            addresses.collect()
+        } else {
+            // A broker that may be running can have replaced the responding one as leader.
+            failures.retain(|(broker, error)| quorum.lists(broker.id) && !is_refused(error));
+            self.is_confirmed = self.directory.is_authoritative() || failures.is_empty();
+            let accepts_single =
+                self.is_confirmed || self.query.confirmation != Confirmation::Required;
+            if let Some(response) = quorum.decide(accepts_single) {
+                return Ok(response);
+            }
+            vec![String::from("a second broker that confirms the metadata")]
+        };
+        let source = failures.into_iter().next();
+        Err(Error::Metadata {
+            topics: self.query.topics.to_vec(),
+            brokers,
+            source: source.map(|(_, error)| Box::new(error)),
+        })
+    }
+
+    fn version_of(&self, broker: &Broker, registered: &RegisteredBrokers) -> ProtocolVersion {
+        // A broker that only a response lists counts as old as the oldest registered one.
+        let is_registered = registered.brokers.iter().any(|it| it.id == broker.id);
+        let oldest = || {
+            registered
+                .versions
+                .values()
+                .min()
+                .filter(|_| !is_registered)
+        };
+        let registration = registered.versions.get(&broker.id).or_else(oldest);
+        let version = ProtocolVersion::of_registration(registration.copied());
+        // The oldest versions have no cluster id, and only a login with Kerberos.
+        if self.directory.identity().id().is_some() || self.options.security.protocol().has_login()
+        {
+            version
+        } else {
+            version.without_probe()
+        }
+    }
+
+    fn request(&self, broker: &Broker, version: ProtocolVersion) -> Result<FullMetadata, Error> {
+        let options = self.options.for_channel(version, self.timeout);
+        let (query, pool) = (self.query, self.directory.connections());
+        let topics = if query.finds_all { &[] } else { query.topics };
+        pool.call(broker, options, self.end, |channel| {
+            let ours = FullMetadataRequest::VERSIONS;
+            let version = match channel.common_version::<FullMetadataRequest>(ours)? {
+                common @ FIRST_WITHOUT_CREATION.. => common,
+                _ => OLDEST,
+            };
+            let mut response = FullMetadata::default();
+            request_in_parts(channel, version, topics, query.may_create, &mut response)?;
+            // The client may not have had an id before.
+            let found = response.basic.cluster_id.as_deref();
+            let checked = pool.cluster.check(&broker.address, found);
+            checked.inspect_err(|_| channel.disconnect())?;
+            Ok(response)
+        })
+    }
+}
+
+/// Adds the `listed` brokers. Each takes the place of a bootstrap server with its address.
+fn enqueue(listed: Vec<Broker>, queue: &mut VecDeque<Broker>) {
+    for broker in listed {
+        match queue.iter_mut().find(|it| it.address == broker.address) {
+            Some(queued) => *queued = broker,
+            None => queue.push_back(broker),
+        }
+    }
+}
+
+/// Requests all topics together, or in smaller parts if the whole request fails.
+///
+/// A 0.8 broker fails it because of a single topic.
+fn request_in_parts(
+    channel: &mut RequestChannel,
+    version: i16,
+    topics: &[String],
+    may_create: bool,
+    response: &mut FullMetadata,
+) -> Result<(), Error> {
+    let request = MetadataRequest {
+        topics: Some(topics.to_vec()).filter(|topics| !topics.is_empty()),
+        allow_auto_topic_creation: may_create,
+    };
+    let part = channel.call(&FullMetadataRequest(request), version)?;
+    if topics.len() > 1 && has_failed(&part.basic) {
+        let (left, right) = topics.split_at(topics.len() / 2);
+        request_in_parts(channel, version, left, may_create, response)?;
+        return request_in_parts(channel, version, right, may_create, response);
+    }
+    response.basic.cluster_id = part.basic.cluster_id;
+    response.basic.controller = part.basic.controller;
+    response.basic.racks.extend(part.basic.racks);
+    response.basic.brokers.extend(part.basic.brokers);
+    response.basic.topics.extend(part.basic.topics);
+    response.topic_ids.extend(part.topic_ids);
+    response.leader_epochs.extend(part.leader_epochs);
+    Ok(())
+}
+
+/// Whether the whole request failed. One illegal topic name suffices.
+fn has_failed(response: &MetadataResponse) -> bool {
+    response.brokers.is_empty()
+        && !response.topics.is_empty()
+        && response.topics.iter().all(|topic| topic.error.is_some())
+}

@@ -1,0 +1,17 @@
+//! Finds the brokers of the cluster, and the leaders of its partitions.
+//!
+//! ```text
+//!  BrokerDirectory ---> MetadataRound ---> Quorum ---> ClusterMetadata ---> ClusterView
+//! ```
+//!
+//! - `cluster_metadata`, `cluster_view`: the refresh of the leaders, and its result
+//! - `metadata_round`: requests metadata from several brokers, and chooses between their responses
+//! - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
+//! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
+
+pub(crate) mod bootstrap_directory;
+pub(crate) mod broker_directory;
+pub(crate) mod broker_order;
+pub(crate) mod cluster_metadata;
+pub(crate) mod cluster_view;
+pub(crate) mod metadata_round;
