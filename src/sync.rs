@@ -1,18 +1,25 @@
-//! Locks, atomics, threads and the clock of the code that the checkers run.
+//! Locks, atomics, threads, sockets and the clock of the code that the checkers run.
 //!
 //! Tests replace them by those of `tests::simulation`, where a seed chooses the order of threads.
 
 #[cfg(test)]
 pub(crate) use crate::tests::simulation::{
     AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, RawThread,
-    now, receive, receive_or_stop, thread_id,
+    now, random, receive, receive_or_stop, thread_id,
 };
 #[cfg(not(test))]
 pub(crate) use {
     parking_lot::{Condvar, Mutex, MutexGuard},
-    real::{RawThread, now, receive, receive_or_stop, thread_id},
+    real::{RawThread, now, random, receive, receive_or_stop, thread_id},
     std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize},
 };
+
+#[cfg(all(test, feature = "embedded"))]
+pub(crate) use crate::tests::simulation::{TcpListener, TcpStream};
+#[cfg(all(not(test), feature = "embedded"))]
+pub(crate) use std::net::TcpListener;
+#[cfg(not(all(test, feature = "embedded")))]
+pub(crate) use std::net::TcpStream;
 
 /// Identifies a thread. Unlike the id of the standard library, it is cheap enough for each message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +27,7 @@ pub(crate) struct ThreadId(pub(crate) usize);
 
 pub(crate) mod real {
     use std::cell::Cell;
+    use std::hash::{BuildHasher, RandomState};
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Instant;
     use std::{io, thread};
@@ -54,6 +62,11 @@ pub(crate) mod real {
     #[inline]
     pub(crate) fn now() -> Instant {
         Instant::now()
+    }
+
+    /// Returns a random number, which is not fit for secrets.
+    pub(crate) fn random() -> u64 {
+        RandomState::new().hash_one(())
     }
 
     /// Waits for a message until `deadline`.

@@ -15,7 +15,8 @@ static RANKS: Mutex<Ranks> = Mutex::new(Ranks {
     by_address: BTreeMap::new(),
 });
 
-struct Ranks {
+#[derive(Default)]
+pub(crate) struct Ranks {
     outcomes: i64,
     /// The number of the last outcome. Negative for a success.
     by_address: BTreeMap<SocketAddr, i64>,
@@ -23,14 +24,12 @@ struct Ranks {
 
 /// Puts the latest success first and the latest failure last. Unknown addresses keep their order.
 pub(crate) fn sort(addresses: &mut [SocketAddr]) {
-    let ranks = RANKS.lock();
-    addresses.sort_by_key(|it| ranks.by_address.get(it).copied().unwrap_or(0));
+    with_ranks(|ranks| addresses.sort_by_key(|it| ranks.by_address.get(it).copied().unwrap_or(0)));
 }
 
 /// Returns whether the last connection to `address` has succeeded.
 pub(crate) fn has_worked(address: SocketAddr) -> bool {
-    let ranks = RANKS.lock();
-    ranks.by_address.get(&address).is_some_and(|it| *it < 0)
+    with_ranks(|ranks| ranks.by_address.get(&address).is_some_and(|it| *it < 0))
 }
 
 pub(crate) fn put_first(address: SocketAddr) {
@@ -42,13 +41,25 @@ pub(crate) fn put_last(address: SocketAddr) {
 }
 
 fn record(address: SocketAddr, sign: i64) {
-    let mut ranks = RANKS.lock();
-    if ranks.by_address.len() >= MAX_ADDRESSES {
-        ranks.by_address.clear();
+    with_ranks(|ranks| {
+        if ranks.by_address.len() >= MAX_ADDRESSES {
+            ranks.by_address.clear();
+        }
+        ranks.outcomes = ranks.outcomes.saturating_add(1);
+        let rank = sign * ranks.outcomes;
+        ranks.by_address.insert(address, rank);
+    });
+}
+
+fn with_ranks<T>(mut action: impl FnMut(&mut Ranks) -> T) -> T {
+    #[cfg(all(test, feature = "embedded"))]
+    {
+        use crate::tests::simulation::{host, in_network};
+        if let Some(result) = in_network(|it| action(it.ranks.entry(host()).or_default())) {
+            return result;
+        }
     }
-    ranks.outcomes = ranks.outcomes.saturating_add(1);
-    let rank = sign * ranks.outcomes;
-    ranks.by_address.insert(address, rank);
+    action(&mut RANKS.lock())
 }
 
 #[cfg(test)]

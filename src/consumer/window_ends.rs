@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -15,6 +15,7 @@ use crate::net::{
     ClusterMetadata, FoundOffset, OffsetMap, SimpleConsumer, SimpleConsumerOptions, TimeLookup,
 };
 use crate::protocol::OffsetTime;
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// Pause between two lookups while a transaction is open.
@@ -84,7 +85,7 @@ impl WindowEnds {
                 break;
             };
             let (waited, offset) = (
-                since.get_or_insert_with(Instant::now).elapsed(),
+                sync::now() - *since.get_or_insert_with(sync::now),
                 end.found.offset,
             );
             if waited >= self.config.stop_wait() {

@@ -1,10 +1,11 @@
 //! The thread that accepts the connections of a server.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::error::Error;
+use crate::sync::{TcpListener, TcpStream};
 use crate::thread::ShutdownableThread;
 
 /// Pause after a failed accept, e.g. when the process has too many open files.

@@ -6,8 +6,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use crate::cluster::{BrokerAddress, OFFSETS_TOPIC, TopicPartition};
 use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder};
 use crate::embedded::broker::broker_server::BrokerServer;
@@ -34,6 +32,7 @@ use crate::embedded::transactions::{TransactionId, Transactions};
 use crate::embedded::zookeeper::EmbeddedZooKeeper;
 use crate::error::Error;
 use crate::protocol::{MessageSet, MessageSetBuilder, NewMessage, RequiredAcks};
+use crate::sync::Mutex;
 use crate::thread::ShutdownableThread;
 
 /// Interval of the controller's periodic tasks.
@@ -627,7 +626,7 @@ impl EmbeddedCluster {
             })
     }
 
-    fn handler(&self, id: i32) -> RequestHandler {
+    pub(crate) fn handler(&self, id: i32) -> RequestHandler {
         RequestHandler::new(id, Arc::clone(&self.shared), Arc::clone(&self.controller))
     }
 }

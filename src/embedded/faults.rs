@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 
 use crate::error::ErrorCode;
+use crate::sync::Condvar;
 use crate::thread::StopSignal;
 
 /// A type of request.

@@ -71,8 +71,6 @@ pub use zookeeper::{
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::deprecated::AnswerFault;
-#[cfg(test)]
-pub(crate) use broker::control::consumer_group::ConsumerGroup;
 pub use broker_version::BrokerVersion;
 pub use cluster_builder::ClusterBuilder;
 pub use cluster_description::{BrokerDescription, ClusterDescription, PartitionDescription};

@@ -1,7 +1,9 @@
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 
 use socket2::{Domain, Socket, Type};
+
+use crate::sync::TcpListener;
 
 const BACKLOG: i32 = 128;
 
@@ -11,18 +13,26 @@ const BACKLOG: i32 = 128;
 #[derive(Debug)]
 pub(crate) struct ReservedPort {
     address: SocketAddr,
-    _bound: Socket,
+    /// `None` in a simulation.
+    _bound: Option<Socket>,
 }
 
 impl ReservedPort {
     /// Reserves a port. 0 selects any free port.
     pub(crate) fn new(port: u16) -> io::Result<Self> {
+        #[cfg(test)]
+        if let Some(address) = crate::tests::simulation::in_network(|it| it.reserve(port)) {
+            return Ok(Self {
+                address,
+                _bound: None,
+            });
+        }
         let bound = bind(SocketAddr::from((Ipv4Addr::LOCALHOST, port)))?;
         let address = bound.local_addr()?.as_socket();
         let address = address.ok_or(io::ErrorKind::AddrNotAvailable)?;
         Ok(Self {
             address,
-            _bound: bound,
+            _bound: Some(bound),
         })
     }
 
@@ -36,6 +46,10 @@ impl ReservedPort {
 
     /// Starts to listen. Fails if a listener exists already.
     pub(crate) fn listen(&self) -> io::Result<TcpListener> {
+        #[cfg(test)]
+        if let Some(listener) = TcpListener::in_memory(self.port()) {
+            return Ok(listener);
+        }
         let socket = bind(self.address)?;
         socket.listen(BACKLOG)?;
         Ok(socket.into())

@@ -36,7 +36,7 @@ macro_rules! events {
         )+}
 
         impl Event {
-            pub(super) fn level(&self) -> log::Level {
+            pub(crate) fn level(&self) -> log::Level {
                 match self {
                     $(Self::$event { .. } => log::Level::$level,)+
                 }

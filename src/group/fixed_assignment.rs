@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, never, select};
+use crossbeam_channel::{Receiver, never};
 
 use crate::error::Error;
 use crate::group::connector_state::ConnectorState;
@@ -29,15 +29,9 @@ impl Rebalancer for FixedAssignment {
 
     fn run(mut self: Box<Self>) {
         let events = self.zk_events.take().unwrap_or_else(never);
-        let stop = self.delivery.stop.clone();
-        loop {
-            select! {
-                recv(events) -> event => match event {
-                    Ok(ZkEvent::Session(event)) => self.report(&event),
-                    Ok(_) => {}
-                    Err(_) => return,
-                },
-                recv(stop.receiver()) -> _ => return,
+        while let Some(event) = self.delivery.stop.receive(&events) {
+            if let ZkEvent::Session(event) = event {
+                self.report(&event);
             }
         }
     }

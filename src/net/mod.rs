@@ -90,4 +90,4 @@ pub(crate) use coordinator::{
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
-pub(crate) use tests::{fake_broker, memory_socket};
+pub(crate) use tests::fake_broker;

@@ -1,7 +1,6 @@
 //! The clients with recorded responses of a 0.8.2.2 broker.
 
 pub(crate) mod fake_broker;
-pub(crate) mod memory_socket;
 
 use std::io::Write;
 use std::sync::Arc;

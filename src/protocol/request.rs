@@ -12,7 +12,7 @@ use crate::protocol::reader::Reader;
 use crate::protocol::writer::Writer;
 
 /// The body of a request.
-pub(crate) trait Request: Field {
+pub(crate) trait Request: Field + 'static {
     /// The name of the API, for errors and logs.
     const API: &'static str;
     /// The API key.
@@ -38,7 +38,7 @@ pub(crate) trait Request: Field {
 }
 
 /// The body of a response.
-pub(crate) trait Response: Field {
+pub(crate) trait Response: Field + 'static {
     type Request: Request;
 
     /// Reads a body in the layout of `version`. Ignores bytes after it.

@@ -15,6 +15,7 @@ use crate::security::login::Login;
 use crate::security::login_pauses::{LoginPauses, Rejection};
 use crate::security::oauth::{SharedToken, TokenCallback};
 use crate::security::properties::Properties;
+use crate::sync;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -94,10 +95,10 @@ impl Security {
     /// Reads the files again after a failure, at most once per minute.
     pub(crate) fn reload(&self) {
         let mut reloaded = self.0.reloaded.lock();
-        if reloaded.is_some_and(|time| time.elapsed() < RELOAD_INTERVAL) {
+        if reloaded.is_some_and(|time| sync::now() - time < RELOAD_INTERVAL) {
             return;
         }
-        *reloaded = Some(Instant::now());
+        *reloaded = Some(sync::now());
         drop(reloaded);
         let had_login = self.credentials().zookeeper.has_login();
         match Credentials::load(self.0.protocol, &self.0.properties) {

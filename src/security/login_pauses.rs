@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::security::login::Mechanism;
+use crate::sync;
 
 const SHORTEST: Duration = Duration::from_secs(1);
 const LONGEST: Duration = Duration::from_secs(60);
@@ -33,10 +34,10 @@ impl LoginPauses {
     /// Repeats the last error during a pause. Admits only one caller after it.
     pub(crate) fn admit(&self, address: &BrokerAddress) -> Result<(), Error> {
         if let Some(pause) = self.0.lock().get_mut(address) {
-            if pause.start.elapsed() < pause.length {
+            if sync::now() - pause.start < pause.length {
                 return Err(pause.rejection.error(address));
             }
-            pause.start = Instant::now();
+            pause.start = sync::now();
         }
         Ok(())
     }
@@ -47,7 +48,7 @@ impl LoginPauses {
         let length = pauses
             .get(address)
             .map_or(SHORTEST, |last| LONGEST.min(last.length * 2));
-        let (error, start) = (rejection.error(address), Instant::now());
+        let (error, start) = (rejection.error(address), sync::now());
         pauses.insert(
             address.clone(),
             LoginPause {

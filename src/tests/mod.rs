@@ -6,6 +6,7 @@
 //! - `mutated_bytes`: damaged input for all decoders
 //! - `own_process`: measures the memory of a test in another process
 //! - `search`: the seeds of the checkers, and the shrinking of a failure
+//! - `simulated`: named tests of whole clients and clusters, on the simulated clock and network
 //! - `simulation`: runs threads in an order that a seed chooses
 
 mod checker;
@@ -16,4 +17,6 @@ mod memory_bound;
 pub(crate) mod mutated_bytes;
 mod own_process;
 mod search;
+#[cfg(feature = "embedded")]
+mod simulated;
 pub(crate) mod simulation;

@@ -44,7 +44,7 @@ impl ZkClient {
     /// [`Error::ZooKeeper`]: no server can be reached.
     pub(crate) fn connect(config: ZkConfig) -> Result<(Arc<Self>, Receiver<ZkEvent>), Error> {
         #[cfg(all(test, feature = "embedded"))]
-        if let Some(connected) = crate::zk::tests::in_memory::PREPARED.take() {
+        if let Some(connected) = crate::zk::tests::in_memory::connect(&config) {
             return Ok(connected);
         }
         let (session, receiver) = ZkSession::new(config)?;

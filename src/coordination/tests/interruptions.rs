@@ -176,7 +176,7 @@ fn interrupt<T: PartialEq + Send + 'static>(
         zookeeper.with(|server| other(server, path));
         zookeeper.run_for(SESSION_TIMEOUT);
         let result = calling.join().unwrap();
-        let data = zookeeper.with(|it| it.node(path).map_or(MISSING, |node| node.0).to_owned());
+        let data = zookeeper.with(|it| it.node(path).map_or(MISSING.into(), |node| node.0));
         (result, data)
     };
     // A session must end between two steps of the caller, which few orders do.

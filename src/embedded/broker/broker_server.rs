@@ -2,10 +2,8 @@
 
 use std::io;
 use std::io::{BufReader, Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 use std::sync::Arc;
-
-use parking_lot::Mutex;
 
 use crate::cluster::BrokerAddress;
 use crate::embedded::acceptor::Acceptor;
@@ -16,6 +14,7 @@ use crate::embedded::faults::BrokerFaults;
 use crate::embedded::reserved_port::ReservedPort;
 use crate::error::Error;
 use crate::protocol::Reader;
+use crate::sync::{Mutex, TcpStream};
 use crate::thread::{ShutdownableThread, StopSignal};
 
 /// Size of the shortest token of a login. Requests with a header are longer.

@@ -1,7 +1,6 @@
 //! The receiving side of a connection.
 
 use std::io::{BufReader, Read};
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use crate::embedded::zookeeper::server::Server;
 use crate::embedded::zookeeper::wire::jute::{RecordReader, RecordWriter};
 use crate::embedded::zookeeper::wire::reply;
 use crate::embedded::zookeeper::wire::request::{ClientRequest, ConnectRequest, op_code};
+use crate::sync::TcpStream;
 
 /// `jute.maxbuffer`: a longer frame closes the connection.
 const MAX_FRAME: usize = 0xf_ffff;

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
-use parking_lot::Mutex;
 
 use crate::embedded::acceptor::Acceptor;
 use crate::embedded::reserved_port::ReservedPort;
@@ -13,6 +12,7 @@ use crate::embedded::zookeeper::local_session::LocalSession;
 use crate::embedded::zookeeper::options::EmbeddedZooKeeperOptions;
 use crate::embedded::zookeeper::server::Server;
 use crate::error::Error;
+use crate::sync::Mutex;
 use crate::thread::ShutdownableThread;
 
 /// A ZooKeeper server inside the process, for development and tests.
@@ -21,7 +21,7 @@ use crate::thread::ShutdownableThread;
 /// deletes the nodes, unless the options name a data folder.
 #[derive(Debug)]
 pub struct EmbeddedZooKeeper {
-    server: Arc<Server>,
+    pub(crate) server: Arc<Server>,
     port: ReservedPort,
     running: Mutex<ServerThreads>,
 }

@@ -47,6 +47,7 @@ pub(crate) use {
     data::session::EventSink,
     data::transaction::{Operation, WriteOutcome},
     data::watch_manager::WatchType,
+    server::Server as EmbeddedServer,
 };
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -16,6 +16,7 @@ use crate::embedded::zookeeper::data::session::{EventSink, OpenSession};
 use crate::embedded::zookeeper::faults::Faults;
 use crate::embedded::zookeeper::options::EmbeddedZooKeeperOptions;
 use crate::embedded::zookeeper::outbox::{ConnectionInfo, Outbox};
+use crate::sync::TcpStream;
 use crate::thread::{ShutdownableThread, StopSignal};
 
 /// The state that the threads of a server share.

@@ -4,6 +4,7 @@
 //! Any broker can name the leaders.
 
 use std::collections::{BTreeMap, HashMap};
+use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,7 +39,7 @@ pub(crate) struct LeaderFinder {
     context: FetchContext,
     /// All partitions that the member owns.
     infos: Vec<Arc<PartitionTopicInfo>>,
-    fetchers: HashMap<FetcherKey, FetcherThread>,
+    fetchers: BTreeMap<FetcherKey, FetcherThread>,
     /// The last fetcher of each partition. Prevents two fetchers for one partition.
     places: HashMap<TopicPartition, FetcherKey>,
     silent_brokers: SilentBrokers,
@@ -157,7 +158,7 @@ impl LeaderFinder {
         Self {
             context,
             infos,
-            fetchers: HashMap::new(),
+            fetchers: BTreeMap::new(),
             places: HashMap::new(),
             silent_brokers: SilentBrokers::new(),
             confirmed: sync::now(),
@@ -237,8 +238,12 @@ impl LeaderFinder {
 
     /// Stops fetchers that have no partitions or have died. The partitions of a dead one are leaderless again.
     fn stop_idle_fetchers(&mut self) {
-        for (_, idle) in self.fetchers.extract_if(|_, it| !it.is_needed()) {
-            self.context.leaderless.add(idle.retire());
+        for (key, fetcher) in mem::take(&mut self.fetchers) {
+            if fetcher.is_needed() {
+                self.fetchers.insert(key, fetcher);
+            } else {
+                self.context.leaderless.add(fetcher.retire());
+            }
         }
     }
 

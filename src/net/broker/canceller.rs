@@ -1,11 +1,11 @@
 //! Cancels the network calls of one client from another thread.
 
 use std::mem;
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::sync::{self, Condvar, Mutex, MutexGuard};
+use crate::sync::{self, Condvar, Mutex, MutexGuard, TcpStream};
 use crate::thread::StopSignal;
 
 /// A handle that ends a blocked connect, write or read of another thread.

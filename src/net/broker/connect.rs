@@ -1,7 +1,7 @@
 //! Resolves a broker's host name and connects to it, with a timeout and cancellation.
 
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -10,6 +10,7 @@ use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
 use crate::cluster::BrokerAddress;
 use crate::net::broker::canceller::Canceller;
+use crate::sync::{self, TcpStream};
 
 /// The longest time to block without checking for a cancellation.
 const SLICE: Duration = Duration::from_millis(50);
@@ -27,17 +28,17 @@ pub(super) fn resolve(
     if let Some(targets) = crate::cluster::address_order::tests::addresses_of(address) {
         return Ok(targets);
     }
-    #[cfg(test)]
-    if crate::net::memory_socket::BROKER.with_borrow(Option::is_some) {
-        return Ok(vec![SocketAddr::from(([127, 0, 0, 1], address.port))]);
+    #[cfg(all(test, feature = "embedded"))]
+    if let Some(resolved) = crate::tests::simulation::in_network(|it| it.resolve(address)) {
+        return resolved;
     }
     if let Ok(ip) = address.host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(ip, address.port)]);
     }
-    let deadline = Instant::now() + timeout;
+    let deadline = sync::now() + timeout;
     let response = start_resolver(address)?;
     loop {
-        let now = Instant::now();
+        let now = sync::now();
         if now >= deadline {
             return Err(io::Error::new(
                 ErrorKind::TimedOut,
@@ -77,7 +78,11 @@ pub(super) fn connect(
     timeout: Duration,
     canceller: &Canceller,
 ) -> io::Result<TcpStream> {
-    let deadline = Instant::now() + timeout;
+    let deadline = sync::now() + timeout;
+    #[cfg(all(test, feature = "embedded"))]
+    if let Some(socket) = TcpStream::in_memory(target, deadline, |it| canceller.pause(it)) {
+        return socket;
+    }
     let socket = Socket::new(
         Domain::for_address(target),
         Type::STREAM,
@@ -89,7 +94,7 @@ pub(super) fn connect(
     }
     socket.set_keepalive(true)?;
     socket.set_tcp_nodelay(true)?;
-    let slice = SLICE.min(deadline.saturating_duration_since(Instant::now()));
+    let slice = SLICE.min(deadline.saturating_duration_since(sync::now()));
     match socket.connect_timeout(&SockAddr::from(target), slice) {
         Ok(()) => {}
         // Without an OS error, only the slice is over and the attempt continues.
@@ -111,7 +116,7 @@ fn await_connection(socket: &Socket, deadline: Instant, canceller: &Canceller) -
         if let Some(error) = socket.take_error()? {
             return Err(error);
         }
-        let now = Instant::now();
+        let now = sync::now();
         if now >= deadline {
             return Err(io::Error::new(ErrorKind::TimedOut, "not connected in time"));
         }
@@ -150,6 +155,10 @@ mod tests {
         let target = listener.local_addr().unwrap();
         let timeout = Duration::from_secs(20);
         let stream = connect(target, 100_000, timeout, &Canceller::new()).unwrap();
+        #[cfg(feature = "embedded")]
+        let TcpStream::Real(stream) = stream else {
+            panic!("a simulated socket")
+        };
         assert!(stream.nodelay().unwrap());
         let socket = Socket::from(stream);
         assert!(socket.keepalive().unwrap());

@@ -610,10 +610,6 @@ impl RequestChannel {
     }
 
     fn open_transport(&mut self, target: SocketAddr) -> Result<Transport, Error> {
-        #[cfg(test)]
-        if let Some(socket) = crate::net::memory_socket::MemorySocket::open(&self.canceller) {
-            return Ok(Transport::Memory(socket));
-        }
         #[cfg(feature = "security")]
         let transport = self.open_securely(target)?;
         #[cfg(not(feature = "security"))]

@@ -3,8 +3,6 @@
 use std::fmt;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use crate::cluster::BrokerAddress;
 use crate::config::BrokerAddressMap;
 use crate::error::Error;
@@ -18,6 +16,7 @@ use crate::protocol::{
     ProduceResponse, Request, codec_of, convert,
 };
 use crate::security::Security;
+use crate::sync::Mutex;
 
 /// The first version of Produce that may contain zstd (KIP-110).
 const FIRST_WITH_ZSTD: i16 = 7;

@@ -30,8 +30,6 @@ pub(super) enum Transport {
     Plain(DeadlineSocket),
     #[cfg(feature = "security")]
     Tls(Box<tls_socket::TlsSocket>),
-    #[cfg(test)]
-    Memory(crate::net::memory_socket::MemorySocket),
 }
 
 impl Transport {
@@ -41,8 +39,6 @@ impl Transport {
             Self::Plain(socket) => socket.pass_to(canceller, silence),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.socket.pass_to(canceller, silence),
-            #[cfg(test)]
-            Self::Memory(socket) => socket.pass_to(canceller),
         }
     }
 
@@ -51,8 +47,6 @@ impl Transport {
             Self::Plain(socket) => socket.set_deadline(deadline),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.socket.set_deadline(deadline),
-            #[cfg(test)]
-            Self::Memory(socket) => socket.set_deadline(deadline),
         }
     }
 
@@ -61,8 +55,6 @@ impl Transport {
         match self {
             Self::Plain(socket) => socket,
             Self::Tls(tls) => &tls.socket,
-            #[cfg(test)]
-            Self::Memory(_) => unreachable!("a simulation has no login"),
         }
     }
 
@@ -72,8 +64,6 @@ impl Transport {
             Self::Plain(socket) => socket.is_stale(),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.is_stale(),
-            #[cfg(test)]
-            Self::Memory(_) => false,
         }
     }
 
@@ -82,8 +72,6 @@ impl Transport {
             Self::Plain(socket) => socket.write_all(bytes),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.write_all(bytes),
-            #[cfg(test)]
-            Self::Memory(socket) => socket.write_all(bytes),
         }
     }
 }
@@ -94,8 +82,6 @@ impl Read for Transport {
             Self::Plain(socket) => socket.read(buffer),
             #[cfg(feature = "security")]
             Self::Tls(tls) => tls.read(buffer),
-            #[cfg(test)]
-            Self::Memory(socket) => socket.read(buffer),
         }
     }
 }

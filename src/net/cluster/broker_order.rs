@@ -1,13 +1,13 @@
 //! Orders brokers for requests that any of them can serve.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 
 use parking_lot::Mutex;
 
 use crate::cluster::Broker;
 use crate::error::Error;
+use crate::sync;
 
 /// The order in which to try brokers: at random, and unresponsive ones last.
 #[derive(Debug, Default)]
@@ -18,13 +18,12 @@ pub(crate) struct BrokerOrder {
 impl BrokerOrder {
     /// Random, so that no broker gets the requests of all clients (KAFKA-890).
     pub(crate) fn sort(&self, brokers: &[Broker]) -> Vec<Broker> {
-        let random = RandomState::new();
         let unresponsive = self.unresponsive.lock();
         let mut brokers = brokers.to_vec();
         brokers.sort_by_cached_key(|broker| {
             let is_last = unresponsive.contains(&broker.id);
             let is_bootstrap = broker.id < 0;
-            (is_last, is_bootstrap, random.hash_one(broker.id))
+            (is_last, is_bootstrap, sync::random())
         });
         brokers
     }

@@ -40,6 +40,7 @@ impl Ledger {
             .filter(|it| !server.is_cut_short(it.session))
         {
             let node = server.node(OWNERS[reader.partition]);
+            let node = node.as_ref().map(|it| (it.0.as_str(), it.1));
             if node.is_none_or(|(_, session)| session != Some(reader.session)) {
                 let (name, partition) = (&reader.member, reader.partition);
                 let owner = node.map_or("no member", |(owner, _)| owner);

@@ -20,7 +20,13 @@ fn random_histories_keep_the_rules() {
 #[test]
 fn random_jobs_keep_the_rules() {
     let run = |history: &jobs::History, seed| jobs::run(history, seed).err();
-    search(350, jobs::History::random, |it| &mut it.steps, run);
+    search(350, jobs::History::near, |it| &mut it.steps, run);
+}
+
+#[test]
+fn random_networks_keep_the_rules() {
+    let run = |history: &jobs::History, seed| jobs::run(history, seed).err();
+    search(60, jobs::History::far, |it| &mut it.steps, run);
 }
 
 /// `run` returns the first broken rule of a history, in the order of a seed.

@@ -10,7 +10,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
 
 use crate::sync::real;
 use crate::tests::simulation::scheduler::{
-    has_threads, is_simulated, sleep_until, switch, wait_for,
+    has_threads, is_simulated, sleep_until, sleep_while, spawn, switch, wait_for,
 };
 
 #[derive(Debug, Default)]
@@ -68,7 +68,7 @@ impl<T> Mutex<T> {
 #[derive(Debug, Default)]
 pub(crate) struct Condvar {
     real: parking_lot::Condvar,
-    notifications: atomic::AtomicU64,
+    notifications: Arc<atomic::AtomicU64>,
 }
 
 pub(crate) struct Waited {
@@ -107,7 +107,8 @@ impl Condvar {
     fn simulate<T>(&self, guard: &mut MutexGuard<'_, T>, deadline: Option<Instant>) -> bool {
         let (before, mutex) = (self.notifications.load(Relaxed), MutexGuard::mutex(guard));
         MutexGuard::unlocked(guard, || {
-            let is_notified = wait_for(deadline, || self.notifications.load(Relaxed) != before);
+            let count = Arc::clone(&self.notifications);
+            let is_notified = sleep_while(deadline, move || count.load(Relaxed) == before);
             wait_for(None, || !mutex.is_locked());
             is_notified
         })
@@ -179,7 +180,7 @@ impl RawThread {
         }
         let running = Arc::new(());
         let of_thread = Arc::clone(&running);
-        let handle = shuttle::thread::spawn(move || {
+        let handle = spawn(move || {
             body();
             drop(of_thread);
         });

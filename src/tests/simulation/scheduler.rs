@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use shuttle::scheduler::{Schedule, Scheduler, Task, TaskId};
+use shuttle::thread::JoinHandle;
 
 use crate::support::Random;
 use crate::sync::{ThreadId, real};
@@ -40,7 +41,7 @@ pub(crate) fn alone<T>(body: impl FnOnce() -> T) -> T {
     body()
 }
 
-/// Runs `body` and the threads that it [spawns](super::spawn), in the order that `seed` chooses.
+/// Runs `body` and the threads that it [spawns](spawn), in the order that `seed` chooses.
 pub(crate) fn explore<T: Send + 'static>(
     seed: u64,
     body: impl Fn() -> T + Send + Sync + 'static,
@@ -48,6 +49,10 @@ pub(crate) fn explore<T: Send + 'static>(
     let mut config = shuttle::Config::new();
     config.stack_size = 1 << 19;
     config.failure_persistence = shuttle::FailurePersistence::None;
+    // Otherwise a failed test would wait for its other threads while it unwinds.
+    config
+        .ungraceful_shutdown_config
+        .immediately_return_on_panic = true;
     config.max_steps = shuttle::MaxSteps::None;
     let result = Arc::new(parking_lot::Mutex::new(None));
     let slot = Arc::clone(&result);
@@ -64,6 +69,29 @@ pub(crate) fn explore<T: Send + 'static>(
 
 pub(crate) fn now() -> Instant {
     CLOCK.get().unwrap_or_else(real::now)
+}
+
+/// Returns a number that the seed chooses.
+pub(crate) fn random() -> u64 {
+    with_order(|order| order.random.number()).unwrap_or_else(real::random)
+}
+
+/// Starts a thread on the host of the caller.
+pub(crate) fn spawn<T: Send + 'static>(body: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    let host = host();
+    shuttle::thread::spawn(move || {
+        set_host(host);
+        body()
+    })
+}
+
+/// Returns the number of the machine on which this thread runs. 0 unless it is set.
+pub(crate) fn host() -> usize {
+    with_order(|order| order.threads[order.current].host).unwrap_or(0)
+}
+
+pub(crate) fn set_host(host: usize) {
+    with_order(|order| order.threads[order.current].host = host);
 }
 
 pub(super) fn is_simulated() -> bool {
@@ -94,8 +122,16 @@ pub(crate) fn sleep(time: Duration) {
 ///
 /// So `is_ready` must not use the locks and atomics of `sync`.
 pub(crate) fn sleep_until(deadline: Instant, is_ready: impl Fn() -> bool + 'static) -> bool {
-    let is_ready: Condition = Rc::new(is_ready);
-    wait(Some(deadline), Some(&is_ready), || is_ready())
+    sleep_while(Some(deadline), move || !is_ready())
+}
+
+/// As [`sleep_until`], with the opposite condition and an optional deadline.
+pub(super) fn sleep_while(
+    deadline: Option<Instant>,
+    is_blocked: impl Fn() -> bool + 'static,
+) -> bool {
+    let is_ready: Condition = Rc::new(move || !is_blocked());
+    wait(deadline, Some(&is_ready), || is_ready())
 }
 
 /// Lets the other threads take up to `steps` steps, and then interrupts them. This hits short windows more often.
@@ -171,6 +207,7 @@ type Condition = Rc<dyn Fn() -> bool>;
 
 #[derive(Default)]
 struct ThreadState {
+    host: usize,
     priority: Option<u64>,
     /// The step after which the condition of its wait was last false.
     waits_after: Option<u64>,
@@ -296,7 +333,7 @@ mod tests {
     use std::collections::BTreeSet;
     use std::sync::atomic::Ordering::SeqCst;
 
-    use crate::tests::simulation::{AtomicU64, Condvar, Mutex, spawn};
+    use crate::tests::simulation::{AtomicU64, Condvar, Mutex};
 
     use super::*;
 

@@ -3,18 +3,20 @@
 //! The database of the embedded server responds to the requests, in the thread of the caller.
 //! The thread that calls [`MemoryZooKeeper::run_for`] renews leases, reconnects clients and expires sessions.
 
-use std::cell::Cell;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Receiver;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::embedded::zookeeper::{
-    Database, EventSink, LocalEvents, Operation, WatchType, WriteOutcome,
+    Database, EmbeddedServer, EventSink, LocalEvents, Operation, WatchType, WriteOutcome,
 };
-use crate::embedded::{CreateMode, LocalEvent, NodeError, Stat};
-use crate::tests::simulation::{now, sleep, switch, wait_for};
+use crate::embedded::{CreateMode, EmbeddedZooKeeper, LocalEvent, NodeError, Stat};
+use crate::tests::simulation::{FOREVER, now, sleep, sleep_until, switch};
+use crate::thread::ShutdownableThread;
 use crate::zk::link::{Link, Pipeline};
 use crate::zk::request::{Outcome, ZkRequest, ZkResponse};
 use crate::zk::session::ZkSession;
@@ -22,12 +24,23 @@ use crate::zk::{
     CreateOutcome, NodeLifetime, SessionEvent, ZkClient, ZkConfig, ZkError, ZkEvent, Znode,
 };
 
-/// The timeout of all sessions. It is short, because a call without a link polls.
+/// The timeout of sessions without a configuration. It is short, because a call without a link polls.
 pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_millis(600);
 
 thread_local! {
-    /// The result of the next `ZkClient::connect` in this simulation.
-    pub(crate) static PREPARED: Cell<Option<(Arc<ZkClient>, Receiver<ZkEvent>)>> = const { Cell::new(None) };
+    /// The servers of the clusters in this simulation, by their addresses.
+    static SERVERS: RefCell<BTreeMap<String, Weak<MemoryZooKeeper>>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// Opens a session, which ends when its client is closed. Returns `None` unless the address is a simulated one.
+pub(in crate::zk) fn connect(config: &ZkConfig) -> Option<(Arc<ZkClient>, Receiver<ZkEvent>)> {
+    let zookeeper = SERVERS.with_borrow(|it| it.get(&config.connect)?.upgrade())?;
+    let (peer, client, events) = zookeeper.open(config.clone());
+    let thread = ShutdownableThread::start("zk-session", move |stop| {
+        while stop.pause(FOREVER) {}
+        zookeeper.with(|server| server.close(peer));
+    });
+    Some((ZkClient::new(client, thread.ok()), events))
 }
 
 /// What happens to a request. Times are in milliseconds.
@@ -79,7 +92,7 @@ pub(crate) struct MemoryZooKeeper {
 
 /// The nodes and the connections.
 pub(crate) struct Server {
-    database: Database,
+    embedded: Arc<EmbeddedServer>,
     /// The session of [`put`](Self::put).
     own: i64,
     peers: Vec<Peer>,
@@ -96,6 +109,7 @@ struct Peer {
     client: Arc<ZkSession>,
     /// The last session, which may have ended.
     session: i64,
+    timeout: Duration,
     watcher: u64,
     events: Arc<LocalEvents>,
     generation: u64,
@@ -123,10 +137,28 @@ enum PeerState {
 
 impl MemoryZooKeeper {
     pub(crate) fn new() -> Arc<Self> {
-        let mut database = Database::open(None).unwrap();
+        Self::of(Arc::new(EmbeddedServer::new(Default::default()).unwrap()))
+    }
+
+    /// Takes the clients of `embedded`, and shares its nodes. The thread calls [`run_for`](Self::run_for).
+    pub(crate) fn serve(embedded: &EmbeddedZooKeeper) -> (Arc<Self>, ShutdownableThread) {
+        let zookeeper = Self::of(Arc::clone(&embedded.server));
+        SERVERS
+            .with_borrow_mut(|it| it.insert(embedded.connect_string(), Arc::downgrade(&zookeeper)));
+        let supervised = Arc::clone(&zookeeper);
+        let thread = ShutdownableThread::start("supervisor", move |stop| {
+            while !stop.is_stopped() {
+                supervised.run_for(SESSION_TIMEOUT);
+            }
+        });
+        (zookeeper, thread.unwrap())
+    }
+
+    fn of(embedded: Arc<EmbeddedServer>) -> Arc<Self> {
+        let own = embedded.database().open_session(None, 0);
         let server = Server {
-            own: database.open_session(None, 0),
-            database,
+            own,
+            embedded,
             peers: Vec::new(),
             cut_short: Vec::new(),
             has_changed: false,
@@ -155,16 +187,26 @@ impl MemoryZooKeeper {
     }
 
     pub(crate) fn connect(self: &Arc<Self>) -> (Arc<ZkClient>, Receiver<ZkEvent>) {
-        let (client, events) = ZkSession::new(ZkConfig {
+        let (_, client, events) = self.open(ZkConfig {
             connect: String::from("memory:2181"),
             session_timeout: SESSION_TIMEOUT,
             connection_timeout: SESSION_TIMEOUT,
             security: Default::default(),
-        })
-        .unwrap();
-        let peer = self.with(|server| server.add(Arc::clone(&client)));
-        self.publish(peer);
+        });
         (ZkClient::new(client, None), events)
+    }
+
+    /// Counts the clients so far.
+    pub(crate) fn clients(&self) -> usize {
+        self.server.lock().peers.len()
+    }
+
+    fn open(self: &Arc<Self>, config: ZkConfig) -> (usize, Arc<ZkSession>, Receiver<ZkEvent>) {
+        let timeout = config.session_timeout;
+        let (client, events) = ZkSession::new(config).unwrap();
+        let peer = self.with(|server| server.add(Arc::clone(&client), timeout));
+        self.publish(peer);
+        (peer, client, events)
     }
 
     /// Does the work of the supervisors and of the server's timers, while `time` passes.
@@ -172,17 +214,24 @@ impl MemoryZooKeeper {
         let end = now() + time;
         loop {
             self.server.lock().has_changed = false;
+            // The brokers write without a request.
+            self.server
+                .lock()
+                .peers
+                .iter()
+                .for_each(Peer::forward_events);
             let peers = self.server.lock().peers.len();
             (0..peers).for_each(|peer| self.supervise(peer));
             let timers = self.server.lock().next_timer();
             if now() >= end && timers.is_none_or(|first| first > now()) {
                 return;
             }
-            let next = timers
-                .unwrap_or(end)
-                .min(end)
-                .min(now() + SESSION_TIMEOUT / 4);
-            wait_for(Some(next), || self.server.lock().has_changed);
+            let next = timers.unwrap_or(end).min(end);
+            let this = Arc::clone(self);
+            sleep_until(next, move || {
+                let server = this.server.lock();
+                server.has_changed || server.peers.iter().any(|it| !it.events.ready().is_empty())
+            });
         }
     }
 
@@ -194,7 +243,7 @@ impl MemoryZooKeeper {
                 peer.heard = now();
             }
             let seen = (Arc::clone(&peer.client), peer.session, peer.state);
-            if peer.heard + SESSION_TIMEOUT <= now() && server.is_open(seen.1) {
+            if peer.heard + peer.timeout <= now() && server.is_open(seen.1) {
                 drop(server);
                 self.with(|server| server.end_session(seen.1));
             }
@@ -230,7 +279,7 @@ impl MemoryZooKeeper {
     }
 
     fn publish(self: &Arc<Self>, number: usize) {
-        let (client, link) = self.with(|server| {
+        let (client, link, timeout) = self.with(|server| {
             let peer = &mut server.peers[number];
             peer.change(PeerState::Connected);
             peer.generation += 1;
@@ -241,32 +290,26 @@ impl MemoryZooKeeper {
                 generation: peer.generation,
                 session: peer.session,
             };
-            (Arc::clone(&peer.client), link)
+            (Arc::clone(&peer.client), link, peer.timeout)
         });
-        client.publish(Arc::new(link), SESSION_TIMEOUT, now());
+        client.publish(Arc::new(link), timeout, now());
     }
 }
 
 impl Server {
     /// Returns the data of a node, and the session of an ephemeral one.
-    pub(crate) fn node(&self, path: &str) -> Option<(&str, Option<i64>)> {
-        let node = self.database.tree.get(path).ok()?;
+    pub(crate) fn node(&self, path: &str) -> Option<(String, Option<i64>)> {
+        let database = self.database();
+        let node = database.tree.get(path).ok()?;
         Some((
-            str::from_utf8(node.data.as_deref().unwrap_or_default()).unwrap(),
+            String::from_utf8(node.data.clone().unwrap_or_default()).unwrap(),
             node.owner,
         ))
     }
 
     /// Returns the transaction that has last written a node.
     pub(crate) fn modified(&self, path: &str) -> Option<i64> {
-        Some(self.database.tree.get(path).ok()?.stat().mzxid)
-    }
-
-    /// Deletes a node without children, as another client.
-    pub(crate) fn delete(&mut self, path: &str) {
-        let (path, version) = (path.to_owned(), None);
-        let delete = Operation::Delete { path, version };
-        self.database.write(self.own, delete).unwrap();
+        Some(self.database().tree.get(path).ok()?.stat().mzxid)
     }
 
     /// Writes a persistent node as another client, and creates its parents.
@@ -278,19 +321,19 @@ impl Server {
                 data,
                 version: None,
             };
-            self.database.write(self.own, set).unwrap();
+            self.database().write(self.own, set).unwrap();
         }
     }
 
     /// Creates an ephemeral node in a new session. Returns the session, or `None` if the node exists.
     pub(crate) fn occupy(&mut self, path: &str, data: &str) -> Option<i64> {
-        let session = self.database.open_session(None, 0);
+        let session = self.database().open_session(None, 0);
         self.create(session, path, data, CreateMode::Ephemeral)
             .then_some(session)
     }
 
     pub(crate) fn end_session(&mut self, session: i64) {
-        self.database.close_session(session);
+        self.database().close_session(session);
     }
 
     /// Returns whether a session ended although its lease held.
@@ -327,7 +370,7 @@ impl Server {
         let peer = &mut self.peers[peer];
         if peer.state == PeerState::Connected {
             // The supervisor abandons a silent server at this limit.
-            let noticed = now() + Duration::from_millis(silence).min(SESSION_TIMEOUT * 2 / 5);
+            let noticed = now() + Duration::from_millis(silence).min(peer.timeout * 2 / 5);
             let back = noticed + Duration::from_millis(outage);
             peer.change(PeerState::Silent { noticed, back });
             self.has_changed = true;
@@ -348,10 +391,12 @@ impl Server {
         self.crash(peer);
     }
 
-    fn add(&mut self, client: Arc<ZkSession>) -> usize {
+    fn add(&mut self, client: Arc<ZkSession>, timeout: Duration) -> usize {
+        self.has_changed = true;
         self.peers.push(Peer {
             client,
             session: 0,
+            timeout,
             watcher: 0,
             events: Arc::new(LocalEvents::new()),
             generation: 0,
@@ -367,17 +412,20 @@ impl Server {
     /// Opens the next session of a client, without the watches and events of the last one.
     fn open_session(&mut self, peer: usize) -> i64 {
         let peer = &mut self.peers[peer];
-        self.database.detach(peer.watcher, None);
+        let mut database = self.embedded.database();
+        database.detach(peer.watcher, None);
         peer.events.take();
-        peer.watcher = self
-            .database
-            .watcher(EventSink::Local(Arc::clone(&peer.events)));
-        peer.session = self.database.open_session(None, peer.watcher);
+        peer.watcher = database.watcher(EventSink::Local(Arc::clone(&peer.events)));
+        peer.session = database.open_session(None, peer.watcher);
         peer.session
     }
 
+    fn database(&self) -> MutexGuard<'_, Database> {
+        self.embedded.database()
+    }
+
     fn is_open(&self, session: i64) -> bool {
-        self.database.sessions.contains_key(&session)
+        self.database().sessions.contains_key(&session)
     }
 
     fn next_timer(&self) -> Option<Instant> {
@@ -386,12 +434,13 @@ impl Server {
                 PeerState::Silent { noticed: at, .. } | PeerState::Disconnected { back: at } => {
                     Some(at)
                 }
-                PeerState::Connected | PeerState::Gone => None,
+                PeerState::Connected => Some(peer.heard + peer.timeout / 4),
+                PeerState::Gone => None,
             };
             [
                 step,
                 self.is_open(peer.session)
-                    .then(|| peer.heard + SESSION_TIMEOUT),
+                    .then(|| peer.heard + peer.timeout),
             ]
         });
         timers.flatten().min()
@@ -401,11 +450,11 @@ impl Server {
         for (end, _) in path.match_indices('/').skip(1) {
             if self.node(&path[..end]).is_none() {
                 let parent = Operation::create(&path[..end], b"", CreateMode::Persistent);
-                self.database.write(session, parent).unwrap();
+                self.database().write(session, parent).unwrap();
             }
         }
         let create = Operation::create(path, data.as_bytes(), mode);
-        self.database.write(session, create).is_ok()
+        self.database().write(session, create).is_ok()
     }
 
     fn execute(&mut self, peer: usize, path: &str, request: &ZkRequest) -> Outcome {
@@ -413,7 +462,7 @@ impl Server {
         let Peer {
             session, watcher, ..
         } = self.peers[peer];
-        let database = &mut self.database;
+        let mut database = self.database();
         let delete = |path: &str, version| Operation::Delete {
             path: path.to_owned(),
             version,
@@ -477,6 +526,7 @@ impl Peer {
 
     /// Events during an outage arrive after it, as those of restored watches do.
     fn forward_events(&self) {
+        let _ = self.events.ready().try_recv();
         if self.state != PeerState::Connected {
             return;
         }

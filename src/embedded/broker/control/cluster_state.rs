@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant, SystemTime};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 
 use crate::cluster::{Broker, BrokerAddress, OFFSETS_TOPIC, TopicPartition, java_hash};
 use crate::embedded::broker::control::consumer_group::ConsumerGroup;
@@ -15,6 +15,7 @@ use crate::embedded::broker_version::{Behaviour, BrokerVersion};
 use crate::embedded::faults::Api;
 use crate::error::{Error, ErrorCode};
 use crate::protocol::MessageFormat;
+use crate::sync::{self, Condvar};
 use crate::thread::StopSignal;
 
 /// `offsets.topic.segment.bytes`
@@ -231,8 +232,8 @@ impl ClusterState {
                 .partition(&partition_of(self, name))
                 .filter(|it| it.leader.is_some_and(|leader| self.is_running(leader)))
                 .map(Partition::term)
-                .filter(|(_, since)| since.elapsed() >= self.settings.offsets_load_time);
-            has_changed |= group.tick(term.map(|(term, _)| term), Instant::now());
+                .filter(|(_, since)| sync::now() - *since >= self.settings.offsets_load_time);
+            has_changed |= group.tick(term.map(|(term, _)| term), sync::now());
         }
         groups.retain(|_, group| !group.is_unused());
         self.groups = groups;
@@ -344,11 +345,11 @@ impl SharedState {
         stop: &StopSignal,
         mut check: impl FnMut(&ClusterState) -> Result<T, T>,
     ) -> T {
-        let now = Instant::now();
+        let now = sync::now();
         let deadline = now.checked_add(timeout).unwrap_or(now);
         let mut state = self.state.lock();
         loop {
-            let is_last = stop.is_stopped() || Instant::now() >= deadline;
+            let is_last = stop.is_stopped() || sync::now() >= deadline;
             match check(&state) {
                 Ok(found) => return found,
                 Err(unfinished) if is_last => return unfinished,

@@ -1,9 +1,8 @@
 //! The controller: elects leaders, and creates and deletes topics.
 
 use std::fs;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::SystemTime;
 
 use parking_lot::Mutex;
 
@@ -16,6 +15,7 @@ use crate::embedded::broker::control::stored_topic::stored_topics;
 use crate::embedded::broker::control::topic_name;
 use crate::embedded::broker::control::zookeeper_updates::ZooKeeperUpdates;
 use crate::error::Error;
+use crate::sync;
 
 /// Changes the state of the cluster, and then writes it to ZooKeeper.
 ///
@@ -50,7 +50,7 @@ impl Controller {
             }
             let mut partitions = new_partitions(state, topic, 0, assign(state)?)?;
             if let Some(first) = partitions.first_mut() {
-                first.topic_id = TopicId::new(RandomState::new().hash_one(topic).into());
+                first.topic_id = TopicId::new(sync::random().into());
             }
             let count = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
             state.topics.insert(topic.to_owned(), partitions);
@@ -189,7 +189,7 @@ impl Controller {
     pub(crate) fn broker_killed(&self, id: i32) {
         self.shared.change(|state| {
             state.isolated.remove(&id);
-            let expiry = Instant::now().checked_add(state.settings.session_timeout);
+            let expiry = sync::now().checked_add(state.settings.session_timeout);
             if let Some(broker) = state.brokers.get_mut(&id) {
                 broker.is_running = false;
                 broker.expiry = broker.expiry.or(expiry);
@@ -228,7 +228,7 @@ impl Controller {
     /// Expires sessions, deletes old segments, and writes pending changes to ZooKeeper.
     pub(crate) fn tick(&self) {
         let mut updates = self.updates.lock();
-        let now = Instant::now();
+        let now = sync::now();
         let expired = self.shared.read(|state| {
             let brokers = state.brokers.iter();
             let expired = brokers.filter(|(_, b)| b.expiry.is_some_and(|expiry| expiry <= now));

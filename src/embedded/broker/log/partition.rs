@@ -11,6 +11,7 @@ use crate::embedded::broker::log::partition_store::PartitionStore;
 use crate::embedded::broker::log::replica_log::ReplicaLog;
 use crate::error::ErrorCode;
 use crate::protocol::MessageSet;
+use crate::sync;
 
 /// A partition: its leader, its replicas and their logs.
 ///
@@ -65,7 +66,7 @@ impl Partition {
             leader_epoch: 0,
             topic_id: None,
             term: 1,
-            led_since: Instant::now(),
+            led_since: sync::now(),
             isr,
             high_watermark: log.log_end(),
             store: None,
@@ -314,7 +315,7 @@ impl Partition {
     fn set_leader(&mut self, broker: i32) {
         self.leader = Some(broker);
         self.term = self.term.saturating_add(1);
-        self.led_since = Instant::now();
+        self.led_since = sync::now();
         if let Some(log) = self.logs.get(&broker) {
             let within = self.high_watermark.min(log.log_end());
             self.high_watermark = within.max(log.log_start());

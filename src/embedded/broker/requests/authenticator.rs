@@ -16,6 +16,7 @@ use crate::protocol::sasl::{
 use crate::protocol::{ApiVersionsRequest, Reader, Request, RequestHeader};
 use crate::security::scram::{ScramHash, ScramProof, attribute, nonce};
 use crate::security::{Mechanism, Secret};
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// Passes the requests of one connection to the handler while it has a valid login.
@@ -65,7 +66,9 @@ impl<'a> Authenticator<'a> {
     pub(crate) fn handle<R: Read>(&mut self, frame: &mut Reader<R>, stop: &StopSignal) -> Reaction {
         let reaction = match self.stage {
             LoginStage::LoggedIn(time)
-                if self.lifetime.is_some_and(|limit| time.elapsed() > limit) =>
+                if self
+                    .lifetime
+                    .is_some_and(|limit| sync::now() - time > limit) =>
             {
                 None
             }
@@ -200,7 +203,7 @@ impl<'a> Authenticator<'a> {
             }
             _ => return None,
         };
-        self.stage = LoginStage::LoggedIn(Instant::now());
+        self.stage = LoginStage::LoggedIn(sync::now());
         Some(response)
     }
 

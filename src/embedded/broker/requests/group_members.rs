@@ -13,6 +13,7 @@ use crate::protocol::group::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
     LeaveGroupResponse, LeftMember, SyncGroupRequest, SyncGroupResponse,
 };
+use crate::sync;
 
 /// The accepted session timeouts. Unlike Kafka, whose minimum of 6 s would slow tests down.
 const SESSION_TIMEOUTS: RangeInclusive<Duration> =
@@ -37,7 +38,8 @@ impl RequestHandler {
             }
             group.check_protocols(request)?;
             if member.is_empty() {
-                member = format!("{}-{}", context.client_id, Uuid::new_v4());
+                let id = Uuid::from_u64_pair(sync::random(), sync::random());
+                member = format!("{}-{id}", context.client_id);
                 group.reserve_id(member.clone(), now + request.session_timeout);
                 return Err(ErrorCode::MemberIdRequired);
             }
@@ -110,7 +112,7 @@ impl RequestHandler {
     pub(super) fn admit_commit(&self, request: &FullCommitRequest) -> Result<(), ErrorCode> {
         self.shared
             .change(|state| match state.groups.get_mut(&request.group) {
-                Some(group) => group.admit_commit(request, Instant::now()),
+                Some(group) => group.admit_commit(request, sync::now()),
                 None if request.generation.is_some() => Err(ErrorCode::IllegalGeneration),
                 None => Ok(()),
             })
@@ -125,7 +127,7 @@ impl RequestHandler {
         context.check()?;
         self.shared.change(|state| {
             self.coordinated(state, name)?;
-            let now = Instant::now();
+            let now = sync::now();
             let group = state.groups.entry(name.to_owned());
             let group = group.or_insert_with(|| ConsumerGroup::new(now));
             let changed = change(group, now);

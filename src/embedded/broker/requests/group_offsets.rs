@@ -15,6 +15,7 @@ use crate::protocol::{
     FullCommitRequest, FullCommitResponse, FullFetchedOffset, FullOffsetFetchRequest,
     FullOffsetFetchResponse, MessageSetBuilder, OffsetFetchRequest, RequiredAcks,
 };
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// `offsets.commit.timeout.ms`
@@ -91,7 +92,7 @@ impl RequestHandler {
     }
 
     /// Returns the partitions for which a group has a committed or a pending offset.
-    pub(super) fn stored_partitions(&self, group: &str) -> Result<Vec<TopicPartition>, ErrorCode> {
+    pub(crate) fn stored_partitions(&self, group: &str) -> Result<Vec<TopicPartition>, ErrorCode> {
         self.with_loaded(group, |loaded| {
             let mut partitions = loaded.pending_of(group);
             partitions.extend(loaded.of_group(group).into_keys());
@@ -100,7 +101,7 @@ impl RequestHandler {
     }
 
     /// Appends tombstones, so that the next coordinator does not load the offsets.
-    pub(super) fn delete_offsets(
+    pub(crate) fn delete_offsets(
         &self,
         group: &str,
         partitions: &[TopicPartition],
@@ -258,7 +259,7 @@ impl RequestHandler {
         let partition = state.known(&tp).map_err(coordinator_error)?;
         partition.led_by(self.id).map_err(coordinator_error)?;
         let (_, since) = partition.term();
-        if since.elapsed() < state.settings.offsets_load_time {
+        if sync::now() - since < state.settings.offsets_load_time {
             Err(ErrorCode::CoordinatorLoadInProgress)
         } else {
             Ok(tp)

@@ -223,6 +223,11 @@ impl RequestHandler {
         let client_id = header.client_id.as_deref().unwrap_or_default();
         self.shared.log_request(api, client_id.to_owned());
         let fault = self.faults.take_response(api);
+        #[cfg(test)]
+        let fault = match crate::tests::simulation::tap().map(|it| it.before(api, &request)) {
+            Some(std::ops::ControlFlow::Break(())) => return Reaction::Close,
+            tapped => fault.or(tapped.and_then(|it| it.continue_value()?)),
+        };
         let context = RequestContext {
             version,
             client_id,
@@ -234,6 +239,8 @@ impl RequestHandler {
             muted: Cell::default(),
         };
         let response = execute(self, &request, &context);
+        #[cfg(test)]
+        crate::tests::simulation::tap().inspect(|it| it.after(&request, &response));
         let correlation_id = match fault {
             Some(ResponseFault::WrongCorrelationId) => header.correlation_id.wrapping_sub(1),
             _ => header.correlation_id,

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::sync;
+
 /// The throttle time of the last response.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Throttle {
@@ -18,7 +20,7 @@ impl Throttle {
         if time.is_zero() {
             Self::None
         } else if mutes {
-            Self::Muted(Instant::now() + time)
+            Self::Muted(sync::now() + time)
         } else {
             Self::Delayed(time)
         }
@@ -27,7 +29,7 @@ impl Throttle {
     /// The time to wait before the next request.
     pub(super) fn wait(self) -> Duration {
         match self {
-            Self::Muted(end) => end.saturating_duration_since(Instant::now()),
+            Self::Muted(end) => end.saturating_duration_since(sync::now()),
             Self::None | Self::Delayed(_) => Duration::ZERO,
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::iter;
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
@@ -12,6 +12,7 @@ use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer::offset_lookup::OffsetLookup;
 use crate::net::broker::simple_consumer::searched_log::SearchedLog;
 use crate::protocol::{FetchRequest, FetchedPartition, OffsetTime, Request};
+use crate::sync;
 
 /// Bytes of a partition in the first fetch and in later ones. Most searches end in the first batch.
 const FETCH_SIZES: RangeInclusive<i32> = 32 << 10..=1 << 20;
@@ -61,9 +62,9 @@ impl MessageSearch<'_> {
     /// An empty response is a gap of compaction only if it is repeated, unthrottled, and from the leader's own disk.
     fn fetch_alone(&self, of: &TopicPartition, log: &mut SearchedLog) -> Result<(), Error> {
         let timeout = self.leader.options.socket_timeout;
-        let (deadline, mut wait) = (Instant::now() + timeout, FIRST_WAIT);
+        let (deadline, mut wait) = (sync::now() + timeout, FIRST_WAIT);
         let mut was_empty = false;
-        while Instant::now() < deadline {
+        while sync::now() < deadline {
             let request = self.request(wait.min(timeout / 2));
             let request = request.fetch(of.clone(), log.position(), *FETCH_SIZES.end());
             let response = self.leader.fetch_from_leader(&request)?;

@@ -2,12 +2,12 @@
 
 use std::io;
 use std::io::{ErrorKind, Read, Write};
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::silence_timer::SilenceTimer;
+use crate::sync::{self, TcpStream};
 
 /// The shortest timeout to set. Zero means no timeout.
 const SHORTEST: Duration = Duration::from_millis(1);
@@ -74,7 +74,7 @@ impl DeadlineSocket {
 
     /// Sets the socket's timeout. Fails with `late` at the deadline.
     fn limit_wait(&mut self, late: &'static str) -> io::Result<()> {
-        let left = self.deadline.saturating_duration_since(Instant::now());
+        let left = self.deadline.saturating_duration_since(sync::now());
         if left.is_zero() {
             return Err(io::Error::new(ErrorKind::TimedOut, late));
         }

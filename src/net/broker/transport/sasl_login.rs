@@ -1,6 +1,5 @@
 //! Logs in to a broker: ApiVersions, SaslHandshake, and then the tokens of the mechanism.
 
-use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,6 +23,7 @@ use crate::security::{
     Exchange, KerberosLogin, Login, Mechanism, OauthLogin, Rejection, SaslToken, SharedToken,
     TicketRequest, TokenFailure, printable,
 };
+use crate::sync;
 
 const LOGGING_IN: &str = "logging in";
 
@@ -197,7 +197,7 @@ impl<'a> SaslLogin<'a> {
         let request = |message| SaslAuthenticateRequest {
             token: Bytes::from_owner(SaslToken::new(message)),
         };
-        let sent = Instant::now();
+        let sent = sync::now();
         let response = self.call(&request(token.message()), version)?;
         let refusal = match response.error {
             Some(code) => response.message.unwrap_or_else(|| code.to_string()),
@@ -239,7 +239,7 @@ impl<'a> SaslLogin<'a> {
                     error => self.failed("SASL", error),
                 });
         };
-        let sent = Instant::now();
+        let sent = sync::now();
         let response = self.call(&SaslAuthenticateRequest { token }, version)?;
         if let Some(code) = response.error {
             let message = response.message.unwrap_or_else(|| code.to_string());
@@ -338,7 +338,7 @@ fn renewal(start: Instant, lifetime_ms: i64) -> Option<Instant> {
     let lifetime = u64::try_from(lifetime_ms)
         .ok()
         .filter(|millis| *millis > 0)?;
-    let percent = 85 + RandomState::new().hash_one(start) % 11;
+    let percent = 85 + sync::random() % 11;
     let latest = lifetime - (lifetime / 4).min(1000);
     let millis = latest.min(lifetime.checked_mul(percent)? / 100);
     start.checked_add(Duration::from_millis(millis))

@@ -1,12 +1,13 @@
 //! TLS over a socket with a deadline.
 
 use std::io::{Read, Write};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{io, thread};
 
 use crate::net::broker::transport::deadline_socket::DeadlineSocket;
 use crate::net::broker::transport::record_buffer::MOST_BYTES;
 use crate::net::broker::transport::tls_session::TlsSession;
+use crate::sync;
 
 /// Limits reading from a peer that keeps sending records without data.
 const DRAIN_LIMIT: Duration = Duration::from_secs(1);
@@ -58,7 +59,7 @@ impl TlsSocket {
 
     /// Processes waiting records, such as session tickets. Returns whether the connection is open and idle.
     fn drain(&mut self) -> io::Result<bool> {
-        self.socket.set_deadline(Instant::now() + DRAIN_LIMIT);
+        self.socket.set_deadline(sync::now() + DRAIN_LIMIT);
         self.session.process()?;
         while !self.session.has_unread() {
             if !self.socket.is_stale() {

@@ -7,64 +7,58 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::net::memory_socket::BROKER;
+use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::tests::group_checker::history::MEMBERS;
-use crate::tests::group_checker::jobs::broker::ModelBroker;
 use crate::tests::group_checker::jobs::history::{History, Step};
+use crate::tests::group_checker::jobs::requests::Requests;
 use crate::tests::group_checker::jobs::rules::Ledger;
-use crate::tests::group_checker::jobs::topics::{Log, Topics};
-use crate::tests::group_checker::jobs::worker::{FOREVER, Worker};
-use crate::tests::simulation::{explore, now, sleep};
-use crate::zk::tests::in_memory::{MemoryZooKeeper, Server};
-
-/// The time in which the streams or the shutdowns must end, also with an error.
-const SETTLE_LIMIT: Duration = Duration::from_secs(20);
+use crate::tests::group_checker::jobs::servers::Servers;
+use crate::tests::group_checker::jobs::topics::number;
+use crate::tests::group_checker::jobs::worker::Worker;
+use crate::tests::simulation::{
+    FOREVER, NetworkFault, Route, network, now, simulate_seed, sleep, wait_for,
+};
+use crate::zk::tests::in_memory::Server;
 
 /// Runs a history in the order of threads that `seed` chooses. Fails with the first broken rule.
 pub(crate) fn run(history: &History, seed: u64) -> Result<Ledger, String> {
     let history = history.clone();
     let body = move || {
-        // Puts deadlines from the real clock into the past, or a seed would not repeat its order.
-        sleep(Duration::from_secs(3600));
         let mut cluster = Cluster::new(history.clone());
         history.steps.iter().for_each(|step| cluster.apply(*step));
         cluster.finish()
     };
-    let ledger = catch_unwind(AssertUnwindSafe(|| explore(seed, body)));
-    BROKER.set(None);
+    let ledger = catch_unwind(AssertUnwindSafe(|| simulate_seed(seed, body)));
     let mut ledger = ledger.map_err(|_| "a thread has panicked")?;
     ledger.failure.take().map_or(Ok(ledger), Err)
 }
 
 struct Cluster {
     history: History,
-    zookeeper: Option<Arc<MemoryZooKeeper>>,
-    broker: Arc<ModelBroker>,
+    servers: Arc<Servers>,
+    requests: Arc<Requests>,
     /// Never held across a point where the thread can change.
     ledger: Arc<Mutex<Ledger>>,
     /// By the number of the process.
     workers: Vec<Arc<Worker>>,
     /// When each topic was last deleted.
     deleted: BTreeMap<&'static str, Instant>,
+    /// When the last fault of a worker's network ends.
+    healed: Instant,
+    /// Until when the workers may still replace forgotten connections.
+    reconnected: Instant,
 }
 
 impl Cluster {
     fn new(history: History) -> Self {
-        let ledger = Arc::new(Mutex::new(Ledger::new(&history)));
-        let broker = Arc::new(ModelBroker::new(&history, &ledger));
-        BROKER.set(Some(broker.clone()));
-        let zookeeper = history.has_zookeeper.then(MemoryZooKeeper::new);
-        if let Some(zookeeper) = &zookeeper {
-            let (ledger, seen) = (Arc::clone(&ledger), Mutex::default());
-            zookeeper.observe(move |it| record_commits(it, &mut seen.lock(), &mut ledger.lock()));
-            let registration = r#"{"version":5,"host":"memory","port":9092}"#;
-            zookeeper.with(|server| server.put("/brokers/ids/0", registration));
-        }
+        let servers = Arc::new(Servers::start(&history));
         let mut cluster = Self {
             history: history.clone(),
-            zookeeper,
-            broker,
-            ledger,
+            requests: Requests::observe(&servers),
+            ledger: Arc::clone(&servers.ledger),
+            servers,
+            healed: now(),
+            reconnected: now(),
             workers: Vec::new(),
             deleted: BTreeMap::new(),
         };
@@ -76,7 +70,8 @@ impl Cluster {
 
     fn apply(&mut self, step: Step) {
         log::trace!("{step:?}");
-        let millis = Duration::from_millis;
+        let layout = self.history.layout;
+        let millis = |time| layout.time(time);
         match step {
             Step::Join(member) => self.join(member),
             Step::Leave(member) => self.with(member, Worker::leave),
@@ -91,7 +86,7 @@ impl Cluster {
                 self.in_zookeeper(|server| server.arm(it.process, trap));
             }),
             Step::Break(member, api, fault) => self.disturb(member, |it| {
-                self.broker
+                self.requests
                     .faults
                     .lock()
                     .traps
@@ -101,38 +96,59 @@ impl Cluster {
                 member,
                 silence,
                 outage,
-            } => self.disturb(member, |it| self.disconnect(it.process, silence, outage)),
+            } => self.disconnect(member, silence, outage),
             Step::Delete(name) => self.delete(name),
             Step::Create(name, partitions, messages) => self.create(name, partitions, messages),
-            Step::AddPartition(name) => self.change(name, |topics| {
-                let log = Log::new(self.history.messages);
-                topics.find_mut(name).map(|it| it.logs.push(log))
-            }),
-            Step::Append(name, partition) => self.change_log(name, partition, |it| it.end += 1),
-            Step::Trim(name, partition, count) => {
-                self.change_log(name, partition, |it| {
-                    it.start = it.end.min(it.start + count)
+            Step::AddPartition(name) => self.change().add_partition(name, self.history.messages),
+            Step::Append(name, partition) => self.change().append(name, partition),
+            Step::Trim(name, partition, count) => self.change().trim(name, partition, count),
+            Step::WriteDuringLookups(count) => self.requests.faults.lock().writes = count,
+            Step::FailLookups(count) => self.requests.faults.lock().refusals = count,
+            Step::MoveLeader(name, partition) => {
+                if name == OFFSETS_TOPIC {
+                    self.ledger.lock().on_outage();
+                }
+                self.servers.move_leader(name, partition);
+            }
+            Step::Fail(broker, outage) => {
+                self.ledger.lock().on_outage();
+                self.servers.fail(broker, outage);
+            }
+            Step::Recover => self.servers.recover(),
+            Step::Forget => self.forget(),
+            Step::CloseNext => {
+                self.on_lost_connections();
+                network(|it| it.disturb(Route::All, NetworkFault::Close(1), FOREVER));
+            }
+            Step::SilenceAddress if layout.addresses > 1 => {
+                self.ledger.lock().on_outage();
+                network(|it| {
+                    it.disturb(self.servers.first_address, NetworkFault::Silence, FOREVER)
                 });
             }
-            Step::WriteDuringLookups(count) => self.broker.faults.lock().writes = count,
-            Step::FailLookups(count) => self.broker.faults.lock().refusals = count,
-            Step::Wait(time) => self.wait(millis(time)),
+            Step::SilenceAddress => {}
+            Step::Wait(time) => sleep(millis(time)),
         }
     }
 
-    /// Ends the faults, lets the workers end, starts the later runs, and shuts all down.
+    /// Ends the faults of requests, lets the workers end, starts the later runs, and shuts all down.
+    ///
+    /// The outage of a broker or an address stays, unless the workers cannot do without that broker.
     fn finish(mut self) -> Ledger {
         // The last steps may have caused requests that a fault waits for.
-        self.wait(Duration::from_millis(1));
-        let mut faults = self.broker.faults.lock();
+        sleep(Duration::from_millis(1));
+        let mut faults = self.requests.faults.lock();
         let has_traps = !std::mem::take(&mut faults.traps).is_empty();
         faults.refusals = 0;
-        let outages = faults.outages.values().map(|it| it.1);
-        let back = outages.filter(|it| *it < now() + SETTLE_LIMIT).max();
         drop(faults);
         let is_armed = self.in_zookeeper(Server::disarm) == Some(true);
         self.ledger.lock().has_unused_faults = has_traps || is_armed;
-        self.wait(back.map_or(Duration::ZERO, |it| it.saturating_duration_since(now())));
+        network(|it| it.heal(Route::All));
+        let is_needed = |of: &TopicPartition| self.history.is_job || of.topic() == OFFSETS_TOPIC;
+        if self.servers.by_reach().1.iter().any(is_needed) {
+            self.servers.recover();
+        }
+        sleep(self.healed - now());
         if self.live().next().is_none() {
             self.join(0);
         }
@@ -155,12 +171,14 @@ impl Cluster {
     }
 
     /// Lets all workers read to the end.
-    fn settle(&self) {
+    fn settle(&mut self) {
         log::trace!("the faults end");
         self.ledger.lock().calm_since = Some(now());
         self.live()
             .for_each(|it| it.state.lock().credit = usize::MAX);
-        if !self.wait_until(|it| it.state.lock().has_ended) {
+        if !self.history.is_job {
+            self.await_flow();
+        } else if !self.wait_until(|it| it.state.lock().has_ended) {
             let states = Vec::from_iter(self.live().map(|it| it.describe()));
             self.ledger
                 .lock()
@@ -168,12 +186,37 @@ impl Cluster {
         }
     }
 
+    /// Writes to each partition with a reachable leader, and waits until the members have read it to its end.
+    fn await_flow(&mut self) {
+        let (mut waiting, _) = self.servers.by_reach();
+        waiting.retain(|of| of.topic() != OFFSETS_TOPIC);
+        waiting
+            .iter()
+            .for_each(|of| self.servers.append(of.topic(), number(of)));
+        let end = now() + self.history.layout.recovery();
+        while !waiting.is_empty() && now() < end {
+            // A start can fail in an outage.
+            if self.live().next().is_none() {
+                self.join(0);
+                self.apply(Step::Consume(0, usize::MAX));
+            }
+            sleep(self.history.layout.time(100));
+            waiting.retain(|of| self.ledger.lock().topics.log(of).unwrap().has_backlog());
+        }
+        if let Some(of) = waiting.first() {
+            let states = Vec::from_iter(self.live().map(|it| it.describe()));
+            self.ledger
+                .lock()
+                .fail(format!("flow: {of} stalls: {states:?}"));
+        }
+    }
+
     /// Lets four days pass after a success. A job that runs so often must keep its offsets.
     fn pass_days(&self) {
         let has_succeeded = self.ledger.lock().workers.last().unwrap().has_succeeded;
         // The last worker may still be leaving.
-        self.wait(Duration::from_millis(10));
-        if has_succeeded && self.broker.coordinator.expires_after(4) {
+        sleep(Duration::from_millis(10));
+        if has_succeeded && self.servers.expires_after(4) {
             let failure = "expiry: the broker deletes the offsets four days after a success";
             self.ledger.lock().fail(failure.to_owned());
         }
@@ -181,73 +224,76 @@ impl Cluster {
 
     /// Returns `false` unless each worker `is_done` within the limit.
     fn wait_until(&self, is_done: fn(&Arc<Worker>) -> bool) -> bool {
-        let end = now() + SETTLE_LIMIT;
+        let end = now() + 4 * self.history.layout.recovery();
         while !self.workers.iter().all(is_done) && now() < end {
-            self.wait(Duration::from_millis(100));
+            sleep(self.history.layout.time(100));
         }
         self.workers.iter().all(is_done)
     }
 
-    fn wait(&self, time: Duration) {
-        match &self.zookeeper {
-            Some(zookeeper) => zookeeper.run_for(time),
-            None => sleep(time),
-        }
-    }
-
     fn join(&mut self, member: usize) {
         if !self.live().any(|it| it.member == member) {
-            let worker =
-                Worker::start(member, &self.history, self.zookeeper.as_ref(), &self.ledger);
-            self.workers.push(worker);
+            self.workers
+                .push(Worker::start(member, &self.history, &self.servers));
+            // ZooKeeper numbers its clients in the order of their arrival.
+            let has_session = || self.servers.cluster.sessions.clients() == self.workers.len();
+            wait_for(None, || !self.history.has_zookeeper || has_session());
         }
     }
 
     fn crash(&self, worker: &Arc<Worker>) {
-        let never = now() + FOREVER;
-        let outage = (worker.process, (never, never));
-        self.broker.faults.lock().outages.extend([outage]);
-        worker.crash();
+        cut_off(worker.process, None, FOREVER);
+        worker.state.lock().has_crashed = true;
+        self.in_zookeeper(|server| server.crash(worker.process));
+        worker.leave();
     }
 
-    fn disconnect(&self, process: usize, silence: u64, outage: u64) {
-        let in_zookeeper = self.in_zookeeper(|server| server.disconnect(process, silence, outage));
-        if in_zookeeper.is_none() {
-            let noticed = now() + Duration::from_millis(silence);
-            let outage = (noticed, noticed + Duration::from_millis(outage));
-            self.broker.faults.lock().outages.insert(process, outage);
+    fn disconnect(&mut self, member: usize, silence: u64, outage: u64) {
+        let layout = self.history.layout;
+        let time = layout.time(silence + outage);
+        self.disturb(member, |it| {
+            let (process, pace) = (it.process, layout.pace);
+            self.in_zookeeper(|server| server.disconnect(process, silence * pace, outage * pace))
+                .unwrap_or_else(|| cut_off(process, Some(layout.time(silence)), time));
+        });
+        if !self.history.has_zookeeper {
+            self.healed = self.healed.max(now() + time);
+        }
+    }
+
+    fn forget(&mut self) {
+        self.on_lost_connections();
+        network(|it| it.cut(Route::All, None));
+    }
+
+    /// A second loss within one session counts as an outage.
+    fn on_lost_connections(&mut self) {
+        let mut ledger = self.ledger.lock();
+        ledger.is_disturbed = true;
+        if now()
+            < std::mem::replace(
+                &mut self.reconnected,
+                now() + self.history.layout.time(1500),
+            )
+        {
+            ledger.on_outage();
         }
     }
 
     fn create(&mut self, name: &'static str, partitions: usize, messages: i64) {
         if let Some(deleted) = self.deleted.remove(name) {
-            let due = deleted + self.history.replacement_time();
-            self.wait(due.saturating_duration_since(now()));
+            sleep(deleted + self.history.replacement_time() - now());
         }
-        self.change(name, |topics| {
-            let is_missing = topics.find(name).is_none();
-            is_missing.then(|| topics.create(name, partitions, messages))
-        });
+        self.change().create(name, partitions, messages);
     }
 
     fn delete(&mut self, name: &'static str) {
-        self.change(name, |topics| {
-            self.broker.coordinator.delete_offsets(name);
-            topics.find_mut(name).map(|it| it.is_deleted = true)
-        });
+        self.change().delete(name);
         self.deleted.insert(name, now());
     }
 
-    fn change_log(&self, name: &str, partition: usize, change: impl FnOnce(&mut Log)) {
-        self.change(name, |topics| {
-            change(topics.log_mut(name, partition)?);
-            // ZooKeeper knows nothing of the messages.
-            None
-        });
-    }
-
-    /// Changes a topic, and also its node if `change` returns `Some`.
-    fn change(&self, name: &str, change: impl FnOnce(&mut Topics) -> Option<()>) {
+    /// Prepares a change of the topics: notes their state for each worker that has got its ends since the last one.
+    fn change(&self) -> &Servers {
         let is_starting = |it: &&Arc<Worker>| self.ledger.lock().workers[it.process].last.is_none();
         for worker in self.workers.iter().filter(is_starting) {
             if worker.has_ends() {
@@ -255,32 +301,18 @@ impl Cluster {
                 ledger.workers[worker.process].last = Some(ledger.topics.clone());
             }
         }
-        let mut ledger = self.ledger.lock();
-        if change(&mut ledger.topics).is_none() {
-            return;
-        }
-        let count = ledger.topics.find(name).map(|it| it.logs.len());
-        drop(ledger);
-        let path = format!("/brokers/topics/{name}");
-        self.in_zookeeper(|server| match count {
-            None => server.delete(&path),
-            Some(count) => {
-                let partitions = Vec::from_iter((0..count).map(|it| format!(r#""{it}":[0]"#)));
-                server.put(
-                    &path,
-                    &format!(r#"{{"partitions":{{{}}}}}"#, partitions.join(",")),
-                );
-            }
-        });
+        &self.servers
     }
 
     fn in_zookeeper<T>(&self, action: impl FnOnce(&mut Server) -> T) -> Option<T> {
-        self.zookeeper.as_ref().map(|it| it.with(action))
+        self.history
+            .has_zookeeper
+            .then(|| self.servers.cluster.sessions.with(action))
     }
 
-    /// As [`with`](Self::with), for a step that can cause repetitions.
+    /// As [`with`](Self::with), for a step that can cause repetitions and end a lease.
     fn disturb(&self, member: usize, action: impl Fn(&Arc<Worker>)) {
-        self.ledger.lock().is_disturbed = true;
+        self.ledger.lock().on_outage();
         self.with(member, action);
     }
 
@@ -295,22 +327,10 @@ impl Cluster {
     }
 }
 
-/// The path of each offset, and the last transaction that has written it.
-type SeenCommits = BTreeMap<(&'static str, usize), (String, Option<i64>)>;
-
-/// Passes the offset that the last request has written to the ledger.
-fn record_commits(server: &Server, seen: &mut SeenCommits, ledger: &mut Ledger) {
-    for topic in ledger.topics.existing() {
-        for partition in 0..topic.logs.len() {
-            let path = || format!("/consumers/group/offsets/{}/{partition}", topic.name);
-            seen.entry((topic.name, partition))
-                .or_insert_with(|| (path(), None));
-        }
-    }
-    for ((name, partition), (path, last)) in seen {
-        if std::mem::replace(last, server.modified(path)) != *last {
-            let offset = server.node(path).map(|(data, _)| data.parse().unwrap());
-            ledger.store(server.last_peer, name, *partition, offset);
-        }
-    }
+/// Drops the connections of a process to all brokers, and closes its new ones for `time`.
+fn cut_off(process: usize, silence: Option<Duration>, time: Duration) {
+    network(|it| {
+        it.cut(Route::From(process), silence);
+        it.disturb(Route::From(process), NetworkFault::Close(usize::MAX), time);
+    });
 }

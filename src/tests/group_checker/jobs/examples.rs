@@ -1,9 +1,10 @@
 //! Histories of jobs with a name. Each runs in several orders of threads, and must keep all rules.
 
-use crate::tests::group_checker::jobs::broker::{Api, BrokerFault};
+use crate::embedded::Api;
 use crate::tests::group_checker::jobs::cluster::run;
 use crate::tests::group_checker::jobs::history::Step::{self, *};
-use crate::tests::group_checker::jobs::history::{History, Streams};
+use crate::tests::group_checker::jobs::history::{BrokerFault, History, Streams};
+use crate::tests::group_checker::jobs::layout::Layout;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
 const ORDERS: u64 = 3;
@@ -59,7 +60,10 @@ fn shutdown_makes_an_awaited_share_incomplete() {
 fn workers_with_crossed_ends_do_not_wait_for_each_other() {
     // Each worker gets the lower end for its own partition, and the higher one for the other.
     let history = History {
-        latency: 400,
+        layout: Layout {
+            round_trip: 400,
+            ..Layout::NEAR
+        },
         ..History::new(2, &[WriteDuringLookups(8), Join(0), Join(2), Wait(400)])
     };
     expect_in_both_modes(history, &[]);
@@ -211,11 +215,14 @@ fn topic_that_is_deleted_before_its_ends_are_known_fails() {
 
 #[test]
 fn topic_that_is_replaced_during_the_start_needs_no_timer() {
-    // Each latency puts the deletion between two other requests. The new topic lacks a partition.
-    for latency in [270, 320, 380, 450, 600] {
+    // Each round trip puts the deletion between two other requests. The new topic lacks a partition.
+    for round_trip in (70..300).step_by(10) {
         let history = History {
             topics: 2,
-            latency,
+            layout: Layout {
+                round_trip,
+                ..Layout::NEAR
+            },
             ..without_zookeeper(2, &[Join(0), Wait(2), Delete("u"), Create("u", 1, 1)])
         };
         assert_eq!(run(&history, 0).err(), None, "{history}");

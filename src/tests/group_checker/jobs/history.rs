@@ -3,9 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::cluster::OFFSETS_TOPIC;
+use crate::embedded::Api;
 use crate::support::Random;
 use crate::tests::group_checker::history::{MEMBERS, interruption, pick, trap};
-use crate::tests::group_checker::jobs::broker::{Api, BrokerFault};
+use crate::tests::group_checker::jobs::layout::Layout;
 use crate::tests::group_checker::jobs::topics::NAMES;
 use crate::zk::tests::in_memory::Trap;
 
@@ -14,6 +16,8 @@ use crate::zk::tests::in_memory::Trap;
 pub(crate) struct History {
     /// Whether ZooKeeper or the broker coordinates the group and stores its offsets.
     pub(super) has_zookeeper: bool,
+    /// `stop.at.end`. Without it, the workers are plain members with one stream each.
+    pub(super) is_job: bool,
     pub(super) streams: Streams,
     /// The number of topics that the workers read.
     pub(super) topics: usize,
@@ -32,8 +36,7 @@ pub(crate) struct History {
     pub(super) is_round_robin: bool,
     /// Whether the application accepts empty batches. Each counts as a message in [`Step::Consume`].
     pub(super) polls: bool,
-    /// The microseconds that the broker needs for a response, and for each offset in it.
-    pub(super) latency: u64,
+    pub(super) layout: Layout,
     /// How many single workers follow at the end, each four days after the last run.
     pub(super) later_runs: usize,
     pub(crate) steps: Vec<Step>,
@@ -50,7 +53,7 @@ pub(super) enum Streams {
 
 /// One step. It has no effect if it does not apply, so every part of a history is a history.
 ///
-/// Times are in milliseconds. Steps without a `Wait` between them run at the same time.
+/// Times are in milliseconds, times the pace. Steps without a `Wait` between them run at the same time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
     Join(usize),
@@ -66,7 +69,7 @@ pub(crate) enum Step {
     Arm(usize, Trap),
     /// The worker's next such request to the broker fails.
     Break(usize, Api, BrokerFault),
-    /// The worker cannot reach ZooKeeper, or without that the broker.
+    /// The worker cannot reach ZooKeeper, or without that any broker.
     Disconnect {
         member: usize,
         silence: u64,
@@ -84,7 +87,41 @@ pub(crate) enum Step {
     WriteDuringLookups(usize),
     /// This many requests for the end of a log fail.
     FailLookups(usize),
+    /// The other replica becomes the leader. In the offsets topic, it becomes the coordinator.
+    MoveLeader(&'static str, usize),
+    /// This broker fails, and the previous one recovers.
+    Fail(i32, Outage),
+    Recover,
+    /// All open connections to brokers are dropped in silence.
+    Forget,
+    /// The next new connection is closed before its first byte.
+    CloseNext,
+    /// The first of several addresses goes silent.
+    SilenceAddress,
     Wait(u64),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum BrokerFault {
+    LostRequest,
+    LostResponse,
+    /// The request arrives this many milliseconds late.
+    Delay(u64),
+}
+
+/// How a broker fails. Its partitions get other leaders, unless it is only unreachable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outage {
+    /// It refuses connections.
+    Stopped,
+    /// It is silent.
+    Dead,
+    /// It is silent for the workers, but not for its cluster.
+    Unreachable,
+    /// It serves the workers from its old state.
+    CutOff,
+    /// A broker of another cluster has its address.
+    Foreign,
 }
 
 impl History {
@@ -102,13 +139,24 @@ impl History {
             fails_on_loss: false,
             is_round_robin: false,
             polls: false,
-            latency: 10,
+            layout: Layout::NEAR,
+            is_job: true,
             later_runs: 0,
             steps: steps.to_vec(),
         }
     }
 
-    pub(crate) fn random(random: &mut Random) -> Self {
+    /// Returns a history on a fast network.
+    pub(crate) fn near(random: &mut Random) -> Self {
+        Self::random(Layout::near(random), random)
+    }
+
+    /// Returns a history on a slow network, with faults of connections and brokers.
+    pub(crate) fn far(random: &mut Random) -> Self {
+        Self::random(Layout::far(random), random)
+    }
+
+    fn random(layout: Layout, random: &mut Random) -> Self {
         use Streams::{ByTopic, Filter, Names};
         let mut history = Self {
             has_zookeeper: random.is_one_in(2),
@@ -122,16 +170,26 @@ impl History {
             fails_on_loss: random.is_one_in(2),
             is_round_robin: random.is_one_in(4),
             polls: random.is_one_in(6),
-            latency: pick(random, &[10, 10, 400]),
+            layout,
+            is_job: !random.is_one_in(if layout.is_far() { 2 } else { 8 }),
             later_runs: pick(random, &[0, 0, 0, 1, 2]),
             steps: vec![Step::WriteDuringLookups(pick(random, &[0, 0, 4, 12]))],
         };
+        if !history.is_job {
+            (history.streams, history.later_runs) = (pick(random, &[Names, Filter]), 0);
+            history.fails_on_loss = false;
+        }
+        if layout.is_far() && random.is_one_in(3) {
+            history.add_network_fault(random);
+        }
         for _ in 0..2 {
             history.steps.push(Step::Join(random.below(MEMBERS)));
             history.add_wait(random);
         }
         for _ in 0..1 + random.below(6) {
             match random.below(3) {
+                _ if layout.is_far() && random.is_one_in(2) => history.add_network_fault(random),
+                _ if random.is_one_in(8) => history.add_election(random),
                 0 => history.add_change(random),
                 1 => history.add_work(random),
                 _ if random.is_one_in(3) => history.add_change(random),
@@ -151,7 +209,7 @@ impl History {
     /// A fetch names no topic id. So a worker can miss a replacement between two fetches, or within the lease of a
     /// broken connection to ZooKeeper.
     pub(super) fn replacement_time(&self) -> Duration {
-        Duration::from_millis(if self.has_zookeeper { 600 } else { 350 })
+        self.layout.time(if self.has_zookeeper { 600 } else { 350 })
     }
 
     fn add_wait(&mut self, random: &mut Random) {
@@ -166,6 +224,8 @@ impl History {
         let create = Step::Create(topic, 1 + random.below(2), pick(random, &[0, 1, 6]));
         let trim = Step::Trim(topic, partition, pick(random, &[1, 3, 9]));
         self.steps.extend(match random.below(12) {
+            // The checker of one member has the rules for its deleted topics.
+            0..4 if !self.is_job => vec![Step::Append(topic, partition)],
             0 => vec![Step::Delete(topic)],
             1 => vec![Step::Delete(topic), create],
             // The workers read their queues before they notice the deletion.
@@ -239,6 +299,38 @@ impl History {
         });
     }
 
+    fn add_election(&mut self, random: &mut Random) {
+        let leader = Step::MoveLeader(pick(random, self.names()), random.below(self.partitions));
+        let stop = Step::Fail(pick(random, &[0, 1, 2]), Outage::Stopped);
+        self.steps.push(pick(
+            random,
+            &[leader, leader, Step::MoveLeader(OFFSETS_TOPIC, 0), stop],
+        ));
+    }
+
+    fn add_network_fault(&mut self, random: &mut Random) {
+        let (broker, join) = (
+            pick(random, &[0, 0, 1, 2]),
+            Step::Join(random.below(MEMBERS)),
+        );
+        let append = Step::Append(pick(random, self.names()), random.below(self.partitions));
+        let session = Step::Wait(1600);
+        self.steps.extend(match random.below(13) {
+            0 => vec![Step::Forget],
+            1..3 => vec![session, Step::Forget, session],
+            3 => vec![Step::CloseNext, join],
+            4 => vec![Step::SilenceAddress],
+            5 => vec![Step::Fail(broker, Outage::Dead)],
+            6 => vec![Step::Fail(broker, Outage::Unreachable)],
+            // The old leader lacks the message that the new worker must read.
+            7..9 => vec![Step::Fail(broker, Outage::CutOff), append, join],
+            // No bootstrap server, because a new client would take its cluster for the right one.
+            9 => vec![Step::Fail(2, Outage::Foreign)],
+            10 => vec![Step::Recover],
+            _ => vec![session],
+        });
+    }
+
     fn trap(&self, member: usize, random: &mut Random) -> Step {
         use Api::*;
         use BrokerFault::{Delay, LostRequest, LostResponse};
@@ -248,7 +340,15 @@ impl History {
             false if random.is_one_in(4) => pick(random, &[Metadata, ListOffsets, Fetch]),
             false => pick(
                 random,
-                &[Join, Sync, Heartbeat, Leave, Commit, Commit, OffsetFetch],
+                &[
+                    JoinGroup,
+                    SyncGroup,
+                    Heartbeat,
+                    LeaveGroup,
+                    OffsetCommit,
+                    OffsetCommit,
+                    OffsetFetch,
+                ],
             ),
         };
         let fault = pick(random, &[LostRequest, LostResponse, Delay(20), Delay(400)]);

@@ -37,12 +37,13 @@
 //! - `broker`, `coordinator`: the responses about logs, and about the group
 //! - `examples`: histories with a name
 
-mod broker;
 mod cluster;
-mod coordinator;
 mod examples;
 mod history;
+mod layout;
+mod requests;
 mod rules;
+mod servers;
 mod topics;
 mod worker;
 

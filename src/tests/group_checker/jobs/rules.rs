@@ -1,21 +1,15 @@
 //! What the workers have received and stored, and the rules for it.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::error::{Error, IncompleteReason, StreamError};
 use crate::offsets::Offsets;
 use crate::stream::Message;
 use crate::tests::group_checker::jobs::history::{History, Streams};
-use crate::tests::group_checker::jobs::topics::{Log, Topic, Topics, number};
+use crate::tests::group_checker::jobs::topics::{FOREIGN, Log, Topic, Topics, number};
 use crate::tests::simulation::now;
-
-/// `stop.wait.ms`.
-pub(super) const STOP_WAIT: Duration = Duration::from_secs(6);
-
-/// The time in which all workers end without faults. Shorter than [`STOP_WAIT`].
-const RECOVERY: Duration = Duration::from_millis(5000);
 
 /// The facts of one history, as the applications and the servers see them.
 #[derive(Debug)]
@@ -26,6 +20,8 @@ pub(crate) struct Ledger {
     pub(super) workers: Vec<WorkerRecord>,
     /// Whether a fault or a slow application can have caused a repetition.
     pub(super) is_disturbed: bool,
+    /// Whether a fault can have ended a lease, or failed a start.
+    had_outage: bool,
     /// Since when nothing keeps the workers from their goals. `None` until the faults end.
     pub(super) calm_since: Option<Instant>,
     /// The errors of the starts, of the streams, and of the application's commits.
@@ -39,7 +35,6 @@ pub(crate) struct Ledger {
 /// The start of a worker takes a while, so the rules accept every state of the topics from `first` to `last`.
 #[derive(Debug)]
 pub(super) struct WorkerRecord {
-    member: usize,
     began: Instant,
     first: Topics,
     /// The topics before their first change after the worker had its ends. `None` until then.
@@ -57,6 +52,7 @@ impl Ledger {
             topics: Topics::default(),
             workers: Vec::new(),
             is_disturbed: false,
+            had_outage: false,
             calm_since: None,
             errors: Vec::new(),
             has_unused_faults: false,
@@ -64,9 +60,8 @@ impl Ledger {
         }
     }
 
-    pub(super) fn start(&mut self, member: usize) {
+    pub(super) fn start(&mut self) {
         self.workers.push(WorkerRecord {
-            member,
             began: now(),
             first: self.topics.clone(),
             last: None,
@@ -76,8 +71,17 @@ impl Ledger {
         });
     }
 
-    pub(super) fn member(&self, process: usize) -> usize {
-        self.workers[process].member
+    pub(super) fn on_outage(&mut self) {
+        (self.is_disturbed, self.had_outage) = (true, true);
+    }
+
+    /// Records that a worker has lost its partitions, or may have.
+    pub(super) fn on_lost_lease(&mut self, process: usize) {
+        if !self.had_outage {
+            self.fail(format!(
+                "lease: worker {process} loses it without an outage"
+            ));
+        }
     }
 
     /// Records that a stream has returned a message. A worker that `may_repeat` can receive it again.
@@ -86,12 +90,16 @@ impl Ledger {
         let (index, partition) = (usize::from(message.value().unwrap()[0]), number(of));
         let delivery = format!("worker {process} delivers offset {offset} of {of}");
         log::trace!("{delivery}");
+        if index == usize::from(FOREIGN) {
+            return self.fail(format!("foreign: {delivery} of another cluster"));
+        }
         let limit = self.last(process).log_at(index, partition).map(|it| it.end);
         let existed = self.workers[process]
             .first
             .log_at(index, partition)
             .is_some();
         match limit {
+            _ if !self.history.is_job => {}
             None if !existed => self.fail(format!("limit: {delivery}, a log that is newer")),
             Some(limit) if offset >= limit => {
                 self.fail(format!("limit: {delivery}, after its end"))
@@ -142,7 +150,7 @@ impl Ledger {
             Some(last) if *last >= log.start => {
                 self.fail(format!("ahead: {commit}, but {last} is unread"))
             }
-            Some(last) if *last >= start.unwrap_or(0) => {
+            Some(last) if self.history.is_job && *last >= start.unwrap_or(0) => {
                 self.fail(format!(
                     "gap: {commit}, but {last} was deleted during its job"
                 ));
@@ -193,7 +201,10 @@ impl Ledger {
         let is_calm = self
             .calm_since
             .is_some_and(|it| it <= self.workers[process].began);
-        if is_calm && !is_leaving && !self.history.names().iter().any(is_missing) {
+        if (is_calm || !self.had_outage)
+            && !is_leaving
+            && !self.history.names().iter().any(is_missing)
+        {
             self.fail(format!(
                 "cause: worker {process} does not start: {}",
                 error.chain()
@@ -212,15 +223,24 @@ impl Ledger {
     pub(super) fn on_end(&mut self, process: usize, is_leaving: bool) {
         log::trace!("worker {process} ends");
         let errors = self.workers[process].errors.clone();
+        if !self.history.is_job {
+            if !is_leaving || !errors.is_empty() {
+                self.fail(format!("cause: member {process} ends, with {errors:?}"));
+            }
+            return;
+        }
         self.workers[process].has_succeeded = errors.is_empty();
-        if self.calm_since.is_some_and(|it| now() > it + RECOVERY) {
+        if self
+            .calm_since
+            .is_some_and(|it| now() > it + self.history.layout.recovery())
+        {
             self.fail(format!(
                 "timer: worker {process} ends late, with {errors:?}"
             ));
         }
         // A worker that has failed does not wait for the other members, and reports their partitions, too.
         let has_failed = errors.iter().any(|it| self.is_data_lost(process, it));
-        let has_waited = now() >= self.workers[process].began + STOP_WAIT;
+        let has_waited = now() >= self.workers[process].began + self.history.layout.stop_wait();
         for error in &errors {
             let has_cause = match error.incomplete_reason() {
                 Some(IncompleteReason::ShutDown) => is_leaving,

@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::{TopicId, TopicPartition};
+use crate::cluster::TopicPartition;
 
 pub(super) const NAMES: [&str; 2] = ["t", "u"];
+
+/// The value of the messages of another cluster.
+pub(super) const FOREIGN: u8 = u8::MAX;
 
 /// In the order of their creation. The index of a topic is the value of its messages.
 #[derive(Clone, Debug, Default)]
@@ -69,12 +72,6 @@ impl Topics {
     }
 }
 
-impl Topic {
-    pub(super) fn id(&self) -> Option<TopicId> {
-        TopicId::new(self.index as u128 + 1)
-    }
-}
-
 impl Log {
     pub(super) fn new(messages: i64) -> Self {
         Self {
@@ -82,6 +79,10 @@ impl Log {
             first_end: messages,
             ..Self::default()
         }
+    }
+
+    pub(super) fn has_backlog(&self) -> bool {
+        (self.start..self.end).any(|it| !self.processed.contains(&it))
     }
 
     /// Returns the offsets before `end` that no worker has processed, and no commit has passed.

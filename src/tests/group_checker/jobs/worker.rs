@@ -1,4 +1,4 @@
-//! One process of a job: a real connector, and a model of its application.
+//! One process of a group: a real connector, and a model of its application.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,26 +12,21 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::stream::{BatchLimits, MessageStream};
 use crate::tests::group_checker::jobs::history::{History, Streams};
-use crate::tests::group_checker::jobs::rules::{Ledger, STOP_WAIT};
-use crate::tests::simulation::{JoinHandle, now, sleep, sleep_until, spawn};
-use crate::zk::ZkClient;
-use crate::zk::tests::in_memory::{MemoryZooKeeper, PREPARED};
-
-/// Longer than any history.
-pub(super) const FOREVER: Duration = Duration::from_secs(600);
+use crate::tests::group_checker::jobs::rules::Ledger;
+use crate::tests::group_checker::jobs::servers::Servers;
+use crate::tests::simulation::{FOREVER, JoinHandle, now, set_host, sleep, sleep_until, spawn};
 
 /// How long an application that polls waits for a batch.
 const POLL: Duration = Duration::from_millis(200);
 
 pub(super) struct Worker {
     pub(super) member: usize,
-    /// Also its client id, and its number in ZooKeeper.
+    /// Also its host, and its number in ZooKeeper.
     pub(super) process: usize,
     /// Never held across a point where the thread can change.
     pub(super) state: Mutex<WorkerState>,
     history: History,
     ledger: Arc<Mutex<Ledger>>,
-    zookeeper: Option<(Arc<MemoryZooKeeper>, Arc<ZkClient>)>,
     connector: OnceLock<ConsumerConnector>,
 }
 
@@ -45,7 +40,8 @@ pub(super) struct WorkerState {
     pub(super) is_leaving: bool,
     /// Whether its streams have ended, or its start has failed.
     pub(super) has_ended: bool,
-    has_crashed: bool,
+    /// Whether it is cut off from all servers. Its threads then have no effect on the group.
+    pub(super) has_crashed: bool,
     /// Whether a message has taken longer than a rebalance waits.
     was_slow: bool,
     /// The number of running threads.
@@ -54,30 +50,20 @@ pub(super) struct WorkerState {
 }
 
 impl Worker {
-    pub(super) fn start(
-        member: usize,
-        history: &History,
-        zookeeper: Option<&Arc<MemoryZooKeeper>>,
-        ledger: &Arc<Mutex<Ledger>>,
-    ) -> Arc<Self> {
+    pub(super) fn start(member: usize, history: &History, servers: &Servers) -> Arc<Self> {
+        let ledger = &servers.ledger;
         let process = ledger.lock().workers.len();
-        ledger.lock().start(member);
-        let connected = zookeeper.map(MemoryZooKeeper::connect);
-        let zk = connected.as_ref().map(|it| Arc::clone(&it.0));
+        ledger.lock().start();
         let worker = Arc::new(Self {
             member,
             process,
             state: Mutex::default(),
             history: history.clone(),
             ledger: Arc::clone(ledger),
-            zookeeper: zookeeper.cloned().zip(zk),
             connector: OnceLock::new(),
         });
-        worker.spawn(move |worker| {
-            let config = worker.config();
-            PREPARED.set(connected);
-            worker.run(config);
-        });
+        let config = worker.config(servers);
+        worker.spawn(move |worker| worker.run(config));
         worker
     }
 
@@ -85,16 +71,6 @@ impl Worker {
     pub(super) fn leave(self: &Arc<Self>) {
         self.state.lock().is_leaving = true;
         self.spawn(|worker| worker.shut_down());
-    }
-
-    /// Ends the threads of a process that the broker has cut off. They have no effect on the group.
-    pub(super) fn crash(self: &Arc<Self>) {
-        self.state.lock().has_crashed = true;
-        if let Some((zookeeper, zk)) = &self.zookeeper {
-            zookeeper.with(|server| server.crash(self.process));
-            zk.cancel();
-        }
-        self.leave();
     }
 
     pub(super) fn has_ends(&self) -> bool {
@@ -128,6 +104,7 @@ impl Worker {
                     sleep(Duration::from_millis(400));
                 }
                 self.commit();
+                self.note_assignments();
                 self.record(|ledger, is_leaving| ledger.on_end(self.process, is_leaving));
             }
             Err(error) => self.record(|ledger, is_leaving| {
@@ -140,9 +117,6 @@ impl Worker {
         }
         self.state.lock().is_leaving = true;
         self.shut_down();
-        if let Some((zookeeper, _)) = &self.zookeeper {
-            zookeeper.with(|server| server.close(self.process));
-        }
     }
 
     fn create_streams(&self, config: ConsumerConfig) -> Result<Vec<MessageStream>, Error> {
@@ -152,7 +126,9 @@ impl Worker {
             return Err(Error::Closed);
         }
         // With two streams, a partition can move within a worker.
-        let count = 1 + usize::from(self.member == 1 && !self.history.is_round_robin);
+        let count = 1 + usize::from(
+            self.member == 1 && self.history.is_job && !self.history.is_round_robin,
+        );
         let names = self.history.names();
         match self.history.streams {
             Streams::Names => Ok(vec![connector.create_message_stream(names)?]),
@@ -239,6 +215,9 @@ impl Worker {
     fn note_assignments(&self) -> bool {
         let context = &self.connector().core.delivery.context;
         let has_lost = context.stats.sessions_lost.get() > 0;
+        if has_lost {
+            self.record(|ledger, _| ledger.on_lost_lease(self.process));
+        }
         let may_repeat = self.history.auto_commits || has_lost || self.state.lock().was_slow;
         while let Some(event) = self.connector().events().next_timeout(Duration::ZERO) {
             if let (Event::RebalanceFinished { owned, .. }, true) = (event, may_repeat) {
@@ -270,6 +249,7 @@ impl Worker {
         let worker = Arc::clone(self);
         self.state.lock().running += 1;
         let thread = spawn(move || {
+            set_host(worker.process);
             body(&worker);
             worker.state.lock().running -= 1;
         });
@@ -280,23 +260,22 @@ impl Worker {
         self.connector.get().unwrap()
     }
 
-    fn config(&self) -> ConsumerConfig {
+    fn config(&self, servers: &Servers) -> ConsumerConfig {
         let history = &self.history;
-        let (servers, address) = match self.zookeeper {
-            Some(_) => ("zookeeper.connect", "memory:2181"),
-            None => ("bootstrap.servers", "memory:9092"),
-        };
         let strategy = ["range", "roundrobin"][usize::from(history.is_round_robin)];
         // Under the rule of 0.8.2, a worker cannot release a single topic.
         let has_turns = history.streams == Streams::ByTopic && history.topics > 1;
         let version = ["0.8.2", "1.0"][usize::from(has_turns)];
         let properties = [
-            (servers, address),
             ("group.id", "group"),
             ("consumer.id", &self.member.to_string()),
-            ("client.id", &self.process.to_string()),
-            ("stop.at.end", "true"),
-            ("stop.wait.ms", &STOP_WAIT.as_millis().to_string()),
+            // A later worker can come first in the assignment.
+            ("client.id", &format!("{}-{}", self.member, self.process)),
+            ("stop.at.end", &history.is_job.to_string()),
+            (
+                "stop.wait.ms",
+                &history.layout.stop_wait().as_millis().to_string(),
+            ),
             ("auto.offset.reset", "smallest"),
             ("auto.commit.enable", &history.auto_commits.to_string()),
             (
@@ -306,22 +285,33 @@ impl Worker {
             ("partition.assignment.strategy", strategy),
             ("roundrobin.version", version),
             ("fail.on.data.loss", &history.fails_on_loss.to_string()),
-            ("zookeeper.session.timeout.ms", "600"),
-            ("session.timeout.ms", "1500"),
-            ("heartbeat.interval.ms", "300"),
-            ("rebalance.timeout.ms", "2000"),
-            ("rebalance.backoff.ms", "150"),
             ("rebalance.max.retries", "1000"),
-            ("socket.timeout.ms", "1000"),
-            ("offsets.channel.socket.timeout.ms", "1000"),
-            ("offsets.channel.backoff.ms", "50"),
             ("offsets.commit.max.retries", "2"),
             ("fetch.message.max.bytes", "1000"),
+            // One message in each response.
+            ("fetch.max.bytes", "1"),
         ];
-        let builder = ConsumerConfig::builder();
-        let builder = properties
-            .into_iter()
-            .fold(builder, |it, (key, value)| it.set(key, value));
-        builder.build().unwrap()
+        // Only this timer shows an added partition to a member, and a leader that is cut off to any worker.
+        let needs_timer = !history.is_job || history.layout.is_far();
+        let times = [
+            ("zookeeper.session.timeout.ms", 600),
+            ("session.timeout.ms", 1500),
+            ("heartbeat.interval.ms", 300),
+            ("rebalance.timeout.ms", 2000),
+            ("rebalance.backoff.ms", 150),
+            ("socket.timeout.ms", 1000),
+            ("offsets.channel.socket.timeout.ms", 1000),
+            ("offsets.channel.backoff.ms", 50),
+            (
+                "metadata.max.age.ms",
+                if needs_timer { 2000 } else { 300_000 },
+            ),
+        ];
+        ConsumerConfig::builder()
+            .properties(servers.properties.clone())
+            .properties(properties)
+            .properties(times.map(|(key, time)| (key, (time * history.layout.pace).to_string())))
+            .build()
+            .unwrap()
     }
 }

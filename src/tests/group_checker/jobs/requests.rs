@@ -1,0 +1,132 @@
+//! Applies faults to single requests, and passes the commits to the ledger.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::cluster::{LogOrigin, TopicId};
+use crate::embedded::{Api, ResponseFault};
+use crate::error::ErrorCode;
+use crate::protocol::{FullCommitRequest, FullCommitResponse, ListOffsetsRequest, OffsetTime};
+use crate::tests::group_checker::jobs::history::BrokerFault;
+use crate::tests::group_checker::jobs::rules::Ledger;
+use crate::tests::group_checker::jobs::servers::Servers;
+use crate::tests::group_checker::jobs::topics::number;
+use crate::tests::simulation::{RequestTap, host, set_tap, sleep};
+use crate::zk::tests::in_memory::Server;
+
+pub(super) struct Requests {
+    /// Never held across a point where the thread can change.
+    pub(super) faults: Mutex<Faults>,
+    servers: Arc<Servers>,
+}
+
+/// What goes wrong next.
+#[derive(Default)]
+pub(super) struct Faults {
+    /// With the number of the process.
+    pub(super) traps: Vec<(usize, Api, BrokerFault)>,
+    /// The number of responses with an end after which that log grows.
+    pub(super) writes: usize,
+    /// The number of requests for an end that fail.
+    pub(super) refusals: usize,
+}
+
+impl Requests {
+    pub(super) fn observe(servers: &Arc<Servers>) -> Arc<Self> {
+        let (ledger, seen) = (Arc::clone(&servers.ledger), Mutex::default());
+        let zookeeper = &servers.cluster.sessions;
+        zookeeper.observe(move |it| record_commits(it, &mut seen.lock(), &mut ledger.lock()));
+        let requests = Arc::new(Self {
+            faults: Mutex::default(),
+            servers: Arc::clone(servers),
+        });
+        set_tap(Arc::<Self>::downgrade(&requests));
+        requests
+    }
+
+    fn spring_trap(&self, api: Api) -> Option<BrokerFault> {
+        let traps = &mut self.faults.lock().traps;
+        let due = traps.iter().position(|it| (it.0, it.1) == (host(), api))?;
+        Some(traps.remove(due).2)
+    }
+
+    fn record(&self, request: &FullCommitRequest, response: &FullCommitResponse) {
+        let results = request.partitions.iter().zip(&response.partitions);
+        for (commit, _) in results.filter(|it| it.1.error.is_none()) {
+            let (of, text) = (&commit.topic_partition, commit.metadata.as_deref());
+            let origin = LogOrigin::of_commit(None, text.unwrap_or_default(), None);
+            let is_outdated = TopicId::differ(origin.topic_id, self.servers.topic_id(of.topic()));
+            let offset = (!is_outdated).then_some(commit.offset);
+            self.servers
+                .ledger
+                .lock()
+                .store(host(), of.topic(), number(of), offset);
+        }
+    }
+}
+
+impl RequestTap for Requests {
+    fn before(&self, api: Api, request: &dyn Any) -> ControlFlow<(), Option<ResponseFault>> {
+        match self.spring_trap(api) {
+            Some(BrokerFault::LostRequest) => return ControlFlow::Break(()),
+            Some(BrokerFault::LostResponse) => {
+                return ControlFlow::Continue(Some(ResponseFault::NoResponse));
+            }
+            Some(BrokerFault::Delay(time)) => sleep(Duration::from_millis(time)),
+            None => {}
+        }
+        let fails = for_ends(request).is_some() && take_one(&mut self.faults.lock().refusals);
+        ControlFlow::Continue(fails.then_some(ResponseFault::Error(ErrorCode::NotLeaderOrFollower)))
+    }
+
+    fn after(&self, request: &dyn Any, response: &dyn Any) {
+        if let Some((request, response)) = request.downcast_ref().zip(response.downcast_ref()) {
+            self.record(request, response);
+        }
+        for wanted in for_ends(request).iter().flat_map(|it| &it.partitions) {
+            if take_one(&mut self.faults.lock().writes) {
+                let of = &wanted.topic_partition;
+                self.servers.append(of.topic(), number(of));
+            }
+        }
+    }
+}
+
+/// Returns a request for the ends of logs.
+fn for_ends(request: &dyn Any) -> Option<&ListOffsetsRequest> {
+    let request: &ListOffsetsRequest = request.downcast_ref()?;
+    request
+        .partitions
+        .iter()
+        .any(|it| it.time == OffsetTime::Latest)
+        .then_some(request)
+}
+
+fn take_one(count: &mut usize) -> bool {
+    count.checked_sub(1).map(|left| *count = left).is_some()
+}
+
+/// The path of each offset, and the last transaction that has written it.
+type SeenCommits = BTreeMap<(&'static str, usize), (String, Option<i64>)>;
+
+/// Passes the offset that the last request has written to the ledger.
+fn record_commits(server: &Server, seen: &mut SeenCommits, ledger: &mut Ledger) {
+    for topic in ledger.topics.existing() {
+        for partition in 0..topic.logs.len() {
+            let path = || format!("/consumers/group/offsets/{}/{partition}", topic.name);
+            seen.entry((topic.name, partition))
+                .or_insert_with(|| (path(), None));
+        }
+    }
+    for ((name, partition), (path, last)) in seen {
+        if std::mem::replace(last, server.modified(path)) != *last {
+            let offset = server.node(path).map(|(data, _)| data.parse().unwrap());
+            ledger.store(server.last_peer, name, *partition, offset);
+        }
+    }
+}

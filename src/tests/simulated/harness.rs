@@ -1,0 +1,122 @@
+//! The clusters and members that the tests share.
+
+pub(super) use std::time::Duration;
+
+use crate::cluster::OFFSETS_TOPIC;
+pub(super) use crate::config::SecurityProtocol;
+pub(super) use crate::embedded::{
+    Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster,
+};
+pub(super) use crate::tests::simulation::{
+    FOREVER, NetworkFault, Route, SimulatedCluster, network, now, simulate, sleep,
+};
+pub(super) use crate::{
+    ConsumerConfigBuilder, ConsumerConnector, Event, MessageStream, TopicPartition,
+};
+
+pub(super) const GROUP: &str = "g";
+pub(super) const TOPIC: &str = "orders";
+
+/// Clear text, and TLS with a login.
+pub(super) const PROTOCOLS: &[SecurityProtocol] = &[
+    SecurityProtocol::Plaintext,
+    #[cfg(feature = "security")]
+    SecurityProtocol::SaslSsl,
+];
+
+pub(super) const fn millis(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+pub(super) const fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+/// Configures one broker of Kafka 4.4.
+pub(super) fn modern() -> ClusterBuilder {
+    EmbeddedCluster::builder().version(BrokerVersion::V4_4)
+}
+
+/// As [`modern`], with a user for the `protocol`.
+pub(super) fn over(protocol: SecurityProtocol) -> ClusterBuilder {
+    match protocol {
+        #[cfg(feature = "security")]
+        _ if protocol != SecurityProtocol::Plaintext => {
+            modern().listener(protocol).user("alice", "secret")
+        }
+        _ => modern(),
+    }
+}
+
+/// Starts a cluster whose topic has two messages in each partition. Broker 0 coordinates all groups.
+pub(super) fn start(builder: ClusterBuilder, partitions: i32) -> SimulatedCluster {
+    let cluster = SimulatedCluster::start(builder.topic(TOPIC, partitions, 1).topic(
+        OFFSETS_TOPIC,
+        1,
+        1,
+    ));
+    for partition in 0..partitions {
+        cluster.produce(TOPIC, partition, ["0", "1"]).unwrap();
+    }
+    cluster
+}
+
+/// Returns the default configuration, whose streams time out after a minute.
+pub(super) fn config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    cluster
+        .consumer_config(GROUP)
+        .consumer_timeout(Some(seconds(60)))
+}
+
+pub(super) fn connect(config: ConsumerConfigBuilder) -> ConsumerConnector {
+    ConsumerConnector::connect(config.build().unwrap()).unwrap()
+}
+
+pub(super) fn join(config: ConsumerConfigBuilder) -> (ConsumerConnector, MessageStream) {
+    let connector = connect(config);
+    let stream = connector.create_message_stream(TOPIC).unwrap();
+    (connector, stream)
+}
+
+pub(super) fn orders(partition: i32) -> TopicPartition {
+    TopicPartition::new(TOPIC, partition)
+}
+
+/// Reads the next `count` values.
+pub(super) fn take(stream: &mut MessageStream, count: usize) -> Vec<String> {
+    let messages = (0..count).map(|_| stream.next().unwrap().unwrap());
+    messages
+        .map(|it| String::from_utf8_lossy(it.value().unwrap()).into_owned())
+        .collect()
+}
+
+pub(super) fn timed<T>(call: impl FnOnce() -> T) -> (T, Duration) {
+    let began = now();
+    (call(), now() - began)
+}
+
+/// Counts the connections of all clients so far.
+pub(super) fn connections() -> usize {
+    network(|it| it.connections(Route::All))
+}
+
+/// Takes the requests so far, and counts those of one type.
+pub(super) fn requests(cluster: &EmbeddedCluster, api: Api) -> usize {
+    cluster
+        .take_requests()
+        .iter()
+        .filter(|it| it.0 == api)
+        .count()
+}
+
+/// Takes the events so far.
+pub(super) fn events(connector: &ConsumerConnector) -> Vec<Event> {
+    std::iter::from_fn(|| connector.events().next_timeout(Duration::ZERO)).collect()
+}
+
+#[track_caller]
+pub(super) fn assert_no_warning(connector: &ConsumerConnector) {
+    let mut warnings = events(connector);
+    warnings.retain(|it| it.level() <= log::Level::Warn);
+    assert!(warnings.is_empty(), "{warnings:?}");
+}

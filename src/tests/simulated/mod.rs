@@ -1,0 +1,14 @@
+//! Named tests of whole clients and embedded clusters, on the simulated clock and network.
+//!
+//! - `harness`: the clusters and members that the tests share
+//! - `connections`: how many connections and round trips a client needs
+//! - `idle_members`: members whose fetchers send long polls
+//! - `lost_connections`: connections that are closed, or dropped in silence
+//! - `slow_networks`: distant brokers with a login
+
+mod connections;
+mod harness;
+mod idle_members;
+mod lost_connections;
+#[cfg(feature = "security")]
+mod slow_networks;

@@ -1,0 +1,245 @@
+//! The network of a simulation: its names, ports, distance and faults.
+//!
+//! Every address leads to the same machine, so the port selects the server. Each client thread belongs to a [`host`].
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::cluster::BrokerAddress;
+use crate::cluster::address_order::Ranks;
+use crate::tests::search::seeds;
+use crate::tests::simulation::scheduler::{explore, host, now, sleep};
+use crate::tests::simulation::wire::{CLIENT, SERVER, Wire};
+
+/// Longer than any simulation.
+pub(crate) const FOREVER: Duration = Duration::from_secs(3600);
+
+/// The pause before a lost SYN is sent again.
+const RETRANSMISSION: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// `None` unless the sockets are in memory.
+    static NETWORK: RefCell<Option<Network>> = const { RefCell::new(None) };
+}
+
+/// The connections that a listener has not accepted yet.
+pub(super) type Backlog = Mutex<Vec<Arc<Wire>>>;
+
+#[derive(Default)]
+pub(crate) struct Network {
+    pub(crate) round_trip: Duration,
+    /// `max.connections.per.ip`. A server closes further connections of a host at once.
+    pub(crate) limit: Option<usize>,
+    /// The addresses that have worked, for each host.
+    pub(crate) ranks: BTreeMap<usize, Ranks>,
+    pub(super) listeners: BTreeMap<u16, Weak<Backlog>>,
+    names: BTreeMap<String, Vec<IpAddr>>,
+    faults: Vec<(Route, NetworkFault, Instant)>,
+    /// All connections so far.
+    wires: Vec<Arc<Wire>>,
+    ports: u16,
+}
+
+/// Selects connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    All,
+    From(usize),
+    ToPort(u16),
+    ToAddress(IpAddr),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NetworkFault {
+    /// No packet arrives until the fault ends.
+    Silence,
+    /// This many new connections are closed before their first byte. Open ones work.
+    Close(usize),
+    /// New connections reach the server of this port.
+    Redirect(u16),
+}
+
+/// Runs a named test with sockets in memory, in a few orders of its threads.
+pub(crate) fn simulate(test: impl Fn() + Send + Sync + 'static) {
+    let test = Arc::new(test);
+    for seed in seeds(2) {
+        println!("seed {seed}");
+        let test = Arc::clone(&test);
+        simulate_seed(seed, move || test());
+    }
+}
+
+/// As [`explore`], with sockets in memory. All threads must end with `body`.
+pub(crate) fn simulate_seed<T: Send + 'static>(
+    seed: u64,
+    body: impl Fn() -> T + Send + Sync + 'static,
+) -> T {
+    struct Reset;
+    impl Drop for Reset {
+        fn drop(&mut self) {
+            NETWORK.take();
+        }
+    }
+    let _reset = Reset;
+    NETWORK.set(Some(Network::default()));
+    explore(seed, move || {
+        // Puts deadlines from the real clock into the past, or a seed would not repeat its order.
+        sleep(FOREVER);
+        body()
+    })
+}
+
+/// Runs `action` on the network of this simulation. It must not reach a point where the thread can change.
+pub(crate) fn network<T>(action: impl FnOnce(&mut Network) -> T) -> T {
+    in_network(action).expect("no simulated network")
+}
+
+/// As [`network`]. Returns `None` if the sockets are real.
+pub(crate) fn in_network<T>(action: impl FnOnce(&mut Network) -> T) -> Option<T> {
+    NETWORK
+        .try_with(|it| it.borrow_mut().as_mut().map(action))
+        .ok()?
+}
+
+impl Network {
+    /// Gives `name` this many new addresses, and returns them.
+    pub(crate) fn add_name(&mut self, name: &str, addresses: u8) -> Vec<IpAddr> {
+        let number = u8::try_from(self.names.len()).unwrap();
+        let addresses = Vec::from_iter((1..=addresses).map(|it| [127, 1, number, it].into()));
+        self.names.insert(name.to_owned(), addresses.clone());
+        addresses
+    }
+
+    pub(crate) fn disturb(&mut self, route: Route, fault: NetworkFault, time: Duration) {
+        self.faults.push((route, fault, now() + time));
+    }
+
+    /// Ends the faults of exactly this route.
+    pub(crate) fn heal(&mut self, route: Route) {
+        self.faults.retain(|it| it.0 != route);
+        self.wires_of(route)
+            .for_each(|it| it.hurry(self.arrival(it)));
+    }
+
+    /// Drops the open connections. Their ends notice that after `silence`, or never, as when a NAT forgets them.
+    pub(crate) fn cut(&self, route: Route, silence: Option<Duration>) {
+        self.wires_of(route)
+            .for_each(|it| it.cut(silence.map(|it| now() + it)));
+    }
+
+    /// Counts the connections so far.
+    pub(crate) fn connections(&self, route: Route) -> usize {
+        self.wires_of(route).count()
+    }
+
+    /// Counts the working connections that their clients have not closed.
+    pub(crate) fn open_connections(&self, route: Route) -> usize {
+        self.wires_of(route)
+            .filter(|it| it.is_open_at(CLIENT))
+            .count()
+    }
+
+    pub(crate) fn resolve(&self, address: &BrokerAddress) -> io::Result<Vec<SocketAddr>> {
+        let literal = address.host.parse().ok().map(|it| vec![it]);
+        let found = literal.or_else(|| self.names.get(&address.host).cloned());
+        let found = found.ok_or(ErrorKind::NotFound)?.into_iter();
+        Ok(found.map(|ip| SocketAddr::new(ip, address.port)).collect())
+    }
+
+    /// Returns the loopback address with `port`, or for 0 with an unused one.
+    pub(crate) fn reserve(&mut self, port: u16) -> SocketAddr {
+        self.ports += 1;
+        (
+            [127, 0, 0, 1],
+            if port == 0 { 9000 + self.ports } else { port },
+        )
+            .into()
+    }
+
+    /// Returns when a packet arrives that is sent now.
+    pub(super) fn arrival(&self, wire: &Wire) -> Instant {
+        self.silent_until(wire).unwrap_or_else(now) + self.round_trip / 2
+    }
+
+    /// Passes a new connection to its listener, without any fault.
+    pub(super) fn deliver(&self, wire: &Arc<Wire>, port: u16) -> io::Result<()> {
+        let backlog = self.listeners.get(&port).and_then(Weak::upgrade);
+        backlog
+            .ok_or(ErrorKind::ConnectionRefused)?
+            .lock()
+            .insert(0, Arc::clone(wire));
+        Ok(())
+    }
+
+    fn admit(&mut self, wire: &Arc<Wire>) -> io::Result<()> {
+        let mut port = wire.target.port();
+        let same = self.wires_of(Route::ToPort(port));
+        let open = same.filter(|it| it.host == wire.host && it.is_open_at(SERVER));
+        let mut is_closed = self.limit.is_some_and(|limit| open.count() >= limit);
+        for (route, fault, end) in &mut self.faults {
+            match fault {
+                _ if *end <= now() || !route.has(wire) => {}
+                NetworkFault::Close(count @ 1..) => (*count, is_closed) = (*count - 1, true),
+                NetworkFault::Redirect(other) => port = *other,
+                NetworkFault::Close(_) | NetworkFault::Silence => {}
+            }
+        }
+        if is_closed {
+            wire.cut(Some(now() + self.round_trip));
+        } else {
+            self.deliver(wire, port)?;
+        }
+        self.wires.push(Arc::clone(wire));
+        Ok(())
+    }
+
+    fn silent_until(&self, wire: &Wire) -> Option<Instant> {
+        let faults = self
+            .faults
+            .iter()
+            .filter(|it| it.1 == NetworkFault::Silence && it.0.has(wire));
+        faults.map(|it| it.2).max().filter(|it| now() < *it)
+    }
+
+    fn wires_of(&self, route: Route) -> impl Iterator<Item = &Arc<Wire>> {
+        self.wires.iter().filter(move |it| route.has(it))
+    }
+}
+
+impl Route {
+    fn has(self, wire: &Wire) -> bool {
+        match self {
+            Self::All => true,
+            Self::From(host) => host == wire.host,
+            Self::ToPort(port) => port == wire.target.port(),
+            Self::ToAddress(ip) => ip == wire.target.ip(),
+        }
+    }
+}
+
+/// Opens a connection, which takes a round trip. `pause` waits, and returns `false` if the caller has cancelled.
+pub(super) fn dial(
+    target: SocketAddr,
+    deadline: Instant,
+    pause: impl Fn(Duration) -> bool,
+) -> io::Result<Arc<Wire>> {
+    let wait = |time: Duration| {
+        let left = deadline - now();
+        let late = || io::Error::new(ErrorKind::TimedOut, "not connected in time");
+        (pause(time.min(left)) && time < left)
+            .then_some(())
+            .ok_or_else(late)
+    };
+    let wire = Wire::new(host(), target);
+    while network(|it| it.silent_until(&wire)).is_some() {
+        wait(RETRANSMISSION)?;
+    }
+    wait(network(|it| it.round_trip))?;
+    network(|it| it.admit(&wire)).map(|()| wire)
+}
