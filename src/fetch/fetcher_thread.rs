@@ -86,7 +86,7 @@ impl Fetcher {
         idle_pause: Option<Duration>,
         stop: &StopSignal,
     ) -> Pause {
-        let is_long = self.begin_long_poll(&mut request, stop);
+        let is_long = self.begin_long_poll(&mut request);
         log::trace!("{}", self.describe(&request));
         let mut sink = ResponseSink::new(&self.round, &self.context);
         let result = self
@@ -94,10 +94,11 @@ impl Fetcher {
             .fetch_into(&mut self.session, &request, &mut sink);
         let absence = result.as_ref().ok().copied();
         let response = sink.finish(absence);
-        let is_interrupted = is_long && self.end_long_poll(absence, response.took);
+        if is_long {
+            self.end_long_poll(absence, response.took);
+        }
         match result {
             Ok(_) => self.report_recovered(),
-            Err(_) if is_interrupted => {}
             Err(error) => return self.release_all(&error, stop),
         }
         let out_of_range = self.round.lock().finish();
@@ -113,7 +114,7 @@ impl Fetcher {
         }
         if !out_of_range.is_empty() {
             self.look_up(&Lookup::Resets(out_of_range), stop)
-        } else if response.has_data || has_failed || is_interrupted {
+        } else if response.has_data || has_failed {
             Pause::None
         } else {
             // An early empty response must not start a busy loop.
@@ -123,33 +124,23 @@ impl Fetcher {
     }
 
     /// Makes `request` a long poll if all partitions have been idle for a while. Returns whether it is one.
-    fn begin_long_poll(&mut self, request: &mut FetchRequest, stop: &StopSignal) -> bool {
+    fn begin_long_poll(&mut self, request: &mut FetchRequest) -> bool {
         // Brokers that are too old for sessions may not end the wait when a partition gets another leader.
         let is_idle = self.session.is_incremental() && self.round.lock().is_idle();
         if !self.long_polls.on_request(is_idle, sync::now()) {
             return false;
         }
         request.max_wait = LONG_POLL;
-        self.consumer.begin_long_poll();
-        // A change before this point has found nothing to interrupt.
-        if stop.is_stopped() || !self.round.lock().is_idle() {
-            self.consumer.interrupt();
-        }
         true
     }
 
-    /// Returns whether the long poll was interrupted.
-    fn end_long_poll(&mut self, absence: Option<Absence>, took: Duration) -> bool {
-        let is_interrupted = self.consumer.end_long_poll();
+    fn end_long_poll(&self, absence: Option<Absence>, took: Duration) {
         let mut round = self.round.lock();
-        if is_interrupted {
-            self.long_polls.on_interrupt();
-        } else if absence == Some(Absence::Unchanged) && round.is_idle() {
-            // Any other response can have arrived early, while this process was suspended.
+        // Any other response can have arrived early, while this process was suspended.
+        if absence == Some(Absence::Unchanged) && round.is_idle() {
             let usual = self.context.config().fetch_wait_max();
             round.record_long_poll(took.min(LONG_POLL).saturating_sub(usual));
         }
-        is_interrupted
     }
 
     /// Creates a fetcher without partitions. Returns it, and the table for its partitions.
@@ -159,10 +150,7 @@ impl Fetcher {
         context: FetchContext,
     ) -> (Self, Arc<Mutex<FetchRound>>) {
         let (wake, woken) = bounded(1);
-        // Weak, because the partitions keep this function after the end of the fetcher.
-        let polling = Arc::downgrade(&consumer);
-        let interrupt = move || polling.upgrade().iter().for_each(|it| it.interrupt());
-        let round = Arc::new(Mutex::new(FetchRound::new(wake, interrupt)));
+        let round = Arc::new(Mutex::new(FetchRound::new(wake)));
         let fetcher = Self {
             broker,
             consumer,

@@ -49,15 +49,6 @@ pub(crate) trait LeaderConnection: Send + Sync {
     /// Waits until the broker's quota, if it has one, allows the next request.
     fn await_quota(&self) {}
 
-    /// Lets [`interrupt`](Self::interrupt) end the next fetch.
-    fn begin_long_poll(&self);
-
-    /// Makes a long poll fail, and closes its connection. Has no effect on other requests.
-    fn interrupt(&self);
-
-    /// Returns whether the long poll was interrupted.
-    fn end_long_poll(&self) -> bool;
-
     fn topic_ids(&self, topics: Vec<String>) -> Result<TopicIds, Error>;
 
     fn needs_connection(&self) -> bool;
@@ -104,18 +95,6 @@ impl LeaderConnection for SimpleConsumer {
 
     fn await_quota(&self) {
         self.await_quota();
-    }
-
-    fn begin_long_poll(&self) {
-        self.begin_long_poll();
-    }
-
-    fn interrupt(&self) {
-        self.interrupt();
-    }
-
-    fn end_long_poll(&self) -> bool {
-        self.end_long_poll()
     }
 
     fn topic_ids(&self, topics: Vec<String>) -> Result<TopicIds, Error> {

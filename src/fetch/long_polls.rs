@@ -1,23 +1,23 @@
 //! Decides when a fetcher whose partitions are all idle lets the broker wait for longer.
 //!
-//! The broker still responds at the first message. But no request can cancel a fetch, so a change such as a seek must
-//! close the connection to end the wait.
+//! The broker still responds at the first message. But no request can cancel a fetch, so a seek waits for its end.
 
 use std::time::{Duration, Instant};
 
 use crate::config::ConsumerConfig;
+use crate::net::SHORTEST_RESTART;
 
-/// The wait of a long poll. `SimpleConsumer` repeats a fetch whose connection has closed only within one second.
-pub(super) const LONG_POLL: Duration = Duration::from_millis(900);
+/// The wait of a long poll, as in Java's consumer.
+pub(super) const LONG_POLL: Duration = Duration::from_millis(500);
+
+// Otherwise a long poll whose connection is closed would fail without a retry.
+const _: () = assert!(LONG_POLL.as_millis() < SHORTEST_RESTART.as_millis());
 
 /// How long all partitions must be idle before the first long poll.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 
-const LONGEST_DELAY: Duration = Duration::from_secs(600);
-
 pub(super) struct LongPolls {
-    /// How long all partitions must be idle. `None` if the configuration excludes long polls.
-    delay: Option<Duration>,
+    is_allowed: bool,
     idle_since: Option<Instant>,
 }
 
@@ -25,11 +25,9 @@ impl LongPolls {
     pub(super) fn new(config: &ConsumerConfig) -> Self {
         let is_allowed = !config.is_explicit("fetch.wait.max.ms")
             && config.fetch_min_bytes() == 1
-            && config.socket_timeout() >= 4 * LONG_POLL
-            // After a change of the password, only the open connection works.
-            && !config.security().protocol().has_login();
+            && config.socket_timeout() >= 4 * LONG_POLL;
         Self {
-            delay: is_allowed.then_some(FIRST_DELAY),
+            is_allowed,
             idle_since: None,
         }
     }
@@ -37,14 +35,7 @@ impl LongPolls {
     /// Records whether all partitions of the next request are idle. Returns whether it is a long poll.
     pub(super) fn on_request(&mut self, is_idle: bool, now: Instant) -> bool {
         self.idle_since = is_idle.then(|| self.idle_since.unwrap_or(now));
-        let idle = self.idle_since.zip(self.delay);
-        idle.is_some_and(|(since, delay)| now >= since + delay)
-    }
-
-    /// Raises the delay. Otherwise an application that often seeks or pauses would need a connection each time.
-    pub(super) fn on_interrupt(&mut self) {
-        self.idle_since = None;
-        self.delay = self.delay.map(|it| (it * 4).min(LONGEST_DELAY));
+        self.is_allowed && self.idle_since.is_some_and(|it| now >= it + FIRST_DELAY)
     }
 }
 
@@ -67,17 +58,8 @@ mod tests {
     fn a_busy_request_restarts_the_delay() {
         let mut polls = long_polls(&[]);
         assert_eq!(first(&mut polls), Some(1));
-        assert!(!polls.on_request(false, Instant::now() + LONGEST_DELAY));
+        assert!(!polls.on_request(false, Instant::now() + FIRST_DELAY));
         assert_eq!(first(&mut polls), Some(1));
-    }
-
-    #[test]
-    fn each_interrupt_raises_the_delay() {
-        let mut polls = long_polls(&[]);
-        for expected in [4, 16, 64, 256, 600, 600] {
-            polls.on_interrupt();
-            assert_eq!(first(&mut polls), Some(expected));
-        }
     }
 
     #[test]
@@ -86,21 +68,9 @@ mod tests {
             ("fetch.wait.max.ms", "100"),
             ("fetch.min.bytes", "2"),
             ("fetch.min.bytes", "0"),
-            ("socket.timeout.ms", "2000"),
+            ("socket.timeout.ms", "1999"),
         ] {
             assert_eq!(first(&mut long_polls(&[property])), None, "{property:?}");
         }
-    }
-
-    #[cfg(feature = "security")]
-    #[test]
-    fn a_login_excludes_long_polls() {
-        let mut polls = long_polls(&[
-            ("security.protocol", "SASL_PLAINTEXT"),
-            ("sasl.mechanism", "PLAIN"),
-            ("sasl.username", "alice"),
-            ("sasl.password", "secret"),
-        ]);
-        assert_eq!(first(&mut polls), None);
     }
 }

@@ -75,7 +75,7 @@ pub(crate) use broker::fetch_session::FetchSession;
 pub use broker::protocol_version::ProtocolVersion;
 pub use broker::simple_consumer::SimpleConsumer;
 pub(crate) use broker::simple_consumer::{
-    Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, TimeLookup,
+    Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, SHORTEST_RESTART, TimeLookup,
 };
 pub use broker::simple_consumer_options::SimpleConsumerOptions;
 pub use broker::sync_producer::{SyncProducer, SyncProducerOptions};

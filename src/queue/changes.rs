@@ -1,7 +1,7 @@
 //! Notifies a fetcher of changes in the partitions that its rounds do not visit.
 
+use std::mem;
 use std::sync::Arc;
-use std::{fmt, mem};
 
 use crossbeam_channel::Sender;
 
@@ -9,12 +9,11 @@ use crate::cluster::TopicPartition;
 use crate::sync::Mutex;
 
 /// The watched partitions of a fetcher that have changed since its last round.
+#[derive(Debug)]
 pub(crate) struct Changes {
     partitions: Mutex<Vec<TopicPartition>>,
     /// Receives a token when there may be more to request.
     pub(crate) wake: Sender<()>,
-    /// Ends a long poll of the fetcher. Does not block.
-    interrupt: Box<dyn Fn() + Send + Sync>,
 }
 
 /// The fetcher that waits for the next change of a partition, if there is one.
@@ -22,11 +21,10 @@ pub(crate) struct Changes {
 pub(crate) struct Watcher(Mutex<Option<Arc<Changes>>>);
 
 impl Changes {
-    pub(crate) fn new(wake: Sender<()>, interrupt: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
+    pub(crate) fn new(wake: Sender<()>) -> Arc<Self> {
         Arc::new(Self {
             partitions: Mutex::default(),
             wake,
-            interrupt: Box::new(interrupt),
         })
     }
 
@@ -41,13 +39,6 @@ impl Changes {
     pub(crate) fn wake(&self) {
         // A token that is already there wakes the fetcher, too.
         let _ = self.wake.try_send(());
-        (self.interrupt)();
-    }
-}
-
-impl fmt::Debug for Changes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Changes").finish_non_exhaustive()
     }
 }
 

@@ -61,11 +61,11 @@ struct Draft<'a> {
 }
 
 impl FetchRound {
-    /// `wake` receives a token when there may be more to request. `interrupt` must then end a long poll.
-    pub(crate) fn new(wake: Sender<()>, interrupt: impl Fn() + Send + Sync + 'static) -> Self {
+    /// `wake` receives a token when there may be more to request.
+    pub(crate) fn new(wake: Sender<()>) -> Self {
         Self {
             slots: Slots::default(),
-            changes: Changes::new(wake, interrupt),
+            changes: Changes::new(wake),
             id_timer: IdTimer::new(sync::now()),
             number: 0,
         }
@@ -399,11 +399,9 @@ impl FetchRound {
         all
     }
 
-    /// Whether all partitions are idle or parked, so that each change calls [`wake`](Self::wake).
+    /// Whether all partitions are idle. A paused one is not, because its resume would wait for a long poll.
     pub(crate) fn is_idle(&self) -> bool {
-        self.slots.due().next().is_none()
-            && self.slots.lines().is_empty()
-            && self.changes.is_empty()
+        self.slots.are_idle() && self.changes.is_empty()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

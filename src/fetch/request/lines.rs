@@ -38,10 +38,6 @@ impl Lines {
         Some((*rank, partition.clone()))
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     pub(super) fn length(&self, queue: QueueId) -> usize {
         self.0.get(&queue).map_or(0, BTreeMap::len)
     }

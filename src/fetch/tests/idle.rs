@@ -145,7 +145,7 @@ fn a_removed_idle_partition_leaves_the_session() {
 fn a_fetcher_without_a_connection_does_not_wake_itself() {
     let mut rounds = Rounds::new(7, 1, ROOM);
     let (wake, woken) = bounded(1);
-    *rounds.round.lock() = FetchRound::new(wake, || ());
+    *rounds.round.lock() = FetchRound::new(wake);
     rounds.round.lock().add(Arc::clone(&rounds.infos[0]));
     rounds.infos[0].pause();
     woken.try_recv().unwrap();
@@ -201,7 +201,7 @@ impl Rounds {
         let info =
             |it| PartitionTopicInfo::at(TopicPartition::new(TOPIC, it), queue.clone(), Some(0));
         let infos: Vec<_> = (0..).take(count).map(info).collect();
-        let mut round = FetchRound::new(bounded(1).0, || ());
+        let mut round = FetchRound::new(bounded(1).0);
         infos.iter().for_each(|info| round.add(Arc::clone(info)));
         Self {
             context: unconnected_context(Context::with(&[]).0),

@@ -65,7 +65,7 @@ pub(crate) struct PlannedFetch<'a> {
 
 impl<'a> PlannedFetch<'a> {
     pub(crate) fn new(infos: &[&Arc<PartitionTopicInfo>], context: &'a FetchContext) -> Self {
-        let mut round = FetchRound::new(bounded(1).0, || ());
+        let mut round = FetchRound::new(bounded(1).0);
         for info in infos {
             round.insert(Arc::clone(info));
             if let Next::Verify(position) = info.next_step() {

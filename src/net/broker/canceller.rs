@@ -1,17 +1,16 @@
 //! Cancels the network calls of one client from another thread.
 
-use std::mem;
 use std::net::Shutdown;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::sync::{self, Condvar, Mutex, MutexGuard, TcpStream};
+use crate::sync::{self, Condvar, Mutex, TcpStream};
 use crate::thread::StopSignal;
 
 /// A handle that ends a blocked connect, write or read of another thread.
 ///
 /// Cancelling is permanent: all later calls of the client fail with [`Error::Closed`](crate::error::Error::Closed).
-/// An [`interrupt`](Self::interrupt) ends only one call. All clones act on the same client.
+/// All clones act on the same client.
 #[derive(Clone, Default)]
 pub(crate) struct Canceller {
     /// Also cancels calls. It is checked only when a wait ends.
@@ -59,17 +58,8 @@ type Reason = Box<dyn Fn() -> bool + Send + Sync>;
 #[derive(Default)]
 struct CallState {
     is_cancelled: bool,
-    /// Whether the current call may be interrupted.
-    is_long_poll: bool,
-    is_interrupted: bool,
     /// The connected socket, if there is one.
     socket: Option<Arc<TcpStream>>,
-}
-
-impl CallState {
-    fn is_ended(&self) -> bool {
-        self.is_cancelled || self.is_interrupted
-    }
 }
 
 impl Canceller {
@@ -118,35 +108,6 @@ impl Canceller {
     pub(crate) fn cancel(&self) {
         let mut state = self.call.lock();
         state.is_cancelled = true;
-        self.end_call(state);
-    }
-
-    /// Allows an [`interrupt`](Self::interrupt), until [`end_long_poll`](Self::end_long_poll).
-    pub(crate) fn begin_long_poll(&self) {
-        self.call.lock().is_long_poll = true;
-    }
-
-    pub(crate) fn is_long_poll(&self) -> bool {
-        self.call.lock().is_long_poll
-    }
-
-    /// Cancels calls until the end of the long poll. Has no effect outside one.
-    pub(crate) fn interrupt(&self) {
-        let mut state = self.call.lock();
-        if state.is_long_poll {
-            state.is_interrupted = true;
-            self.end_call(state);
-        }
-    }
-
-    /// Returns whether the long poll was interrupted.
-    pub(crate) fn end_long_poll(&self) -> bool {
-        let mut state = self.call.lock();
-        state.is_long_poll = false;
-        mem::take(&mut state.is_interrupted)
-    }
-
-    fn end_call(&self, mut state: MutexGuard<'_, CallState>) {
         let socket = state.socket.take();
         self.cancelled.notify_all();
         drop(state);
@@ -156,7 +117,7 @@ impl Canceller {
     }
 
     pub(crate) fn is_cancelled(&self) -> bool {
-        self.call.lock().is_ended() || self.is_stopped()
+        self.call.lock().is_cancelled || self.is_stopped()
     }
 
     /// The longest time to wait before checking [`is_cancelled`](Self::is_cancelled) again.
@@ -164,7 +125,7 @@ impl Canceller {
         match self.reason {
             Some(_) => Duration::from_millis(50),
             // Each check would wake an idle process.
-            None if cfg!(target_os = "linux") && self.is_long_poll() => Duration::from_secs(2),
+            None if cfg!(target_os = "linux") => Duration::from_secs(2),
             // On some other systems, shutting the socket down does not end the wait.
             None => Duration::from_millis(250),
         }
@@ -173,21 +134,21 @@ impl Canceller {
     /// Waits until `deadline`. Returns `true` early when cancelled.
     pub(crate) fn wait_until(&self, deadline: Instant) -> bool {
         let mut state = self.call.lock();
-        while !state.is_ended() {
+        while !state.is_cancelled {
             if self.cancelled.wait_until(&mut state, deadline).timed_out() {
                 break;
             }
         }
-        state.is_ended() || self.is_stopped()
+        state.is_cancelled || self.is_stopped()
     }
 
     /// Sets the socket that [`cancel`](Self::cancel) shuts down. Returns `false` if already cancelled.
     pub(crate) fn adopt(&self, socket: &Arc<TcpStream>) -> bool {
         let mut state = self.call.lock();
-        if !state.is_ended() {
+        if !state.is_cancelled {
             state.socket = Some(Arc::clone(socket));
         }
-        !state.is_ended()
+        !state.is_cancelled
     }
 
     /// Drops the socket, so that it closes when its reader drops it.

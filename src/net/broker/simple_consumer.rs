@@ -40,7 +40,7 @@ const FIRST_WITHOUT_CONVERSION: i16 = 4;
 const ONE_MESSAGE: usize = 256 * 1024 * 1024;
 
 /// The shortest time in which a broker can restart.
-const SHORTEST_RESTART: Duration = Duration::from_secs(1);
+pub(crate) const SHORTEST_RESTART: Duration = Duration::from_secs(1);
 
 /// The version of OffsetCommit and OffsetFetch that uses ZooKeeper.
 const IN_ZOOKEEPER: RangeInclusive<i16> = 0..=0;
@@ -156,25 +156,6 @@ impl SimpleConsumer {
     /// Waits until the broker's quota allows the next request. [`close`](Self::close) ends the wait.
     pub(crate) fn await_quota(&self) {
         self.channel.lock().await_quota();
-    }
-
-    /// Lets [`interrupt`](Self::interrupt) end the next fetch. Its whole wait counts as [`silence`](Self::silence).
-    pub(crate) fn begin_long_poll(&self) {
-        self.canceller.begin_long_poll();
-    }
-
-    /// Makes a long poll fail with [`Error::Closed`]. Does not block, and has no effect on other requests.
-    pub(crate) fn interrupt(&self) {
-        self.canceller.interrupt();
-    }
-
-    /// Returns whether the long poll was interrupted, which has closed the connection.
-    pub(crate) fn end_long_poll(&self) -> bool {
-        let is_interrupted = self.canceller.end_long_poll();
-        if is_interrupted {
-            self.channel.lock().disconnect();
-        }
-        is_interrupted
     }
 
     /// Fetches messages. Sends the session fields of `request` as they are.
@@ -421,10 +402,7 @@ impl SimpleConsumer {
         may_repeat: impl Fn() -> bool,
     ) -> Result<T, Error> {
         let mut channel = self.channel.lock();
-        // Otherwise a long poll would delay the detection of a silent broker.
-        let is_long = self.canceller.is_long_poll();
-        self.silence
-            .start(if is_long { Duration::ZERO } else { max_wait });
+        self.silence.start(max_wait);
         let result = match attempt(&mut channel) {
             Err(error) if is_repeatable(&error) && may_repeat() => {
                 log::debug!("retrying: {}", error.chain());

@@ -251,7 +251,6 @@ impl Fetchers for ModelFetchers {
                 id,
                 servers: Arc::clone(&self.servers),
                 session: Mutex::default(),
-                connection: Mutex::default(),
             });
             Fetcher::new(
                 Broker {

@@ -258,33 +258,12 @@ pub(super) struct ModelBroker {
     pub(super) id: usize,
     pub(super) servers: Arc<Servers>,
     pub(super) session: Mutex<Vec<SessionPartition>>,
-    pub(super) connection: Mutex<ModelConnection>,
-}
-
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum ModelConnection {
-    #[default]
-    Open,
-    LongPoll,
-    /// An interrupt has closed it.
-    Closed,
 }
 
 /// A requested partition, and the end of its log in the last response.
 type SessionPartition = (FetchPartition, Option<i64>);
 
 impl ModelBroker {
-    fn wait(&self, time: Duration) {
-        if *self.connection.lock() == ModelConnection::Open {
-            return simulation::sleep(time);
-        }
-        simulation::wait_for(Some(simulation::now() + time), || self.is_closed());
-    }
-
-    fn is_closed(&self) -> bool {
-        *self.connection.lock() == ModelConnection::Closed
-    }
-
     /// Returns the body of a response in version 4, and whether it has an error or messages.
     ///
     /// `session` gets the changes of the request. The response omits the partitions that have not changed since.
@@ -375,11 +354,13 @@ impl LeaderConnection for ModelBroker {
         };
         if !has_data {
             // Without a round trip, a request that does not wait would stop the clock.
-            self.wait(request.max_wait + Duration::from_micros(100));
+            simulation::sleep(request.max_wait + Duration::from_micros(100));
+            *self.servers.long_polls.lock() +=
+                usize::from(request.max_wait == Duration::from_millis(500));
         }
         reach(Point::Response);
         let size = body.len();
-        let is_broken = reply == Reply::Broken || self.is_closed();
+        let is_broken = reply == Reply::Broken;
         let arrived = &body[..size - if is_broken { 3 } else { 0 }];
         // A part is split off only if less than an eighth of it must be copied.
         let has_parts = self.servers.setup.has_parts;
@@ -457,28 +438,8 @@ impl LeaderConnection for ModelBroker {
         })
     }
 
-    fn begin_long_poll(&self) {
-        simulation::switch();
-        *self.connection.lock() = ModelConnection::LongPoll;
-    }
-
-    fn interrupt(&self) {
-        let mut connection = self.connection.lock();
-        if *connection == ModelConnection::LongPoll {
-            *connection = ModelConnection::Closed;
-        }
-    }
-
-    fn end_long_poll(&self) -> bool {
-        *self.servers.long_polls.lock() += 1;
-        if !self.is_closed() {
-            *self.connection.lock() = ModelConnection::Open;
-        }
-        self.is_closed()
-    }
-
     fn needs_connection(&self) -> bool {
-        std::mem::take(&mut *self.connection.lock()) == ModelConnection::Closed
+        false
     }
 
     fn may_have_tiered_storage(&self) -> bool {

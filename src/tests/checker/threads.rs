@@ -122,7 +122,7 @@ fn a_resume_or_a_seek_wakes_the_fetcher_at_any_moment() {
 }
 
 #[test]
-fn no_change_waits_for_a_long_poll() {
+fn a_change_waits_for_one_long_poll_at_most() {
     search(300, |random| {
         let mut scenario = Scenario::random(random);
         let setup = &mut scenario.setup;
@@ -586,8 +586,8 @@ impl Run {
         let has_timers = setup.partitions > setup.streams || *reading == Reading::FullBatch;
         let is_failure = |step: &Step| matches!(step.action, Action::Expire(_) | Action::Move(_));
         let can_fail = self.scenario.steps.iter().any(is_failure);
-        // Outside a long poll, a fetch then waits as long as a timer.
-        let timers = if setup.settings.polls_long { 5 } else { 1 };
+        // A long poll takes five timers, and any other fetch then takes one.
+        let timers = if setup.settings.polls_long { 10 } else { 1 };
         let is_prompt = sync::now() - began < timers * TIMER;
         servers.require(
             is_prompt || has_timers || can_fail || may_time_out,

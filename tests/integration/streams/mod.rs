@@ -7,5 +7,4 @@ mod async_streams;
 mod batches;
 mod chosen;
 mod gaps;
-mod idle_members;
 mod positions;
