@@ -90,9 +90,13 @@ impl EmbeddedCluster {
         settings.cluster_id = Some(cluster_id);
         let shared = Arc::new(SharedState::new(settings));
         let controller = Arc::new(Controller::new(Arc::clone(&shared), registry));
+        let tick = TICK;
+        // The ticks would take a fifth of the time of a search.
+        #[cfg(test)]
+        let tick = crate::tests::simulation::in_network(|_| 5 * tick).unwrap_or(tick);
         let ticking = Arc::clone(&controller);
         let ticker = ShutdownableThread::start("embedded-controller", move |stop| {
-            while stop.pause(TICK) {
+            while stop.pause(tick) {
                 ticking.tick();
             }
         })?;
