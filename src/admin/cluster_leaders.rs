@@ -44,8 +44,7 @@ impl ClusterLeaders {
         let checked = options.clone().checked()?;
         let directory: Arc<dyn BrokerDirectory> = match config.group_coordination() {
             GroupCoordination::Kafka => {
-                let servers = config.bootstrap_addresses()?;
-                Arc::new(BootstrapDirectory::connect_to(servers, &checked, false)?)
+                Arc::new(BootstrapDirectory::connect_with(config, &checked, false)?)
             }
             GroupCoordination::ZooKeeper => Arc::new(LastRegistered::connect(config)?),
         };

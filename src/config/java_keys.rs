@@ -35,7 +35,7 @@ const KEYS: &[(&str, JavaKey)] = &[
     ("client.id", Same),
     ("client.rack", Different("the consumer always fetches from the leader")),
     ("config.providers", Same),
-    ("connections.max.idle.ms", Harmless),
+    ("connections.max.idle.ms", Same),
     ("default.api.timeout.ms", Harmless),
     ("enable.auto.commit", Renamed("auto.commit.enable")),
     ("enable.metrics.push", Harmless),

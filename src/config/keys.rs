@@ -239,6 +239,11 @@ keys! {
         /// For brokers behind tunnels or in containers. IPv6 addresses need brackets.
         broker_address_map("broker.address.map"): BrokerAddressMap;
 
+        /// Idle time after which a connection to a broker is replaced before its next use; 0 or less for no limit.
+        ///
+        /// Set it below the time after which a firewall or a load balancer drops idle connections.
+        connections_max_idle_ms("connections.max.idle.ms"): i64 = "540000";
+
         /// Age after which cached partition leaders are requested again.
         metadata_max_age("metadata.max.age.ms"): Duration = "300000";
 

@@ -73,6 +73,7 @@ pub(crate) use broker::cluster_identity::ForeignBroker;
 pub(crate) use broker::connection_pool::ConnectionPool;
 pub(crate) use broker::fetch_session::FetchSession;
 pub use broker::protocol_version::ProtocolVersion;
+pub(crate) use broker::request_channel::PATIENCE;
 pub use broker::simple_consumer::SimpleConsumer;
 pub(crate) use broker::simple_consumer::{
     Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, SHORTEST_RESTART, TimeLookup,

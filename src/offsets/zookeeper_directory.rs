@@ -33,9 +33,9 @@ pub(crate) struct ZooKeeperDirectory {
 impl ZooKeeperDirectory {
     pub(crate) fn new(context: Context, zk: Arc<ZkClient>) -> Self {
         Self {
+            connections: ConnectionPool::new(&context.config),
             context,
             zk,
-            connections: ConnectionPool::default(),
             reported: Arc::default(),
         }
     }

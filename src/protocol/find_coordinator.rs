@@ -42,6 +42,7 @@ fields! {
 
 impl Request for FindCoordinatorRequest {
     const API: &'static str = "FindCoordinator";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 10;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     type Response = FindCoordinatorResponse;

@@ -112,6 +112,7 @@ impl ListOffsetsRequest {
 
 impl Request for ListOffsetsRequest {
     const API: &'static str = "ListOffsets";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 2;
     const VERSIONS: RangeInclusive<i16> = 0..=8;
     const FIRST_FLEXIBLE: i16 = 6;

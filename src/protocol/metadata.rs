@@ -126,6 +126,7 @@ fields! {
 
 impl Request for FullMetadataRequest {
     const API: &'static str = MetadataRequest::API;
+    const IS_PROMPT: bool = true;
     const KEY: i16 = MetadataRequest::KEY;
     const VERSIONS: RangeInclusive<i16> = 0..=FIRST_WITH_TOPIC_IDS;
     const FIRST_FLEXIBLE: i16 = 9;
@@ -138,6 +139,7 @@ impl Response for FullMetadata {
 
 impl Request for MetadataRequest {
     const API: &'static str = "Metadata";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 3;
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     type Response = MetadataResponse;

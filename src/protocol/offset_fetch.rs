@@ -52,6 +52,7 @@ fields! {
 
 impl Request for OffsetFetchRequest {
     const API: &'static str = "OffsetFetch";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 9;
     const VERSIONS: RangeInclusive<i16> = 0..=3;
     type Response = OffsetFetchResponse;
@@ -117,6 +118,7 @@ fields! {
 
 impl Request for FullOffsetFetchRequest {
     const API: &'static str = OffsetFetchRequest::API;
+    const IS_PROMPT: bool = true;
     const KEY: i16 = OffsetFetchRequest::KEY;
     const VERSIONS: RangeInclusive<i16> = 0..=7;
     const FIRST_FLEXIBLE: i16 = 6;

@@ -54,6 +54,7 @@ pub(crate) struct EpochEndOffset {
 
 impl Request for OffsetForLeaderEpochRequest {
     const API: &'static str = "OffsetForLeaderEpoch";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 23;
     const VERSIONS: RangeInclusive<i16> = 0..=3;
     type Response = OffsetForLeaderEpochResponse;

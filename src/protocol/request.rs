@@ -15,6 +15,8 @@ use crate::protocol::writer::Writer;
 pub(crate) trait Request: Field + 'static {
     /// The name of the API, for errors and logs.
     const API: &'static str;
+    /// Whether a broker responds without a planned wait, and a repetition does no harm.
+    const IS_PROMPT: bool = false;
     /// The API key.
     const KEY: i16;
     /// The supported versions.

@@ -86,10 +86,15 @@ impl Security {
         &self.0.token
     }
 
-    /// Pauses the connections to a broker, and returns the error for the caller.
-    pub(crate) fn rejected(&self, address: &BrokerAddress, rejection: Rejection) -> Error {
-        self.reload();
-        self.0.pauses.start(address, rejection)
+    /// Pauses the connections to a broker that has rejected a handshake or a login.
+    pub(crate) fn on_failure(&self, address: &BrokerAddress, error: &Error) {
+        // All clients in clear text share one value.
+        if let Some(rejection) = Rejection::of(error)
+            && self.protocol() != SecurityProtocol::Plaintext
+        {
+            self.reload();
+            self.0.pauses.start(address, rejection);
+        }
     }
 
     /// Reads the files again after a failure, at most once per minute.

@@ -42,13 +42,12 @@ impl LoginPauses {
         Ok(())
     }
 
-    /// Starts a pause, and returns the error for the caller.
-    pub(crate) fn start(&self, address: &BrokerAddress, rejection: Rejection) -> Error {
+    pub(crate) fn start(&self, address: &BrokerAddress, rejection: Rejection) {
         let mut pauses = self.0.lock();
         let length = pauses
             .get(address)
             .map_or(SHORTEST, |last| LONGEST.min(last.length * 2));
-        let (error, start) = (rejection.error(address), sync::now());
+        let start = sync::now();
         pauses.insert(
             address.clone(),
             LoginPause {
@@ -57,7 +56,6 @@ impl LoginPauses {
                 length,
             },
         );
-        error
     }
 
     pub(crate) fn reset(&self, address: &BrokerAddress) {
@@ -66,6 +64,16 @@ impl LoginPauses {
 }
 
 impl Rejection {
+    pub(crate) fn of(error: &Error) -> Option<Self> {
+        match error {
+            Error::Tls { reason, .. } => Some(Self::Tls(reason.clone())),
+            Error::Authentication {
+                mechanism, reason, ..
+            } => Some(Self::Login(Mechanism::named(mechanism)?, reason.clone())),
+            _ => None,
+        }
+    }
+
     pub(crate) fn error(&self, address: &BrokerAddress) -> Error {
         let address = address.clone();
         match self.clone() {

@@ -245,12 +245,13 @@ fn the_error_for_a_low_number_names_the_minimum() {
 }
 
 #[test]
-fn only_the_consumer_timeout_may_be_negative() {
+fn only_optional_time_limits_may_be_negative() {
     let times = KEYS
         .iter()
         .map(|(key, _)| *key)
         .filter(|key| key.ends_with(".ms"));
-    let times: Vec<&str> = times.filter(|key| *key != "consumer.timeout.ms").collect();
+    let optional = ["consumer.timeout.ms", "connections.max.idle.ms"];
+    let times: Vec<&str> = times.filter(|key| !optional.contains(key)).collect();
     assert_eq!(times.len(), 16);
     for key in times {
         refused(&[(key, "-5")], key, &["-5 is less than "]);

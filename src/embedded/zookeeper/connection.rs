@@ -20,7 +20,7 @@ use crate::sync::TcpStream;
 const MAX_FRAME: usize = 0xf_ffff;
 
 #[derive(Debug)]
-pub(crate) struct Connection {
+pub(crate) struct ZkConnection {
     server: Arc<Server>,
     outbox: Arc<Outbox>,
     watcher: WatcherId,
@@ -34,7 +34,7 @@ enum AfterResponse {
     Close,
 }
 
-impl Connection {
+impl ZkConnection {
     pub(crate) fn new(server: Arc<Server>, outbox: Arc<Outbox>) -> Self {
         let sink = EventSink::Connection(Arc::clone(&outbox));
         let watcher = server.database().watcher(sink);
@@ -238,7 +238,7 @@ impl Connection {
     }
 }
 
-impl Drop for Connection {
+impl Drop for ZkConnection {
     fn drop(&mut self) {
         self.server.database().detach(self.watcher, self.session);
     }

@@ -1,7 +1,7 @@
 //! A ZooKeeper server inside the process, for development and tests.
 //!
 //! ```text
-//!  clients ==> Server --> Connection: ClientRequest ---+          LocalSession (no socket)
+//!  clients ==> Server --> ZkConnection: ClientRequest ---+          LocalSession (no socket)
 //!                 |             ^                v               |
 //!              Faults         Outbox <------- Database <---------+
 //!                          responses,          |  |  |

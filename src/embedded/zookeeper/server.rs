@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::embedded::zookeeper::connection::Connection;
+use crate::embedded::zookeeper::connection::ZkConnection;
 use crate::embedded::zookeeper::data::database::Database;
 use crate::embedded::zookeeper::data::local_event::LocalEvent;
 use crate::embedded::zookeeper::data::session::{EventSink, OpenSession};
@@ -69,7 +69,7 @@ impl Server {
         self.reap();
         let reading = socket.try_clone()?;
         let outbox = Arc::new(Outbox::new(socket, peer, Arc::clone(&self.faults)));
-        let connection = Connection::new(Arc::clone(self), Arc::clone(&outbox));
+        let connection = ZkConnection::new(Arc::clone(self), Arc::clone(&outbox));
         let mut connections = self.connections.lock();
         let last = connections.last_key_value();
         let number = last.map_or(1, |(last, _)| last + 1);

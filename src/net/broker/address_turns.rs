@@ -8,23 +8,28 @@ use std::time::{Duration, Instant};
 use crate::cluster::address_order;
 use crate::error::Error;
 use crate::net::broker::cluster_identity::ForeignBroker;
-use crate::net::cluster::broker_order::is_timeout;
+use crate::net::broker::transport::is_timeout;
 use crate::sync;
 
 /// The operation in the error for an address that accepts no connection.
 pub(super) const CONNECTING: &str = "connecting";
 
-/// How long an address may take while another one has not been tried.
+/// How long an address may stay silent while another one has not been tried.
 const FIRST_TURN: Duration = Duration::from_secs(3);
+
+/// Many addresses must not make a turn too short for the first byte of a distant broker.
+const SHORTEST_TURN: Duration = Duration::from_secs(1);
+const _: () = assert!(SHORTEST_TURN.as_millis() < FIRST_TURN.as_millis());
 
 /// The addresses that one connection can still try.
 ///
-/// Each address first gets a short turn, so that a silent one delays little. Those that were too slow for it then
-/// share the remaining time.
+/// Each address first gets a short turn for its first byte, so that a silent one delays little. Those that were too
+/// slow for it then share the remaining time.
 pub(super) struct AddressTurns {
     untried: VecDeque<SocketAddr>,
     slow: VecDeque<SocketAddr>,
     deadline: Instant,
+    shortest: Duration,
     /// The failure that best explains why no address works.
     failure: Option<Error>,
 }
@@ -46,6 +51,7 @@ impl AddressTurns {
             untried: targets.into(),
             slow: VecDeque::new(),
             deadline,
+            shortest: SHORTEST_TURN.min((deadline - sync::now()) / 2),
             failure: None,
         }
     }
@@ -59,7 +65,7 @@ impl AddressTurns {
         let count = u32::try_from(self.untried.len() + self.slow.len()).unwrap_or(u32::MAX);
         let is_first = !self.untried.is_empty();
         let target = self.untried.pop_front().or_else(|| self.slow.pop_front())?;
-        let (share, is_last) = (left / count, count == 1);
+        let (share, is_last) = ((left / count).max(self.shortest).min(left), count == 1);
         let is_short = is_first && !is_last;
         Some(AddressTurn {
             target,

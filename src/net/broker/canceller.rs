@@ -1,7 +1,7 @@
 //! Cancels the network calls of one client from another thread.
 
 use std::net::Shutdown;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::sync::{self, Condvar, Mutex, TcpStream};
@@ -59,18 +59,12 @@ type Reason = Box<dyn Fn() -> bool + Send + Sync>;
 struct CallState {
     is_cancelled: bool,
     /// The connected socket, if there is one.
-    socket: Option<Arc<TcpStream>>,
+    socket: Weak<TcpStream>,
 }
 
 impl Canceller {
     pub(crate) fn new() -> Self {
         Self::default()
-    }
-
-    /// Creates a canceller that also observes `stop`. A blocked call notices it within 50 ms.
-    pub(crate) fn observing(stop: &StopSignal) -> Self {
-        let stop = stop.clone();
-        Self::with_reason(move || stop.is_stopped())
     }
 
     /// Creates a canceller that also cancels while `reason` returns `true`. A blocked call notices it within 50 ms.
@@ -108,7 +102,7 @@ impl Canceller {
     pub(crate) fn cancel(&self) {
         let mut state = self.call.lock();
         state.is_cancelled = true;
-        let socket = state.socket.take();
+        let socket = state.socket.upgrade();
         self.cancelled.notify_all();
         drop(state);
         if let Some(socket) = socket {
@@ -145,15 +139,13 @@ impl Canceller {
     /// Sets the socket that [`cancel`](Self::cancel) shuts down. Returns `false` if already cancelled.
     pub(crate) fn adopt(&self, socket: &Arc<TcpStream>) -> bool {
         let mut state = self.call.lock();
-        if !state.is_cancelled {
-            state.socket = Some(Arc::clone(socket));
-        }
+        state.socket = Arc::downgrade(socket);
         !state.is_cancelled
     }
 
-    /// Drops the socket, so that it closes when its reader drops it.
+    /// Forgets the socket, which has passed to another client.
     pub(crate) fn release(&self) {
-        self.call.lock().socket = None;
+        self.call.lock().socket = Weak::new();
     }
 
     fn is_stopped(&self) -> bool {

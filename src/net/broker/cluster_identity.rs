@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::cluster::BrokerAddress;
+use crate::cluster::{Broker, BrokerAddress};
 use crate::error::Error;
 use crate::events::ReportedReasons;
 
@@ -21,8 +21,8 @@ pub(crate) struct ClusterIdentity(Arc<Mutex<KnownCluster>>);
 struct KnownCluster {
     id: Option<String>,
     reported: ReportedReasons,
-    /// The version of Metadata in which each broker has last sent the id.
-    versions: HashMap<BrokerAddress, i16>,
+    /// The brokers in the last response of each bootstrap server.
+    listed: HashMap<BrokerAddress, Vec<Broker>>,
 }
 
 /// A broker of another cluster, at an address that was expected to lead to ours.
@@ -51,18 +51,20 @@ impl ClusterIdentity {
         }
     }
 
-    /// Returns the version of Metadata in which the broker at `address` has last sent the id.
-    pub(crate) fn version_at(&self, address: &BrokerAddress) -> Option<i16> {
-        self.0.lock().versions.get(address).copied()
+    /// Records the brokers that a bootstrap server has listed.
+    pub(crate) fn on_listed(&self, server: &BrokerAddress, listed: &[Broker]) {
+        self.0.lock().listed.insert(server.clone(), listed.to_vec());
     }
 
-    /// Sets the result of [`version_at`](Self::version_at).
-    pub(crate) fn set_version_at(&self, address: &BrokerAddress, version: Option<i16>) {
-        let versions = &mut self.0.lock().versions;
-        match version {
-            Some(version) => versions.insert(address.clone(), version),
-            None => versions.remove(address),
-        };
+    /// Returns whether a bootstrap server is another name of the only one of the `listed` brokers.
+    pub(crate) fn is_alias(&self, server: &BrokerAddress, listed: &[Broker]) -> bool {
+        listed.len() == 1
+            && self
+                .0
+                .lock()
+                .listed
+                .get(server)
+                .is_some_and(|it| it == listed)
     }
 
     /// Fails if the broker at `address` has reported another id. Warns once for each such broker.

@@ -1,18 +1,20 @@
-//! Keeps connections open between requests for metadata, coordinators and offsets of logs.
+//! Keeps connections open between requests for metadata, coordinators and offsets.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::cluster::Broker;
+use crate::config::ConsumerConfig;
 use crate::error::Error;
 use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ClusterIdentity;
+use crate::net::broker::connection::Connection;
+use crate::net::broker::endpoint::Endpoint;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
-use crate::net::broker::transport::is_closed;
-use crate::protocol::{MetadataRequest, Request};
+use crate::net::broker::transport::{is_closed, is_timeout};
 use crate::sync;
 
 /// The most idle connections. Otherwise each member would keep one to each broker of a large cluster.
@@ -21,19 +23,23 @@ const MOST_IDLE: usize = 16;
 /// The most idle connections to one broker. The second exists only if two threads have needed one at the same time.
 const MOST_PER_BROKER: usize = 2;
 
-/// Load balancers drop connections without notice after four idle minutes. A request would then wait for its timeout.
-const LONGEST_IDLE: Duration = Duration::from_secs(200);
-
 /// The longest idle time of a connection that is handed over. A fetcher would notice late that it has gone silent.
 const LONGEST_SPARE: Duration = Duration::from_secs(10);
 
+/// The pause between two checks for a connection that another call has borrowed.
+const RETURN_CHECK: Duration = Duration::from_millis(5);
+
 /// The idle connections of one client to one cluster. Clones share them.
 ///
-/// A call has its connection to itself. Another call opens a second one instead of waiting.
+/// A call has its connection to itself. Another call opens a second one, and waits only if that fails.
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionPool {
     pub(crate) cluster: ClusterIdentity,
-    /// No method of a channel may run under this lock, because those take locks that come earlier in the order.
+    /// `connections.max.idle.ms`.
+    pub(super) max_idle: Option<Duration>,
+    /// `socket.timeout.ms`. The shorter timeout of a call is meant for silent brokers, not for distant ones.
+    pub(super) handshake_time: Duration,
+    /// No connection may be used or dropped under this lock, because that takes locks that come earlier in the order.
     state: Arc<Mutex<PoolState>>,
 }
 
@@ -41,23 +47,41 @@ pub(crate) struct ConnectionPool {
 struct PoolState {
     /// The latest one is first.
     idle: Vec<IdleConnection>,
+    /// The brokers of the connections that will return.
+    loans: Vec<Weak<Broker>>,
     is_closed: bool,
 }
 
 struct IdleConnection {
     broker: Broker,
-    channel: RequestChannel,
-    /// The id of the cluster with which the connection was checked.
-    cluster: Option<String>,
-    since: Instant,
+    options: SimpleConsumerOptions,
+    connection: Connection,
+}
+
+/// How long a channel has a connection of the pool.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tenure {
+    /// Until the end of its call.
+    Borrowed,
+    /// Forever, because the broker holds its requests.
+    Kept,
+}
+
+/// The access of one channel to the pool.
+pub(super) struct PoolShare {
+    pub(super) pool: ConnectionPool,
+    pub(super) tenure: Tenure,
+    broker: Broker,
+    loan: Option<Arc<Broker>>,
 }
 
 impl ConnectionPool {
-    /// Returns an empty pool for the same cluster.
-    pub(crate) fn separate(&self) -> Self {
+    pub(crate) fn new(config: &ConsumerConfig) -> Self {
+        let millis = u64::try_from(config.connections_max_idle_ms()).ok();
         Self {
-            cluster: self.cluster.clone(),
-            state: Arc::default(),
+            max_idle: millis.filter(|it| *it > 0).map(Duration::from_millis),
+            handshake_time: config.socket_timeout(),
+            ..Self::default()
         }
     }
 
@@ -69,138 +93,160 @@ impl ConnectionPool {
         end: &CallEnd,
         mut request: impl FnMut(&mut RequestChannel) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.lend(broker, options, end, |mut channel| {
-            let was_idle = channel.is_connected();
-            let result = match request(&mut channel) {
-                Err(Error::Broker { source, .. }) if was_idle && is_closed(&source) => {
-                    request(&mut channel)
-                }
-                result => result,
-            };
-            (channel, result)
-        })
-    }
-
-    /// Passes a channel to `borrower`, which returns it with a result. The channel may be unconnected.
-    pub(crate) fn lend<T>(
-        &self,
-        broker: &Broker,
-        options: SimpleConsumerOptions,
-        end: &CallEnd,
-        borrower: impl FnOnce(RequestChannel) -> (RequestChannel, T),
-    ) -> T {
-        // Before the call, because the client can learn the id or follow another cluster during it.
-        let cluster = self.cluster.id();
-        let channel = self.prepare(self.take(broker, &options), broker, options, end);
-        let was_idle = channel.is_connected();
-        let (channel, result) = borrower(channel);
-        // After a silent connection, each further one would take another timeout.
-        let has_failed = was_idle && !channel.is_connected() && !end.is_reached();
-        while has_failed && self.remove(broker).is_some() {}
-        self.keep(broker.clone(), channel, cluster);
-        result
-    }
-
-    /// Restricts `channel` to the cluster. It can take over a recent connection to `broker`.
-    pub(crate) fn supply(&self, channel: &mut RequestChannel, broker: &Broker) {
-        let (pool, broker) = (self.clone(), broker.clone());
-        channel.restrict_to(self.cluster.clone());
-        channel.start_with(Box::new(move |options| {
-            // The size of the buffer must be set before a socket connects.
-            let is_usable = options.receive_buffer_bytes == 0
-                && pool.idle_time(&broker).is_some_and(|it| it < LONGEST_SPARE);
-            is_usable.then(|| pool.take(&broker, options)).flatten()
-        }));
-    }
-
-    /// Adds a new connection to `broker`, for a later request.
-    pub(crate) fn open(&self, broker: &Broker, options: SimpleConsumerOptions, end: &CallEnd) {
-        let cluster = self.cluster.id();
-        let mut channel = self.prepare(None, broker, options, end);
-        if let Err(error) = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS) {
-            log::debug!("cannot open a spare connection: {}", error.chain());
+        let mut channel = self.lend(broker, options, end);
+        let was_idle = channel.reuse();
+        match request(&mut channel) {
+            Err(Error::Broker { source, .. }) if was_idle && is_closed(&source) => {
+                request(&mut channel)
+            }
+            result => result,
         }
-        self.keep(broker.clone(), channel, cluster);
     }
 
-    /// Returns the `idle` channel or a new one, with the options and the end of a call.
-    fn prepare(
+    /// Returns a channel that borrows its connection until it is dropped.
+    pub(crate) fn lend(
         &self,
-        idle: Option<RequestChannel>,
         broker: &Broker,
         options: SimpleConsumerOptions,
         end: &CallEnd,
     ) -> RequestChannel {
-        let mut channel = idle.unwrap_or_else(|| {
-            let canceller = Canceller::with_reason(|| false);
-            RequestChannel::new(broker.address.clone(), options.clone(), canceller)
-        });
-        channel.set_options(options);
-        channel.restrict_to(self.cluster.clone());
-        let reason = end.clone();
+        let end = end.clone();
+        let canceller = Canceller::with_reason(move || end.is_reached());
+        let mut channel = RequestChannel::new(broker.address.clone(), options, canceller);
+        channel.share(self, broker, Tenure::Borrowed);
         channel
-            .canceller()
-            .replace_reason(move || reason.is_reached());
-        channel
-    }
-
-    /// Adds a channel whose broker belongs to the `cluster` with that id. Closes it unless it can serve the next call.
-    pub(crate) fn keep(&self, broker: Broker, channel: RequestChannel, cluster: Option<String>) {
-        // A bootstrap server can be a load balancer, whose next connection may reach a broker that is not cut off.
-        if broker.id < 0 || !channel.is_ready() {
-            return;
-        }
-        // The reason can hold the owner of this pool, and neither would ever be freed.
-        channel.canceller().replace_reason(|| false);
-        let connection = IdleConnection {
-            broker,
-            channel,
-            cluster,
-            since: sync::now(),
-        };
-        let surplus = self.state.lock().add(connection);
-        drop(surplus);
     }
 
     /// Returns whether a connection to `broker` is idle.
     pub(crate) fn has(&self, broker: &Broker) -> bool {
-        self.idle_time(broker).is_some()
-    }
-
-    /// Returns how long the latest connection to `broker` has been idle.
-    fn idle_time(&self, broker: &Broker) -> Option<Duration> {
-        let idle = &self.state.lock().idle;
-        Some(sync::now() - idle.iter().find(|it| it.broker == *broker)?.since)
+        self.state.lock().idle.iter().any(|it| it.broker == *broker)
     }
 
     /// Closes the idle connections, and the others when their calls end.
     pub(crate) fn close(&self) {
-        let closed = PoolState {
-            idle: Vec::new(),
-            is_closed: true,
-        };
-        let before = std::mem::replace(&mut *self.state.lock(), closed);
-        drop(before);
+        self.state.lock().is_closed = true;
+        self.remove(usize::MAX, |_| true);
     }
 
-    /// Removes the latest usable connection to `broker`. Closes the unusable ones before it.
-    fn take(&self, broker: &Broker, options: &SimpleConsumerOptions) -> Option<RequestChannel> {
-        loop {
-            let mut idle = self.remove(broker)?;
-            if idle.cluster == self.cluster.id()
-                && sync::now() - idle.since < LONGEST_IDLE
-                && idle.channel.suits(options)
-                && !idle.channel.is_stale()
-            {
-                return Some(idle.channel);
-            }
+    /// Removes up to `count` idle connections, the latest first.
+    fn remove(
+        &self,
+        count: usize,
+        mut is_meant: impl FnMut(&IdleConnection) -> bool,
+    ) -> Vec<IdleConnection> {
+        let idle = &mut self.state.lock().idle;
+        idle.extract_if(.., |it| is_meant(it)).take(count).collect()
+    }
+}
+
+impl PoolShare {
+    pub(super) fn new(pool: &ConnectionPool, broker: &Broker, tenure: Tenure) -> Self {
+        Self {
+            pool: pool.clone(),
+            tenure,
+            broker: broker.clone(),
+            loan: None,
         }
     }
 
-    fn remove(&self, broker: &Broker) -> Option<IdleConnection> {
-        let idle = &mut self.state.lock().idle;
-        let index = idle.iter().position(|it| it.broker == *broker)?;
-        Some(idle.remove(index))
+    /// Returns an idle connection or a new one. If that fails, as at `max.connections.per.ip`, awaits a borrowed one.
+    pub(super) fn acquire(&mut self, endpoint: &mut Endpoint) -> Result<Connection, Error> {
+        let (timeout, is_kept) = (endpoint.options.socket_timeout, self.tenure == Tenure::Kept);
+        if (!is_kept || self.has_spare(&endpoint.options))
+            && let Some(idle) = self.take(endpoint)
+        {
+            return Ok(idle);
+        }
+        let deadline = sync::now() + timeout;
+        self.begin_loan();
+        let error = match endpoint.connect(timeout) {
+            Err(error) if !(is_timeout(&error) || is_kept && error.is_rejection()) => error,
+            result => return result,
+        };
+        self.loan = None;
+        while sync::now() < deadline {
+            let is_lent = self.is_lent();
+            if let Some(idle) = self.take(endpoint) {
+                return Ok(idle);
+            }
+            if !is_lent {
+                break;
+            }
+            if !endpoint.canceller.pause(RETURN_CHECK) {
+                return Err(Error::Closed);
+            }
+        }
+        Err(error)
+    }
+
+    /// Removes the latest usable connection. Closes the unusable ones before it, and all that have expired.
+    pub(super) fn take(&mut self, endpoint: &Endpoint) -> Option<Connection> {
+        let (ours, max_idle) = (&endpoint.options, self.pool.max_idle);
+        self.pool
+            .remove(usize::MAX, |it| it.connection.has_expired(max_idle));
+        // First, or another call could find the connection neither idle nor lent.
+        self.begin_loan();
+        while let Some(idle) = self.pool.remove(1, |it| it.broker == self.broker).pop() {
+            let (theirs, mut connection) = (idle.options, idle.connection);
+            if connection.cluster == self.pool.cluster.id()
+                && (&theirs.client_id, &theirs.security) == (&ours.client_id, &ours.security)
+                && [theirs.broker_version, connection.version].contains(&ours.broker_version)
+                && !connection.stream.is_stale()
+            {
+                let socket = connection.stream.socket();
+                socket.pass_to(&endpoint.canceller, &endpoint.silence);
+                return Some(connection);
+            }
+        }
+        self.loan = None;
+        None
+    }
+
+    /// Ends the loan, and keeps `connection` within the limits of the pool.
+    pub(super) fn give_back(&mut self, connection: Option<Connection>, endpoint: &Endpoint) {
+        // A bootstrap server can be a load balancer, whose next connection may reach a broker that is not cut off.
+        if let Some(mut connection) = connection.filter(|_| self.broker.id >= 0) {
+            // The caller's canceller can hold the owner of this pool, and neither would ever be freed.
+            let socket = connection.stream.socket();
+            socket.pass_to(&Canceller::new(), &endpoint.silence);
+            connection.used.get_or_insert_with(sync::now);
+            let idle = IdleConnection {
+                broker: self.broker.clone(),
+                options: endpoint.options.clone(),
+                connection,
+            };
+            let surplus = self.pool.state.lock().add(idle);
+            drop(surplus);
+        }
+        self.loan = None;
+    }
+
+    pub(super) fn close_idle(&self) {
+        self.pool.remove(usize::MAX, |it| it.broker == self.broker);
+    }
+
+    /// Whether an idle connection can be handed over.
+    fn has_spare(&self, options: &SimpleConsumerOptions) -> bool {
+        let state = self.pool.state.lock();
+        let mut idle = state.idle.iter().filter(|it| it.broker == self.broker);
+        // The size of the buffer must be set before a socket connects.
+        options.receive_buffer_bytes == 0
+            && idle.next().is_some_and(|it| it.connection.idle_time() < LONGEST_SPARE)
+            // After a change of the password, commits and checks of the coordinator could not open another one.
+            && (idle.next().is_some() || !options.security.protocol().has_login())
+    }
+
+    fn begin_loan(&mut self) {
+        self.loan = (self.tenure == Tenure::Borrowed).then(|| Arc::new(self.broker.clone()));
+        let loans = &mut self.pool.state.lock().loans;
+        loans.retain(|it| it.strong_count() > 0);
+        loans.extend(self.loan.as_ref().map(Arc::downgrade));
+    }
+
+    fn is_lent(&self) -> bool {
+        let state = self.pool.state.lock();
+        let mut loans = state.loans.iter().filter_map(Weak::upgrade);
+        loans.any(|it| *it == self.broker)
     }
 }
 

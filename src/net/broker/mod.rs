@@ -1,13 +1,18 @@
 //! Sends requests to one broker.
 //!
 //! ```text
-//!  SimpleConsumer, SyncProducer ---> RequestChannel ---> Transport <--- Canceller, from any thread
+//!  SimpleConsumer, SyncProducer ---> RequestChannel ---> Connection ---> RequestStream ---> Transport
+//!                                      |       |             ^
+//!                                      v       v             | opens
+//!                            ConnectionPool   Endpoint ------+
 //! ```
 //!
 //! - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
 //! - `simple_consumer_options`: the timeout, client id and security of a connection
 //! - `sync_producer`: produces messages, without retries
-//! - `request_channel`: a connection with its requests and responses
+//! - `request_channel`: sends requests, and replaces a connection that has failed or is silent
+//! - `endpoint`, `connection`: the handshake, and its result
+//! - `request_stream`: the numbered requests of one socket
 //! - `connection_pool`: keeps connections open between calls
 //! - `cluster_identity`: the id of the cluster, with which each new connection is checked
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
@@ -19,12 +24,15 @@ mod address_turns;
 pub(crate) mod canceller;
 pub(crate) mod cluster_identity;
 mod connect;
+mod connection;
 pub(crate) mod connection_pool;
+mod endpoint;
 pub(crate) mod fetch_session;
 mod node_api_versions;
-pub(crate) mod probe;
+mod probe;
 pub(crate) mod protocol_version;
 pub(crate) mod request_channel;
+mod request_stream;
 mod silence_timer;
 pub(crate) mod simple_consumer;
 pub(crate) mod simple_consumer_options;

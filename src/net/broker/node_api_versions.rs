@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
+use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::protocol::{
     ApiVersionsResponse, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest,
     OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, Request,
@@ -17,6 +18,15 @@ pub(crate) struct NodeApiVersions {
 }
 
 impl NodeApiVersions {
+    /// Returns the versions of a broker that cannot report them.
+    pub(super) fn fixed(version: ProtocolVersion) -> Option<Self> {
+        match version {
+            ProtocolVersion::V0_8 => Some(Self::v0_8()),
+            ProtocolVersion::V0_9 => Some(Self::v0_9()),
+            ProtocolVersion::V0_10 | ProtocolVersion::Probe => None,
+        }
+    }
+
     /// The versions that all brokers from 0.8.0 to 3.9 support. For offsets in Kafka, from 0.8.2 on.
     pub(super) fn v0_8() -> Self {
         Self::of([

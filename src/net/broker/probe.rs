@@ -5,7 +5,7 @@ use std::io;
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::broker::protocol_version::ProtocolVersion;
-use crate::net::broker::request_channel::{RECEIVING, RequestChannel};
+use crate::net::broker::request_stream::{RECEIVING, RequestStream, encode};
 use crate::net::broker::transport::is_closed;
 use crate::protocol::{MetadataRequest, MetadataResponse, Reader, Request, Response};
 
@@ -21,15 +21,17 @@ const NOT_KAFKA: &str = "the port belongs to another service; use the port of a 
 /// Sends Metadata v1 for an illegal topic.
 ///
 /// This is safe for every broker, unlike ApiVersions. 0.8 and 0.9 brokers respond in the layout of version 0.
-pub(crate) fn probe(
-    channel: &mut RequestChannel,
+pub(super) fn probe(
+    stream: &mut RequestStream,
     address: &BrokerAddress,
+    client_id: &str,
 ) -> Result<ProtocolVersion, Error> {
     let request = MetadataRequest {
         topics: Some(vec![TOPIC.to_owned()]),
         ..MetadataRequest::default()
     };
-    let response = channel.exchange(&request, 1, MAX_RESPONSE_BYTES, |body| {
+    stream.send(&mut encode(&request, 1, client_id, Vec::new())?)?;
+    let response = stream.receive::<MetadataRequest, _>(MAX_RESPONSE_BYTES, |body| {
         let mut response = Vec::new();
         body.fill("metadata", body.remaining(), &mut response)?;
         Ok(response)

@@ -10,7 +10,7 @@ use crate::config::{IsolationLevel, OffsetsStorage};
 use crate::error::Error;
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
-use crate::net::broker::connection_pool::ConnectionPool;
+use crate::net::broker::connection_pool::{ConnectionPool, Tenure};
 use crate::net::broker::fetch_session;
 use crate::net::broker::fetch_session::{FetchSession, RequestedSizes};
 use crate::net::broker::request_channel::RequestChannel;
@@ -98,43 +98,30 @@ impl SimpleConsumer {
     /// zero or above 2,147,483,647 ms.
     pub fn new(address: BrokerAddress, options: SimpleConsumerOptions) -> Result<Self, Error> {
         options.check()?;
-        let silence = SilenceTimer::default();
-        let channel = RequestChannel::new(address.clone(), options.clone(), Canceller::new());
-        let channel = channel.timed_by(silence.clone());
-        Ok(Self {
-            silence,
-            ..Self::over(channel, address, options)
-        })
+        let channel = RequestChannel::new(address, options, Canceller::new());
+        Ok(Self::over(channel))
     }
 
-    /// Creates a client that uses an existing channel, and measures no silence.
-    pub(crate) fn over(
-        channel: RequestChannel,
-        address: BrokerAddress,
-        options: SimpleConsumerOptions,
-    ) -> Self {
+    pub(crate) fn over(channel: RequestChannel) -> Self {
+        let endpoint = &channel.endpoint;
         Self {
-            address,
-            options,
-            canceller: channel.canceller().clone(),
-            silence: SilenceTimer::default(),
+            address: endpoint.address.clone(),
+            options: endpoint.options.clone(),
+            canceller: endpoint.canceller.clone(),
+            silence: endpoint.silence.clone(),
             channel: Mutex::new(channel),
         }
     }
 
-    pub(crate) fn into_channel(self) -> RequestChannel {
-        self.channel.into_inner()
-    }
-
     /// Makes all requests fail while the address leads to another cluster.
     pub(crate) fn within(self, cluster: ClusterIdentity) -> Self {
-        self.channel.lock().restrict_to(cluster);
+        self.channel.lock().endpoint.cluster = cluster;
         self
     }
 
-    /// Restricts the client to the cluster of `pool`, which can provide its first connection.
+    /// Restricts the client to the cluster of `pool`, which can provide its connections.
     pub(crate) fn supplied_by(self, pool: &ConnectionPool, broker: &Broker) -> Self {
-        pool.supply(&mut self.channel.lock(), broker);
+        self.channel.lock().share(pool, broker, Tenure::Kept);
         self
     }
 
@@ -224,7 +211,7 @@ impl SimpleConsumer {
             wanted.max_wait,
             |channel| {
                 let version = channel.common_version::<FetchRequest>(session.versions())?;
-                session.use_connection(channel.connection());
+                session.use_connection(channel.connections);
                 let is_incremental = session.is_incremental();
                 match fetch_once(channel, version, session, wanted, &mut sink) {
                     // The broker has dropped the session. The next request is a full one.
@@ -320,7 +307,11 @@ impl SimpleConsumer {
     pub(crate) fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
         let response = self.call(&ListGroupsRequest::default(), ListGroupsRequest::VERSIONS)?;
         match response.error {
-            Some(code) => Err(self.channel.lock().refused(ListGroupsRequest::API, code)),
+            Some(code) => Err(self
+                .channel
+                .lock()
+                .endpoint
+                .refused(ListGroupsRequest::API, code)),
             None => Ok(response.groups),
         }
     }
@@ -358,11 +349,7 @@ impl SimpleConsumer {
 
     /// Whether the next request needs a new connection. Disconnects if the broker has closed the present one.
     pub(crate) fn needs_connection(&self) -> bool {
-        let mut channel = self.channel.lock();
-        if channel.is_stale() {
-            channel.disconnect();
-        }
-        !channel.is_connected()
+        !self.channel.lock().reuse()
     }
 
     /// Whether the broker of the last response may have tiered storage.
@@ -457,7 +444,7 @@ fn fetch_once(
         session.require_leader();
     }
     if let Some(code) = header.error {
-        return Err(channel.refused(FetchRequest::API, code));
+        return Err(channel.endpoint.refused(FetchRequest::API, code));
     }
     Ok(if is_emptied_by_quota(&header, sink) {
         Absence::Throttled

@@ -15,15 +15,16 @@ mod tls_socket;
 
 use std::io;
 use std::io::{ErrorKind, Read, Write};
-use std::time::Instant;
 
-use crate::net::broker::canceller::Canceller;
-use crate::net::broker::silence_timer::SilenceTimer;
+use crate::error::Error;
 
 pub(super) use deadline_socket::DeadlineSocket;
 pub(super) use frame::{REQUIRES_TLS, ReceiveError, read_frame};
 #[cfg(feature = "security")]
-pub(super) use handshake::{HandshakeError, handshake, probe_listener, tls_rejection};
+pub(super) use {
+    handshake::{or_tls_failure, start_tls},
+    sasl_login::{log_in, probe_login},
+};
 
 /// A connection whose reads and writes end at a deadline.
 pub(super) enum Transport {
@@ -33,28 +34,11 @@ pub(super) enum Transport {
 }
 
 impl Transport {
-    /// Passes the connection to another client. Returns `false` if that is cancelled.
-    pub(super) fn pass_to(&mut self, canceller: &Canceller, silence: &SilenceTimer) -> bool {
-        match self {
-            Self::Plain(socket) => socket.pass_to(canceller, silence),
-            #[cfg(feature = "security")]
-            Self::Tls(tls) => tls.socket.pass_to(canceller, silence),
-        }
-    }
-
-    pub(super) fn set_deadline(&mut self, deadline: Instant) {
-        match self {
-            Self::Plain(socket) => socket.set_deadline(deadline),
-            #[cfg(feature = "security")]
-            Self::Tls(tls) => tls.socket.set_deadline(deadline),
-        }
-    }
-
-    #[cfg(feature = "security")]
-    fn socket(&self) -> &DeadlineSocket {
+    pub(super) fn socket(&mut self) -> &mut DeadlineSocket {
         match self {
             Self::Plain(socket) => socket,
-            Self::Tls(tls) => &tls.socket,
+            #[cfg(feature = "security")]
+            Self::Tls(tls) => &mut tls.socket,
         }
     }
 
@@ -92,6 +76,16 @@ pub(crate) fn is_closed(error: &io::Error) -> bool {
         error.kind(),
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
     )
+}
+
+/// Whether the broker did not respond in time.
+pub(crate) fn is_timeout(error: &Error) -> bool {
+    matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::TimedOut)
+}
+
+/// Whether no broker of the cluster listens at the address, so that it cannot lead or coordinate.
+pub(crate) fn is_refused(error: &Error) -> bool {
+    matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::ConnectionRefused)
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! Knows the brokers of a cluster without ZooKeeper.
 
-use std::time::Instant;
-
 use parking_lot::Mutex;
 
 use crate::cluster::{Broker, BrokerAddress};
@@ -9,9 +7,9 @@ use crate::config::ConsumerConfig;
 use crate::error::Error;
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ForeignBroker;
-use crate::net::broker::connection_pool::ConnectionPool;
+use crate::net::broker::connection_pool::{ConnectionPool, Tenure};
 use crate::net::broker::protocol_version::ProtocolVersion;
-use crate::net::broker::request_channel::{FIRST_WITH_CLUSTER_ID, RequestChannel};
+use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::cluster_metadata::FIRST_TIMEOUT;
@@ -19,7 +17,6 @@ use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
 use crate::protocol::{FullMetadataRequest, MetadataRequest, MetadataResponse, Request};
-use crate::sync;
 use crate::thread::StopSignal;
 
 /// A version of registrations that means [`ProtocolVersion::V0_10`].
@@ -29,8 +26,6 @@ const REGISTRATION: i32 = 5;
 pub(crate) struct BootstrapDirectory {
     servers: Vec<BrokerAddress>,
     listed: Mutex<Vec<Broker>>,
-    /// The brokers of the first response, and the time before its request.
-    first: (Vec<Broker>, Instant),
     connections: ConnectionPool,
     /// The first broker is older than 2.4. The others may then have any version.
     is_old: bool,
@@ -41,12 +36,12 @@ impl BootstrapDirectory {
     ///
     /// Fails for a broker before 2.4, which cannot coordinate the group.
     pub(crate) fn connect(config: &ConsumerConfig) -> Result<Self, Error> {
-        Self::connect_with(config, true)
+        Self::connect_with(config, &SimpleConsumerOptions::of(config), true)
     }
 
     /// As [`connect`](Self::connect), but accepts brokers of every version.
     pub(crate) fn connect_without_group(config: &ConsumerConfig) -> Result<Self, Error> {
-        Self::connect_with(config, false)
+        Self::connect_with(config, &SimpleConsumerOptions::of(config), false)
     }
 
     /// Returns whether the first broker is older than 2.4.
@@ -54,18 +49,13 @@ impl BootstrapDirectory {
         self.is_old
     }
 
-    fn connect_with(config: &ConsumerConfig, needs_group: bool) -> Result<Self, Error> {
-        let servers = config.bootstrap_addresses()?;
-        Self::connect_to(servers, &SimpleConsumerOptions::of(config), needs_group)
-    }
-
-    /// Requests the brokers and the cluster id from the first of `servers` that responds.
-    pub(crate) fn connect_to(
-        servers: Vec<BrokerAddress>,
+    /// Requests the brokers and the cluster id from the first of `bootstrap.servers` that responds.
+    pub(crate) fn connect_with(
+        config: &ConsumerConfig,
         options: &SimpleConsumerOptions,
         needs_group: bool,
     ) -> Result<Self, Error> {
-        let (longest, began) = (options.socket_timeout, sync::now());
+        let (servers, longest) = (config.bootstrap_addresses()?, options.socket_timeout);
         let (mut failures, mut rejections) = (Vec::new(), Vec::new());
         // A silent server must not delay the request to the next one for long.
         for timeout in [FIRST_TIMEOUT.min(longest), longest] {
@@ -79,17 +69,15 @@ impl BootstrapDirectory {
                     socket_timeout: timeout,
                     ..options.clone()
                 };
-                let canceller = Canceller::with_reason(|| false);
-                let mut channel = RequestChannel::new(server.clone(), options, canceller);
+                let mut channel = RequestChannel::new(server.clone(), options, Canceller::new());
                 match request_brokers(&mut channel, needs_group) {
                     Err(error) if error.is_rejection() => rejections.push((server, error)),
                     Err(error) if error.is_retriable() => failures.push(error),
                     found => {
                         let (response, is_old) = found?;
                         return Ok(Self {
-                            connections: first_pool(server, channel, &response),
+                            connections: first_pool(config, server, channel, &response),
                             servers,
-                            first: (response.brokers.clone(), began),
                             listed: Mutex::new(response.brokers),
                             is_old,
                         });
@@ -121,11 +109,6 @@ impl BrokerDirectory for BootstrapDirectory {
 
     fn is_authoritative(&self) -> bool {
         false
-    }
-
-    fn alone_since(&self, broker: &Broker) -> Option<Instant> {
-        let ((first, began), only) = (&self.first, std::slice::from_ref(broker));
-        (first == only && *self.listed.lock() == only).then_some(*began)
     }
 
     fn connections(&self) -> ConnectionPool {
@@ -181,16 +164,16 @@ impl BrokerDirectory for BootstrapDirectory {
 
 /// Returns a pool for the cluster of `response`. It has the `channel` to `server`, if that is a listed broker.
 fn first_pool(
+    config: &ConsumerConfig,
     server: &BrokerAddress,
-    channel: RequestChannel,
+    mut channel: RequestChannel,
     response: &MetadataResponse,
 ) -> ConnectionPool {
-    let pool = ConnectionPool::default();
+    let pool = ConnectionPool::new(config);
     pool.cluster.learn(response.cluster_id.as_deref());
-    pool.cluster
-        .set_version_at(server, channel.version_with_cluster_id());
+    pool.cluster.on_listed(server, &response.brokers);
     if let Some(broker) = response.brokers.iter().find(|it| it.address == *server) {
-        pool.keep(broker.clone(), channel, pool.cluster.id());
+        channel.share(&pool, broker, Tenure::Borrowed);
     }
     pool
 }
@@ -202,15 +185,10 @@ fn request_brokers(
     channel: &mut RequestChannel,
     needs_group: bool,
 ) -> Result<(MetadataResponse, bool), Error> {
-    // A group needs Kafka 2.4, which supports this version.
-    let identified = channel.identify(needs_group.then_some(FIRST_WITH_CLUSTER_ID))?;
     let is_old = match check_group_versions(channel) {
         Err(Error::UnsupportedVersion { .. }) if !needs_group => true,
         checked => checked.map(|()| false)?,
     };
-    if let Some(response) = identified {
-        return Ok((response, is_old));
-    }
     let version = channel.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
     let request = MetadataRequest {
         // Version 0 cannot request an empty list of topics.

@@ -1,7 +1,6 @@
 //! The source from which clients know the brokers.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
@@ -38,11 +37,6 @@ pub(crate) trait BrokerDirectory: Send + Sync {
     /// Whether [`brokers`](Self::brokers) omits brokers that are cut off from the cluster.
     fn is_authoritative(&self) -> bool {
         true
-    }
-
-    /// Returns the time of the first metadata request, if its response and the latest one list only `broker`.
-    fn alone_since(&self, _broker: &Broker) -> Option<Instant> {
-        None
     }
 
     /// The connections for metadata and lookups. By default none stays open, and the cluster has no id.

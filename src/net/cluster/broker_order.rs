@@ -1,12 +1,12 @@
 //! Orders brokers for requests that any of them can serve.
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
 
 use parking_lot::Mutex;
 
 use crate::cluster::Broker;
 use crate::error::Error;
+use crate::net::broker::transport::is_timeout;
 use crate::sync;
 
 /// The order in which to try brokers: at random, and unresponsive ones last.
@@ -48,14 +48,4 @@ impl BrokerOrder {
             Err(_) => {}
         }
     }
-}
-
-/// Whether the broker did not respond in time.
-pub(crate) fn is_timeout(error: &Error) -> bool {
-    matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::TimedOut)
-}
-
-/// Whether no broker of the cluster listens at the address, so that it cannot lead or coordinate.
-pub(crate) fn is_refused(error: &Error) -> bool {
-    matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::ConnectionRefused)
 }

@@ -13,12 +13,11 @@ use parking_lot::Mutex;
 use crate::cluster::{Broker, TopicId, TopicPartition, topic_names};
 use crate::config::{IsolationLevel, SecurityProtocol};
 use crate::error::{Error, ErrorCode};
-use crate::net::broker::canceller::{CallEnd, Canceller};
+use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection_pool::ConnectionPool;
-use crate::net::broker::probe::probe;
 use crate::net::broker::protocol_version::ProtocolVersion;
-use crate::net::broker::request_channel::RequestChannel;
+use crate::net::broker::request_channel::PATIENCE;
 use crate::net::broker::simple_consumer::{FoundOffsets, SimpleConsumer, TimeLookup};
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
@@ -40,6 +39,7 @@ const UNAVAILABLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
+const _: () = assert!(PATIENCE.as_millis() < FIRST_TIMEOUT.as_millis());
 
 /// The sorted partitions of each topic.
 type Partitions = BTreeMap<String, Vec<i32>>;
@@ -147,12 +147,14 @@ impl ClusterMetadata {
         let mut result = Ok(());
         let registered = self.directory.brokers(stop)?;
         for broker in &registered.brokers {
-            let version =
-                ProtocolVersion::of_registration(registered.versions.get(&broker.id).copied());
+            // An old broker must respond to something, because TLS 1.3 reports a rejection only then.
+            let version = match registered.versions.get(&broker.id) {
+                Some(_) if !self.options.security.protocol().has_login() => ProtocolVersion::Probe,
+                registration => ProtocolVersion::of_registration(registration.copied()),
+            };
             let options = self.options.for_channel(version, timeout);
-            let mut channel =
-                RequestChannel::new(broker.address.clone(), options, Canceller::observing(stop));
-            match probe(&mut channel, &broker.address) {
+            let mut channel = self.connections().lend(broker, options, &CallEnd::at(stop));
+            match channel.connect() {
                 Err(error) if error.is_rejection() => result = Err(error),
                 _ => return Ok(()),
             }
@@ -637,11 +639,8 @@ impl ClusterMetadata {
             };
             options.check()?;
             let pool = self.directory.connections();
-            pool.lend(leader, options.clone(), &CallEnd::at(stop), |channel| {
-                let client = SimpleConsumer::over(channel, leader.address.clone(), options);
-                let result = call(&client, &led);
-                (client.into_channel(), result)
-            })?;
+            let channel = pool.lend(leader, options, &CallEnd::at(stop));
+            call(&SimpleConsumer::over(channel), &led)?;
         }
         Ok(())
     }

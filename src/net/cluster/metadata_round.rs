@@ -11,8 +11,9 @@ use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::RequestChannel;
+use crate::net::broker::transport::{is_refused, is_timeout};
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
-use crate::net::cluster::broker_order::{BrokerOrder, is_refused, is_timeout};
+use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::cluster_metadata::ClusterMetadataOptions;
 use crate::net::cluster::metadata_round::quorum::{Opinion, Quorum};
 use crate::protocol::{
@@ -107,6 +108,11 @@ impl MetadataRound<'_> {
                 return Ok(response);
             }
             let listed = response.basic.brokers.clone();
+            let cluster = self.directory.identity();
+            if broker.id < 0 {
+                cluster.on_listed(&broker.address, &listed);
+            }
+            queue.retain(|it| it.id >= 0 || !cluster.is_alias(&it.address, &listed));
             // A bootstrap server has no real id.
             let same = listed.iter().find(|it| it.address == broker.address);
             let id = Some(same.map_or(broker.id, |it| it.id)).filter(|id| *id >= 0);

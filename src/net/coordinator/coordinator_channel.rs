@@ -10,20 +10,16 @@ use crate::config::{BrokerAddressMap, ConsumerConfig};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ForeignBroker;
-use crate::net::broker::connection_pool::ConnectionPool;
+use crate::net::broker::connection_pool::{ConnectionPool, Tenure};
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::net::broker::transport::is_timeout;
 use crate::net::cluster::broker_directory::BrokerDirectory;
-use crate::net::cluster::broker_order::is_timeout;
 use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::protocol::{FindCoordinatorRequest, Request};
 use crate::security::Security;
-use crate::sync::{self, Mutex};
-use crate::thread::{ShutdownableThread, StopSignal};
-
-/// The time limit for opening a spare connection. The whole group can wait for it.
-const SPARE_LIMIT: Duration = Duration::from_secs(1);
+use crate::sync::Mutex;
 
 /// The options of [`CoordinatorChannel`].
 #[derive(Clone, Debug)]
@@ -74,17 +70,18 @@ impl CoordinatorOptions {
 
 /// A client of the coordinator of one group, which any live broker can name.
 ///
-/// Calls run one at a time over one connection. Each call sends its request once; the
-/// caller retries. After a lost connection or a doubt about the coordinator, the next call searches for it again.
+/// Calls run one at a time, and the caller retries a failed one.
+/// After a lost connection or a doubt about the coordinator, the next call searches for it again.
 ///
 /// Each connection uses the versions of the coordinator's current registration, which a rolling upgrade changes.
 ///
-/// Unlike Kafka 0.8.2.2, the search is limited, and commits do not use its connections.
+/// Unlike Kafka 0.8.2.2, the search is limited.
 pub(super) struct CoordinatorChannel {
     pub(super) directory: Arc<dyn BrokerDirectory>,
     pub(super) options: CoordinatorOptions,
-    /// For lookups. It can also provide the connection to the coordinator.
+    /// For lookups, and for the connection to the coordinator.
     pub(super) pool: ConnectionPool,
+    tenure: Tenure,
     canceller: Canceller,
     /// The result of the last search. Unlike `coordinator`, it can be read during a call.
     pub(super) found: Mutex<Option<Broker>>,
@@ -100,8 +97,13 @@ pub(super) struct Coordinator {
 }
 
 impl CoordinatorChannel {
-    pub(super) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
+    pub(super) fn new(
+        directory: Arc<dyn BrokerDirectory>,
+        options: CoordinatorOptions,
+        tenure: Tenure,
+    ) -> Self {
         Self {
+            tenure,
             pool: directory.connections(),
             directory,
             options,
@@ -137,15 +139,6 @@ impl CoordinatorChannel {
         Ok(())
     }
 
-    /// Starts a thread that opens a connection to the coordinator, for the pool. The drop waits for it.
-    pub(super) fn open_spare(&self, stop: &StopSignal) -> Option<ShutdownableThread> {
-        let (pool, broker) = (self.pool.clone(), self.found.lock().clone()?);
-        let options = self.options.for_channel(ProtocolVersion::V0_10);
-        let deadline = sync::now() + SPARE_LIMIT;
-        let end = CallEnd::unless(stop, move || sync::now() < deadline);
-        ShutdownableThread::start("connect", move |_| pool.open(&broker, options, &end)).ok()
-    }
-
     /// Returns the coordinator and its response. `timeout` replaces the socket timeout for this response.
     pub(super) fn call<Q: Request>(
         &self,
@@ -165,6 +158,7 @@ impl CoordinatorChannel {
             let timeout = timeout.unwrap_or(self.options.socket_timeout);
             channel.call_within(request, version, timeout)
         });
+        channel.release();
         let doubts = &self.options.doubts;
         match &response {
             Err(error) if is_timeout(error) => doubts.raise(broker.id),
@@ -183,7 +177,7 @@ impl CoordinatorChannel {
         let doubts = self.options.doubts.count();
         let broker = match known.filter(|it| it.doubts == doubts) {
             Some(mut known) => {
-                if !known.channel.is_stale() {
+                if known.channel.reuse() {
                     return Ok(known);
                 }
                 known.broker
@@ -195,7 +189,7 @@ impl CoordinatorChannel {
         let options = self.options.for_channel(version.without_probe());
         let mut channel =
             RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
-        self.pool.supply(&mut channel, &broker);
+        channel.share(&self.pool, &broker, self.tenure);
         Ok(Coordinator {
             channel,
             broker,

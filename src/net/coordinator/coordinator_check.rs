@@ -6,9 +6,11 @@ use std::time::Instant;
 use crate::cluster::Broker;
 use crate::error::Error;
 use crate::net::broker::canceller::CallEnd;
+use crate::net::broker::connection_pool::Tenure;
 use crate::net::broker::protocol_version::ProtocolVersion::V0_10;
+use crate::net::broker::transport::is_refused;
 use crate::net::cluster::broker_directory::BrokerDirectory;
-use crate::net::cluster::broker_order::{BrokerOrder, is_refused};
+use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::coordinator::coordinator_channel::{CoordinatorChannel, CoordinatorOptions};
 use crate::protocol::MetadataRequest;
 use crate::sync;
@@ -31,17 +33,8 @@ pub(super) struct NamedCoordinator {
 
 impl CoordinatorCheck {
     pub(super) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
-        let mut channel = CoordinatorChannel::new(directory, options);
-        if channel.options.security.protocol().has_login() {
-            // Another call could lose a connection, which a changed password cannot open again.
-            channel.pool = channel.pool.separate();
-        }
+        let channel = CoordinatorChannel::new(directory, options, Tenure::Borrowed);
         Self { channel }
-    }
-
-    /// Closes the pool at the shutdown. Without a login, it is that of the whole client.
-    pub(super) fn close(&self) {
-        self.channel.pool.close();
     }
 
     pub(super) fn run(
@@ -49,18 +42,6 @@ impl CoordinatorCheck {
         coordinator: &Broker,
         end: &CallEnd,
     ) -> Result<NamedCoordinator, Error> {
-        // At the start, the coordinator has just listed the brokers. A later check needs a later time.
-        let is_recent = |time: &Instant| sync::now() - *time < self.channel.options.socket_timeout;
-        let alone = self.channel.directory.alone_since(coordinator);
-        // With a login, the connection must be opened while the password is valid.
-        let has_login = self.channel.options.security.protocol().has_login();
-        if let Some(as_of) = alone.filter(|it| is_recent(it) && !has_login) {
-            return Ok(NamedCoordinator {
-                coordinator: coordinator.clone(),
-                by: coordinator.id,
-                as_of,
-            });
-        }
         let known = self.channel.directory.brokers(&end.stop)?.brokers;
         let first = match self.request_from_others(&known, coordinator, end) {
             Ok(Some(named)) if named.coordinator == *coordinator => return Ok(named),

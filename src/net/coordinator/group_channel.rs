@@ -1,7 +1,7 @@
 //! Sends the requests of a member to the coordinator of its group.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -11,8 +11,9 @@ use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::events::{Event, EventSender};
 use crate::net::broker::canceller::CallEnd;
+use crate::net::broker::connection_pool::Tenure;
+use crate::net::broker::transport::is_timeout;
 use crate::net::cluster::broker_directory::BrokerDirectory;
-use crate::net::cluster::broker_order::is_timeout;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
 };
@@ -24,7 +25,6 @@ use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 use crate::sync;
-use crate::thread::{ShutdownableThread, StopSignal};
 
 /// Time for a response that the coordinator sends at the end of the rebalance timeout.
 const RESPONSE_TIME: Duration = Duration::from_secs(5);
@@ -37,7 +37,6 @@ pub(crate) struct GroupChannel {
     check: CoordinatorCheck,
     /// Counts the coordinators that another broker has reported as replaced. Each one ends the current request.
     replacements: Arc<AtomicU64>,
-    has_opened_spares: AtomicBool,
     events: EventSender,
     /// `None` if the last request did not reach the coordinator.
     coordinator: Mutex<Option<Broker>>,
@@ -58,8 +57,7 @@ impl GroupChannel {
         Self {
             check: CoordinatorCheck::new(Arc::clone(&directory), of_check),
             replacements: Arc::default(),
-            has_opened_spares: AtomicBool::new(false),
-            channel: CoordinatorChannel::new(directory, options),
+            channel: CoordinatorChannel::new(directory, options, Tenure::Kept),
             long_timeout: config.rebalance_timeout() + RESPONSE_TIME,
             events: context.events.clone(),
             coordinator: Mutex::default(),
@@ -79,14 +77,6 @@ impl GroupChannel {
         self.channel
             .locate(end)
             .inspect_err(|error| self.report_lost(error))
-    }
-
-    /// Opens two spare connections to the coordinator in the background.
-    ///
-    /// Only the first call does that. The drop of the result waits until they are open, or have failed.
-    pub(crate) fn open_spares(&self, stop: &StopSignal) -> [Option<ShutdownableThread>; 2] {
-        let is_first = !self.has_opened_spares.swap(true, Ordering::SeqCst);
-        [(); 2].map(|()| is_first.then(|| self.channel.open_spare(stop)).flatten())
     }
 
     /// Returns the broker that gets the requests, even if it has not responded yet.
@@ -161,7 +151,6 @@ impl GroupChannel {
 
     pub(crate) fn disconnect(&self) {
         self.channel.disconnect();
-        self.check.close();
     }
 
     /// Repeats the request after each `wait`, because other members may have longer rebalance timeouts.

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use crate::cluster::{Broker, BrokerAddress, LogOrigin, TopicPartition};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker::canceller::CallEnd;
+use crate::net::broker::connection_pool::Tenure;
 use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
@@ -35,7 +36,7 @@ pub(crate) struct Generation {
     pub(crate) member: String,
 }
 
-/// Sends commits over one connection to the coordinator, so that they keep their order.
+/// Sends commits to the coordinator one at a time, so that they keep their order.
 pub(crate) struct OffsetChannel {
     group: String,
     channel: CoordinatorChannel,
@@ -51,7 +52,7 @@ impl OffsetChannel {
     pub(crate) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
         Self {
             group: options.group.clone(),
-            channel: CoordinatorChannel::new(directory, options),
+            channel: CoordinatorChannel::new(directory, options, Tenure::Borrowed),
             most_offsets: AtomicUsize::new(usize::MAX),
             omits_texts: AtomicBool::new(false),
             omits_cluster: AtomicBool::new(false),

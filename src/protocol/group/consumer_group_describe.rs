@@ -67,6 +67,7 @@ fields! {
 
 impl Request for ConsumerGroupDescribeRequest {
     const API: &'static str = "ConsumerGroupDescribe";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 69;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const FIRST_FLEXIBLE: i16 = 0;

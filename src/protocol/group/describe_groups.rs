@@ -50,6 +50,7 @@ fields! {
 
 impl Request for DescribeGroupsRequest {
     const API: &'static str = "DescribeGroups";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 15;
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     type Response = DescribeGroupsResponse;

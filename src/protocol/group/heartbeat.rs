@@ -26,6 +26,7 @@ fields! {
 
 impl Request for HeartbeatRequest {
     const API: &'static str = "Heartbeat";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 12;
     const VERSIONS: RangeInclusive<i16> = 3..=3;
     type Response = HeartbeatResponse;

@@ -38,6 +38,7 @@ fields! {
 
 impl Request for LeaveGroupRequest {
     const API: &'static str = "LeaveGroup";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 13;
     const VERSIONS: RangeInclusive<i16> = 3..=3;
     type Response = LeaveGroupResponse;

@@ -36,6 +36,7 @@ fields! {
 
 impl Request for ListGroupsRequest {
     const API: &'static str = "ListGroups";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 16;
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const FIRST_FLEXIBLE: i16 = 3;

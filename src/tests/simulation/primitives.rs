@@ -55,10 +55,6 @@ impl<T> Mutex<T> {
         self.0.lock()
     }
 
-    pub(crate) fn into_inner(self) -> T {
-        self.0.into_inner()
-    }
-
     pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
         switch();
         self.0.try_lock()

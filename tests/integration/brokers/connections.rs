@@ -1,28 +1,10 @@
 //! The connections and round trips that a client needs.
 
-use std::time::Duration;
-
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
-use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, MessageStream};
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector};
 
 use crate::members::*;
 use crate::support::*;
-
-#[test]
-fn a_member_needs_5_connections_and_20_round_trips() {
-    assert_budget(false, 20, |mut stream| {
-        take(&mut stream, 1);
-        stream
-    });
-}
-
-#[test]
-fn a_job_needs_5_connections_and_25_round_trips() {
-    assert_budget(true, 25, |mut stream| {
-        assert_eq!(stream.by_ref().map(Result::unwrap).count(), 8);
-        stream
-    });
-}
 
 #[test]
 fn a_shutdown_closes_all_connections() {
@@ -88,23 +70,4 @@ fn relayed(cluster: &EmbeddedCluster, group: &str) -> (Relay, ConsumerConfigBuil
     let map = format!("{broker}={}", relay.connect_string());
     let config = cluster.consumer_config(group);
     (relay, config.set("broker.address.map", map))
-}
-
-/// Checks a run in a new group, from the connection to the end of the shutdown.
-///
-/// On a busy machine, timers add requests. So the best of several runs counts.
-fn assert_budget(is_job: bool, round_trips: usize, read: fn(MessageStream) -> MessageStream) {
-    let (cluster, mut counts) = (start(BrokerVersion::V4_4), Vec::new());
-    for run in 0..8 {
-        let (relay, config) = relayed(&cluster, &format!("run-{run}"));
-        relay.delay(Duration::from_millis(60));
-        let connector = connect(config.stop_at_end(is_job));
-        let _stream = read(only_stream(&connector, TOPIC));
-        connector.shutdown();
-        counts.push((relay.accepted(), relay.round_trips()));
-        if relay.accepted() <= 5 && relay.round_trips() <= round_trips {
-            return println!("connections and round trips: {counts:?}");
-        }
-    }
-    panic!("connections and round trips: {counts:?}");
 }

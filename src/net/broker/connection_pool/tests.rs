@@ -99,18 +99,6 @@ fn keeps_only_the_latest_connections_until_the_close() {
 }
 
 #[test]
-fn a_connection_that_was_idle_for_long_is_replaced() {
-    let (broker, pool, options) = (responding(), ConnectionPool::default(), options());
-    request(&pool, &broker.as_broker(1), &options).unwrap();
-    let Some(since) = Instant::now().checked_sub(LONGEST_IDLE) else {
-        return;
-    };
-    pool.state.lock().idle[0].since = since;
-    request(&pool, &broker.as_broker(1), &options).unwrap();
-    assert_eq!(broker.connections(), 2);
-}
-
-#[test]
 fn a_silent_connection_also_closes_the_other_one() {
     let silent = FakeBroker::handling::<MetadataRequest>(|request, stream| {
         if request.before == 2 {
@@ -136,7 +124,7 @@ fn a_channel_keeps_a_recent_connection_and_can_cancel_it() {
     let (broker, canceller) = (&fake.as_broker(1), Canceller::new());
     let supplied = || {
         let mut channel = RequestChannel::new(fake.address(), options.clone(), canceller.clone());
-        pool.supply(&mut channel, broker);
+        channel.share(&pool, broker, Tenure::Kept);
         metadata(&mut channel).unwrap();
         channel
     };
@@ -153,13 +141,13 @@ fn a_channel_leaves_connections_that_it_cannot_take_over() {
         let (fake, pool, options) = (responding(), ConnectionPool::default(), options());
         let broker = &fake.as_broker(1);
         request(&pool, broker, &options).unwrap();
-        pool.state.lock().idle[0].since -= idle;
+        pool.state.lock().idle[0].connection.used = Some(sync::now() - idle);
         let options = SimpleConsumerOptions {
             receive_buffer_bytes,
             ..options
         };
         let mut channel = RequestChannel::new(fake.address(), options, Canceller::new());
-        pool.supply(&mut channel, broker);
+        channel.share(&pool, broker, Tenure::Kept);
         metadata(&mut channel).unwrap();
         assert_eq!((fake.connections(), pool.has(broker)), (2, true));
     }

@@ -8,13 +8,14 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use super::*;
-use crate::cluster::{Broker, TopicPartition};
+use crate::cluster::TopicPartition;
+use crate::error::ErrorCode;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then};
-use crate::net::{SimpleConsumer, SimpleConsumerOptions};
+use crate::net::{ProtocolVersion, SimpleConsumer};
 use crate::protocol::{
-    ApiVersion, ApiVersionsResponse, FetchRequest, FetchResponse, ListOffsetsRequest,
-    ListOffsetsResponse, MetadataRequest, MetadataResponse, OffsetTime, PartitionOffsets,
-    TopicMetadata, response_frame,
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse,
+    FullMetadataRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
+    MetadataResponse, OffsetTime, PartitionOffsets, TopicMetadata, response_frame,
 };
 
 use harness::*;
@@ -242,8 +243,11 @@ fn the_check_of_the_cluster_survives_a_downgrade() {
     let versions = [0; 4].map(|_| {
         let consumer = consumer_of(&broker, ProtocolVersion::V0_10, LONG).within(cluster.clone());
         consumer.fetch(&FetchRequest::default()).unwrap();
-        cluster.version_at(&broker.address())
+        requests(&broker)
+            .into_iter()
+            .rfind(|it| it.0 == 3)
+            .map(|it| it.1)
     });
     assert_eq!(versions, [9, 9, 4, 4].map(Some));
-    assert_eq!(broker.connections(), 5, "one has used the old version");
+    assert_eq!(broker.connections(), 4);
 }

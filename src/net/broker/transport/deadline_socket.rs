@@ -23,40 +23,45 @@ pub(in crate::net) struct DeadlineSocket {
     canceller: Canceller,
     silence: SilenceTimer,
     deadline: Instant,
+    /// How far each byte moves the deadline, and the latest one.
+    extension: Option<(Duration, Instant)>,
+    /// An earlier deadline for one wait.
+    pub(crate) interim: Option<Instant>,
     /// The timeout set on the socket for reads and writes.
     timeout: Option<Duration>,
 }
 
 impl DeadlineSocket {
-    pub(in crate::net) fn new(
-        socket: Arc<TcpStream>,
-        canceller: Canceller,
-        silence: SilenceTimer,
-        deadline: Instant,
-    ) -> Self {
+    pub(crate) fn new(socket: Arc<TcpStream>, deadline: Instant) -> Self {
         Self {
             socket,
-            canceller,
-            silence,
+            canceller: Canceller::new(),
+            silence: SilenceTimer::default(),
             deadline,
+            extension: None,
+            interim: None,
             timeout: None,
         }
     }
 
     /// Passes the socket to another client. Returns `false` if that is cancelled.
-    pub(super) fn pass_to(&mut self, canceller: &Canceller, silence: &SilenceTimer) -> bool {
+    pub(crate) fn pass_to(&mut self, canceller: &Canceller, silence: &SilenceTimer) -> bool {
         self.canceller.release();
         (self.canceller, self.silence) = (canceller.clone(), silence.clone());
         canceller.adopt(&self.socket)
     }
 
-    pub(super) fn set_deadline(&mut self, deadline: Instant) {
-        self.deadline = deadline;
+    pub(crate) fn set_deadline(&mut self, deadline: Instant) {
+        (self.deadline, self.extension) = (deadline, None);
+    }
+
+    /// Makes each received byte move the deadline to `gap` later, but not beyond `end`.
+    pub(crate) fn extend_at_each_byte(&mut self, gap: Duration, end: Instant) {
+        self.extension = Some((gap, end));
     }
 
     /// Returns the conditions that also end a wait for something other than the broker.
-    #[cfg(feature = "security")]
-    pub(super) fn limits(&self) -> (Instant, &Canceller) {
+    pub(crate) fn limits(&self) -> (Instant, &Canceller) {
         (self.deadline, &self.canceller)
     }
 
@@ -74,7 +79,7 @@ impl DeadlineSocket {
 
     /// Sets the socket's timeout. Fails with `late` at the deadline.
     fn limit_wait(&mut self, late: &'static str) -> io::Result<()> {
-        let left = self.deadline.saturating_duration_since(sync::now());
+        let left = self.interim.unwrap_or(self.deadline) - sync::now();
         if left.is_zero() {
             return Err(io::Error::new(ErrorKind::TimedOut, late));
         }
@@ -103,6 +108,9 @@ impl Read for DeadlineSocket {
                 Err(error) if self.can_retry(&error) => {}
                 Ok(read) => {
                     self.silence.restart();
+                    if let Some((gap, end)) = self.extension {
+                        self.deadline = end.min(sync::now() + gap);
+                    }
                     return Ok(read);
                 }
                 error => return error,

@@ -12,9 +12,7 @@ use crate::error::{Error, ErrorCode};
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
-use crate::net::broker::transport::{
-    HandshakeError, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
-};
+use crate::net::broker::transport::{REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame};
 use crate::protocol::sasl::{
     MAX_LOGIN_FRAME, SaslAuthenticateRequest, SaslHandshakeRequest, token_frame,
 };
@@ -25,23 +23,14 @@ use crate::security::{
 };
 use crate::sync;
 
-const LOGGING_IN: &str = "logging in";
-
-/// The result of a login.
-pub(in crate::net) struct SaslSession {
-    pub(in crate::net) supported: NodeApiVersions,
-    /// When to replace the connection. `None` if the session does not expire.
-    pub(in crate::net) renewal: Option<Instant>,
-}
-
-/// `version` is that of the broker. Only Kerberos depends on it.
-pub(super) fn log_in(
+/// Returns the broker's versions, and when to replace the connection. Only Kerberos depends on `version`.
+pub(in crate::net) fn log_in(
     transport: &mut Transport,
     login: &Login,
     address: &BrokerAddress,
     options: &SimpleConsumerOptions,
     version: ProtocolVersion,
-) -> Result<SaslSession, HandshakeError> {
+) -> Result<(NodeApiVersions, Option<Instant>), Error> {
     let mut sasl = SaslLogin::new(transport, login, address, options);
     let supported = match (login, version) {
         // Kafka 0.9 expects a ticket as the first frame. Later brokers up to 3.9 accept that too.
@@ -62,24 +51,21 @@ pub(super) fn log_in(
         Login::Oauth(login) => sasl.present_token(login, options.security.token())?,
         Login::Kerberos(login) => sasl.present_ticket(login)?,
     }
-    Ok(SaslSession {
-        supported,
-        renewal: sasl.renewal,
-    })
+    Ok((supported, sasl.renewal))
 }
 
 /// Finds out whether a SASL listener is that of Kafka 0.9, which closes the connection at SaslHandshake.
-pub(super) fn probe_login(
+pub(in crate::net) fn probe_login(
     transport: &mut Transport,
     login: &Login,
     address: &BrokerAddress,
     options: &SimpleConsumerOptions,
-) -> Result<ProtocolVersion, HandshakeError> {
+) -> Result<ProtocolVersion, Error> {
     let mechanism = login.mechanism().name().to_owned();
     match SaslLogin::new(transport, login, address, options)
         .call(&SaslHandshakeRequest { mechanism }, 0)
     {
-        Err(HandshakeError::Lost(_, error)) if is_closed(&error) => Ok(ProtocolVersion::V0_9),
+        Err(Error::Broker { source, .. }) if is_closed(&source) => Ok(ProtocolVersion::V0_9),
         response => response.map(|_| ProtocolVersion::V0_10),
     }
 }
@@ -114,23 +100,20 @@ impl<'a> SaslLogin<'a> {
     }
 
     /// Brokers from 1.0 on close the connection at a second ApiVersions before the login.
-    fn request_versions(&mut self) -> Result<NodeApiVersions, HandshakeError> {
+    fn request_versions(&mut self) -> Result<NodeApiVersions, Error> {
         match self.call(&ApiVersionsRequest, 0) {
-            Err(HandshakeError::Lost(doing, error))
+            Err(Error::Broker { source: error, .. })
                 if is_closed(&error) && self.login.mechanism() != Mechanism::Gssapi =>
             {
                 let reason =
                     format!("{error}; PLAIN needs brokers from 0.10 on, and SCRAM from 0.10.2 on");
-                Err(HandshakeError::Lost(
-                    doing,
-                    io::Error::new(error.kind(), reason),
-                ))
+                Err(self.lost(io::Error::new(error.kind(), reason)))
             }
             response => Ok(NodeApiVersions::from_response(&response?)),
         }
     }
 
-    fn select_mechanism(&mut self, supported: &NodeApiVersions) -> Result<(), HandshakeError> {
+    fn select_mechanism(&mut self, supported: &NodeApiVersions) -> Result<(), Error> {
         let version = self.common_version::<SaslHandshakeRequest>(supported)?;
         if version > 0 {
             self.version = Some(self.common_version::<SaslAuthenticateRequest>(supported)?);
@@ -164,7 +147,7 @@ impl<'a> SaslLogin<'a> {
         }))
     }
 
-    fn run(&mut self, exchange: &mut dyn Exchange) -> Result<(), HandshakeError> {
+    fn run(&mut self, exchange: &mut dyn Exchange) -> Result<(), Error> {
         let mut received = Bytes::new();
         while let Some(token) = exchange
             .step(&received)
@@ -175,7 +158,7 @@ impl<'a> SaslLogin<'a> {
         Ok(())
     }
 
-    fn present_ticket(&mut self, login: &KerberosLogin) -> Result<(), HandshakeError> {
+    fn present_ticket(&mut self, login: &KerberosLogin) -> Result<(), Error> {
         let (deadline, canceller) = self.transport.socket().limits();
         let (_, mut exchange) = TicketRequest::start(login, &self.address.host)
             .wait(deadline, || canceller.is_cancelled())
@@ -188,7 +171,7 @@ impl<'a> SaslLogin<'a> {
         &mut self,
         login: &Arc<OauthLogin>,
         shared: &Arc<SharedToken>,
-    ) -> Result<(), HandshakeError> {
+    ) -> Result<(), Error> {
         let too_old = || self.rejected("OAUTHBEARER needs brokers from 2.0 on".into());
         let version = self.version.ok_or_else(too_old)?;
         let (deadline, canceller) = self.transport.socket().limits();
@@ -217,11 +200,7 @@ impl<'a> SaslLogin<'a> {
     }
 
     /// Sends a token, and returns the broker's.
-    fn exchange(
-        &mut self,
-        token: SaslToken,
-        exchange: &dyn Exchange,
-    ) -> Result<Bytes, HandshakeError> {
+    fn exchange(&mut self, token: SaslToken, exchange: &dyn Exchange) -> Result<Bytes, Error> {
         let token = Bytes::from_owner(token);
         let login = format!(
             "the login of {} ({})",
@@ -265,19 +244,13 @@ impl<'a> SaslLogin<'a> {
         Ok(token.into())
     }
 
-    fn call<Q: Request>(
-        &mut self,
-        request: &Q,
-        version: i16,
-    ) -> Result<Q::Response, HandshakeError> {
+    fn call<Q: Request>(&mut self, request: &Q, version: i16) -> Result<Q::Response, Error> {
         self.correlation_id += 1;
         let id = self.correlation_id;
         let frame = request_frame(request, version, id, Some(self.client_id), Vec::new()).map_err(
-            |source| {
-                HandshakeError::Other(Error::Request {
-                    api: Q::API,
-                    source: source.into(),
-                })
+            |source| Error::Request {
+                api: Q::API,
+                source: source.into(),
             },
         )?;
         self.send(frame)
@@ -296,37 +269,38 @@ impl<'a> SaslLogin<'a> {
             .map_err(ReceiveError::Socket)
     }
 
-    fn common_version<Q: Request>(
-        &self,
-        supported: &NodeApiVersions,
-    ) -> Result<i16, HandshakeError> {
-        supported
-            .common::<Q>(Q::VERSIONS, self.address)
-            .map_err(HandshakeError::Other)
+    fn common_version<Q: Request>(&self, supported: &NodeApiVersions) -> Result<i16, Error> {
+        supported.common::<Q>(Q::VERSIONS, self.address)
     }
 
-    fn lacks_token(&self, failure: TokenFailure) -> HandshakeError {
+    fn lacks_token(&self, failure: TokenFailure) -> Error {
         match failure {
-            TokenFailure::Temporary(reason) => {
-                HandshakeError::Lost(LOGGING_IN, io::Error::other(reason))
-            }
+            TokenFailure::Temporary(reason) => self.lost(io::Error::other(reason)),
             TokenFailure::Permanent(reason) => self.rejected(reason),
         }
     }
 
-    fn rejected(&self, reason: String) -> HandshakeError {
-        HandshakeError::Rejected(Rejection::Login(self.login.mechanism(), reason))
+    fn lost(&self, source: io::Error) -> Error {
+        Error::Broker {
+            address: self.address.clone(),
+            doing: "logging in",
+            source,
+        }
     }
 
-    fn failed(&self, api: &'static str, error: ReceiveError) -> HandshakeError {
+    fn rejected(&self, reason: String) -> Error {
+        Rejection::Login(self.login.mechanism(), reason).error(self.address)
+    }
+
+    fn failed(&self, api: &'static str, error: ReceiveError) -> Error {
         match error {
-            ReceiveError::Socket(error) => HandshakeError::Lost(LOGGING_IN, error),
-            ReceiveError::TlsAlert => HandshakeError::Rejected(Rejection::Tls(REQUIRES_TLS.into())),
-            ReceiveError::Invalid(source) => HandshakeError::Other(Error::Response {
+            ReceiveError::Socket(error) => self.lost(error),
+            ReceiveError::TlsAlert => Rejection::Tls(REQUIRES_TLS.into()).error(self.address),
+            ReceiveError::Invalid(source) => Error::Response {
                 address: self.address.clone(),
                 api,
                 source,
-            }),
+            },
         }
     }
 }

@@ -67,7 +67,7 @@ fn each_failure_names_its_cause_and_cure() {
 
 #[test]
 fn continues_with_the_next_address_of_a_name() {
-    let tls = || vec![Tls(Valid), Versions(1)];
+    let tls = || vec![Tls(Valid), Versions(1), Versions(1)];
     let login = || vec![Versions(1), Mechanisms(None), Token(""), Versions(1)];
     for (protocol, failing, working) in [
         ("SSL", vec![Receive], tls()),
@@ -124,7 +124,7 @@ fn a_refused_token_is_an_error_even_with_code_0() {
 /// The rejected certificates have a wrong name too, which must not hide their other fault.
 #[test]
 fn without_name_verification_the_chain_is_still_verified() {
-    let steps = vec![Tls(WrongName), Versions(1)];
+    let steps = vec![Tls(WrongName), Versions(1), Versions(1)];
     channel("kafka", "SSL", &[NO_NAME], steps, Canceller::new())
         .call(&ApiVersionsRequest, 0)
         .unwrap();
@@ -136,7 +136,7 @@ fn without_name_verification_the_chain_is_still_verified() {
 #[test]
 fn sni_is_the_advertised_name_unless_it_has_an_underscore() {
     for (host, sni) in [("kafka", Some("kafka")), ("kafka_1", None)] {
-        let steps = vec![Tls(Valid), ExpectSni(sni), Versions(1)];
+        let steps = vec![Tls(Valid), ExpectSni(sni), Versions(1), Versions(1)];
         channel(host, "SSL", &[], steps, Canceller::new())
             .call(&ApiVersionsRequest, 0)
             .unwrap();
@@ -148,7 +148,9 @@ fn tickets_are_not_stale_but_a_closed_connection_is() {
     let (sender, reached) = bounded(0);
     let steps = vec![Tls(Valid), Receive, Meet(sender.clone()), Meet(sender)];
     let mut channel = channel("kafka", "SSL", &[], steps, Canceller::new());
-    channel.send(&ApiVersionsRequest, 0).unwrap();
+    // The response to ApiVersions would take the tickets along.
+    channel.endpoint.options.broker_version = crate::net::ProtocolVersion::V0_9;
+    channel.send(&MetadataRequest::default(), 0).unwrap();
     reached.recv_timeout(LIMIT).unwrap();
     assert!(!channel.is_stale());
     reached.recv_timeout(LIMIT).unwrap();

@@ -72,8 +72,7 @@ fn splits_a_commit_that_the_coordinator_finds_too_large() {
 }
 
 #[test]
-fn search_and_commit_use_separate_connections() {
-    // Kafka 0.8.2.2: commits used the shorter timeout of the search.
+fn search_and_commit_share_a_connection() {
     let itself = Arc::new(Mutex::new(None));
     let of_search = Arc::clone(&itself);
     let broker = FakeBrokerBuilder::default()
@@ -84,9 +83,7 @@ fn search_and_commit_use_separate_connections() {
     let bench = ChannelHarness::new(vec![broker.as_broker(1)]);
     assert!(bench.commit().unwrap()[0].is_ok());
     assert_eq!(keys(&broker), [(10, 0), (8, 1)]);
-    // Correlation ids start at 0 on each connection.
-    let received = broker.received();
-    assert!(received.iter().all(|it| it.correlation_id == 0));
+    assert_eq!(broker.connections(), 1);
 }
 
 #[test]
@@ -155,7 +152,7 @@ fn fails_if_coordinator_supports_only_zookeeper_offsets() {
     for error in [bench.commit().unwrap_err(), bench.fetch().unwrap_err()] {
         assert!(matches!(error, Error::UnsupportedVersion { .. }), "{error}");
     }
-    assert_eq!(keys(&keeper), [(18, 0); 2]);
+    assert_eq!(keys(&keeper), [(18, 0)]);
 }
 
 #[test]

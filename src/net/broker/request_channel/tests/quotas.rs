@@ -43,27 +43,30 @@ fn throttled(broker: &FakeBroker) -> RequestChannel {
 fn request_waits_for_the_throttle_time() {
     let (broker, began) = (throttling(MUTING, SHORT), Instant::now());
     let mut channel = throttled(&broker);
-    let (_, deadline) = channel.send(&FetchRequest::default(), 4).unwrap();
+    let deadline = channel.send(&FetchRequest::default(), 4).unwrap();
     assert!(began.elapsed() >= SHORT && deadline >= began + SHORT + LONG);
-    assert_eq!(channel.silence.take_throttle_time(), Some(SHORT));
-    assert_eq!(channel.silence.take_throttle_time(), None);
+    assert_eq!(channel.endpoint.silence.take_throttle_time(), Some(SHORT));
+    assert_eq!(channel.endpoint.silence.take_throttle_time(), None);
 }
 
 #[test]
 fn delay_of_an_old_broker_only_extends_the_deadline() {
     let (broker, began) = (throttling(DELAYING, HOUR), Instant::now());
     let mut channel = throttled(&broker);
-    channel.silence.start(Duration::ZERO);
-    let (_, deadline) = channel.send(&FetchRequest::default(), 4).unwrap();
+    channel.endpoint.silence.start(Duration::ZERO);
+    let deadline = channel.send(&FetchRequest::default(), 4).unwrap();
     assert!(deadline >= began + HOUR + LONG);
-    assert_eq!(channel.silence.elapsed(), Duration::ZERO);
+    assert_eq!(channel.endpoint.silence.elapsed(), Duration::ZERO);
 }
 
 #[test]
 fn cancelling_ends_the_wait() {
     let broker = throttling(MUTING, HOUR);
     let mut channel = throttled(&broker);
-    let (canceller, silence) = (channel.canceller.clone(), channel.silence.clone());
+    let (canceller, silence) = (
+        channel.endpoint.canceller.clone(),
+        channel.endpoint.silence.clone(),
+    );
     silence.start(Duration::ZERO);
     let sending = thread::spawn(move || channel.send(&FetchRequest::default(), 4));
     wait_until(LONG, "the wait", || silence.elapsed().is_zero());

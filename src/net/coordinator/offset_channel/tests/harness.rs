@@ -72,7 +72,7 @@ impl ChannelHarness {
         let deadline = Instant::now() + LONG;
         let mut kept = self.channel.channel.coordinator.lock();
         let channel = &mut kept.as_mut().expect("a coordinator").channel;
-        while !channel.is_stale() {
+        while channel.reuse() {
             assert!(
                 Instant::now() < deadline,
                 "the connection never becomes stale"

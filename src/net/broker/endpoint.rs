@@ -1,0 +1,285 @@
+//! Opens connections to one broker.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::cluster::{BrokerAddress, address_order};
+use crate::error::{Error, ErrorCode};
+use crate::net::broker::address_turns::{AddressTurn, AddressTurns, CONNECTING};
+use crate::net::broker::canceller::Canceller;
+use crate::net::broker::cluster_identity::ClusterIdentity;
+use crate::net::broker::connect::{connect, resolve};
+use crate::net::broker::connection::Connection;
+use crate::net::broker::node_api_versions::NodeApiVersions;
+use crate::net::broker::probe::probe;
+use crate::net::broker::protocol_version::ProtocolVersion::{self, Probe, V0_10};
+use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, RequestStream, encode};
+use crate::net::broker::silence_timer::SilenceTimer;
+use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::net::broker::transport::{DeadlineSocket, Transport, is_timeout};
+#[cfg(feature = "security")]
+use crate::net::broker::transport::{log_in, or_tls_failure, probe_login, start_tls};
+use crate::protocol::{
+    ApiVersionsRequest, FullMetadataRequest, MetadataRequest, Request, Response,
+};
+use crate::sync;
+
+/// The first version of Metadata with the id of the cluster (0.10.1, KIP-78).
+const FIRST_WITH_CLUSTER_ID: i16 = 2;
+
+/// A broker's address, with everything that a new connection to it needs.
+pub(super) struct Endpoint {
+    pub(super) address: BrokerAddress,
+    pub(super) options: SimpleConsumerOptions,
+    pub(super) canceller: Canceller,
+    pub(super) silence: SilenceTimer,
+    /// The cluster to which each connection must lead, if it has an id.
+    pub(super) cluster: ClusterIdentity,
+    /// The time for TLS and the login together, if it exceeds the socket timeout. That still limits each wait.
+    pub(super) handshake_time: Duration,
+    /// The result of the last [probe](ProtocolVersion::Probe), until a failure makes it doubtful.
+    pub(super) probed: Option<(SocketAddr, ProtocolVersion)>,
+}
+
+impl Endpoint {
+    /// Tries the addresses of the broker's name, or of its replacement. One must send a byte within `timeout`.
+    pub(super) fn connect(&mut self, timeout: Duration) -> Result<Connection, Error> {
+        #[cfg(feature = "security")]
+        self.options.security.pauses().admit(&self.address)?;
+        let deadline = sync::now() + timeout;
+        let reachable = self.options.address_map.reachable(&self.address);
+        let targets = resolve(reachable.unwrap_or(&self.address), timeout, &self.canceller);
+        let targets = targets.map_err(|source| self.explain(self.not_connected(source)))?;
+        let mut turns = AddressTurns::new(targets, deadline);
+        while let Some(turn) = turns.next_turn() {
+            match self.open(turn) {
+                Ok(connection) => return Ok(connection),
+                Err(error) => turns.on_failure(turn, self.explain(error)),
+            }
+        }
+        let no_address = || io::Error::new(ErrorKind::NotFound, "host has no address");
+        Err(self.give_up(
+            turns
+                .into_failure()
+                .unwrap_or_else(|| self.not_connected(no_address())),
+        ))
+    }
+
+    /// Connects to one address: TCP, TLS, the probe, the login or ApiVersions, and the check of the cluster.
+    fn open(&mut self, turn: AddressTurn) -> Result<Connection, Error> {
+        let (target, cluster) = (turn.target, self.cluster.id());
+        let probed = self.probed.take().filter(|it| it.0 == target);
+        let mut version = probed.map_or(self.configured_version(), |it| it.1);
+        let has_login = self.options.security.protocol().has_login();
+        // An old broker has no handshake. The caller's request may not be repeatable at the next address.
+        let needs_response = !turn.is_last && !has_login && !address_order::has_worked(target);
+        let mut stream = self.dial(target, turn.timeout)?;
+        if version == Probe || version != V0_10 && needs_response {
+            let found = self.probe(&mut stream)?;
+            if self.options.broker_version == Probe {
+                version = found;
+            }
+            // An old broker has not understood the probe, and a login must come first.
+            if found != V0_10 || has_login {
+                drop(stream);
+                stream = self.dial(target, self.options.socket_timeout)?;
+            }
+        }
+        let (supported, renewal) = self.greet(&mut stream, version)?;
+        if cluster.is_some() {
+            self.check_cluster(&mut stream, &supported)?;
+        }
+        self.probed = Some((target, version));
+        Ok(Connection {
+            stream,
+            target,
+            version,
+            supported,
+            cluster,
+            renewal,
+            used: None,
+            latency: Duration::ZERO,
+        })
+    }
+
+    /// Records that a new connection has served its first request.
+    pub(super) fn on_success(&self, target: SocketAddr) {
+        address_order::put_first(target);
+        #[cfg(feature = "security")]
+        self.options.security.pauses().reset(&self.address);
+    }
+
+    /// Closes a connection whose request has failed, and returns the error for the caller.
+    pub(super) fn on_failure(&mut self, connection: Connection, error: Error) -> Error {
+        if self.canceller.is_cancelled() {
+            return Error::Closed;
+        }
+        // Brokers close idle connections, so that is no failure of the address.
+        let is_suspect = connection.used.is_none() || !matches!(error, Error::Broker { .. });
+        if is_suspect || is_timeout(&error) {
+            address_order::put_last(connection.target);
+        }
+        // The broker may have another version now.
+        self.probed.take_if(|_| is_suspect);
+        if connection.stream.has_responded {
+            return error;
+        }
+        self.give_up(self.explain(error))
+    }
+
+    /// Creates the error for a response that contains only `code`.
+    pub(super) fn refused(&self, api: &'static str, code: ErrorCode) -> Error {
+        let address = self.address.clone();
+        Error::Refused { address, api, code }
+    }
+
+    fn configured_version(&self) -> ProtocolVersion {
+        let security = &self.options.security;
+        match self.options.broker_version {
+            // Older brokers support none of the other mechanisms.
+            Probe if security.protocol().has_login() && !security.uses_kerberos() => V0_10,
+            configured => configured,
+        }
+    }
+
+    /// Connects, and runs the TLS handshake. `turn` limits only the wait for the first byte.
+    fn dial(&self, target: SocketAddr, turn: Duration) -> Result<RequestStream, Error> {
+        let (began, timeout) = (sync::now(), self.options.socket_timeout);
+        let socket = connect(
+            target,
+            self.options.receive_buffer_bytes,
+            turn,
+            &self.canceller,
+        );
+        let socket = Arc::new(socket.map_err(|source| self.not_connected(source))?);
+        let mut socket = DeadlineSocket::new(socket, began + turn);
+        socket.extend_at_each_byte(timeout, began + timeout.max(self.handshake_time));
+        if !socket.pass_to(&self.canceller, &self.silence) {
+            return Err(Error::Closed);
+        }
+        log::debug!("connected to {}", self.address);
+        #[cfg(feature = "security")]
+        if let Some(tls) = &self.options.security.credentials().tls {
+            let transport = start_tls(socket, tls, &self.address, &self.options)?;
+            return Ok(RequestStream::new(self.address.clone(), transport));
+        }
+        Ok(RequestStream::new(
+            self.address.clone(),
+            Transport::Plain(socket),
+        ))
+    }
+
+    fn probe(&self, stream: &mut RequestStream) -> Result<ProtocolVersion, Error> {
+        #[cfg(feature = "security")]
+        if let Some(login) = &self.options.security.credentials().login {
+            return probe_login(stream.transport(), login, &self.address, &self.options);
+        }
+        probe(stream, &self.address, &self.options.client_id)
+    }
+
+    /// Returns the broker's versions, and when to renew the login. Old brokers get no ApiVersions, which harms 0.9.
+    fn greet(
+        &self,
+        stream: &mut RequestStream,
+        version: ProtocolVersion,
+    ) -> Result<(NodeApiVersions, Option<Instant>), Error> {
+        #[cfg(feature = "security")]
+        if let Some(login) = &self.options.security.credentials().login {
+            stream.is_admitted = true;
+            return log_in(
+                stream.transport(),
+                login,
+                &self.address,
+                &self.options,
+                version,
+            );
+        }
+        if let Some(supported) = NodeApiVersions::fixed(version) {
+            return Ok((supported, None));
+        }
+        let response = self.call(stream, &ApiVersionsRequest, 0)?;
+        match response.error {
+            None => Ok((NodeApiVersions::from_response(&response), None)),
+            Some(code) => Err(self.refused(ApiVersionsRequest::API, code)),
+        }
+    }
+
+    /// Fails if the broker belongs to another cluster, before any request could affect that.
+    fn check_cluster(
+        &self,
+        stream: &mut RequestStream,
+        supported: &NodeApiVersions,
+    ) -> Result<(), Error> {
+        let ours = FullMetadataRequest::VERSIONS;
+        let version = supported.common::<FullMetadataRequest>(ours, &self.address)?;
+        if version < FIRST_WITH_CLUSTER_ID {
+            return Ok(());
+        }
+        let request = FullMetadataRequest(MetadataRequest::NO_TOPICS);
+        let id = self.call(stream, &request, version)?.basic.cluster_id;
+        self.cluster.check(&self.address, id.as_deref())
+    }
+
+    fn call<Q: Request>(
+        &self,
+        stream: &mut RequestStream,
+        request: &Q,
+        version: i16,
+    ) -> Result<Q::Response, Error> {
+        if stream.has_responded || stream.is_admitted {
+            let deadline = sync::now() + self.options.socket_timeout;
+            stream.socket().set_deadline(deadline);
+        }
+        let mut frame = encode(request, version, &self.options.client_id, Vec::new())?;
+        stream.send(&mut frame)?;
+        stream.receive::<Q, _>(MAX_RESPONSE_BYTES, |it| Q::Response::decode(version, it))
+    }
+
+    /// Finds the cause of a failure before the first response.
+    fn explain(&self, error: Error) -> Error {
+        if self.canceller.is_cancelled() {
+            return Error::Closed;
+        }
+        #[cfg(feature = "security")]
+        if let Some(tls) = &self.options.security.credentials().tls {
+            return or_tls_failure(error, tls, true);
+        }
+        error
+    }
+
+    /// Pauses further connections if `error` is a rejection.
+    fn give_up(&self, error: Error) -> Error {
+        #[cfg(feature = "security")]
+        self.options.security.on_failure(&self.address, &error);
+        error
+    }
+
+    fn not_connected(&self, source: io::Error) -> Error {
+        let kind = source.kind();
+        let source = match self.options.address_map.reachable(&self.address) {
+            Some(reachable) => io::Error::new(kind, format!("at {reachable}: {source}")),
+            None if is_unreachable(kind) => {
+                let cure =
+                    "if this host reaches the broker at another address, set broker.address.map";
+                io::Error::new(kind, format!("{source}; {cure}"))
+            }
+            None => source,
+        };
+        Error::Broker {
+            address: self.address.clone(),
+            doing: CONNECTING,
+            source,
+        }
+    }
+}
+
+/// Whether the address may be wrong for this host. An advertised `localhost` refuses the connection.
+fn is_unreachable(kind: ErrorKind) -> bool {
+    use ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable, NotFound, TimedOut};
+    matches!(
+        kind,
+        ConnectionRefused | HostUnreachable | NetworkUnreachable | NotFound | TimedOut
+    )
+}

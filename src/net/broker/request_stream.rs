@@ -1,0 +1,159 @@
+//! Writes numbered requests to a transport, and reads their responses.
+
+use std::io::{self, BufRead, BufReader, ErrorKind};
+use std::time::{Duration, Instant};
+
+use crate::cluster::BrokerAddress;
+use crate::error::Error;
+use crate::net::broker::transport::{
+    DeadlineSocket, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
+};
+use crate::protocol::{
+    ApiVersionsRequest, DecodeError, MetadataRequest, Reader, Request, request_frame,
+};
+use crate::sync;
+
+/// The largest response to any request except Fetch. Metadata needs about 100 bytes per partition of the cluster.
+pub(super) const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
+
+/// The size of the read buffer. Larger reads bypass it.
+const READ_BUFFER_BYTES: usize = 8 * 1024;
+
+/// How long the first response on a connection may take before a warning.
+const WARN_AFTER: Duration = Duration::from_secs(3);
+
+/// The operation in the error for a lost response.
+pub(super) const RECEIVING: &str = "waiting for the response";
+
+const MAY_REQUIRE_LOGIN: &str = "connection closed without a response; if this listener requires a login, \
+                                 set security.protocol to SASL_PLAINTEXT or SASL_SSL";
+
+/// The body of one response, after the correlation id.
+pub(crate) type ResponseBody<'a> = Reader<&'a mut BufReader<Transport>>;
+
+/// The requests of one socket. After a failure it is unusable, because the start of the next response is unknown.
+pub(super) struct RequestStream {
+    address: BrokerAddress,
+    reader: BufReader<Transport>,
+    correlation_id: i32,
+    pub(super) has_responded: bool,
+    /// Whether the client has logged in, or the broker has served a request that would need a login.
+    pub(super) is_admitted: bool,
+    /// Whether a part of the last response is unread.
+    pub(super) has_surplus: bool,
+}
+
+impl RequestStream {
+    pub(super) fn new(address: BrokerAddress, transport: Transport) -> Self {
+        Self {
+            address,
+            reader: BufReader::with_capacity(READ_BUFFER_BYTES, transport),
+            correlation_id: -1,
+            has_responded: false,
+            is_admitted: false,
+            has_surplus: false,
+        }
+    }
+
+    pub(super) fn transport(&mut self) -> &mut Transport {
+        self.reader.get_mut()
+    }
+
+    pub(super) fn socket(&mut self) -> &mut DeadlineSocket {
+        self.transport().socket()
+    }
+
+    /// Whether the broker has closed the connection, or sent unexpected bytes. Does not block.
+    pub(super) fn is_stale(&mut self) -> bool {
+        !self.reader.buffer().is_empty() || self.transport().is_stale()
+    }
+
+    /// Sends a frame from [`encode`] with the next correlation id.
+    pub(super) fn send(&mut self, frame: &mut [u8]) -> Result<(), Error> {
+        if self.has_surplus {
+            return Err(self.lost(RECEIVING, ErrorKind::InvalidData.into()));
+        }
+        self.correlation_id = self.correlation_id.checked_add(1).unwrap_or(0);
+        // It follows the size, the API key and the version.
+        if let Some(id) = frame.get_mut(8..12) {
+            id.copy_from_slice(&self.correlation_id.to_be_bytes());
+        }
+        self.transport()
+            .write_all(frame)
+            .map_err(|source| self.lost("sending", source))
+    }
+
+    /// Returns whether the response begins by `time`. The stream stays usable if it does not.
+    pub(super) fn responds_by(&mut self, time: Instant) -> Result<bool, Error> {
+        self.socket().interim = Some(time);
+        let first_byte = self.reader.fill_buf().map(|_| true);
+        self.socket().interim = None;
+        match first_byte {
+            Err(error) if error.kind() == ErrorKind::TimedOut && time <= sync::now() => Ok(false),
+            result => result.map_err(|source| self.lost(RECEIVING, source)),
+        }
+    }
+
+    /// Reads the response to the last request with `decode`, while it arrives.
+    pub(super) fn receive<Q: Request, T>(
+        &mut self,
+        max_bytes: usize,
+        decode: impl FnOnce(&mut ResponseBody<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, Error> {
+        // Other requests can make the broker delay the response.
+        let is_greeting = matches!(Q::API, MetadataRequest::API | ApiVersionsRequest::API);
+        let warning = sync::now() + WARN_AFTER;
+        if is_greeting
+            && !self.has_responded
+            && warning < self.socket().limits().0
+            && !self.responds_by(warning)?
+        {
+            log::warn!(
+                "{} accepts connections but has not responded for {} s; \
+                 if this persists, check that a Kafka broker runs there and is not suspended or overloaded",
+                self.address,
+                WARN_AFTER.as_secs()
+            );
+        }
+        let read = read_frame(&mut self.reader, self.correlation_id, max_bytes, decode);
+        let (response, has_surplus) = read.map_err(|error| match error {
+            ReceiveError::Socket(source) => self.lost(RECEIVING, source),
+            ReceiveError::TlsAlert => Error::Tls {
+                address: self.address.clone(),
+                reason: REQUIRES_TLS.into(),
+            },
+            ReceiveError::Invalid(source) => Error::Response {
+                address: self.address.clone(),
+                api: Q::API,
+                source,
+            },
+        })?;
+        (self.has_responded, self.has_surplus) = (true, has_surplus);
+        self.is_admitted |= Q::KEY != ApiVersionsRequest::KEY;
+        Ok(response)
+    }
+
+    fn lost(&self, doing: &'static str, mut source: io::Error) -> Error {
+        if doing == RECEIVING && is_closed(&source) && !self.is_admitted {
+            source = io::Error::new(source.kind(), MAY_REQUIRE_LOGIN);
+        }
+        Error::Broker {
+            address: self.address.clone(),
+            doing,
+            source,
+        }
+    }
+}
+
+/// Returns the frame of `request`, in the memory of `buffer`.
+pub(super) fn encode<Q: Request>(
+    request: &Q,
+    version: i16,
+    client_id: &str,
+    buffer: Vec<u8>,
+) -> Result<Vec<u8>, Error> {
+    request_frame(request, version, 0, Some(client_id), buffer).map_err(|source| Error::Request {
+        api: Q::API,
+        source: Box::new(source),
+    })
+}
