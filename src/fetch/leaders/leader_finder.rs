@@ -215,12 +215,13 @@ impl LeaderFinder {
             return;
         }
         self.confirmed = sync::now();
-        // Without leader epochs, nothing shows which of two responses is newer.
-        if !self
-            .infos
-            .iter()
-            .any(|it| it.update(|state| state.leaders.epoch().is_some()))
-        {
+        // Without leader epochs, nothing shows which of two responses is newer. But ZooKeeper lists no broker that is
+        // cut off, so all responses are recent then.
+        let has_zookeeper =
+            self.context.config().group_coordination() == GroupCoordination::ZooKeeper;
+        let has_epoch =
+            |it: &Arc<PartitionTopicInfo>| it.update(|state| state.leaders.epoch().is_some());
+        if self.infos.is_empty() || !has_zookeeper && !self.infos.iter().any(has_epoch) {
             return;
         }
         match self.context.metadata.confirm(
@@ -229,7 +230,14 @@ impl LeaderFinder {
             stop,
         ) {
             Ok(view) => {
-                let moved = self.infos.iter().filter(|info| has_moved(info, &view));
+                let is_misplaced = |of| {
+                    view.leader(of)
+                        .zip(self.places.get(of))
+                        .is_some_and(|(leader, key)| leader.id != key.0)
+                };
+                let moved = self.infos.iter().filter(|it| {
+                    has_moved(it, &view) || has_zookeeper && is_misplaced(it.topic_partition())
+                });
                 self.context.leaderless.add(moved.cloned());
             }
             Err(error) => log::debug!("leaders not confirmed: {}", error.chain()),

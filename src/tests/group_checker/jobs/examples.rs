@@ -3,7 +3,7 @@
 use crate::embedded::Api;
 use crate::tests::group_checker::jobs::cluster::run;
 use crate::tests::group_checker::jobs::history::Step::{self, *};
-use crate::tests::group_checker::jobs::history::{BrokerFault, History, Streams};
+use crate::tests::group_checker::jobs::history::{BrokerFault, History, Outage, Streams};
 use crate::tests::group_checker::jobs::layout::Layout;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
@@ -252,6 +252,40 @@ fn one_run_reports_messages_that_expired_between_two() {
         ..History::new(1, &[&first[..], &next].concat())
     };
     expect_in_both_modes(history, &[("t/0", LOST)]);
+}
+
+#[test]
+fn job_reads_the_message_that_a_cut_off_leader_lacks() {
+    let steps = [Fail(0, Outage::CutOff), Append("t", 0), Join(0)];
+    let layout = Layout {
+        coordinator: 1,
+        ..Layout::NEAR
+    };
+    expect_in_both_modes(
+        History {
+            layout,
+            ..History::new(1, &steps)
+        },
+        &[],
+    );
+}
+
+#[test]
+fn member_leaves_a_leader_that_is_cut_off() {
+    let steps = [Join(0), Wait(400), Fail(0, Outage::CutOff)];
+    let layout = Layout {
+        coordinator: 1,
+        ..Layout::NEAR
+    };
+    expect_in_both_modes(
+        History {
+            layout,
+            is_job: false,
+            streams: Streams::Names,
+            ..History::new(1, &steps)
+        },
+        &[],
+    );
 }
 
 fn arm(member: usize, target: Target, fault: Fault) -> Step {
