@@ -29,6 +29,15 @@ fn random_networks_keep_the_rules() {
     search(60, jobs::History::far, |it| &mut it.steps, run);
 }
 
+#[test]
+fn a_seed_replays_its_network() {
+    for seed in seeds(3) {
+        let history = jobs::History::far(&mut Random::new(!seed));
+        let run = || jobs::run(&history, seed).map(|it| it.fingerprint);
+        assert_eq!(run(), run(), "seed {seed}:\n{history}");
+    }
+}
+
 /// `run` returns the first broken rule of a history, in the order of a seed.
 fn search<H: Clone + Display, S: Clone>(
     count: u64,

@@ -181,6 +181,8 @@ impl Network {
         let mut port = wire.target.port();
         let same = self.wires_of(Route::ToPort(port));
         let open = same.filter(|it| it.host == wire.host && it.is_open_at(SERVER));
+        // A broker would close a silent connection in the end.
+        let open = open.filter(|it| self.silent_until(it).is_none());
         let mut is_closed = self.limit.is_some_and(|limit| open.count() >= limit);
         for (route, fault, end) in &mut self.faults {
             match fault {

@@ -167,6 +167,8 @@ impl Cluster {
             self.wait_until(|it| it.state.lock().running == 0);
         }
         self.workers.iter().for_each(|it| it.join());
+        // Each step of a thread has drawn a number.
+        self.ledger.lock().fingerprint = crate::sync::random();
         std::mem::replace(&mut self.ledger.lock(), Ledger::new(&self.history))
     }
 

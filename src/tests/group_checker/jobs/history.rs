@@ -313,7 +313,7 @@ impl History {
             pick(random, &[0, 0, 1, 2]),
             Step::Join(random.below(MEMBERS)),
         );
-        let append = Step::Append(pick(random, self.names()), random.below(self.partitions));
+        let append = Step::Append(pick(random, self.names()), usize::try_from(broker).unwrap());
         let session = Step::Wait(1600);
         self.steps.extend(match random.below(13) {
             0 => vec![Step::Forget],

@@ -14,7 +14,7 @@ pub(super) struct Layout {
     pub(super) coordinator: i32,
     /// In microseconds.
     pub(super) round_trip: u64,
-    /// A login uses SCRAM.
+    /// A login uses SCRAM over TLS, and PLAIN without.
     pub(super) protocol: SecurityProtocol,
     /// The number of addresses of the brokers' name.
     pub(super) addresses: u8,

@@ -1,4 +1,4 @@
-//! Runs the workers of a batch job on servers in memory, and searches their histories for a broken rule.
+//! Runs jobs and plain members on a simulated cluster and network, and searches their histories for a broken rule.
 //!
 //! | rule | what must hold |
 //! |---|---|
@@ -10,7 +10,10 @@
 //! | repeat | no message comes twice without a fault; without automatic commits, only after a lost session or a slow message |
 //! | commit | a commit of the application covers what it has consumed and will not receive again, or names the partition |
 //! | cause | each error has its cause: a shutdown, a deleted topic, lost messages, or the end of `stop.wait.ms` |
-//! | timer | when the faults end, no worker needs `stop.wait.ms`, also after a deletion or beside an ended stream |
+//! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, also after a deletion or beside an ended stream |
+//! | flow | within `Layout::recovery` after the last fault, members read each partition whose leader they can reach |
+//! | lease | distance, a limit on connections, a new leader or one loss of connections costs no lease, and fails no start |
+//! | foreign | no message of another cluster is delivered |
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | end | every stream and every shutdown ends |
 //!
@@ -20,13 +23,13 @@
 //!  seed ---> History ---> Cluster ---> Worker ---> ConsumerConnector
 //!                            |           |           |          |
 //!                            v           v           v          v
-//!                            +------> Ledger <--- ModelBroker, MemoryZooKeeper
+//!                            +------> Ledger <--- SimulatedCluster
 //! ```
 //!
-//! The whole `ConsumerConnector` is real, with all its threads, down to the bytes of its requests to the broker.
-//! So are the database of ZooKeeper and the coordinator's `ConsumerGroup`, which are those of the embedded cluster.
-//! The application, the sockets, the supervisor of a ZooKeeper session and the rest of the broker are models.
-//! There is one broker, without fetch sessions and transactions, and `auto.offset.reset` is `smallest`.
+//! The whole `ConsumerConnector` is real, with all its threads, TLS and logins. So is the embedded cluster, which
+//! emulates Kafka 2.3 with ZooKeeper and 4.4 without.
+//! The application, the sockets and the supervisor of a ZooKeeper session are models, and ZooKeeper has no distance.
+//! There are no transactions, and `auto.offset.reset` is `smallest`.
 //! No topic is replaced faster than `History::replacement_time`, because `limit` and `success` do not hold then.
 //!
 //! - `rules`: what the workers have received and stored, and the rules
@@ -34,7 +37,8 @@
 //! - `cluster`: runs the steps
 //! - `worker`: one connector and its application
 //! - `topics`: the logs, and what has happened to their messages
-//! - `broker`, `coordinator`: the responses about logs, and about the group
+//! - `layout`: the brokers and the network of a history
+//! - `servers`, `requests`: the changes of topics and brokers, and the faults of single requests
 //! - `examples`: histories with a name
 
 mod cluster;

@@ -28,6 +28,8 @@ pub(crate) struct Ledger {
     pub(super) errors: Vec<String>,
     /// Whether a fault has waited for its request in vain.
     pub(super) has_unused_faults: bool,
+    /// Differs between almost any two runs with another order of events.
+    pub(crate) fingerprint: u64,
     /// The first broken rule.
     pub(super) failure: Option<String>,
 }
@@ -56,6 +58,7 @@ impl Ledger {
             calm_since: None,
             errors: Vec::new(),
             has_unused_faults: false,
+            fingerprint: 0,
             failure: None,
         }
     }

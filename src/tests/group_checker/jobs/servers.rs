@@ -63,6 +63,10 @@ impl Servers {
         }];
         #[cfg(feature = "security")]
         let properties = [properties, cluster.client_properties()].concat();
+        // SCRAM needs one more round trip, and a lot of processor time.
+        let is_plain = layout.protocol == crate::config::SecurityProtocol::SaslPlaintext;
+        let mechanism = is_plain.then(|| ("sasl.mechanism", String::from("PLAIN")));
+        let properties = properties.into_iter().chain(mechanism).collect();
         Self {
             cluster,
             ledger: Arc::new(Mutex::new(Ledger::new(history))),

@@ -218,7 +218,11 @@ impl Worker {
         if has_lost {
             self.record(|ledger, _| ledger.on_lost_lease(self.process));
         }
-        let may_repeat = self.history.auto_commits || has_lost || self.state.lock().was_slow;
+        // A plain member returns to the stored offsets in each rebalance.
+        let may_repeat = self.history.auto_commits
+            || !self.history.is_job
+            || has_lost
+            || self.state.lock().was_slow;
         while let Some(event) = self.connector().events().next_timeout(Duration::ZERO) {
             if let (Event::RebalanceFinished { owned, .. }, true) = (event, may_repeat) {
                 let mut ledger = self.ledger.lock();
