@@ -45,6 +45,9 @@ macro_rules! examples {
 examples!(fc53fac: batch_job, database, exactly_once, metrics, rebalance_listener, thread_pool, threads, tokio_tasks);
 // The other examples of this release are identical to those of fc53fac.
 examples!(f04287a4: batch_job, classic);
+// `threads` only adds a key that the others have too, and a process can set its signal handler only once.
+#[cfg(feature = "async")]
+examples!(e5fa48e2: batch_job, classic, classic_group, database, rebalance_listener, service, thread_pool);
 
 fn run(main: fn() -> ExitCode) {
     let (sender, status) = mpsc::channel();

@@ -39,6 +39,14 @@ fn empty_bootstrap_servers_count_as_not_set() {
     assert!(builder.build().is_err());
 }
 
+/// `keys.txt` cannot list this key, because it applies only without another address.
+#[test]
+fn broker_list_counts_as_bootstrap_servers() {
+    let builder = ConsumerConfig::builder().group_id("readers");
+    let config = builder.set("metadata.broker.list", "a:9092").build();
+    assert_eq!(config.unwrap().bootstrap_servers(), Some("a:9092"));
+}
+
 /// Checks `KEY` or `KEY=VALUE`. Earlier words of the line are settings that the key needs.
 fn is_known(line: &str) -> bool {
     let (needed, word) = line.rsplit_once(' ').unwrap_or(("", line));

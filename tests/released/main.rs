@@ -23,6 +23,7 @@ mod signature;
 #[cfg(feature = "zstd")]
 mod stored_archive;
 mod stored_data;
+mod stored_summary;
 #[allow(dead_code, unreachable_pub)]
 #[path = "../support/wait.rs"]
 mod wait;

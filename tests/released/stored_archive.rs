@@ -1,5 +1,6 @@
-//! Verifies and continues a stored folder of `kzc archive`. `tests/fixtures/README.md` describes it.
+//! Verifies and continues stored folders of `kzc archive`. `tests/fixtures/README.md` describes them.
 
+use std::ops::Range;
 use std::path::Path;
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
@@ -11,7 +12,18 @@ use crate::archived::{archived_files, archived_lines};
 use crate::stored_data::copy;
 use crate::wait::LIMIT;
 
-const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/archive-1");
+const BY_DAY: Fixture = Fixture {
+    path: concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/archive-1"),
+    options: "--whitelist orders --by-day",
+};
+
+const OF_E5FA48E2: Fixture = Fixture {
+    path: concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/fixtures/e5fa48e2/archive"
+    ),
+    options: "--topic orders",
+};
 
 const STAGED: &str = "orders/day=2023-11-17/0-00000000000000000009.jsonl.zst";
 
@@ -20,7 +32,7 @@ const WITHOUT_IDS: BrokerVersion = BrokerVersion::V0_10_0;
 
 #[test]
 fn stored_archive_is_verified() {
-    let report = kzc(Path::new(FIXTURE), "--verify", 3);
+    let report = kzc(Path::new(BY_DAY.path), "--verify", 3);
     let lost = json!([{"topic": "orders", "partition": 0, "start": 4, "end": 6}]);
     assert_eq!(report["lost"], lost);
     assert_eq!(report["staged"], json!([STAGED]));
@@ -30,21 +42,24 @@ fn stored_archive_is_verified() {
 
 #[test]
 fn stored_archive_is_continued() {
-    let (folder, cluster) = open(WITHOUT_IDS, "order");
-    assert_eq!(run(folder.path(), &cluster, 0)["messages"], 2 + 10 + 11);
-    kzc(folder.path(), "--verify", 0);
-    let files = archived_files(folder.path()).into_iter();
-    let lines = files.flat_map(|it| archived_lines(&folder.path().join(it)).unwrap());
-    let mut found = Vec::from_iter(lines.map(|it| {
-        let number = |key| it[key].as_i64().unwrap();
-        (number("partition"), number("offset"), it["value"].clone())
-    }));
-    found.sort_by_key(|it| (it.0, it.1));
-    let ranges = [(0, 0..4), (0, 6..13), (1, 1..13), (2, 2..13)];
-    let expected = ranges.into_iter().flat_map(|(partition, offsets)| {
-        offsets.map(move |it| (partition, it, json!(format!("order {it}"))))
-    });
-    assert_eq!(found, Vec::from_iter(expected));
+    let (folder, cluster) = open(&BY_DAY, WITHOUT_IDS, "order");
+    assert_eq!(
+        run(&BY_DAY, folder.path(), &cluster, 0)["messages"],
+        2 + 10 + 11
+    );
+    assert_archived(
+        folder.path(),
+        &[(0, 0..4), (0, 6..13), (1, 1..13), (2, 2..13)],
+    );
+}
+
+#[test]
+fn archive_of_e5fa48e2_is_verified_and_continued() {
+    let (folder, cluster) = open(&OF_E5FA48E2, WITHOUT_IDS, "order");
+    assert_archived(folder.path(), &[(0, 0..11), (1, 0..2)]);
+    let report = run(&OF_E5FA48E2, folder.path(), &cluster, 0);
+    assert_eq!(report["messages"], 2 + 11 + 13);
+    assert_archived(folder.path(), &[(0, 0..13), (1, 0..13), (2, 0..13)]);
 }
 
 #[test]
@@ -53,16 +68,40 @@ fn stored_identity_reveals_another_log() {
         (WITHOUT_IDS, "refund", "another message at offset 10"),
         (BrokerVersion::V4_4, "order", "belongs to cluster"),
     ] {
-        let (folder, cluster) = open(version, word);
-        let error = run(folder.path(), &cluster, 1)["errors"].to_string();
-        assert!(error.contains(reason), "{error}");
+        for fixture in [&BY_DAY, &OF_E5FA48E2] {
+            let (folder, cluster) = open(fixture, version, word);
+            let error = run(fixture, folder.path(), &cluster, 1)["errors"].to_string();
+            assert!(error.contains(reason), "{error}");
+        }
     }
 }
 
+/// A stored folder, and the options of the runs that wrote it.
+struct Fixture {
+    path: &'static str,
+    options: &'static str,
+}
+
+/// Verifies the folder, which must have exactly these offsets of each partition.
+fn assert_archived(folder: &Path, ranges: &[(i64, Range<i64>)]) {
+    kzc(folder, "--verify", 0);
+    let files = archived_files(folder).into_iter();
+    let lines = files.flat_map(|it| archived_lines(&folder.join(it)).unwrap());
+    let mut found = Vec::from_iter(lines.map(|it| {
+        let number = |key| it[key].as_i64().unwrap();
+        (number("partition"), number("offset"), it["value"].clone())
+    }));
+    found.sort_by_key(|it| (it.0, it.1));
+    let expected = ranges.iter().cloned().flat_map(|(partition, offsets)| {
+        offsets.map(move |it| (partition, it, json!(format!("order {it}"))))
+    });
+    assert_eq!(found, Vec::from_iter(expected));
+}
+
 /// Copies the fixture, and starts a cluster with 13 messages in each partition.
-fn open(version: BrokerVersion, word: &str) -> (TempDir, EmbeddedCluster) {
+fn open(fixture: &Fixture, version: BrokerVersion, word: &str) -> (TempDir, EmbeddedCluster) {
     let folder = tempfile::tempdir().unwrap();
-    copy(Path::new(FIXTURE), folder.path());
+    copy(Path::new(fixture.path), folder.path());
     let builder = EmbeddedCluster::builder().version(version);
     let cluster = builder.topic("orders", 3, 1).start().unwrap();
     if version == WITHOUT_IDS {
@@ -89,17 +128,13 @@ fn write(cluster: &EmbeddedCluster, partition: i32, word: &str) {
     }
 }
 
-fn run(folder: &Path, cluster: &EmbeddedCluster, status: i32) -> Value {
+fn run(fixture: &Fixture, folder: &Path, cluster: &EmbeddedCluster, status: i32) -> Value {
     let broker = &cluster.bootstrap()[0];
     let address = match cluster.describe().brokers[0].version {
         BrokerVersion::V4_4 => format!("--bootstrap-server {broker}"),
         _ => format!("--zookeeper {}", cluster.connect_string()),
     };
-    kzc(
-        folder,
-        &format!("{address} --whitelist orders --by-day"),
-        status,
-    )
+    kzc(folder, &format!("{address} {}", fixture.options), status)
 }
 
 /// Runs `kzc archive`, and checks its status. Returns the summary.
