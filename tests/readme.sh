@@ -9,7 +9,7 @@
 #   kzc        on the PATH
 # The cluster (Kafka 0.8.2.2) has a topic "demo" of 4 partitions with 25 messages each: message-0-0, message-0-1 ...
 set -euo pipefail
-cd "$(dirname "$0")/.."
+CDPATH="" cd "$(dirname "$0")/.."
 
 [ $# -gt 0 ] || set -- README.md docs/*.md
 work=$(mktemp -d)

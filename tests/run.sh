@@ -4,7 +4,7 @@
 # --quick        skips the tests that need Java
 # --all-brokers  also runs the tests on Kafka 0.10 to 4.0, the repeats of scenarios on further servers, and a static kzc
 set -euo pipefail
-cd "$(dirname "$0")/.."
+CDPATH="" cd "$(dirname "$0")/.."
 source tests/steps.sh
 
 main() {
@@ -78,7 +78,8 @@ examples() {
     for file in docs/examples/*.rs; do
         name=$(basename "$file" .rs)
         echo "$name"
-        cargo run --quiet "${features[@]}" --example "$name" | grep -o "order [0-9]*" | sort -V | diff - <(seq -f "order %g" 20)
+        # With TOPIC, two examples would read from the cluster that other variables name.
+        env -u TOPIC cargo run --quiet "${features[@]}" --example "$name" | grep -o "order [0-9]*" | sort -V | diff - <(seq -f "order %g" 20)
     done
 }
 

@@ -7,7 +7,7 @@
 #
 # The jars are stored in $KZC_COMPONENTS, by default target/real-components.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+CDPATH="" cd "$(dirname "$0")/.."
 
 components=${KZC_COMPONENTS:-target/real-components}
 not_there=$components/brokers-not-there

@@ -151,7 +151,9 @@ fn top_level_has_only_known_files() {
     let mut violations = Vec::new();
     for entry in fs::read_dir(root).unwrap() {
         let name = entry.unwrap().file_name().to_string_lossy().into_owned();
-        if !name.starts_with('.') && !allowed.contains(&name.as_str()) {
+        // The caller of the tests can redirect their output to these files.
+        let is_output = name == "nohup.out" || name.ends_with(".log");
+        if !name.starts_with('.') && !is_output && !allowed.contains(&name.as_str()) {
             violations.push(format!("{name} at the top level"));
         }
     }

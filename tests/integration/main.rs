@@ -13,6 +13,8 @@ mod documents;
 mod import_graph;
 mod layering;
 mod plain_english;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod runner;
 mod source_tree;
 
 #[cfg(feature = "cli")]

@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::Value;
 
+use crate::cargo::cargo;
 use crate::listing::assert_nothing_removed;
 use crate::signature::{Signatures, elements, kind, text};
 
@@ -38,7 +38,7 @@ fn rustdoc_json() -> Value {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
     let file = target.join("doc/kafka_zk_consumer.json");
-    let mut cargo = Command::new(env!("CARGO"));
+    let mut cargo = cargo();
     cargo
         .args(["rustdoc", "--quiet", "--lib", "--all-features"])
         .arg("--target-dir")
@@ -46,16 +46,7 @@ fn rustdoc_json() -> Value {
         .args(["--", "-Zunstable-options", "--output-format=json"])
         // A hidden item still compiles in programs.
         .arg("--document-hidden-items")
-        .env("RUSTDOC", root.join("tests/released/rustdoc.sh"))
-        .current_dir(root);
-    // Cargo sets these for a test. Build scripts that watch them would run again.
-    let is_of_package =
-        |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
-    for (name, _) in std::env::vars_os() {
-        if name.to_str().is_some_and(is_of_package) {
-            cargo.env_remove(name);
-        }
-    }
+        .env("RUSTDOC", root.join("tests/released/rustdoc.sh"));
     // Cargo tracks only the HTML page, and would skip rustdoc although the JSON is missing or of other sources.
     let _ = fs::remove_file(&file);
     let _ = fs::remove_file(target.join("doc/kafka_zk_consumer/index.html"));

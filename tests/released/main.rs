@@ -12,6 +12,8 @@ mod api;
 #[cfg(feature = "zstd")]
 #[path = "../support/members/archived.rs"]
 mod archived;
+#[path = "../support/cargo.rs"]
+mod cargo;
 mod deprecated;
 mod examples;
 mod features;

@@ -1,13 +1,13 @@
 //! Builds the examples, and runs programs under `kzc drill`.
 
-use std::env;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde_json::Value;
+
+use super::cargo::cargo;
 
 /// The features of this build. With any others, Cargo would compile the dependencies again.
 const FEATURES: [(&str, bool); 10] = [
@@ -59,7 +59,7 @@ fn run_drill(drill: &str, program: &[impl AsRef<OsStr>]) -> (Option<i32>, String
 /// `cargo test --test integration` builds no examples, so those in the build folder can be missing or outdated.
 fn build_examples() -> Vec<PathBuf> {
     let features = FEATURES.iter().filter(|(_, is_on)| *is_on);
-    let mut cargo = Command::new(env!("CARGO"));
+    let mut cargo = cargo();
     cargo
         .args(["build", "--example=classic", "--example=classic_group"])
         .args([
@@ -69,15 +69,7 @@ fn build_examples() -> Vec<PathBuf> {
         .args(features.map(|(name, _)| format!("--features={name}")))
         .args((!cfg!(debug_assertions)).then_some("--release"))
         .arg("--target-dir")
-        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap())
-        .current_dir(env!("CARGO_MANIFEST_DIR"));
-    // Cargo sets these for a test. Build scripts that watch them would run again.
-    for (name, _) in env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
-            cargo.env_remove(&name);
-        }
-    }
+        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap());
     let output = cargo.output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{errors}");
