@@ -18,6 +18,7 @@
 //! - `missing_topics`, `time_tip`: add further topics, and the form of a time, to errors
 //! - `settings`, `start_position`: the configuration of `consume` and `perf`
 //! - `restart`: replaces the process if Kerberos needs other environment variables
+//! - `broker_wait`: retries the first connection to the brokers
 //! - `session`: joins the group, and leaves it at the end
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `standard_output`: writes results, and reports every failure
@@ -30,6 +31,7 @@
 //! - `commands`: what each command does
 
 mod arguments;
+mod broker_wait;
 mod commands;
 mod consume_arguments;
 #[cfg(feature = "embedded")]

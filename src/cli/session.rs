@@ -99,11 +99,13 @@ pub(crate) fn run(
     progress: &MessageProgress,
     read: impl Fn(usize, &mut MessageStream) -> bool + Sync,
 ) -> Result<Vec<StreamError>, ExitError> {
-    let connector = if settings.joins_group {
-        ConsumerConnector::connect(settings.config.clone())?
-    } else {
-        ConsumerConnector::connect_without_group(settings.config.clone())?
-    };
+    let connector = settings.broker_wait.retry(ending, || {
+        if settings.joins_group {
+            ConsumerConnector::connect(settings.config.clone())
+        } else {
+            ConsumerConnector::connect_without_group(settings.config.clone())
+        }
+    })?;
     ending.defer_signals();
     let session = ConnectorRun {
         connector,

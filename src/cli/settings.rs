@@ -10,6 +10,7 @@ use kafka_zk_consumer::{
     OffsetsStorage,
 };
 
+use crate::cli::broker_wait::BrokerWait;
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::exit_error::ExitError;
 use crate::cli::restart::build_or_restart;
@@ -32,6 +33,7 @@ pub(crate) struct Settings {
     pub(crate) is_temporary: bool,
     /// `false` for a run that reads chosen partitions, and stores nothing.
     pub(crate) joins_group: bool,
+    pub(crate) broker_wait: BrokerWait,
 }
 
 impl Settings {
@@ -175,11 +177,13 @@ impl Settings {
             // The key is for the application's group. Without offsets, a rebalance would repeat or skip messages.
             builder = builder.set("enable.auto.commit", "true");
         }
+        let broker_wait = BrokerWait::of(&builder);
         let config = build_or_restart(builder, arguments.config.as_deref())?;
         Ok(Self {
             config,
             is_temporary,
             joins_group: true,
+            broker_wait,
         })
     }
 }

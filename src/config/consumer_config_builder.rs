@@ -357,6 +357,7 @@ impl ConsumerConfigBuilder {
                     let hint = hint.unwrap_or_default();
                     log::warn!("property {key} is ignored in a group in ZooKeeper{hint}");
                 }
+                Some(JavaKey::OfTool(effect)) => log::info!("property {key} {effect}, only in kzc"),
                 Some(java) => match java.difference(self.get(key).unwrap_or_default()) {
                     Some(difference) => log::warn!("property {key} is ignored: {difference}"),
                     None => log::info!("property {key} has no effect"),

@@ -6,7 +6,7 @@ use crate::config::key_table::trimmed;
 use crate::config::value::invalid;
 use crate::error::Error;
 
-use JavaKey::{Different, Harmless, Refused, Renamed, Same};
+use JavaKey::{Different, Harmless, OfTool, Refused, Renamed, Same};
 
 /// The effect of a key of `KafkaConsumer` on a group without ZooKeeper.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,6 +17,8 @@ pub(super) enum JavaKey {
     Renamed(&'static str),
     /// Is ignored, because it only tunes Java's implementation.
     Harmless,
+    /// Is ignored by the library, and has this effect in `kzc`.
+    OfTool(&'static str),
     /// Is ignored with a warning that states this behaviour.
     Different(&'static str),
     /// Is an error for this reason unless it has Java's default, because ignoring it could lose messages.
@@ -36,7 +38,7 @@ const KEYS: &[(&str, JavaKey)] = &[
     ("client.rack", Different("the consumer always fetches from the leader")),
     ("config.providers", Same),
     ("connections.max.idle.ms", Same),
-    ("default.api.timeout.ms", Harmless),
+    ("default.api.timeout.ms", OfTool("limits the wait for the first broker")),
     ("enable.auto.commit", Renamed("auto.commit.enable")),
     ("enable.metrics.push", Harmless),
     ("exclude.internal.topics", Same),
@@ -198,6 +200,7 @@ pub(super) fn reference() -> String {
             format!("| `{key}` | an error, except for the default: {reason} |\n"),
         )),
         Different(text) => Some((2, format!("| `{key}` | a warning: {text} |\n"))),
+        OfTool(text) => Some((3, format!("| `{key}` | only in `kzc`: {text} |\n"))),
         Same | Harmless => None,
     });
     let mut rows = Vec::from_iter(rows);

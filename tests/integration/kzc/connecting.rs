@@ -44,6 +44,46 @@ fn produce_reports_a_refused_connection_and_retries() {
     assert_eq!(description.partition("orders", 0).unwrap().log_end, 1);
 }
 
+#[test]
+fn readers_wait_for_a_broker_behind_a_proxy() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster.topic("orders", 1, 1).start().unwrap();
+    cluster.produce("orders", 0, ["a"]).unwrap();
+    let proxy = Relay::start(cluster.bootstrap()[0].port);
+    let folder = tempfile::tempdir().unwrap();
+    let archive = format!("archive {} --json", folder.path().display());
+    for (command, output) in [
+        ("consume --exit-at-end --group g --from-beginning", "a"),
+        ("consume --exit-at-end --offset -1", "a"),
+        (&archive, r#""messages":1,"#),
+    ] {
+        proxy.cut();
+        let words = format!(
+            "{command} --bootstrap-server {} --topic orders --property default.api.timeout.ms=90000",
+            proxy.connect_string()
+        );
+        let mut running = Running::start(&Vec::from_iter(words.split(' ')));
+        running.wait_for_error("warning: retrying for 90000 ms");
+        proxy.mend();
+        assert_eq!(running.end(), 0, "{command}");
+        assert!(running.lines().next().unwrap().unwrap().contains(output));
+    }
+}
+
+#[test]
+fn consume_retries_a_closed_port_but_no_other_service() {
+    let closed = format!("127.0.0.1:{}", free_port());
+    let http = service(b"HTTP/1.1 400 Bad Request\r\n\r\n");
+    for (address, warnings) in [(closed, 1), (http, 0)] {
+        let words = format!(
+            "consume --bootstrap-server {address} --topic orders --property default.api.timeout.ms=2000"
+        );
+        let (status, _, stderr) = kzc(&Vec::from_iter(words.split(' ')), "");
+        assert_eq!(status, 1, "{stderr}");
+        assert_eq!(stderr.matches("retrying").count(), warnings, "{stderr}");
+    }
+}
+
 /// Starts a server that responds to everything with `response` and closes the connection.
 fn service(response: &'static [u8]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -90,9 +130,9 @@ fn names_another_service_on_the_port() {
 fn names_each_failed_bootstrap_server_once() {
     let servers = [service(b""), service(b"")];
     let list = servers.join(",");
-    for command in ["consume", "produce"] {
-        let words = [command, "--bootstrap-server", &list, "--topic", "orders"];
-        let (status, _, stderr) = kzc(&words, "");
+    for command in ["consume --property default.api.timeout.ms=0", "produce"] {
+        let words = format!("{command} --bootstrap-server {list} --topic orders");
+        let (status, _, stderr) = kzc(&Vec::from_iter(words.split(' ')), "");
         assert_eq!(status, 1, "{stderr}");
         for server in &servers {
             assert_eq!(stderr.matches(server).count(), 1, "{stderr}");

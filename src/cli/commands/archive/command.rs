@@ -41,11 +41,12 @@ pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(
 }
 
 fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<RunReport, ExitError> {
-    let config = arguments.cluster.settings()?.config;
+    let settings = arguments.cluster.settings()?;
+    let config = &settings.config;
     let (topics, filter) = selection(arguments).map_err(|it| ExitError::usage(&it))?;
-    let source = Source::connect(&config, &topics, ending)
-        .map_err(|error| with_missing_topics(&error, &arguments.topic, &config))?;
-    let rules = rules(arguments, &config);
+    let source = Source::connect(&settings, &topics, ending)
+        .map_err(|error| with_missing_topics(&error, &arguments.topic, config))?;
+    let rules = rules(arguments, config);
     let mut backlogs = open_backlogs(root, &source).map_err(failure)?;
     let mut starts = Starts::read(root).map_err(failure)?;
     check_options(&backlogs, &starts, rules.lines)?;

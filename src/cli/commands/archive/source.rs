@@ -12,6 +12,7 @@ use kafka_zk_consumer::{
 use crate::cli::commands::archive::backlog::Setback;
 use crate::cli::commands::archive::log_mark::{LogMark, replaced};
 use crate::cli::ending::Ending;
+use crate::cli::settings::Settings;
 
 /// The offsets that each log has. A partition without a leader is absent.
 pub(super) type LogRanges = BTreeMap<TopicPartition, Range<i64>>;
@@ -32,18 +33,14 @@ pub(super) struct Fetching<'a> {
 
 impl<'a> Source<'a> {
     pub(super) fn connect(
-        config: &'a ConsumerConfig,
+        settings: &'a Settings,
         topics: &Topics,
         ending: &'a Ending,
     ) -> Result<Self, Error> {
-        let (began, connect) = (Instant::now(), || {
-            ConsumerConnector::connect_without_group(config.clone())
-        });
-        // Only a suspension makes the call take much longer than its timeout, and then the failure proves nothing.
-        let connector = connect().or_else(|error| {
-            let was_suspended = began.elapsed() > config.zookeeper_connection_timeout() * 9 / 8;
-            if was_suspended { connect() } else { Err(error) }
-        })?;
+        let config = &settings.config;
+        let connector = settings
+            .broker_wait
+            .retry(ending, || first_connector(config))?;
         let mut source = Self {
             config,
             topics: BTreeMap::new(),
@@ -190,4 +187,14 @@ impl Drop for Fetching<'_> {
         // Otherwise each stream that has not ended would cause a warning.
         self.connector.shutdown();
     }
+}
+
+fn first_connector(config: &ConsumerConfig) -> Result<ConsumerConnector, Error> {
+    let began = Instant::now();
+    let connect = || ConsumerConnector::connect_without_group(config.clone());
+    // Only a suspension makes the call take much longer than its timeout, and then the failure proves nothing.
+    connect().or_else(|error| {
+        let was_suspended = began.elapsed() > config.zookeeper_connection_timeout() * 9 / 8;
+        if was_suspended { connect() } else { Err(error) }
+    })
 }

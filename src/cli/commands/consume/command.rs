@@ -52,7 +52,7 @@ fn run(
         arguments.json,
         arguments.values,
     )?;
-    let subscription = subscription(arguments, config)?;
+    let subscription = subscription(arguments, &settings, ending)?;
     let ranges_out = arguments.ranges_out.as_deref();
     let ranges_out = ranges_out.map(|it| RangesOut::check(it, arguments.common.config.as_deref()));
     let ranges_out = ranges_out.transpose()?;

@@ -2,19 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use kafka_zk_consumer::{ConsumerConfig, GroupAdmin, TopicFilter, TopicPartition};
+use kafka_zk_consumer::{GroupAdmin, TopicFilter, TopicPartition};
 
 use crate::cli::consume_arguments::ConsumeArguments;
+use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
 use crate::cli::missing_topics::with_missing_topics;
 use crate::cli::printable::printable;
 use crate::cli::session::Subscription;
+use crate::cli::settings::Settings;
 
 /// Returns the topics, partition or ranges to read. Fails if a regular expression or the file is invalid.
 pub(super) fn subscription(
     arguments: &ConsumeArguments,
-    config: &ConsumerConfig,
+    settings: &Settings,
+    ending: &Ending,
 ) -> Result<Subscription, ExitError> {
     let streams = arguments.common.streams;
     let topics = &arguments.topics;
@@ -24,7 +27,7 @@ pub(super) fn subscription(
     let filter = match (&topics.whitelist, &topics.blacklist) {
         (Some(regex), _) => TopicFilter::whitelist(regex),
         (None, Some(regex)) => TopicFilter::blacklist(regex),
-        (None, None) => return of_topics(arguments, config),
+        (None, None) => return of_topics(arguments, settings, ending),
     };
     filter
         .map(|filter| Subscription::Filter(filter, streams))
@@ -33,7 +36,8 @@ pub(super) fn subscription(
 
 fn of_topics(
     arguments: &ConsumeArguments,
-    config: &ConsumerConfig,
+    settings: &Settings,
+    ending: &Ending,
 ) -> Result<Subscription, ExitError> {
     let topics = Vec::from_iter(BTreeSet::from_iter(arguments.topics.topic.iter().cloned()));
     if let Some(topic) = topics.iter().find(|it| it.contains([',', '|', '*'])) {
@@ -49,7 +53,9 @@ fn of_topics(
             Subscription::Partitions(partitions.collect(), 1)
         }
         None if arguments.chooses_partitions() => {
-            let logs = GroupAdmin::connect(config)?.topics(&topics);
+            let config = &settings.config;
+            let connect = || GroupAdmin::connect(config);
+            let logs = settings.broker_wait.retry(ending, connect)?.topics(&topics);
             let logs = logs.map_err(|error| with_missing_topics(&error, &topics, config))?;
             Subscription::Partitions(logs.into_keys().collect(), streams)
         }

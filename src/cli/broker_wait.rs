@@ -1,0 +1,83 @@
+//! Retries the first connection, because a client can start before its brokers.
+
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use kafka_zk_consumer::{ConsumerConfigBuilder, Error};
+
+use crate::cli::ending::Ending;
+
+const KEY: &str = "default.api.timeout.ms";
+
+/// Shorter than Java's minute, because a wrong address also takes this long to fail.
+const DEFAULT_LIMIT: Duration = Duration::from_secs(10);
+
+const BACKOFF: Duration = Duration::from_millis(250);
+
+/// The wait for the first of `bootstrap.servers`. The library itself waits for ZooKeeper.
+#[derive(Debug)]
+pub(crate) struct BrokerWait {
+    /// `None` for an invalid value. That is no error, because releases accept any value.
+    limit: Option<Duration>,
+}
+
+impl BrokerWait {
+    pub(crate) fn of(builder: &ConsumerConfigBuilder) -> Self {
+        let limit = match builder.resolve(KEY) {
+            Ok(None) => Some(DEFAULT_LIMIT),
+            Ok(Some(text)) => text.trim().parse().ok().map(Duration::from_millis),
+            Err(_) => None,
+        };
+        Self { limit }
+    }
+
+    /// Repeats `connect` while no broker is reachable, and warns after the first failure.
+    pub(crate) fn retry<T>(
+        &self,
+        ending: &Ending,
+        connect: impl Fn() -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let (began, limit) = (Instant::now(), self.limit.unwrap_or(DEFAULT_LIMIT));
+        let mut is_reported = false;
+        loop {
+            let error = match connect() {
+                Err(error) if may_be_starting(&error) && began.elapsed() < limit => error,
+                result => return result,
+            };
+            if !is_reported {
+                is_reported = true;
+                if self.limit.is_none() {
+                    log::warn!("property {KEY} is ignored; set it to a number of milliseconds");
+                }
+                let millis = limit.as_millis();
+                log::warn!("retrying for {millis} ms ({KEY}): {}", error.chain());
+            }
+            if !ending.pause(BACKOFF.min(limit.saturating_sub(began.elapsed()))) {
+                return Err(error);
+            }
+        }
+    }
+}
+
+/// Returns whether a bootstrap server has not responded at all.
+///
+/// Before a container has started, its name can be unknown, and a proxy for its port closes each connection.
+fn may_be_starting(error: &Error) -> bool {
+    let is_absent = |failure: &Error| matches!(failure, Error::Broker { source, .. } if source.kind() != ErrorKind::InvalidData);
+    matches!(error, Error::Bootstrap { failures } if failures.iter().any(is_absent))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_key_replaces_the_limit_of_ten_seconds() {
+        let builder = ConsumerConfigBuilder::default;
+        let millis = |builder| BrokerWait::of(&builder).limit.map(|it| it.as_millis());
+        assert_eq!(millis(builder()), Some(10_000));
+        let texts = ["0", " 60000 ", "-1", "soon", "${env:KZC_NOT_SET}"];
+        let limits = texts.map(|it| millis(builder().set(KEY, it)));
+        assert_eq!(limits, [Some(0), Some(60_000), None, None, None]);
+    }
+}
