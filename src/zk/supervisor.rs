@@ -283,7 +283,9 @@ impl Supervisor {
             );
             let max_wait = self.turn(untried, info.is_some()).min(share(left, untried));
             let (session, info) = (&self.session, info.clone());
-            match open(server, address, session, info, self.generation, max_wait).await {
+            let opening = open(server, address, session, info, self.generation, max_wait);
+            // A debug build copies this large future in each caller, which can overflow the stack.
+            match Box::pin(opening).await {
                 Err(
                     error @ (OpenError::Failed(_)
                     | OpenError::Diagnosed(_)
