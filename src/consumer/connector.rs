@@ -541,7 +541,7 @@ impl ConsumerConnector {
     /// Otherwise the call waits the whole `drain.timeout.ms`.
     ///
     /// Each step runs even if an earlier one failed. [`Event::ShutdownIncomplete`] and [`Event::CommitFailed`]
-    /// report failures. The call takes two to four seconds longer if ZooKeeper does not respond. A second call
+    /// report failures. The call takes up to five seconds longer if ZooKeeper does not respond. A second call
     /// waits for the first. A call from a listener only sends [`Event::ShutdownIncomplete`].
     ///
     /// [`Event::ShutdownIncomplete`]: crate::Event::ShutdownIncomplete

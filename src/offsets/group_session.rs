@@ -7,7 +7,7 @@ use crate::coordination::{TopicPartitions, TopicRegistry};
 use crate::error::Error;
 use crate::net::{CoordinatorDoubts, Generation};
 use crate::thread::StopSignal;
-use crate::zk::ZkClient;
+use crate::zk::{SHUTDOWN_SILENCE, ZkClient};
 
 /// The session of a member with the service that coordinates its group.
 pub(crate) trait GroupSession: Send + Sync {
@@ -38,7 +38,7 @@ pub(crate) trait GroupSession: Send + Sync {
     /// Waits until the last commit can be sent, or calls are cancelled.
     fn await_connection(&self) {}
 
-    /// Stops the [`cancel_signal`](Self::cancel_signal) at that time.
+    /// Stops the [`cancel_signal`](Self::cancel_signal) at that time, plus the time to notice a silent server.
     fn cancel_at(&self, when: Instant);
 
     /// Revokes a pending [`cancel_at`](Self::cancel_at).
@@ -77,7 +77,7 @@ impl GroupSession for ZkClient {
     }
 
     fn cancel_at(&self, when: Instant) {
-        self.cancel_at(when);
+        self.cancel_at(when + SHUTDOWN_SILENCE);
     }
 
     fn cancel_later(&self) {

@@ -357,7 +357,10 @@ impl ZkClient {
     }
 
     /// Calls [`cancel`](Self::cancel) at that time, unless the client is closed earlier.
+    ///
+    /// Until then, the client leaves a silent server early.
     pub(crate) fn cancel_at(&self, when: Instant) {
+        self.session.shutdown_limit.set(Some(when));
         let session = Arc::downgrade(&self.session);
         let cancelling = self.session.executor.spawn(async move {
             Timer::at(when).await;
@@ -370,6 +373,7 @@ impl ZkClient {
 
     /// Revokes a pending [`cancel_at`](Self::cancel_at).
     pub(crate) fn cancel_later(&self) {
+        self.session.shutdown_limit.set(None);
         drop(self.cancelling.lock().take());
     }
 
@@ -380,7 +384,7 @@ impl ZkClient {
 
     /// Cancels all calls and ends the session, so that the servers delete its ephemeral nodes.
     ///
-    /// Waits for the servers' response for 1.5 s at most. Further calls have no effect.
+    /// Waits 1.5 s at most for the server in use, and as long for the others. Further calls have no effect.
     pub(crate) fn close(&self) {
         let thread = self.thread.lock().take();
         if let Some(mut thread) = thread {

@@ -13,6 +13,7 @@ use crate::zk::config::ZkConfig;
 use crate::zk::event::ZkEvent;
 use crate::zk::event_queue::EventQueue;
 use crate::zk::link::Link;
+use crate::zk::shutdown_limit::ShutdownLimit;
 use crate::zk::watches::Watches;
 
 /// How long a failed call waits for another link before it uses the same one again.
@@ -27,6 +28,7 @@ pub(super) struct ZkSession {
     pub(super) watches: Arc<Watches>,
     /// Rung by [`ZkClient::close`](crate::zk::ZkClient::close). Then the supervisor closes the session and ends.
     pub(super) closing: Bell,
+    pub(super) shutdown_limit: ShutdownLimit,
     /// Whether a server could not list the identities of the client.
     #[cfg(feature = "security")]
     pub(super) lacks_who_am_i: std::sync::atomic::AtomicBool,
@@ -105,6 +107,7 @@ impl ZkSession {
             executor,
             events,
             closing: Bell::default(),
+            shutdown_limit: ShutdownLimit::default(),
             #[cfg(feature = "security")]
             lacks_who_am_i: false.into(),
             cancelled: Stopper::new(),

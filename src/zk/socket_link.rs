@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_executor::{Executor, Task};
-use async_io::Timer;
 use futures_lite::future;
 use parking_lot::Mutex;
 use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError, SessionInfo};
@@ -78,7 +77,7 @@ pub(super) async fn open(
     let spawner = Spawner::new(&session.executor);
     let deadline = opened + connect_timeout;
     let late = async {
-        Timer::at(deadline).await;
+        session.shutdown_limit.end_of_turn(opened, deadline).await;
         Err(OpenError::Failed("no response".into()))
     };
     let connected = future::or(

@@ -14,7 +14,8 @@ use crate::zk::error::OpenError;
 use crate::zk::event::{SessionEvent, ZkEvent};
 use crate::zk::link::Link;
 use crate::zk::session::ZkSession;
-use crate::zk::socket_link::{OwnedLink, open};
+use crate::zk::shutdown_limit::SHUTDOWN_SILENCE;
+use crate::zk::socket_link::{OwnedLink, SocketLink, open};
 
 /// Pause between attempts to connect, until the lease ends.
 const PACE: Duration = Duration::from_millis(100);
@@ -137,7 +138,10 @@ impl Supervisor {
             let session = Arc::clone(&self.session);
             let broken = self.watch_over(&mut owned);
             if unless_closing(&session, broken).await.is_none() {
-                self.close(owned).await;
+                let has_others = session.connect.len() > 1;
+                if !self.close(owned).await && has_others {
+                    self.close_without_link(info).await;
+                }
                 return;
             }
             self.abandon(owned);
@@ -195,7 +199,29 @@ impl Supervisor {
             }
         };
         let broken = future::or(changed, &mut owned.service);
-        future::or(broken, future::or(beat, cut_off)).await;
+        let silent = future::or(cut_off, self.probe_during_shutdown(&link));
+        future::or(broken, future::or(beat, silent)).await;
+    }
+
+    /// Returns when the server is silent while a shutdown limits the calls.
+    async fn probe_during_shutdown(&self, link: &SocketLink) {
+        let limit = &self.session.shutdown_limit;
+        loop {
+            limit.when(|| true).await;
+            let sent = Instant::now();
+            let responded = async { link.client.sync("/").await.is_ok() };
+            let silent = async {
+                // The sync can wait for the writes of a large commit.
+                let since = || sent.max(self.session.last_response());
+                limit.when(|| since().elapsed() >= SHUTDOWN_SILENCE).await;
+                false
+            };
+            if !future::or(responded, silent).await {
+                let session = link.session();
+                log::info!("zookeeper session {session:#x}: no response during the shutdown");
+                return;
+            }
+        }
     }
 
     /// Resumes the session over another connection. Opens a new session only if the servers refuse.
@@ -366,8 +392,8 @@ impl Supervisor {
         drop(owned.link);
     }
 
-    /// Closes the session over its link. All calls are cancelled before.
-    async fn close(&self, owned: OwnedLink) {
+    /// Closes the session over its link. All calls are cancelled before. Returns `false` after a timeout.
+    async fn close(&self, owned: OwnedLink) -> bool {
         let OwnedLink {
             link, mut service, ..
         } = owned;
@@ -378,8 +404,10 @@ impl Supervisor {
         // would not read the request to close the session.
         drop(link);
         future::or(&mut service, pause(self.close_limit())).await;
+        let has_ended = service.is_finished();
         self.session.watches.detach();
         drop(service);
+        has_ended
     }
 
     /// Closes the session over a link that is opened for this purpose.
@@ -407,6 +435,10 @@ impl Supervisor {
     }
 
     fn close_limit(&self) -> Duration {
+        if self.session.shutdown_limit.has_passed() {
+            // The shutdown has waited for the servers already.
+            return SHORTEST_TURN;
+        }
         self.session.timeout().min(CLOSE_LIMIT)
     }
 

@@ -6,6 +6,7 @@ mod handles;
 mod in_flight;
 mod isolated_server;
 mod killed_pools;
+mod last_commits;
 mod listener;
 mod pauses;
 mod recreated_topics;

@@ -1,0 +1,56 @@
+//! Shortens the waits for one server while a shutdown limits all calls.
+
+use std::time::{Duration, Instant};
+
+use async_io::Timer;
+use futures_lite::future;
+use parking_lot::Mutex;
+
+use crate::zk::bell::Bell;
+
+/// How long a connected server may be silent under the limit.
+pub(crate) const SHUTDOWN_SILENCE: Duration = Duration::from_secs(1);
+
+/// How long a new connection may take under the limit, with TLS and a login.
+const SHUTDOWN_TURN: Duration = Duration::from_millis(1500);
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The time at which a shutdown cancels all calls.
+///
+/// The usual waits are parts of the session timeout, so one silent server would use up the time for the last commit.
+#[derive(Default)]
+pub(super) struct ShutdownLimit {
+    /// Rung by the first limit, so that a running member needs no timer.
+    begun: Bell,
+    deadline: Mutex<Option<Instant>>,
+}
+
+impl ShutdownLimit {
+    /// Sets the limit. `None` lifts it while the shutdown waits for the application.
+    pub(super) fn set(&self, deadline: Option<Instant>) {
+        *self.deadline.lock() = deadline;
+        self.begun.ring();
+    }
+
+    pub(super) fn has_passed(&self) -> bool {
+        self.deadline.lock().is_some_and(|it| it <= Instant::now())
+    }
+
+    /// Waits until the `deadline` of an attempt to connect, or for a shorter time under the limit.
+    pub(super) async fn end_of_turn(&self, began: Instant, deadline: Instant) {
+        let usual = async { _ = Timer::at(deadline).await };
+        future::or(usual, self.when(|| began.elapsed() >= SHUTDOWN_TURN)).await;
+    }
+
+    /// Waits until the limit is set and `is_due` holds, and at least for one check interval.
+    pub(super) async fn when(&self, is_due: impl Fn() -> bool) {
+        self.begun.listen().await;
+        loop {
+            Timer::after(CHECK_INTERVAL).await;
+            if is_due() && self.deadline.lock().is_some() {
+                return;
+            }
+        }
+    }
+}
