@@ -151,7 +151,8 @@ impl Delivery {
         self.drain(self.context.config.drain_timeout(), || false);
         self.closed.stop();
         self.limit_requests();
-        self.session.await_connection();
+        let cancelled = self.session.cancel_signal();
+        while !self.session.is_connected() && cancelled.pause(Duration::from_millis(20)) {}
         // The time limit must not cut the commits of a slow listener short.
         self.session.cancel_later();
         let owned = self.owned();
@@ -381,7 +382,8 @@ impl Delivery {
         before_commit();
         if is_ready && self.commits_automatically() {
             let attempts = self.context.config.commit_attempts();
-            self.committer.commit_and_withdraw(attempts, &stop);
+            self.committer
+                .commit_and_withdraw(attempts, &stop, || self.cancel_reason());
             self.with_job(|job| job.on_release(&owned));
         } else {
             self.withdraw(&owned);
@@ -411,10 +413,23 @@ impl Delivery {
         self.session.cancel_at(sync::now() + SHUTDOWN_GRACE);
     }
 
+    /// Names the service whose requests [`limit_requests`](Self::limit_requests) has cancelled.
+    fn cancel_reason(&self) -> String {
+        let config = &self.context.config;
+        let service = if config.stores_offsets_in_kafka() && self.session.is_connected() {
+            String::from("the group's coordinator")
+        } else {
+            let servers = config.zookeeper_connect().unwrap_or_default();
+            format!("ZooKeeper {servers}")
+        };
+        format!("{service} did not respond within the time limit of the shutdown")
+    }
+
     /// Closes the session, the events and the streams.
     fn close(&self) {
         if self.session.cancel_signal().is_stopped() {
-            let reason = self.session.cancel_reason().to_owned();
+            let reason =
+                self.cancel_reason() + "; the member can stay in its group until its session ends";
             let event = Event::ShutdownIncomplete { reason };
             self.context.events.send(event);
         }

@@ -178,7 +178,14 @@ impl Committer {
     }
 
     /// Commits, and releases all partitions even if that fails.
-    pub(crate) fn commit_and_withdraw(&self, attempts: u32, stop: &StopSignal) {
+    ///
+    /// `cause` describes a commit that `stop` has ended.
+    pub(crate) fn commit_and_withdraw(
+        &self,
+        attempts: u32,
+        stop: &StopSignal,
+        cause: impl Fn() -> String,
+    ) {
         let owned = self.owned();
         let earlier = self.commit_owned(attempts, stop);
         let writing = self.writing.lock();
@@ -191,7 +198,7 @@ impl Committer {
         };
         self.withdraw_from(&writing);
         drop(writing);
-        self.report(&owned, outcome);
+        self.report_with(&owned, outcome, cause);
     }
 
     /// Releases all partitions without a commit, because other members may own them.
@@ -201,16 +208,30 @@ impl Committer {
 
     /// Reports a failed commit that the application did not request. `owned` is the assignment at its start.
     pub(crate) fn report(&self, owned: &OwnedPartitions, outcome: Result<Offsets, Error>) {
+        self.report_with(owned, outcome, || "the shutdown has cancelled it".into());
+    }
+
+    /// As [`report`](Self::report). `cause` replaces the text of [`Error::Closed`], which names none.
+    fn report_with(
+        &self,
+        owned: &OwnedPartitions,
+        outcome: Result<Offsets, Error>,
+        cause: impl Fn() -> String,
+    ) {
         let Err(error) = outcome else {
             return;
         };
+        let describe = |error: &Error| match error {
+            Error::Closed => cause(),
+            error => error.chain(),
+        };
         let (partitions, reason) = match &error {
             Error::CommitFailed { failed, .. } => {
-                let first = failed.first().map(|(_, error)| error.chain());
+                let first = failed.first().map(|(_, error)| describe(error));
                 let partitions = failed.iter().map(|(partition, _)| partition.clone());
                 (partitions.collect(), first.unwrap_or_default())
             }
-            error => (owned.partitions.keys().cloned().collect(), error.chain()),
+            error => (owned.partitions.keys().cloned().collect(), describe(error)),
         };
         self.context
             .events
@@ -244,6 +265,10 @@ impl Committer {
             let Some(next) = next else {
                 return outcome;
             };
+            if outcome.is_err() && matches!(next, Err(Error::Closed)) {
+                // A cancelled retry must not hide the cause.
+                return outcome;
+            }
             outcome = next;
             left = left.saturating_sub(1);
             let is_final = match &outcome {

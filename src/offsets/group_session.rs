@@ -1,7 +1,7 @@
 //! The session under which a member owns partitions and commits.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::coordination::{TopicPartitions, TopicRegistry};
 use crate::error::Error;
@@ -35,8 +35,10 @@ pub(crate) trait GroupSession: Send + Sync {
 
     fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<TopicPartitions, Error>;
 
-    /// Waits until the last commit can be sent, or calls are cancelled.
-    fn await_connection(&self) {}
+    /// Returns whether the last commit can be sent. A commit to a broker opens its own connection.
+    fn is_connected(&self) -> bool {
+        true
+    }
 
     /// Stops the [`cancel_signal`](Self::cancel_signal) at that time, plus the time to notice a silent server.
     fn cancel_at(&self, when: Instant);
@@ -46,9 +48,6 @@ pub(crate) trait GroupSession: Send + Sync {
 
     /// Returns the signal that ends the last calls of a shutdown.
     fn cancel_signal(&self) -> StopSignal;
-
-    /// Describes a shutdown whose calls were cancelled.
-    fn cancel_reason(&self) -> &'static str;
 
     /// Ends the session, so that other members get the partitions at once.
     fn close(&self);
@@ -71,9 +70,8 @@ impl GroupSession for ZkClient {
         TopicRegistry::new(self.observing(stop)).partitions(topics)
     }
 
-    fn await_connection(&self) {
-        let cancelled = self.cancel_signal();
-        while !self.is_connected() && cancelled.pause(Duration::from_millis(20)) {}
+    fn is_connected(&self) -> bool {
+        self.is_connected()
     }
 
     fn cancel_at(&self, when: Instant) {
@@ -86,10 +84,6 @@ impl GroupSession for ZkClient {
 
     fn cancel_signal(&self) -> StopSignal {
         self.cancel_signal()
-    }
-
-    fn cancel_reason(&self) -> &'static str {
-        "zookeeper did not respond in time; the member's nodes are deleted when the session ends"
     }
 
     fn close(&self) {

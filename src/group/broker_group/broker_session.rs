@@ -118,10 +118,6 @@ impl GroupSession for BrokerSession {
         self.cancel.signal()
     }
 
-    fn cancel_reason(&self) -> &'static str {
-        "the group's coordinator did not respond in time"
-    }
-
     fn close(&self) {
         self.cancel_later();
         self.cancel.stop();

@@ -124,10 +124,6 @@ impl GroupSession for FakeServers {
         self.cancel.signal()
     }
 
-    fn cancel_reason(&self) -> &'static str {
-        "cancelled"
-    }
-
     fn close(&self) {}
 }
 

@@ -148,7 +148,9 @@ fn commits_nothing_after_the_partitions_were_released() {
     let bench = CommitHarness::new();
     let info = bench.own();
     info.mark_consumed(6, 0);
-    bench.committer.commit_and_withdraw(1, &bench.stop.signal());
+    bench
+        .committer
+        .commit_and_withdraw(1, &bench.stop.signal(), String::new);
     assert_eq!(bench.written(), [(partition(0), 6)]);
     info.mark_consumed(7, 0);
     assert_eq!(bench.commit_owned(1).unwrap(), []);
@@ -162,7 +164,9 @@ fn a_failed_last_commit_names_its_partitions() {
     let bench = CommitHarness::new();
     bench.own();
     bench.fail(Err(unreachable_store()));
-    bench.committer.commit_and_withdraw(1, &bench.stop.signal());
+    bench
+        .committer
+        .commit_and_withdraw(1, &bench.stop.signal(), String::new);
     let reason = bench
         .events
         .next_timeout(Duration::ZERO)

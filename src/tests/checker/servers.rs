@@ -244,10 +244,6 @@ impl GroupSession for Servers {
         self.cancel.signal()
     }
 
-    fn cancel_reason(&self) -> &'static str {
-        "cancelled"
-    }
-
     fn close(&self) {}
 }
 
