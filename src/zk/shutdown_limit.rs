@@ -6,6 +6,7 @@ use async_io::Timer;
 use futures_lite::future;
 use parking_lot::Mutex;
 
+use crate::sync;
 use crate::zk::bell::Bell;
 
 /// How long a connected server may be silent under the limit.
@@ -34,7 +35,7 @@ impl ShutdownLimit {
     }
 
     pub(super) fn has_passed(&self) -> bool {
-        self.deadline.lock().is_some_and(|it| it <= Instant::now())
+        self.deadline.lock().is_some_and(|it| it <= sync::now())
     }
 
     /// Waits until the `deadline` of an attempt to connect, or for a shorter time under the limit.

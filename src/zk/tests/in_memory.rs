@@ -15,7 +15,7 @@ use crate::embedded::zookeeper::{
     Database, EmbeddedServer, EventSink, LocalEvents, Operation, WatchType, WriteOutcome,
 };
 use crate::embedded::{CreateMode, EmbeddedZooKeeper, LocalEvent, NodeError, Stat};
-use crate::tests::simulation::{FOREVER, now, sleep, sleep_until, switch};
+use crate::tests::simulation::{now, sleep, sleep_until, switch};
 use crate::thread::ShutdownableThread;
 use crate::zk::link::{Link, Pipeline};
 use crate::zk::request::{Outcome, ZkRequest, ZkResponse};
@@ -36,8 +36,14 @@ thread_local! {
 pub(in crate::zk) fn connect(config: &ZkConfig) -> Option<(Arc<ZkClient>, Receiver<ZkEvent>)> {
     let zookeeper = SERVERS.with_borrow(|it| it.get(&config.connect)?.upgrade())?;
     let (peer, client, events) = zookeeper.open(config.clone());
+    let session = Arc::clone(&client);
     let thread = ShutdownableThread::start("zk-session", move |stop| {
-        while stop.pause(FOREVER) {}
+        // Replaces the timer of `cancel_at`, which runs on the real clock.
+        while stop.pause(Duration::from_millis(250)) {
+            if session.shutdown_limit.has_passed() {
+                session.cancel();
+            }
+        }
         zookeeper.with(|server| server.close(peer));
     });
     Some((ZkClient::new(client, thread.ok()), events))
