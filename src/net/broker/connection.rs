@@ -8,7 +8,7 @@ use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_stream::RequestStream;
 use crate::sync;
 
-/// A connection that has passed TLS, the login and the check of the cluster. Only `Endpoint::open` creates one.
+/// A connection that has passed TLS, the login and the check of the cluster. Only `Dialer::open` creates one.
 pub(super) struct Connection {
     pub(super) stream: RequestStream,
     /// One of the addresses of the broker's name.

@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection::Connection;
-use crate::net::broker::endpoint::Endpoint;
+use crate::net::broker::dialer::Dialer;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::{is_closed, is_timeout};
@@ -150,29 +150,29 @@ impl PoolShare {
     }
 
     /// Returns an idle connection or a new one. If that fails, as at `max.connections.per.ip`, awaits a borrowed one.
-    pub(super) fn acquire(&mut self, endpoint: &mut Endpoint) -> Result<Connection, Error> {
-        let (timeout, is_kept) = (endpoint.options.socket_timeout, self.tenure == Tenure::Kept);
-        if (!is_kept || self.has_spare(&endpoint.options))
-            && let Some(idle) = self.take(endpoint)
+    pub(super) fn acquire(&mut self, dialer: &mut Dialer) -> Result<Connection, Error> {
+        let (timeout, is_kept) = (dialer.options.socket_timeout, self.tenure == Tenure::Kept);
+        if (!is_kept || self.has_spare(&dialer.options))
+            && let Some(idle) = self.take(dialer)
         {
             return Ok(idle);
         }
         let deadline = sync::now() + timeout;
         self.begin_loan();
-        let error = match endpoint.connect(timeout) {
+        let error = match dialer.connect(timeout) {
             Err(error) if !(is_timeout(&error) || is_kept && error.is_rejection()) => error,
             result => return result,
         };
         self.loan = None;
         while sync::now() < deadline {
             let is_lent = self.is_lent();
-            if let Some(idle) = self.take(endpoint) {
+            if let Some(idle) = self.take(dialer) {
                 return Ok(idle);
             }
             if !is_lent {
                 break;
             }
-            if !endpoint.canceller.pause(RETURN_CHECK) {
+            if !dialer.canceller.pause(RETURN_CHECK) {
                 return Err(Error::Closed);
             }
         }
@@ -180,8 +180,8 @@ impl PoolShare {
     }
 
     /// Removes the latest usable connection. Closes the unusable ones before it, and all that have expired.
-    pub(super) fn take(&mut self, endpoint: &Endpoint) -> Option<Connection> {
-        let (ours, max_idle) = (&endpoint.options, self.pool.max_idle);
+    pub(super) fn take(&mut self, dialer: &Dialer) -> Option<Connection> {
+        let (ours, max_idle) = (&dialer.options, self.pool.max_idle);
         self.pool
             .remove(usize::MAX, |it| it.connection.has_expired(max_idle));
         // First, or another call could find the connection neither idle nor lent.
@@ -194,7 +194,7 @@ impl PoolShare {
                 && !connection.stream.is_stale()
             {
                 let socket = connection.stream.socket();
-                socket.pass_to(&endpoint.canceller, &endpoint.silence);
+                socket.pass_to(&dialer.canceller, &dialer.silence);
                 return Some(connection);
             }
         }
@@ -203,16 +203,16 @@ impl PoolShare {
     }
 
     /// Ends the loan, and keeps `connection` within the limits of the pool.
-    pub(super) fn give_back(&mut self, connection: Option<Connection>, endpoint: &Endpoint) {
+    pub(super) fn give_back(&mut self, connection: Option<Connection>, dialer: &Dialer) {
         // A bootstrap server can be a load balancer, whose next connection may reach a broker that is not cut off.
         if let Some(mut connection) = connection.filter(|_| self.broker.id >= 0) {
             // The caller's canceller can hold the owner of this pool, and neither would ever be freed.
             let socket = connection.stream.socket();
-            socket.pass_to(&Canceller::new(), &endpoint.silence);
+            socket.pass_to(&Canceller::new(), &dialer.silence);
             connection.used.get_or_insert_with(sync::now);
             let idle = IdleConnection {
                 broker: self.broker.clone(),
-                options: endpoint.options.clone(),
+                options: dialer.options.clone(),
                 connection,
             };
             let surplus = self.pool.state.lock().add(idle);

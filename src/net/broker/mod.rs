@@ -4,14 +4,14 @@
 //!  SimpleConsumer, SyncProducer ---> RequestChannel ---> Connection ---> RequestStream ---> Transport
 //!                                      |       |             ^
 //!                                      v       v             | opens
-//!                            ConnectionPool   Endpoint ------+
+//!                            ConnectionPool   Dialer --------+
 //! ```
 //!
 //! - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
 //! - `simple_consumer_options`: the timeout, client id and security of a connection
 //! - `sync_producer`: produces messages, without retries
 //! - `request_channel`: sends requests, and replaces a connection that has failed or is silent
-//! - `endpoint`, `connection`: the handshake, and its result
+//! - `dialer`, `connection`: the handshake, and its result
 //! - `request_stream`: the numbered requests of one socket
 //! - `connection_pool`: keeps connections open between calls
 //! - `cluster_identity`: the id of the cluster, with which each new connection is checked
@@ -26,7 +26,7 @@ pub(crate) mod cluster_identity;
 mod connect;
 mod connection;
 pub(crate) mod connection_pool;
-mod endpoint;
+mod dialer;
 pub(crate) mod fetch_session;
 mod node_api_versions;
 mod probe;

@@ -12,7 +12,7 @@ use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection::Connection;
 use crate::net::broker::connection_pool::{ConnectionPool, PoolShare, Tenure};
-use crate::net::broker::endpoint::Endpoint;
+use crate::net::broker::dialer::Dialer;
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::request_channel::throttle::Throttle;
 use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, ResponseBody, encode};
@@ -33,7 +33,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
 /// Any failure closes the connection. Another thread can end a call with the [`Canceller`].
 /// The throttle time of a quota does not count towards the socket timeout of the next request.
 pub(crate) struct RequestChannel {
-    pub(super) endpoint: Endpoint,
+    pub(super) dialer: Dialer,
     share: Option<PoolShare>,
     connection: Option<Connection>,
     /// The number of connections so far.
@@ -50,7 +50,7 @@ impl RequestChannel {
         options: SimpleConsumerOptions,
         canceller: Canceller,
     ) -> Self {
-        let endpoint = Endpoint {
+        let dialer = Dialer {
             address,
             options,
             canceller,
@@ -60,7 +60,7 @@ impl RequestChannel {
             probed: None,
         };
         Self {
-            endpoint,
+            dialer,
             share: None,
             connection: None,
             connections: 0,
@@ -71,8 +71,8 @@ impl RequestChannel {
 
     /// Takes connections to `broker` from `pool`, and accepts only its cluster. An open connection must lead there.
     pub(crate) fn share(&mut self, pool: &ConnectionPool, broker: &Broker, tenure: Tenure) {
-        self.endpoint.cluster = pool.cluster.clone();
-        self.endpoint.handshake_time = pool.handshake_time;
+        self.dialer.cluster = pool.cluster.clone();
+        self.dialer.handshake_time = pool.handshake_time;
         self.share = Some(PoolShare::new(pool, broker, tenure));
         if let Some(connection) = &mut self.connection {
             connection.cluster = pool.cluster.id();
@@ -87,7 +87,7 @@ impl RequestChannel {
         if let (None, Some(share)) = (&self.connection, &mut self.share)
             && share.tenure == Tenure::Borrowed
         {
-            self.connection = share.take(&self.endpoint);
+            self.connection = share.take(&self.dialer);
         }
         self.connection.is_some()
     }
@@ -112,7 +112,7 @@ impl RequestChannel {
             .filter(|it| it.tenure == Tenure::Borrowed)
         {
             let is_ready = self.throttle.wait() <= PATIENCE;
-            share.give_back(self.connection.take().filter(|_| is_ready), &self.endpoint);
+            share.give_back(self.connection.take().filter(|_| is_ready), &self.dialer);
         }
     }
 
@@ -130,13 +130,13 @@ impl RequestChannel {
         ours: RangeInclusive<i16>,
     ) -> Result<i16, Error> {
         if self.connection.is_none()
-            && let Some(fixed) = NodeApiVersions::fixed(self.endpoint.options.broker_version)
+            && let Some(fixed) = NodeApiVersions::fixed(self.dialer.options.broker_version)
         {
-            return fixed.common::<Q>(ours, &self.endpoint.address);
+            return fixed.common::<Q>(ours, &self.dialer.address);
         }
         let connection = self.take_connection()?;
         let supported = &self.connection.insert(connection).supported;
-        supported.common::<Q>(ours, &self.endpoint.address)
+        supported.common::<Q>(ours, &self.dialer.address)
     }
 
     /// Returns the versions of the connected broker.
@@ -161,9 +161,9 @@ impl RequestChannel {
         version: i16,
         timeout: Duration,
     ) -> Result<Q::Response, Error> {
-        let usual = mem::replace(&mut self.endpoint.options.socket_timeout, timeout);
+        let usual = mem::replace(&mut self.dialer.options.socket_timeout, timeout);
         let response = self.call(request, version);
-        self.endpoint.options.socket_timeout = usual;
+        self.dialer.options.socket_timeout = usual;
         response
     }
 
@@ -193,15 +193,15 @@ impl RequestChannel {
             Err(error) => return Err(self.lost(connection, error)),
         };
         match connection.used.replace(sync::now()) {
-            None => self.endpoint.on_success(connection.target),
+            None => self.dialer.on_success(connection.target),
             Some(_) if Q::IS_PROMPT => connection.latency = sync::now() - began,
             Some(_) => {}
         }
         self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
         if !throttle_time.is_zero() {
-            let address = &self.endpoint.address;
+            let address = &self.dialer.address;
             log::debug!("broker {address} throttles this client for {throttle_time:?}");
-            self.endpoint.silence.record_throttle(throttle_time);
+            self.dialer.silence.record_throttle(throttle_time);
         }
         self.connection = Some(connection).filter(|it| !it.stream.has_surplus);
         Ok(response)
@@ -210,10 +210,10 @@ impl RequestChannel {
     /// Sends `request` without waiting for a response. Returns the deadline for that.
     pub(super) fn send<Q: Request>(&mut self, request: &Q, version: i16) -> Result<Instant, Error> {
         let buffer = mem::take(&mut self.frame);
-        self.frame = encode(request, version, &self.endpoint.options.client_id, buffer)?;
+        self.frame = encode(request, version, &self.dialer.options.client_id, buffer)?;
         self.await_quota();
         let mut connection = self.take_connection()?;
-        self.endpoint.silence.postpone(self.throttle.delay());
+        self.dialer.silence.postpone(self.throttle.delay());
         let deadline = self.deadline();
         connection.stream.socket().set_deadline(deadline);
         if let Err(error) = connection.stream.send(&mut self.frame) {
@@ -230,8 +230,8 @@ impl RequestChannel {
             if pause.is_zero() || self.connection.is_none() || self.is_stale() {
                 return;
             }
-            self.endpoint.silence.postpone(pause);
-            if !self.endpoint.canceller.pause(pause) {
+            self.dialer.silence.postpone(pause);
+            if !self.dialer.canceller.pause(pause) {
                 return;
             }
         }
@@ -246,23 +246,23 @@ impl RequestChannel {
         old: &mut Connection,
         deadline: &mut Instant,
     ) -> Result<(), Error> {
-        let usual = (self.endpoint.options.socket_timeout / 3).clamp(PATIENCE / 2, PATIENCE);
+        let usual = (self.dialer.options.socket_timeout / 3).clamp(PATIENCE / 2, PATIENCE);
         let patience = usual.max(2 * old.latency) + self.throttle.delay();
         let due = sync::now() + patience;
         if *deadline <= due || old.stream.responds_by(due)? {
             return Ok(());
         }
-        let new = self.endpoint.connect((*deadline - due).min(3 * patience));
-        let Endpoint {
+        let new = self.dialer.connect((*deadline - due).min(3 * patience));
+        let Dialer {
             canceller, silence, ..
-        } = &self.endpoint;
+        } = &self.dialer;
         old.stream.socket().set_deadline(self.deadline());
         let has_responded = old
             .stream
             .responds_by(sync::now() + Duration::from_millis(1))?;
         match new {
             Ok(new) if !has_responded && new.supported == old.supported => {
-                log::debug!("replacing a silent connection to {}", self.endpoint.address);
+                log::debug!("replacing a silent connection to {}", self.dialer.address);
                 self.share.iter().for_each(PoolShare::close_idle);
                 (*old, *deadline) = (new, self.deadline());
                 self.connections += 1;
@@ -281,7 +281,7 @@ impl RequestChannel {
 
     /// Returns the open connection, one from the pool, or a new one.
     fn take_connection(&mut self) -> Result<Connection, Error> {
-        if self.endpoint.canceller.is_cancelled() {
+        if self.dialer.canceller.is_cancelled() {
             return Err(Error::Closed);
         }
         let has_expired = self.has_expired();
@@ -290,8 +290,8 @@ impl RequestChannel {
         }
         self.connections += 1;
         match &mut self.share {
-            Some(share) => share.acquire(&mut self.endpoint),
-            None => self.endpoint.connect(self.endpoint.options.socket_timeout),
+            Some(share) => share.acquire(&mut self.dialer),
+            None => self.dialer.connect(self.dialer.options.socket_timeout),
         }
     }
 
@@ -303,11 +303,11 @@ impl RequestChannel {
     }
 
     fn deadline(&self) -> Instant {
-        sync::now() + self.throttle.delay() + self.endpoint.options.socket_timeout
+        sync::now() + self.throttle.delay() + self.dialer.options.socket_timeout
     }
 
     fn lost(&mut self, connection: Connection, error: Error) -> Error {
-        let error = self.endpoint.on_failure(connection, error);
+        let error = self.dialer.on_failure(connection, error);
         // After a silent connection, each further one would take another timeout.
         if is_timeout(&error) {
             self.share.iter().for_each(PoolShare::close_idle);

@@ -103,19 +103,19 @@ impl SimpleConsumer {
     }
 
     pub(crate) fn over(channel: RequestChannel) -> Self {
-        let endpoint = &channel.endpoint;
+        let dialer = &channel.dialer;
         Self {
-            address: endpoint.address.clone(),
-            options: endpoint.options.clone(),
-            canceller: endpoint.canceller.clone(),
-            silence: endpoint.silence.clone(),
+            address: dialer.address.clone(),
+            options: dialer.options.clone(),
+            canceller: dialer.canceller.clone(),
+            silence: dialer.silence.clone(),
             channel: Mutex::new(channel),
         }
     }
 
     /// Makes all requests fail while the address leads to another cluster.
     pub(crate) fn within(self, cluster: ClusterIdentity) -> Self {
-        self.channel.lock().endpoint.cluster = cluster;
+        self.channel.lock().dialer.cluster = cluster;
         self
     }
 
@@ -310,7 +310,7 @@ impl SimpleConsumer {
             Some(code) => Err(self
                 .channel
                 .lock()
-                .endpoint
+                .dialer
                 .refused(ListGroupsRequest::API, code)),
             None => Ok(response.groups),
         }
@@ -444,7 +444,7 @@ fn fetch_once(
         session.require_leader();
     }
     if let Some(code) = header.error {
-        return Err(channel.endpoint.refused(FetchRequest::API, code));
+        return Err(channel.dialer.refused(FetchRequest::API, code));
     }
     Ok(if is_emptied_by_quota(&header, sink) {
         Absence::Throttled

@@ -103,7 +103,7 @@ impl SyncProducer {
         let options = options.checked()?;
         let canceller = Canceller::new();
         let mut channel = RequestChannel::new(address.clone(), options.clone(), canceller.clone());
-        channel.endpoint.cluster = cluster;
+        channel.dialer.cluster = cluster;
         Ok(Self {
             address,
             options,

@@ -149,7 +149,7 @@ fn tickets_are_not_stale_but_a_closed_connection_is() {
     let steps = vec![Tls(Valid), Receive, Meet(sender.clone()), Meet(sender)];
     let mut channel = channel("kafka", "SSL", &[], steps, Canceller::new());
     // The response to ApiVersions would take the tickets along.
-    channel.endpoint.options.broker_version = crate::net::ProtocolVersion::V0_9;
+    channel.dialer.options.broker_version = crate::net::ProtocolVersion::V0_9;
     channel.send(&MetadataRequest::default(), 0).unwrap();
     reached.recv_timeout(LIMIT).unwrap();
     assert!(!channel.is_stale());

@@ -45,18 +45,18 @@ fn request_waits_for_the_throttle_time() {
     let mut channel = throttled(&broker);
     let deadline = channel.send(&FetchRequest::default(), 4).unwrap();
     assert!(began.elapsed() >= SHORT && deadline >= began + SHORT + LONG);
-    assert_eq!(channel.endpoint.silence.take_throttle_time(), Some(SHORT));
-    assert_eq!(channel.endpoint.silence.take_throttle_time(), None);
+    assert_eq!(channel.dialer.silence.take_throttle_time(), Some(SHORT));
+    assert_eq!(channel.dialer.silence.take_throttle_time(), None);
 }
 
 #[test]
 fn delay_of_an_old_broker_only_extends_the_deadline() {
     let (broker, began) = (throttling(DELAYING, HOUR), Instant::now());
     let mut channel = throttled(&broker);
-    channel.endpoint.silence.start(Duration::ZERO);
+    channel.dialer.silence.start(Duration::ZERO);
     let deadline = channel.send(&FetchRequest::default(), 4).unwrap();
     assert!(deadline >= began + HOUR + LONG);
-    assert_eq!(channel.endpoint.silence.elapsed(), Duration::ZERO);
+    assert_eq!(channel.dialer.silence.elapsed(), Duration::ZERO);
 }
 
 #[test]
@@ -64,8 +64,8 @@ fn cancelling_ends_the_wait() {
     let broker = throttling(MUTING, HOUR);
     let mut channel = throttled(&broker);
     let (canceller, silence) = (
-        channel.endpoint.canceller.clone(),
-        channel.endpoint.silence.clone(),
+        channel.dialer.canceller.clone(),
+        channel.dialer.silence.clone(),
     );
     silence.start(Duration::ZERO);
     let sending = thread::spawn(move || channel.send(&FetchRequest::default(), 4));

@@ -30,7 +30,7 @@ use crate::sync;
 const FIRST_WITH_CLUSTER_ID: i16 = 2;
 
 /// A broker's address, with everything that a new connection to it needs.
-pub(super) struct Endpoint {
+pub(super) struct Dialer {
     pub(super) address: BrokerAddress,
     pub(super) options: SimpleConsumerOptions,
     pub(super) canceller: Canceller,
@@ -43,7 +43,7 @@ pub(super) struct Endpoint {
     pub(super) probed: Option<(SocketAddr, ProtocolVersion)>,
 }
 
-impl Endpoint {
+impl Dialer {
     /// Tries the addresses of the broker's name, or of its replacement. One must send a byte within `timeout`.
     pub(super) fn connect(&mut self, timeout: Duration) -> Result<Connection, Error> {
         #[cfg(feature = "security")]
