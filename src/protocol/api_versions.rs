@@ -45,6 +45,7 @@ fields! {
 
 impl Request for ApiVersionsRequest {
     const API: &'static str = "ApiVersions";
+    const IS_PROMPT: bool = true;
     const KEY: i16 = 18;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     type Response = ApiVersionsResponse;

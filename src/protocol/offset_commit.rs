@@ -60,7 +60,6 @@ fields! {
 
 impl Request for OffsetCommitRequest {
     const API: &'static str = "OffsetCommit";
-    const IS_PROMPT: bool = true;
     const KEY: i16 = 8;
     const VERSIONS: RangeInclusive<i16> = 0..=3;
     type Response = OffsetCommitResponse;
@@ -99,7 +98,6 @@ fields! {
 
 impl Request for FullCommitRequest {
     const API: &'static str = OffsetCommitRequest::API;
-    const IS_PROMPT: bool = true;
     const KEY: i16 = OffsetCommitRequest::KEY;
     const VERSIONS: RangeInclusive<i16> = 0..=6;
     type Response = FullCommitResponse;

@@ -21,7 +21,7 @@ pub(super) struct Connection {
     pub(super) renewal: Option<Instant>,
     /// The end of the last request. `None` before the first.
     pub(super) used: Option<Instant>,
-    /// The duration of the last request that the broker does not delay on purpose.
+    /// The longest duration of recent requests that the broker does not delay on purpose.
     pub(super) latency: Duration,
 }
 

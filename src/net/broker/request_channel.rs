@@ -14,18 +14,21 @@ use crate::net::broker::connection::Connection;
 use crate::net::broker::connection_pool::{ConnectionPool, PoolShare, Tenure};
 use crate::net::broker::dialer::Dialer;
 use crate::net::broker::node_api_versions::NodeApiVersions;
+use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::throttle::Throttle;
 use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, ResponseBody, encode};
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::is_timeout;
-use crate::protocol::{DecodeError, Request, Response};
+use crate::protocol::{ApiVersionsRequest, DecodeError, Request, Response};
 use crate::sync;
 
 /// How often a wait for a quota checks whether the broker has closed the connection.
 const QUOTA_CHECK: Duration = Duration::from_millis(250);
 
-/// How long a reused connection may take for its first byte before a new one is tried. Short timeouts halve it.
+/// How long a reused connection may take for its first byte before a new one is tried.
+///
+/// A third of the socket timeout applies if that is shorter, but at least half of this time.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The requests of one client to one broker.
@@ -122,6 +125,17 @@ impl RequestChannel {
         Ok(())
     }
 
+    /// Replaces a connection that was dropped while it was idle. For requests that must not be sent twice.
+    pub(crate) fn check_if_idle(&mut self) -> Result<(), Error> {
+        let is_doubtful = |it: &Connection| {
+            it.version == ProtocolVersion::V0_10 && it.idle_time() >= PATIENCE / 2
+        };
+        if self.connection.as_ref().is_some_and(is_doubtful) {
+            self.call(&ApiVersionsRequest, 0)?;
+        }
+        Ok(())
+    }
+
     /// Returns the highest version of `Q` in `ours` that the broker supports.
     ///
     /// Connects only to request the broker's versions.
@@ -176,11 +190,11 @@ impl RequestChannel {
         decode: impl FnOnce(&mut ResponseBody<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, Error> {
         let mut deadline = self.send(request, version)?;
-        let began = sync::now();
+        let mut sent = sync::now();
         let mut connection = self.connection.take().ok_or(Error::Closed)?;
         let receive = || {
             if Q::IS_PROMPT && connection.used.is_some() {
-                self.replace_if_silent(&mut connection, &mut deadline)?;
+                self.replace_if_silent(&mut connection, &mut sent, &mut deadline)?;
             }
             connection.stream.socket().set_deadline(deadline);
             let decode = |body: &mut ResponseBody<'_>| Ok((decode(body)?, body.throttle_time()));
@@ -192,10 +206,11 @@ impl RequestChannel {
             Ok(received) => received,
             Err(error) => return Err(self.lost(connection, error)),
         };
-        match connection.used.replace(sync::now()) {
-            None => self.dialer.on_success(connection.target),
-            Some(_) if Q::IS_PROMPT => connection.latency = sync::now() - began,
-            Some(_) => {}
+        if connection.used.replace(sync::now()).is_none() {
+            self.dialer.on_success(connection.target);
+        }
+        if Q::IS_PROMPT {
+            connection.latency = (sync::now() - sent).max(connection.latency * 7 / 8);
         }
         self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
         if !throttle_time.is_zero() {
@@ -244,6 +259,7 @@ impl RequestChannel {
     fn replace_if_silent(
         &mut self,
         old: &mut Connection,
+        sent: &mut Instant,
         deadline: &mut Instant,
     ) -> Result<(), Error> {
         let usual = (self.dialer.options.socket_timeout / 3).clamp(PATIENCE / 2, PATIENCE);
@@ -259,19 +275,19 @@ impl RequestChannel {
         old.stream.socket().set_deadline(self.deadline());
         let has_responded = old
             .stream
-            .responds_by(sync::now() + Duration::from_millis(1))?;
+            .responds_by(sync::now() + Duration::from_millis(1));
         match new {
-            Ok(new) if !has_responded && new.supported == old.supported => {
+            Ok(new) if !matches!(has_responded, Ok(true)) && new.supported == old.supported => {
                 log::debug!("replacing a silent connection to {}", self.dialer.address);
                 self.share.iter().for_each(PoolShare::close_idle);
-                (*old, *deadline) = (new, self.deadline());
+                (*old, *sent, *deadline) = (new, sync::now(), self.deadline());
                 self.connections += 1;
                 old.stream.socket().set_deadline(*deadline);
                 old.stream.send(&mut self.frame)
             }
             _ if !old.stream.socket().pass_to(canceller, silence) => Err(Error::Closed),
             _ => {
-                if has_responded {
+                if has_responded? {
                     *deadline = self.deadline();
                 }
                 Ok(())

@@ -154,6 +154,10 @@ impl CoordinatorChannel {
         let mut coordinator = self.current(slot.take(), end)?;
         let (broker, channel) = (coordinator.broker.clone(), &mut coordinator.channel);
         let response = channel.common_version::<Q>(versions).and_then(|version| {
+            // A copy of a commit could arrive after the next one.
+            if !Q::IS_PROMPT {
+                channel.check_if_idle()?;
+            }
             log::debug!("sending {} v{version} to coordinator {broker}", Q::API);
             let timeout = timeout.unwrap_or(self.options.socket_timeout);
             channel.call_within(request, version, timeout)

@@ -98,3 +98,30 @@ fn closed_handshakes_cause_no_pause_as_rejected_logins_do() {
         });
     }
 }
+
+#[test]
+fn a_slow_commit_is_sent_once_and_keeps_its_connection() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(
+            modern()
+                .brokers(2)
+                .broker_session_timeout(seconds(3))
+                .topic(TOPIC, 1, 1)
+                .offsets_topic(1, 2),
+        );
+        cluster.produce(TOPIC, 0, ["0"]).unwrap();
+        let (connector, mut stream) = join(config(&cluster).auto_commit_enable(false));
+        take(&mut stream, 1);
+        connector.log_ranges([orders(0)]).unwrap();
+        sleep(seconds(1));
+        let before = connections();
+        // The commit waits for this replica until its session ends.
+        cluster.kill(1).unwrap();
+        let (_, took) = timed(|| connector.commit_offsets().unwrap());
+        assert!(took >= seconds(3), "{took:?}");
+        assert_eq!(
+            (requests(&cluster, Api::OffsetCommit), connections()),
+            (1, before)
+        );
+    });
+}

@@ -351,7 +351,15 @@ impl History {
                 ],
             ),
         };
-        let fault = pick(random, &[LostRequest, LostResponse, Delay(20), Delay(400)]);
+        let fault = pick(
+            random,
+            &[
+                LostRequest,
+                LostResponse,
+                Delay(20),
+                Delay(400 * self.layout.pace),
+            ],
+        );
         Step::Break(member, api, fault)
     }
 
