@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_stream::RequestStream;
+use crate::net::broker::throttle::Throttle;
 use crate::sync;
 
 /// A connection that has passed TLS, the login and the check of the cluster. Only `Dialer::open` creates one.
@@ -23,6 +24,8 @@ pub(super) struct Connection {
     pub(super) used: Option<Instant>,
     /// The longest duration of recent requests that the broker does not delay on purpose.
     pub(super) latency: Duration,
+    /// The quota that applies to the next borrower.
+    pub(super) throttle: Throttle,
 }
 
 impl Connection {

@@ -18,6 +18,7 @@ use crate::net::broker::protocol_version::ProtocolVersion::{self, Probe, V0_10};
 use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, RequestStream, encode};
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::net::broker::throttle::Throttle;
 use crate::net::broker::transport::{DeadlineSocket, Transport, is_timeout};
 #[cfg(feature = "security")]
 use crate::net::broker::transport::{log_in, or_tls_failure, probe_login, start_tls};
@@ -101,6 +102,7 @@ impl Dialer {
             renewal,
             used: None,
             latency: Duration::ZERO,
+            throttle: Throttle::None,
         })
     }
 

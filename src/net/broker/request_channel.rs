@@ -1,7 +1,5 @@
 //! Sends requests to one broker, one at a time, over a connection that it opens on demand.
 
-mod throttle;
-
 use std::mem;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
@@ -15,10 +13,10 @@ use crate::net::broker::connection_pool::{ConnectionPool, PoolShare, Tenure};
 use crate::net::broker::dialer::Dialer;
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::protocol_version::ProtocolVersion;
-use crate::net::broker::request_channel::throttle::Throttle;
 use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, ResponseBody, encode};
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::net::broker::throttle::Throttle;
 use crate::net::broker::transport::is_timeout;
 use crate::protocol::{ApiVersionsRequest, DecodeError, Request, Response};
 use crate::sync;
@@ -107,15 +105,14 @@ impl RequestChannel {
         self.connection = None;
     }
 
-    /// Returns a borrowed connection to the pool, unless a quota would delay the next request for long.
+    /// Returns a borrowed connection to the pool.
     pub(crate) fn release(&mut self) {
         if let Some(share) = self
             .share
             .as_mut()
             .filter(|it| it.tenure == Tenure::Borrowed)
         {
-            let is_ready = self.throttle.wait() <= PATIENCE;
-            share.give_back(self.connection.take().filter(|_| is_ready), &self.dialer);
+            share.give_back(self.connection.take(), &self.dialer);
         }
     }
 
@@ -213,6 +210,7 @@ impl RequestChannel {
             connection.latency = (sync::now() - sent).max(connection.latency * 7 / 8);
         }
         self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
+        connection.throttle = self.throttle;
         if !throttle_time.is_zero() {
             let address = &self.dialer.address;
             log::debug!("broker {address} throttles this client for {throttle_time:?}");
@@ -240,6 +238,9 @@ impl RequestChannel {
 
     /// Waits until the broker reads from the connection again. Ends early if it is closed or the call is cancelled.
     pub(crate) fn await_quota(&mut self) {
+        if let Some(reused) = self.connection.as_ref().filter(|it| it.used.is_some()) {
+            self.throttle = reused.throttle;
+        }
         loop {
             let pause = self.throttle.wait().min(QUOTA_CHECK);
             if pause.is_zero() || self.connection.is_none() || self.is_stale() {

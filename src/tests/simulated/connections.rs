@@ -1,6 +1,9 @@
 //! How many connections and round trips a client needs.
 
+use crate::net::{Broker, CallEnd, ConnectionPool, SimpleConsumer};
+use crate::protocol::FetchRequest;
 use crate::tests::simulated::harness::*;
+use crate::thread::Stopper;
 
 #[test]
 fn a_start_needs_few_connections_and_round_trips() {
@@ -95,4 +98,36 @@ fn a_connection_is_replaced_after_its_idle_time() {
             assert_eq!(network(|it| it.open_connections(Route::All)), 1);
         });
     }
+}
+
+#[test]
+fn the_next_borrower_of_a_connection_waits_for_its_quota() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let pool = ConnectionPool::default();
+        let (broker, never) = (
+            Broker {
+                id: 0,
+                address: cluster.bootstrap().remove(0),
+            },
+            Stopper::new(),
+        );
+        let borrow = || {
+            SimpleConsumer::over(pool.lend(
+                &broker,
+                Default::default(),
+                &CallEnd::at(&never.signal()),
+            ))
+        };
+        cluster.set_quota(0, std::num::NonZeroU32::new(20)).unwrap();
+        let response = borrow()
+            .fetch(&FetchRequest::default().fetch(orders(0), 0, 1000))
+            .unwrap();
+        let (_, took) = timed(|| borrow().topic_metadata(&[]).unwrap());
+        assert!(
+            took > seconds(2) && took >= response.throttle_time.unwrap(),
+            "{took:?}"
+        );
+        assert_eq!(connections(), 1);
+    });
 }
