@@ -89,6 +89,8 @@ impl Dialer {
             }
         }
         let (supported, renewal) = self.greet(&mut stream, version)?;
+        // A login requests the versions even if the options demand older ones.
+        let supported = NodeApiVersions::fixed(version).unwrap_or(supported);
         if cluster.is_some() {
             self.check_cluster(&mut stream, &supported)?;
         }

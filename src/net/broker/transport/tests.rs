@@ -87,6 +87,15 @@ fn continues_with_the_next_address_of_a_name() {
 }
 
 #[test]
+fn a_login_keeps_a_configured_old_version() {
+    let steps = vec![Versions(1), Mechanisms(None), Token("")];
+    let mut channel = channel("kafka", "SASL_PLAINTEXT", &[], steps, Canceller::new());
+    channel.dialer.options.broker_version = crate::net::ProtocolVersion::V0_8;
+    channel.connect().unwrap();
+    assert_eq!(channel.common_version::<MetadataRequest>(0..=5).unwrap(), 0);
+}
+
+#[test]
 fn a_wrong_password_goes_to_only_one_address() {
     let rejecting = serve(vec![Versions(1), Mechanisms(None), Reject("wrong")]);
     let accepting = serve(vec![Versions(1), Mechanisms(None), Token(""), Versions(1)]);
