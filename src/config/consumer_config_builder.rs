@@ -198,6 +198,15 @@ impl ConsumerConfigBuilder {
 
     /// Applies the keys of `KafkaConsumer` to a group without ZooKeeper, and checks all values.
     fn check(&mut self) -> Result<Values, Error> {
+        // No error, because releases accept any value.
+        let idle = "connections.max.idle.ms";
+        if self
+            .get(idle)
+            .is_some_and(|it| trimmed(it).parse::<i64>().is_err())
+        {
+            log::warn!("property {idle} is ignored; set it to a number of milliseconds");
+            self.properties.remove(idle);
+        }
         if self.is_in_zookeeper() {
             return Values::parse(&self.properties)?.consistent();
         }
