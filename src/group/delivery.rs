@@ -19,6 +19,7 @@ use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::listener_calls::ListenerCalls;
 use crate::group::pauses::Pauses;
 use crate::job::Job;
+use crate::net::PATIENCE;
 use crate::offsets::offset_store::{OffsetStore, StoredOffsets};
 use crate::offsets::{
     Committer, GroupSession, KnownTopics, OwnedPartitions, Share, StartingPositions,
@@ -27,9 +28,15 @@ use crate::queue::PartitionTopicInfo;
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
 use crate::thread::{StopSignal, Stopper};
+use crate::zk::{SHUTDOWN_SILENCE, SHUTDOWN_TURN};
 
 /// Time limit for reaching ZooKeeper or the coordinator during a shutdown, for the last commit.
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
+
+// A silent connection must leave time for a new one.
+const _: () = assert!(2 * PATIENCE.as_millis() < SHUTDOWN_GRACE.as_millis());
+const _: () =
+    assert!(SHUTDOWN_SILENCE.as_millis() + SHUTDOWN_TURN.as_millis() < SHUTDOWN_GRACE.as_millis());
 
 /// A partition of this member, and the consumer thread that reads it. Each such thread has one stream.
 pub(crate) type ThreadPartition = (TopicPartition, ConsumerThreadId);

@@ -7,7 +7,7 @@ use crate::coordination::{TopicPartitions, TopicRegistry};
 use crate::error::Error;
 use crate::net::{CoordinatorDoubts, Generation};
 use crate::thread::StopSignal;
-use crate::zk::{SHUTDOWN_SILENCE, ZkClient};
+use crate::zk::ZkClient;
 
 /// The session of a member with the service that coordinates its group.
 pub(crate) trait GroupSession: Send + Sync {
@@ -75,7 +75,7 @@ impl GroupSession for ZkClient {
     }
 
     fn cancel_at(&self, when: Instant) {
-        self.cancel_at(when + SHUTDOWN_SILENCE);
+        self.cancel_at(when);
     }
 
     fn cancel_later(&self) {

@@ -61,7 +61,7 @@ pub(crate) use client::ZkClient;
 pub(crate) use config::ZkConfig;
 pub(crate) use error::ZkError;
 pub(crate) use event::{SessionEvent, ZkEvent};
-pub(crate) use shutdown_limit::SHUTDOWN_SILENCE;
+pub(crate) use shutdown_limit::{SHUTDOWN_SILENCE, SHUTDOWN_TURN};
 pub(crate) use znode::{CreateOutcome, NodeLifetime, Znode};
 
 #[cfg(test)]

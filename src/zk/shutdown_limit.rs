@@ -13,9 +13,10 @@ use crate::zk::bell::Bell;
 pub(crate) const SHUTDOWN_SILENCE: Duration = Duration::from_secs(1);
 
 /// How long a new connection may take under the limit, with TLS and a login.
-const SHUTDOWN_TURN: Duration = Duration::from_millis(1500);
+pub(crate) const SHUTDOWN_TURN: Duration = Duration::from_millis(1500);
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const _: () = assert!(CHECK_INTERVAL.as_millis() < SHUTDOWN_SILENCE.as_millis());
 
 /// The time at which a shutdown cancels all calls.
 ///

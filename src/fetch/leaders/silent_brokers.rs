@@ -8,12 +8,14 @@ use crate::cluster::Broker;
 use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetcher_thread::FetcherThread;
+use crate::net::PATIENCE;
 use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::thread::StopSignal;
 
 /// How long a broker may send nothing after the response was due.
 const TOLERANCE: Duration = Duration::from_secs(3);
+const _: () = assert!(PATIENCE.as_millis() < TOLERANCE.as_millis());
 
 /// The time between two checks. Each check requests the leaders of a silent broker's partitions.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
