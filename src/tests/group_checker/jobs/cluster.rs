@@ -180,6 +180,10 @@ impl Cluster {
             .for_each(|it| it.state.lock().credit = usize::MAX);
         if !self.history.is_job {
             self.await_flow();
+            if self.history.layout.is_far() && !self.ledger.lock().had_outage {
+                // The leases must outlast a session.
+                sleep(self.history.layout.time(1500));
+            }
         } else if !self.wait_until(|it| it.state.lock().has_ended) {
             let states = Vec::from_iter(self.live().map(|it| it.describe()));
             self.ledger
@@ -314,8 +318,10 @@ impl Cluster {
 
     /// As [`with`](Self::with), for a step that can cause repetitions and end a lease.
     fn disturb(&self, member: usize, action: impl Fn(&Arc<Worker>)) {
-        self.ledger.lock().on_outage();
-        self.with(member, action);
+        self.with(member, |worker| {
+            self.ledger.lock().on_outage();
+            action(worker);
+        });
     }
 
     fn with(&self, member: usize, action: impl Fn(&Arc<Worker>)) {

@@ -76,7 +76,8 @@ impl Layout {
 
     /// The time after the last fault in which all partitions flow again, and all jobs end.
     pub(super) fn recovery(&self) -> Duration {
-        Duration::from_secs(if self.is_far() { 90 } else { 5 })
+        // The round trips are for the start of a job, with its logins.
+        self.time(5000) + Duration::from_micros(150 * self.round_trip)
     }
 
     /// `stop.wait.ms`.

@@ -21,7 +21,7 @@ pub(crate) struct Ledger {
     /// Whether a fault or a slow application can have caused a repetition.
     pub(super) is_disturbed: bool,
     /// Whether a fault can have ended a lease, or failed a start.
-    had_outage: bool,
+    pub(super) had_outage: bool,
     /// Since when nothing keeps the workers from their goals. `None` until the faults end.
     pub(super) calm_since: Option<Instant>,
     /// The errors of the starts, of the streams, and of the application's commits.
