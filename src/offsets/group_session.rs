@@ -40,7 +40,7 @@ pub(crate) trait GroupSession: Send + Sync {
         true
     }
 
-    /// Stops the [`cancel_signal`](Self::cancel_signal) at that time, plus the time to notice a silent server.
+    /// Stops the [`cancel_signal`](Self::cancel_signal) at that time.
     fn cancel_at(&self, when: Instant);
 
     /// Revokes a pending [`cancel_at`](Self::cancel_at).

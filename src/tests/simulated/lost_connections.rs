@@ -114,14 +114,12 @@ fn a_slow_commit_is_sent_once_and_keeps_its_connection() {
         take(&mut stream, 1);
         connector.log_ranges([orders(0)]).unwrap();
         sleep(seconds(1));
-        let before = connections();
         // The commit waits for this replica until its session ends.
         cluster.kill(1).unwrap();
         let (_, took) = timed(|| connector.commit_offsets().unwrap());
         assert!(took >= seconds(3), "{took:?}");
-        assert_eq!(
-            (requests(&cluster, Api::OffsetCommit), connections()),
-            (1, before)
-        );
+        assert_eq!(requests(&cluster, Api::OffsetCommit), 1);
+        let route = cluster.route_to(0);
+        network(|it| assert_eq!(it.open_connections(route), it.connections(route)));
     });
 }

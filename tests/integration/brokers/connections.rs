@@ -1,4 +1,4 @@
-//! The connections and round trips that a client needs.
+//! The connections that a client keeps, closes or cannot open.
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector};
@@ -43,7 +43,7 @@ fn a_job_that_gets_no_connection_for_its_last_check_warns() {
     // Which thread gets the last connection depends on timing.
     let warns = |_| {
         let relay = Relay::start(broker.port);
-        relay.limit(3);
+        relay.limit(2);
         let words = format!(
             "consume --topic {TOPIC} --from-beginning --exit-at-end --property stop.wait.ms=1500 \
              --property broker.address.map={broker}={}",
