@@ -105,7 +105,7 @@ impl ConsumerConnector {
     /// An error or a panic fails the commit with [`Error::CommitHook`].
     ///
     /// The calls come one at a time, from the thread that commits. Other commits, rebalances and the shutdown wait for
-    /// the hook, so it must not call the connector or wait for a thread that does. Its time counts towards the two
+    /// the hook, so it must not call the connector or wait for a thread that does. Its time counts towards the three
     /// seconds that a shutdown allows for the last commit.
     pub fn set_commit_hook(
         &self,
