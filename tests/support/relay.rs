@@ -1,4 +1,4 @@
-//! A relay between a client and a server that can interrupt, delay and count the traffic.
+//! A relay between a client and a server that can interrupt the traffic.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -23,19 +23,11 @@ struct State {
     /// Connections refused after a cut.
     refused: AtomicUsize,
     connections: Mutex<Vec<TcpStream>>,
-    accepted: AtomicUsize,
     /// The most open connections.
     limit: Mutex<Option<usize>>,
     /// Connections that the client has not closed.
     open: AtomicUsize,
-    /// The least time between a request and its response.
-    delay: Mutex<Duration>,
-    /// The length of the longest chain of responses in which each has arrived before the next request.
-    round_trips: AtomicUsize,
 }
-
-/// When the response to the last request of a connection is due, and its place in its chain.
-type LastRequest = Mutex<(Instant, usize)>;
 
 impl Relay {
     pub fn start(server: u16) -> Self {
@@ -93,28 +85,13 @@ impl Relay {
         self.state.refused.load(Ordering::SeqCst)
     }
 
-    /// Holds each response back until `time` after its request.
-    pub fn delay(&self, time: Duration) {
-        *self.state.delay.lock().unwrap() = time;
-    }
-
     /// Refuses connections while `open` ones are open.
     pub fn limit(&self, open: usize) {
         *self.state.limit.lock().unwrap() = Some(open);
     }
 
-    /// The number of connections so far.
-    pub fn accepted(&self) -> usize {
-        self.state.accepted.load(Ordering::SeqCst)
-    }
-
     pub fn open(&self) -> usize {
         self.state.open.load(Ordering::SeqCst)
-    }
-
-    /// The number of round trips so far. With a [`delay`](Self::delay), simultaneous ones count once.
-    pub fn round_trips(&self) -> usize {
-        self.state.round_trips.load(Ordering::SeqCst)
     }
 }
 
@@ -128,15 +105,13 @@ impl Drop for Relay {
 
 impl State {
     fn join(state: &Arc<Self>, client: TcpStream, server: TcpStream) {
-        state.accepted.fetch_add(1, Ordering::SeqCst);
         state.open.fetch_add(1, Ordering::SeqCst);
-        let last = Arc::new(LastRequest::new((Instant::now(), 0)));
         for (from, to, is_request) in [(&client, &server, true), (&server, &client, false)] {
             let (from, to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
-            let (state, last) = (Arc::clone(state), Arc::clone(&last));
+            let state = Arc::clone(state);
             let _ = to.set_nodelay(true);
             thread::spawn(move || {
-                let _ = state.forward(&from, &to, || state.pace(&last, is_request));
+                let _ = state.forward(&from, &to);
                 let _ = to.shutdown(Shutdown::Both);
                 state.open.fetch_sub(is_request.into(), Ordering::SeqCst);
             });
@@ -147,24 +122,7 @@ impl State {
         }
     }
 
-    /// Records bytes of a request, or delays those of a response.
-    fn pace(&self, last: &LastRequest, is_request: bool) {
-        if is_request {
-            let due = Instant::now() + *self.delay.lock().unwrap();
-            *last.lock().unwrap() = (due, self.round_trips.load(Ordering::SeqCst) + 1);
-        } else {
-            let (due, place) = *last.lock().unwrap();
-            thread::sleep(due.saturating_duration_since(Instant::now()));
-            self.round_trips.fetch_max(place, Ordering::SeqCst);
-        }
-    }
-
-    fn forward(
-        &self,
-        mut from: &TcpStream,
-        mut to: &TcpStream,
-        pace: impl Fn(),
-    ) -> std::io::Result<()> {
+    fn forward(&self, mut from: &TcpStream, mut to: &TcpStream) -> std::io::Result<()> {
         let mut buffer = vec![0; 64 << 10];
         loop {
             let count = from.read(&mut buffer)?;
@@ -174,7 +132,6 @@ impl State {
             if count == 0 {
                 return Ok(());
             }
-            pace();
             to.write_all(&buffer[..count])?;
         }
     }
