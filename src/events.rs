@@ -11,6 +11,8 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use parking_lot::Mutex;
 
+use crate::sync;
+
 pub use event::Event;
 pub(crate) use no_offset_text::NoOffsetText;
 pub(crate) use reported_reasons::ReportedReasons;
@@ -72,7 +74,10 @@ impl Events {
             // `recv_timeout` would yield the CPU several times first.
             return self.receiver.try_recv().ok();
         }
-        self.receiver.recv_timeout(wait).ok()
+        match sync::now().checked_add(wait) {
+            Some(deadline) => sync::receive(&self.receiver, deadline).ok(),
+            None => self.clone().next(),
+        }
     }
 }
 
@@ -80,7 +85,12 @@ impl Iterator for Events {
     type Item = Event;
 
     fn next(&mut self) -> Option<Event> {
-        self.receiver.recv().ok()
+        loop {
+            match sync::receive(&self.receiver, sync::now() + Duration::from_secs(3600)) {
+                Err(error) if error.is_timeout() => {}
+                received => return received.ok(),
+            }
+        }
     }
 }
 
