@@ -123,6 +123,12 @@ mod support;
 #[cfg(test)]
 mod tests;
 
+// The files of `tests/support` use these two names.
+#[cfg(test)]
+extern crate self as kafka_zk_consumer;
+#[cfg(test)]
+use tests::simulation::runtime;
+
 pub use admin::{
     ClusterLeaders, GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition,
     GroupType, OffsetChange, PartitionHealth, PartitionLog, PartitionStatus, ResetPlan,

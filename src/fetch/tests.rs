@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::Write;
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
@@ -29,7 +28,10 @@ use crate::protocol::{
     TopicMetadata,
 };
 use crate::queue::{BufferPool, ChunkQueue, PartitionTopicInfo, QueueEntry};
-use crate::support::{repeat_after_stall, wait_until};
+use crate::runtime::TcpStream;
+use crate::runtime::{now, sleep};
+use crate::support::wait_until;
+use crate::tests::simulation::simulate;
 use crate::thread::{StopSignal, Stopper};
 
 mod ends;
@@ -96,16 +98,23 @@ fn retriable_errors_keep_the_position() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn reports_a_broker_that_is_not_the_leader_after_two_seconds() {
-    let began = Instant::now();
-    let cluster = Arc::new(ScriptedCluster::default());
-    let broker = scripted(&cluster).start();
-    cluster.brokers.lock().push(broker.as_broker(0));
-    let code = ErrorCode::NotLeaderOrFollower;
-    cluster.failing.lock().insert(0, code);
-    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
-    assert_eq!(harness.await_failure(0), code.to_string());
-    assert!(began.elapsed() >= ELECTION_TIME);
+    simulate(|| {
+        let began = now();
+        let cluster = Arc::new(ScriptedCluster::default());
+        let broker = scripted(&cluster).start();
+        cluster.brokers.lock().push(broker.as_broker(0));
+        let code = ErrorCode::NotLeaderOrFollower;
+        cluster.failing.lock().insert(0, code);
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
+        assert_eq!(harness.await_failure(0), code.to_string());
+        let took = now() - began;
+        assert!(
+            (ELECTION_TIME..ELECTION_TIME * 5 / 4).contains(&took),
+            "{took:?}"
+        );
+    });
 }
 
 #[test]
@@ -504,64 +513,70 @@ fn a_broken_connection_costs_no_message() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn pauses_before_retrying_a_broker_that_closes_connections() {
     // KAFKA-1461: connection errors were retried without a pause.
-    const FAILURES: u32 = 6;
-    let backoff = Duration::from_millis(100);
-    let cluster = Arc::new(ScriptedCluster::default());
-    let of_metadata = Arc::clone(&cluster);
-    let broker = FakeBrokerBuilder::default()
-        .respond(move |_: MetadataRequest| of_metadata.metadata())
-        .on::<FetchRequest>(|_, _| Then::Reset)
-        .start();
-    cluster.brokers.lock().push(broker.as_broker(0));
-    let properties = [("refresh.leader.backoff.ms", "100")];
-    let began = Instant::now();
-    let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &properties);
-    harness.await_failure(0);
-    let failures = &harness.context.stats().fetch_failures;
-    while failures.get() < FAILURES.into() {
-        assert!(began.elapsed() < TIMEOUT, "it is not requested again");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    let took = began.elapsed();
-    assert!(took >= backoff * (FAILURES - 1), "{took:?}");
-    let next = harness.next_report(Duration::ZERO);
-    assert_eq!(next, None, "the same failure is reported once");
+    simulate(|| {
+        const FAILURES: u32 = 6;
+        let backoff = Duration::from_millis(100);
+        let cluster = Arc::new(ScriptedCluster::default());
+        let of_metadata = Arc::clone(&cluster);
+        let broker = FakeBrokerBuilder::default()
+            .respond(move |_: MetadataRequest| of_metadata.metadata())
+            .on::<FetchRequest>(|_, _| Then::Reset)
+            .start();
+        cluster.brokers.lock().push(broker.as_broker(0));
+        let properties = [("refresh.leader.backoff.ms", "100")];
+        let began = now();
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &properties);
+        harness.await_failure(0);
+        let failures = &harness.context.stats().fetch_failures;
+        while failures.get() < FAILURES.into() {
+            assert!(now() - began < TIMEOUT, "it is not requested again");
+            sleep(Duration::from_millis(1));
+        }
+        let took = now() - began;
+        assert!(
+            (backoff * (FAILURES - 1)..=backoff * (FAILURES + 1)).contains(&took),
+            "{took:?}"
+        );
+        let next = harness.next_report(Duration::ZERO);
+        assert_eq!(next, None, "the same failure is reported once");
+    });
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn a_stop_ends_all_waiting_fetchers_at_once() {
     // KAFKA-4319: fetchers were stopped one after the other, each at the end of its wait.
-    let cluster = Arc::new(ScriptedCluster::default());
-    let brokers: Vec<FakeBroker> = (0..4)
-        .map(|_| {
-            let of_metadata = Arc::clone(&cluster);
-            FakeBrokerBuilder::default()
-                .respond(move |_: MetadataRequest| of_metadata.metadata())
-                .on::<FetchRequest>(|_, stream| await_hang_up(stream))
-                .start()
-        })
-        .collect();
-    *cluster.brokers.lock() = (0..)
-        .zip(&brokers)
-        .map(|(id, it)| it.as_broker(id))
-        .collect();
-    cluster.leaders.lock().extend((0..4).map(|n| (n, n)));
-    let starts = [Some(0); 4];
-    let harness = FetchHarness::start_on(cluster, brokers, &starts, &[]);
-    for id in 0..4 {
-        harness.await_event(
-            |event| matches!(event, Event::FetchingFrom { broker, .. } if broker.id == id),
-        );
-    }
-    let started = Instant::now();
-    harness.manager.stop();
-    let took = started.elapsed();
-    assert!(
-        took < Duration::from_secs(15),
-        "socket.timeout.ms is 30 s, it took {took:?}"
-    );
+    simulate(|| {
+        let cluster = Arc::new(ScriptedCluster::default());
+        let brokers: Vec<FakeBroker> = (0..4)
+            .map(|_| {
+                let of_metadata = Arc::clone(&cluster);
+                FakeBrokerBuilder::default()
+                    .respond(move |_: MetadataRequest| of_metadata.metadata())
+                    .on::<FetchRequest>(|_, stream| await_hang_up(stream))
+                    .start()
+            })
+            .collect();
+        *cluster.brokers.lock() = (0..)
+            .zip(&brokers)
+            .map(|(id, it)| it.as_broker(id))
+            .collect();
+        cluster.leaders.lock().extend((0..4).map(|n| (n, n)));
+        let starts = [Some(0); 4];
+        let harness = FetchHarness::start_on(cluster, brokers, &starts, &[]);
+        for id in 0..4 {
+            harness.await_event(
+                |event| matches!(event, Event::FetchingFrom { broker, .. } if broker.id == id),
+            );
+        }
+        let started = now();
+        harness.manager.stop();
+        let took = now() - started;
+        assert_eq!(took, Duration::ZERO);
+    });
 }
 
 #[test]
@@ -613,46 +628,49 @@ fn a_broker_on_another_port_gets_a_new_fetcher() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn a_stalled_stream_delays_others_at_most_as_long_as_itself() {
     // A long poll for a silent partition must not delay one whose queue has just been emptied.
-    let harness = FetchHarness::start_with(
-        &[Some(0), Some(0)],
-        [],
-        &[
-            ("fetch.wait.max.ms", "20000"),
-            ("queued.max.message.chunks", "1"),
-        ],
-    );
-    harness.cluster.silent.lock().push(1);
-    let started = Instant::now();
-    for round in 0..50 {
-        assert_eq!(harness.next_chunk(0), 2 * round);
-    }
-    assert!(
-        started.elapsed() < TIMEOUT,
-        "no request may sit out fetch.wait.max.ms"
-    );
+    simulate(|| {
+        let harness = FetchHarness::start_with(
+            &[Some(0), Some(0)],
+            [],
+            &[
+                ("fetch.wait.max.ms", "20000"),
+                ("queued.max.message.chunks", "1"),
+            ],
+        );
+        harness.cluster.silent.lock().push(1);
+        let started = now();
+        for round in 0..50 {
+            assert_eq!(harness.next_chunk(0), 2 * round);
+        }
+        assert!(
+            now() - started < Duration::from_secs(1),
+            "no request may sit out fetch.wait.max.ms"
+        );
+    });
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn an_idle_fetcher_pauses_where_brokers_do_not() {
     // With these settings brokers respond at once, which must not cause a busy loop.
-    for setting in [("fetch.wait.max.ms", "0"), ("fetch.min.bytes", "0")] {
-        let cluster = Arc::new(ScriptedCluster::default());
-        let broker = scripted(&cluster).start();
-        cluster.brokers.lock().push(broker.as_broker(0));
-        cluster.silent.lock().push(0);
-        let started = Instant::now();
-        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[setting]);
-        let requested = 20;
-        while harness.requested(0).len() < requested {
-            assert!(started.elapsed() < TIMEOUT, "it has stopped asking");
-            std::thread::yield_now();
+    simulate(|| {
+        for setting in [("fetch.wait.max.ms", "0"), ("fetch.min.bytes", "0")] {
+            let cluster = Arc::new(ScriptedCluster::default());
+            let broker = scripted(&cluster).start();
+            cluster.brokers.lock().push(broker.as_broker(0));
+            cluster.silent.lock().push(0);
+            let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[setting]);
+            // The first requests for a new partition have no pause.
+            sleep(Duration::from_millis(5));
+            let first = harness.requested(0).len();
+            assert!(first <= 4, "{first}");
+            sleep(Duration::from_millis(200));
+            assert_eq!(harness.requested(0).len() - first, 20);
         }
-        // One pause is before the start, and the new partition ends the first one early.
-        let pauses = u32::try_from(requested - 3).unwrap();
-        assert!(started.elapsed() >= pauses * Duration::from_millis(10));
-    }
+    });
 }
 
 /// Starts one stream with ten partitions, and room for three fetches of full size.

@@ -34,6 +34,8 @@
     clippy::unwrap_used
 )]
 
+#[path = "../support/runtime.rs"]
+mod runtime;
 #[path = "../support/mod.rs"]
 mod support;
 

@@ -24,6 +24,9 @@ mod kzc;
 #[path = "../support/members/mod.rs"]
 mod members;
 #[cfg(all(feature = "cli", feature = "embedded"))]
+#[path = "../support/runtime.rs"]
+mod runtime;
+#[cfg(all(feature = "cli", feature = "embedded"))]
 #[path = "../scenarios/mod.rs"]
 mod scenarios;
 #[cfg(all(feature = "cli", feature = "embedded"))]

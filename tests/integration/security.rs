@@ -1,7 +1,7 @@
 //! Groups on embedded brokers with TLS and logins.
 
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::fs;
+use std::time::Duration;
 
 use kafka_zk_consumer::SecurityProtocol::{SaslPlaintext, SaslSsl, Ssl};
 use kafka_zk_consumer::embedded::BrokerVersion::{
@@ -77,25 +77,6 @@ fn a_login_sends_api_versions_once_and_tokens_by_version() {
     }
 }
 
-/// The producer never retries, so it fails unless it reconnects before the request.
-#[test]
-fn an_expiring_session_is_renewed_without_loss() {
-    let lifetime = Duration::from_secs(2);
-    let cluster = start(secure(V2_3, SaslSsl).connections_max_reauth(lifetime));
-    let producer = producer(&cluster, member(&cluster, V2_3));
-    let (connector, reader) = join(member(&cluster, V2_3), &[TOPIC]);
-    producer.send(&ProduceRequest::default()).unwrap();
-    for number in 5..30 {
-        produce_numbers(&cluster, TOPIC, 2, number..number + 1);
-        thread::sleep(lifetime / 10);
-    }
-    producer.send(&ProduceRequest::default()).unwrap();
-    reader.until_numbers(2, 30);
-    reader.assert_once_in_order(2, 30);
-    assert!(reader.errors().is_empty());
-    connector.commit_offsets().unwrap();
-}
-
 #[test]
 fn a_broker_without_the_protocol_receives_nothing() {
     for version in [V0_8_2, V2_3] {
@@ -143,50 +124,6 @@ fn an_unreachable_server_does_not_hide_a_wrong_password() {
         .set("sasl.password", "wrong");
     let error = ConsumerConnector::connect(config.build().unwrap()).unwrap_err();
     assert!(matches!(error, Error::Authentication { .. }), "{error:?}");
-}
-
-/// The limit grows with the measured time, to 8 logins after 30 s.
-#[test]
-fn logins_with_a_wrong_password_become_less_frequent() {
-    let cluster = start(secure(V2_3, SaslPlaintext));
-    let (connector, reader) = join(member(&cluster, V2_3), &[TOPIC]);
-    reader.until_numbers(2, 5);
-    cluster.set_password("alice", "changed");
-    cluster.take_requests();
-    let start = Instant::now();
-    cluster.cut_connections(0).unwrap();
-    wait_for_text(&connector, "broker rejected the login of alice");
-    let mut count = 0;
-    wait_until(LIMIT, "a second login, and 5 s", || {
-        count += logins(&cluster);
-        count >= 2 && start.elapsed() >= Duration::from_secs(5)
-    });
-    let pauses = (start.elapsed().as_secs() + 1).ilog2();
-    assert!(count <= 4 + usize::try_from(pauses).unwrap(), "{count}");
-}
-
-#[test]
-fn a_member_keeps_its_lease_after_a_change_of_its_password() {
-    repeat_after_stall(|| {
-        let cluster = start(secure(V4_4, SaslPlaintext).brokers(2));
-        let config = member(&cluster, V4_4)
-            .rebalance_timeout(Duration::from_secs(2))
-            .drain_timeout(Duration::from_secs(1))
-            .metadata_max_age(Duration::from_millis(500));
-        let (connector, reader) = join(config, &[TOPIC]);
-        reader.until_numbers(2, 5);
-        cluster.set_password("alice", "changed");
-        cluster.take_requests();
-        let mut checks = 0;
-        wait_until(LIMIT, "the checks of a whole lease", || {
-            let requests = requests(&cluster).into_iter();
-            checks += requests.filter(|it| *it == Api::FindCoordinator).count();
-            checks > 4
-        });
-        produce_numbers(&cluster, TOPIC, 2, 5..10);
-        reader.until_numbers(2, 10);
-        connector.commit_offsets().unwrap();
-    });
 }
 
 #[test]

@@ -10,6 +10,8 @@
 
 #[path = "../support/members/mod.rs"]
 mod members;
+#[path = "../support/runtime.rs"]
+mod runtime;
 #[path = "../scenarios/mod.rs"]
 mod scenarios;
 #[path = "../support/mod.rs"]

@@ -21,6 +21,8 @@ mod first_examples;
 mod glob_imports;
 mod keys;
 mod listing;
+#[path = "../support/runtime.rs"]
+mod runtime;
 mod signature;
 #[cfg(feature = "zstd")]
 mod stored_archive;

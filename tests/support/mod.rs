@@ -13,6 +13,7 @@
 //!
 //! Only `members` uses the crate, so the binaries of the tests include it themselves.
 //! Everything else uses only std and other crates, so that unit tests and benchmarks can include it.
+//! Each binary also declares `runtime`: the clock, threads and sockets, which the unit tests can simulate.
 //! Every process ends with its owner, even if the owner is killed.
 //! Every wait has a deadline.
 

@@ -5,6 +5,8 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::runtime::{now, sleep};
+
 /// Pause between two checks.
 pub const POLL: Duration = Duration::from_millis(10);
 
@@ -29,16 +31,16 @@ pub fn wait_until(limit: Duration, what: &str, mut condition: impl FnMut() -> bo
 /// If `limit` has passed. The message contains `what`.
 #[track_caller]
 pub fn wait_for<T>(limit: Duration, what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + limit;
+    let deadline = now() + limit;
     loop {
         if let Some(value) = attempt() {
             return value;
         }
         assert!(
-            Instant::now() < deadline,
+            now() < deadline,
             "timed out after {limit:?} waiting for {what}"
         );
-        thread::sleep(POLL);
+        sleep(POLL);
     }
 }
 

@@ -151,7 +151,7 @@ impl FetchHarness {
     }
 
     pub(super) fn take(&self, partition: usize) -> QueueEntry {
-        let deadline = Some(Instant::now() + TIMEOUT);
+        let deadline = Some(now() + TIMEOUT);
         loop {
             match self.infos[partition].queue().take(deadline) {
                 Ok(Some(entry)) => return entry,
@@ -182,8 +182,8 @@ impl FetchHarness {
     }
 
     pub(super) fn await_event(&self, is_it: impl Fn(&Event) -> bool) -> Event {
-        let deadline = Instant::now() + TIMEOUT;
-        while let Some(left) = deadline.checked_duration_since(Instant::now()) {
+        let deadline = now() + TIMEOUT;
+        while let Some(left) = deadline.checked_duration_since(now()) {
             match self.events.next_timeout(left) {
                 Some(event) if is_it(&event) => return event,
                 Some(_) => {}
@@ -220,10 +220,10 @@ impl FetchHarness {
 
     /// Waits until partitions have failed `errors` times.
     pub(super) fn await_errors(&self, errors: u64) {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = now() + TIMEOUT;
         while self.context.stats().partition_errors.get() < errors {
-            assert!(Instant::now() < deadline, "no partition fails");
-            std::thread::sleep(Duration::from_millis(1));
+            assert!(now() < deadline, "no partition fails");
+            sleep(Duration::from_millis(1));
         }
     }
 
@@ -329,7 +329,7 @@ impl ScriptedCluster {
             .all(|it| it.message_set.is_empty() && it.header.error.is_none());
         if is_empty && request.min_bytes > 0 {
             // An empty long poll.
-            std::thread::sleep(request.max_wait);
+            sleep(request.max_wait);
         }
         FetchResponse {
             partitions,

@@ -169,39 +169,42 @@ fn a_response_with_more_than_was_requested_is_an_error() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn early_empty_responses_cause_no_busy_loop() {
     // Empty responses must not cause a busy loop.
-    for throttle in [0, 1] {
-        let requests: Arc<Mutex<Vec<Instant>>> = Arc::default();
-        let log = Arc::clone(&requests);
-        let properties = [("fetch.wait.max.ms", "20")];
-        let _bench = bench_of(11, &properties, move |request| {
-            // The check for a gap adds two requests without a wait.
-            if !request.max_wait.is_zero() {
-                log.lock().push(Instant::now());
+    simulate(|| {
+        for throttle in [0, 1] {
+            let requests: Arc<Mutex<Vec<Instant>>> = Arc::default();
+            let log = Arc::clone(&requests);
+            let properties = [("fetch.wait.max.ms", "20")];
+            let _bench = bench_of(11, &properties, move |request| {
+                // The check for a gap adds two requests without a wait.
+                if !request.max_wait.is_zero() {
+                    log.lock().push(now());
+                }
+                let requested = request.partitions.iter();
+                let mut response = FetchResponse {
+                    throttle_time: Some(Duration::from_millis(throttle)),
+                    session_id: Some(7),
+                    ..FetchResponse::default()
+                };
+                if throttle == 0 {
+                    let empty = requested
+                        .map(|requested| one(requested, up_to(1000), MessageSet::default()));
+                    response.partitions = empty.flat_map(|it| it.partitions).collect();
+                }
+                response
+            });
+            let deadline = now() + TIMEOUT;
+            while requests.lock().len() < 11 {
+                assert!(now() < deadline, "it is requested no more");
+                sleep(Duration::from_millis(1));
             }
-            let requested = request.partitions.iter();
-            let mut response = FetchResponse {
-                throttle_time: Some(Duration::from_millis(throttle)),
-                session_id: Some(7),
-                ..FetchResponse::default()
-            };
-            if throttle == 0 {
-                let empty =
-                    requested.map(|requested| one(requested, up_to(1000), MessageSet::default()));
-                response.partitions = empty.flat_map(|it| it.partitions).collect();
-            }
-            response
-        });
-        let deadline = Instant::now() + TIMEOUT;
-        while requests.lock().len() < 11 {
-            assert!(Instant::now() < deadline, "it is requested no more");
-            std::thread::yield_now();
+            let requests = requests.lock().clone();
+            let took = requests[10] - requests[0];
+            assert!(took >= Duration::from_millis(150), "{took:?}");
         }
-        let requests = requests.lock().clone();
-        let took = requests[10] - requests[0];
-        assert!(took >= Duration::from_millis(150), "{took:?}");
-    }
+    });
 }
 
 #[test]

@@ -93,8 +93,9 @@ fn reports_why_a_version_cannot_carry_a_message() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn a_partition_that_failed_leaves_the_session_and_returns_to_it() {
-    repeat_after_stall(|| {
+    simulate(|| {
         for code in [
             ErrorCode::NotLeaderOrFollower,
             ErrorCode::KafkaStorageError,
@@ -112,13 +113,13 @@ fn a_partition_that_failed_leaves_the_session_and_returns_to_it() {
             assert_eq!(harness.next_chunk(1), 0);
             let mut offset = 0;
             let failed = TopicPartition::new(TOPIC, 1);
-            let deadline = Instant::now() + TIMEOUT;
+            let deadline = now() + TIMEOUT;
             while !later
                 .requests()
                 .iter()
                 .any(|it| it.forgotten.contains(&failed))
             {
-                assert!(Instant::now() < deadline, "{code}: it stays in the session");
+                assert!(now() < deadline, "{code}: it stays in the session");
                 assert_eq!(harness.next_chunk(0), offset);
                 offset += 2;
             }

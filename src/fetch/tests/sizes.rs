@@ -23,16 +23,17 @@ fn fetches_grow_during_a_backlog_and_shrink_after_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn the_partitions_of_a_stream_grow_together() {
     // The size depends on the time that the response takes.
-    repeat_after_stall(|| {
+    simulate(|| {
         let fetcher = ManualFetcher::new();
         let (first, queue) = (&fetcher.info, fetcher.info.queue());
         let second =
             PartitionTopicInfo::at(TopicPartition::new(TOPIC, 1), Arc::clone(queue), Some(0));
-        let deadline = Instant::now() + 6 * TIMEOUT;
+        let deadline = now() + 6 * TIMEOUT;
         while first.update(|it| it.size.bytes(MIB)) == MIB {
-            assert!(Instant::now() < deadline, "the size does not grow");
+            assert!(now() < deadline, "the size does not grow");
             fetcher.send(PlannedFetch::new(&[first, &second], &fetcher.context));
             queue.clear();
         }
@@ -96,7 +97,7 @@ fn a_large_fetch_does_not_change_the_largest_message() {
             Ok(Absence::Failed)
         });
         sent.unwrap();
-        match fetcher.info.queue().take(Some(Instant::now())) {
+        match fetcher.info.queue().take(Some(now())) {
             Ok(Some(QueueEntry::Messages(_))) if is_delivered => {}
             Ok(Some(QueueEntry::Halt(halt))) if !is_delivered => {
                 assert!(matches!(*halt.error, StreamError::TooLarge { .. }));
@@ -161,9 +162,9 @@ impl ManualFetcher {
 
     /// Fetches until both the last and the next request are large. A loaded machine needs more attempts.
     fn grow(&mut self) {
-        let deadline = Instant::now() + 6 * TIMEOUT;
+        let deadline = now() + 6 * TIMEOUT;
         while self.fetch() == MIB || self.info.update(|it| it.size.bytes(MIB)) == MIB {
-            assert!(Instant::now() < deadline, "the size does not grow");
+            assert!(now() < deadline, "the size does not grow");
         }
     }
 
@@ -202,7 +203,7 @@ impl ManualFetcher {
     /// Sends one request and checks the received messages. Returns the requested size.
     fn fetch(&mut self) -> i32 {
         let size = self.send(self.plan());
-        let take = || self.info.queue().take(Some(Instant::now()));
+        let take = || self.info.queue().take(Some(now()));
         while let Ok(Some(QueueEntry::Messages(chunk))) = take() {
             for message in MessageSet::from(chunk.message_set.to_vec()).messages() {
                 assert_eq!(message.unwrap().offset, self.next);
@@ -215,7 +216,7 @@ impl ManualFetcher {
 
 /// Responds late, with sets that are cut at the requested size.
 fn respond(request: &FetchRequest, log_end: i64) -> FetchResponse {
-    std::thread::sleep(Duration::from_millis(50));
+    sleep(Duration::from_millis(50));
     let partitions = request.partitions.iter().map(|requested| {
         let size = usize::try_from(requested.max_bytes).unwrap();
         let (mut set, value) = (MessageSetBuilder::new(), vec![7; VALUE_SIZE]);

@@ -16,7 +16,7 @@ fn large(offset: i64) -> MessageSet {
 
 /// Responds to a fetch. Partition 1 gets a short message every millisecond.
 fn respond(request: &FetchRequest, started: Instant) -> FetchResponse {
-    let end = i64::try_from(started.elapsed().as_millis()).unwrap();
+    let end = i64::try_from((now() - started).as_millis()).unwrap();
     let mut is_empty = true;
     let responses = request.partitions.iter().map(|requested| {
         let from = requested.fetch_offset;
@@ -31,7 +31,7 @@ fn respond(request: &FetchRequest, started: Instant) -> FetchResponse {
     });
     let partitions = responses.collect();
     if is_empty {
-        std::thread::sleep(request.max_wait);
+        sleep(request.max_wait);
     }
     FetchResponse {
         partitions,
@@ -40,14 +40,14 @@ fn respond(request: &FetchRequest, started: Instant) -> FetchResponse {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn serves_a_partition_with_large_messages_as_often_as_others() {
     // Short message sets must not always take the room first.
-    // A stall of the machine lets a turn expire.
-    repeat_after_stall(|| {
+    simulate(|| {
         for brokers in [1, 2] {
             let cluster = Arc::new(ScriptedCluster::default());
             *cluster.registration.lock() = Some(4);
-            let started = Instant::now();
+            let started = now();
             let brokers: Vec<FakeBroker> = (0..brokers)
                 .map(|_| {
                     scripted(&cluster)
@@ -70,7 +70,7 @@ fn serves_a_partition_with_large_messages_as_often_as_others() {
                 let mut others = 0;
                 while let QueueEntry::Messages(chunk) = harness.take(0) {
                     // The message takes room while the application processes it.
-                    std::thread::sleep(Duration::from_millis(1));
+                    sleep(Duration::from_millis(1));
                     if chunk.info.topic_partition().partition() == 0 {
                         break;
                     }
@@ -85,21 +85,18 @@ fn serves_a_partition_with_large_messages_as_often_as_others() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn requests_room_again_despite_a_long_backoff() {
     // An expired turn does not wake the fetcher.
-    let properties = [("refresh.leader.backoff.ms", "3600000")];
-    let harness = FetchHarness::start_with(&[Some(0)], [], &properties);
-    let _held = harness.take(0);
-    let (silent, queue) = (TopicPartition::new(TOPIC, 1), harness.infos[0].queue());
-    let room = queue.reserve_in_turn(
-        &silent,
-        true,
-        queue.max_bytes(),
-        &bounded(1).0,
-        Instant::now(),
-    );
-    assert!(room.is_err());
-    for _ in 0..20 {
-        harness.next_chunk(0);
-    }
+    simulate(|| {
+        let properties = [("refresh.leader.backoff.ms", "3600000")];
+        let harness = FetchHarness::start_with(&[Some(0)], [], &properties);
+        let _held = harness.take(0);
+        let (silent, queue) = (TopicPartition::new(TOPIC, 1), harness.infos[0].queue());
+        let room = queue.reserve_in_turn(&silent, true, queue.max_bytes(), &bounded(1).0, now());
+        assert!(room.is_err());
+        for _ in 0..20 {
+            harness.next_chunk(0);
+        }
+    });
 }

@@ -243,7 +243,7 @@ impl fmt::Debug for SyncProducer {
 #[cfg(test)]
 mod tests {
     use std::io::{Read, Write};
-    use std::net::{TcpListener, TcpStream};
+    use std::net::TcpListener;
     use std::thread;
     use std::time::Instant;
 
@@ -417,7 +417,7 @@ mod tests {
 
     #[test]
     fn never_repeats_a_request_that_may_have_been_written() {
-        type Fault = fn(&Received, &mut TcpStream) -> Then;
+        type Fault = fn(&Received, &mut crate::runtime::TcpStream) -> Then;
         // The longer timeout leaves a busy machine time to receive the request.
         let faults: [(Duration, Fault); 4] = [
             (LONG, |_, _| Then::HangUp),

@@ -2,10 +2,8 @@
 
 use std::collections::HashMap;
 use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::thread;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -13,6 +11,8 @@ use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 
 use crate::cluster::{Broker, BrokerAddress};
 use crate::protocol::{Reader, Request, RequestHeader, Response, response_frame};
+use crate::runtime::{JoinHandle, spawn};
+use crate::tests::simulation::{TcpListener, TcpStream};
 
 /// The action on the connection after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) enum Then {
     Continue,
     /// Close the connection normally.
     HangUp,
-    /// Reset the connection.
+    /// Reset the connection. A simulation only closes it.
     Reset,
 }
 
@@ -84,15 +84,14 @@ impl FakeBrokerBuilder {
     }
 
     pub(crate) fn start(self) -> FakeBroker {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-        let port = listener.local_addr().unwrap().port();
+        let (listener, port) = TcpListener::on_free_port();
         let shared = Arc::new(Shared {
             handlers: self.handlers,
             state: Mutex::default(),
         });
         let acceptor = {
             let shared = Arc::clone(&shared);
-            thread::spawn(move || accept(&listener, &shared))
+            spawn(move || accept(&listener, &shared))
         };
         FakeBroker {
             address: BrokerAddress::new("127.0.0.1", port),
@@ -197,15 +196,16 @@ pub(crate) fn await_hang_up(stream: &mut TcpStream) -> Then {
 
 fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
     let mut threads = Vec::new();
-    for stream in listener.incoming() {
-        let stream = stream.unwrap();
+    loop {
+        let (stream, _) = listener.accept().unwrap();
         let mut state = shared.state.lock();
         if state.is_closed {
             break;
         }
         state.streams.push(stream.try_clone().unwrap());
+        drop(state);
         let shared = Arc::clone(shared);
-        threads.push(thread::spawn(move || serve(stream, &shared)));
+        threads.push(spawn(move || serve(stream, &shared)));
     }
     for thread in threads {
         drop(thread.join());
@@ -220,6 +220,9 @@ fn serve(mut stream: TcpStream, shared: &Shared) {
             Then::Continue => {}
             Then::HangUp => break,
             Then::Reset => {
+                let TcpStream::Real(stream) = stream else {
+                    break;
+                };
                 SockRef::from(&stream)
                     .set_linger(Some(Duration::ZERO))
                     .unwrap();
@@ -232,11 +235,11 @@ fn serve(mut stream: TcpStream, shared: &Shared) {
 }
 
 /// Drops the broker's own handle, so that closing the stream closes the connection.
-fn forget(stream: &TcpStream, shared: &Shared) {
+fn forget(stream: &std::net::TcpStream, shared: &Shared) {
     let peer = stream.peer_addr().unwrap();
     let mut state = shared.state.lock();
     for kept in &mut state.streams {
-        if kept.peer_addr().is_ok_and(|it| it == peer) {
+        if matches!(kept, TcpStream::Real(it) if it.peer_addr().ok() == Some(peer)) {
             *kept = unconnected();
         }
     }

@@ -11,6 +11,8 @@ use crate::events::Events;
 use crate::offsets::auto_commit::AutoCommit;
 use crate::offsets::owned_partitions::OwnedPartition;
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
+use crate::runtime::{now, scope, sleep};
+use crate::tests::simulation::simulate;
 use crate::thread::Stopper;
 
 use super::*;
@@ -211,25 +213,27 @@ fn auto_commit(bench: &CommitHarness, interval: Duration) -> AutoCommit {
 #[test]
 fn regular_commits_keep_their_pause_after_a_slow_one() {
     // Kafka 0.8.2.2: a slow commit was followed by a burst of commits.
-    let bench = CommitHarness::new();
-    bench.own();
-    let interval = Duration::from_millis(20);
-    bench.interrupt(move || thread::sleep(10 * interval));
-    let timer = auto_commit(&bench, interval);
-    let times = thread::scope(|scope| {
-        scope.spawn(|| timer.run(&bench.stop.signal()));
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while bench.notebook.times.lock().len() < 6 && Instant::now() < deadline {
-            thread::yield_now();
+    simulate(|| {
+        let bench = CommitHarness::new();
+        bench.own();
+        let interval = Duration::from_millis(20);
+        bench.interrupt(move || sleep(10 * interval));
+        let timer = auto_commit(&bench, interval);
+        let times = scope(|scope| {
+            scope.spawn(|| timer.run(&bench.stop.signal()));
+            let deadline = now() + Duration::from_secs(20);
+            while bench.notebook.times.lock().len() < 6 && now() < deadline {
+                sleep(Duration::from_millis(1));
+            }
+            bench.stop.stop();
+            bench.notebook.times.lock().clone()
+        });
+        assert!(times.len() >= 6);
+        for pair in times.windows(2) {
+            let pause = pair[1].0 - pair[0].1;
+            assert_eq!(pause, interval);
         }
-        bench.stop.stop();
-        bench.notebook.times.lock().clone()
     });
-    assert!(times.len() >= 6);
-    for pair in times.windows(2) {
-        let pause = pair[1].0 - pair[0].1;
-        assert!(pause >= interval, "{pause:?}");
-    }
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! - `idle_members`: members whose fetchers send long polls
 //! - `lost_connections`: connections that are closed, or dropped in silence
 //! - `slow_networks`: distant brokers with a login
+//! - `timeouts`: tests that wait for a timeout or assert an elapsed time
 
 mod connections;
 mod harness;
@@ -12,3 +13,4 @@ mod idle_members;
 mod lost_connections;
 #[cfg(feature = "security")]
 mod slow_networks;
+mod timeouts;

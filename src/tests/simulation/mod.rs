@@ -6,20 +6,20 @@
 //! - `scheduler`: the clock, the waits, and the choice of the next thread
 //! - `primitives`: the locks, atomics and threads of `sync`, each a point where the thread can change
 //! - `sockets`, `wire`: the sockets of `sync`, and the bytes between two of them
+//! - `runtime`: the clock, threads and sockets of test code
 //! - `network`: names, distance and faults
 //! - `simulated_cluster`: an embedded cluster in that network
 
-#[cfg(feature = "embedded")]
 mod network;
 mod primitives;
+pub(crate) mod runtime;
 mod scheduler;
 #[cfg(feature = "embedded")]
 mod simulated_cluster;
-#[cfg(feature = "embedded")]
 mod sockets;
-#[cfg(feature = "embedded")]
 mod wire;
 
+pub(crate) use network::simulate;
 pub(crate) use primitives::{
     AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, RawThread,
     receive, receive_or_stop,
@@ -28,10 +28,10 @@ pub(crate) use scheduler::{
     alone, explore, interrupt_after, now, random, sleep, spawn, switch, thread_id, wait_for,
 };
 pub(crate) use shuttle::thread::JoinHandle;
+pub(crate) use sockets::{TcpListener, TcpStream};
 #[cfg(feature = "embedded")]
 pub(crate) use {
-    network::{FOREVER, NetworkFault, Route, in_network, network, simulate, simulate_seed},
+    network::{FOREVER, NetworkFault, Route, in_network, network, simulate_seed},
     scheduler::{host, set_host, sleep_until},
     simulated_cluster::{RequestTap, SimulatedCluster, set_tap, tap},
-    sockets::{TcpListener, TcpStream},
 };

@@ -2,6 +2,8 @@
 //!
 //! Every address leads to the same machine, so the port selects the server. Each client thread belongs to a [`host`].
 
+#![cfg_attr(not(feature = "embedded"), allow(dead_code))]
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -36,6 +38,8 @@ pub(crate) struct Network {
     pub(crate) round_trip: Duration,
     /// `max.connections.per.ip`. A server closes further connections of a host at once.
     pub(crate) limit: Option<usize>,
+    /// Whether delayed packets still arrive after their sender has closed the connection, as through a proxy.
+    pub(crate) has_proxy: bool,
     /// The addresses that have worked, for each host.
     pub(crate) ranks: BTreeMap<usize, Ranks>,
     pub(super) listeners: BTreeMap<u16, Weak<Backlog>>,

@@ -1,14 +1,16 @@
 //! The sockets of `sync` in tests. In a simulation, they use its network.
 
+#![cfg_attr(not(feature = "embedded"), allow(dead_code))]
+
 use std::io::{self, Read, Write};
-use std::net::{self, Shutdown, SocketAddr};
+use std::net::{self, Shutdown, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use socket2::Socket;
 
-use crate::tests::simulation::network::{Backlog, dial, in_network, network};
+use crate::tests::simulation::network::{Backlog, FOREVER, dial, in_network, network};
 use crate::tests::simulation::scheduler::{host, now, set_host, sleep_while};
 use crate::tests::simulation::wire::{CLIENT, SERVER, Wire};
 
@@ -54,6 +56,14 @@ impl TcpStream {
             Some(delivered) => delivered.map(|()| Self::at(wire, CLIENT)),
             None => net::TcpStream::connect_timeout(target, timeout).map(Self::Real),
         }
+    }
+
+    /// Connects a client of the test itself, which meets no fault either.
+    pub(crate) fn connect(target: impl ToSocketAddrs) -> io::Result<Self> {
+        if in_network(|_| ()).is_none() {
+            return net::TcpStream::connect(target).map(Self::Real);
+        }
+        Self::connect_timeout(&target.to_socket_addrs()?.next().unwrap(), Duration::ZERO)
     }
 
     pub(crate) fn try_clone(&self) -> io::Result<Self> {
@@ -150,6 +160,16 @@ impl Write for &TcpStream {
     }
 }
 
+impl Write for TcpStream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        (&*self).write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 impl From<Socket> for TcpStream {
     fn from(socket: Socket) -> Self {
         Self::Real(socket.into())
@@ -159,8 +179,12 @@ impl From<Socket> for TcpStream {
 impl MemorySocket {
     fn close(&self) {
         in_network(|it| {
-            self.wire
-                .close(self.end, it.arrival(&self.wire), it.round_trip / 2)
+            let latency = if it.has_proxy {
+                FOREVER
+            } else {
+                it.round_trip / 2
+            };
+            self.wire.close(self.end, it.arrival(&self.wire), latency);
         });
     }
 }
@@ -172,6 +196,16 @@ impl Drop for MemorySocket {
 }
 
 impl TcpListener {
+    /// Listens on a free loopback port, and returns that too.
+    pub(crate) fn on_free_port() -> (Self, u16) {
+        if let Some(port) = in_network(|it| it.reserve(0).port()) {
+            return (Self::in_memory(port).unwrap(), port);
+        }
+        let listener = net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
+        let port = listener.local_addr().unwrap().port();
+        (Self::Real(listener), port)
+    }
+
     /// Listens in the simulated network. Returns `None` if the sockets are real.
     pub(crate) fn in_memory(port: u16) -> Option<Self> {
         let backlog = Arc::default();

@@ -108,6 +108,8 @@ pub(crate) struct Server {
     has_changed: bool,
     /// The client of the last request.
     pub(crate) last_peer: usize,
+    /// The delay of each pipeline of requests.
+    pub(crate) round_trip: Duration,
 }
 
 /// The connection of one client.
@@ -169,6 +171,7 @@ impl MemoryZooKeeper {
             cut_short: Vec::new(),
             has_changed: false,
             last_peer: 0,
+            round_trip: Duration::ZERO,
         };
         Arc::new(Self {
             server: Mutex::new(server),
@@ -634,6 +637,10 @@ impl Link for MemoryLink {
 
     fn send(self: Arc<Self>, pipeline: Pipeline) {
         let zookeeper = self.zookeeper.upgrade().unwrap();
+        let round_trip = zookeeper.server.lock().round_trip;
+        if !round_trip.is_zero() {
+            sleep(round_trip);
+        }
         for (index, (_, request)) in pipeline.requests.iter().enumerate() {
             switch();
             let fault = zookeeper.server.lock().peers[self.peer].spring_trap(request);

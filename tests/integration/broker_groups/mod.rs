@@ -1,16 +1,15 @@
 //! Groups that a broker coordinates.
 
-mod faults;
+mod denied_topics;
 mod names;
 mod offset_expiry;
-mod pending_offsets;
 mod rebalances;
-mod replaced_coordinators;
 mod transactions;
 
-use kafka_zk_consumer::embedded::{Api, BrokerVersion, ClusterBuilder, EmbeddedCluster};
+use kafka_zk_consumer::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use kafka_zk_consumer::{ConsumerConnector, Error};
 
+use crate::members::one_coordinator::*;
 use crate::members::*;
 use crate::scenarios::{broker_groups, for_broker_groups, leaving_zookeeper};
 use crate::support::*;
@@ -52,28 +51,4 @@ fn rejects_brokers_before_2_4() {
         let cure = "use zookeeper.connect (--zookeeper)";
         assert!(error.to_string().contains(cure), "{error}");
     }
-}
-
-/// Broker 0 coordinates all groups.
-fn kafka_4() -> ClusterBuilder {
-    quick_cluster()
-        .version(BrokerVersion::V4_4)
-        .offsets_topic(1, 1)
-}
-
-/// Takes the requests of a client that are of one of these types.
-fn requests(cluster: &EmbeddedCluster, client: &str, apis: &[Api]) -> Vec<Api> {
-    let all = cluster.take_requests().into_iter();
-    all.filter(|(api, id)| id == client && apis.contains(api))
-        .map(|(api, _)| api)
-        .collect()
-}
-
-#[track_caller]
-fn wait_for_requests(cluster: &EmbeddedCluster, client: &str, api: Api, count: usize) {
-    let mut seen = 0;
-    wait_until(LIMIT, &format!("{count} {api:?} of {client}"), || {
-        seen += requests(cluster, client, &[api]).len();
-        seen >= count
-    });
 }

@@ -1,7 +1,6 @@
-//! What happens when brokers fail, move, change or store damaged messages?
+//! What happens when brokers fail, move or change?
 
 mod advertised_addresses;
-mod bad_messages;
 mod connections;
 mod failing_brokers;
 mod isolated_broker;
@@ -10,6 +9,5 @@ mod later_versions;
 mod log_identity;
 mod new_leaders;
 mod other_clusters;
-mod quotas;
 mod second_broker;
 mod truncated_logs;

@@ -5,9 +5,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{
-    ConnectorState, ConsumerConnector, Error, Event, Events, MessageStream, TopicFilter,
-};
+use kafka_zk_consumer::{ConsumerConnector, Error, Event, Events, MessageStream, TopicFilter};
 
 use crate::members::*;
 use crate::support::*;
@@ -113,38 +111,6 @@ fn other_topics_cause_no_rebalance() {
     cluster.create_topic("bills", 1, 1).unwrap();
     assert_quiet(&events);
     assert_eq!(connector.stats().rebalances, settled);
-}
-
-#[test]
-fn consumes_while_topics_are_created_continuously() {
-    // With thousands of partitions, each new topic caused another rebalance before the leaders were known, so hardly
-    // any messages were consumed.
-    let cluster = quick_cluster().start().unwrap();
-    let connector = connect(steady_config(&cluster, "g"));
-    let _streams = by_whitelist(&connector, "t-.*", 1);
-    cluster.zookeeper().delay(Duration::from_millis(40));
-    let (mut consuming, mut all, mut topics) = (0, 0, 0);
-    let mut last_topic = Instant::now();
-    for number in 0..1000 {
-        cluster.create_topic(&format!("t-{number}"), 1, 1).unwrap();
-        let next_topic = last_topic + Duration::from_millis(50);
-        wait_until(LIMIT, "the time for the next topic", || {
-            let is_consuming = matches!(connector.state(), ConnectorState::Consuming { .. });
-            consuming += usize::from(is_consuming);
-            all += 1;
-            Instant::now() >= next_topic
-        });
-        topics += 1;
-        // A stall of the machine uses up the member's pause between two rebalances, so measure again.
-        if last_topic.elapsed() > Duration::from_secs(2) {
-            (consuming, all, topics) = (0, 0, 0);
-        } else if topics == 160 {
-            break;
-        }
-        last_topic = Instant::now();
-    }
-    assert!(consuming > all / 2, "{consuming} of {all} times");
-    cluster.zookeeper().delay(Duration::ZERO);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A server goes silent just before a shutdown.
 
-use kafka_zk_consumer::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
+use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder, Event};
 
 use crate::members::*;
@@ -34,28 +34,6 @@ fn failed_last_commit_names_zookeeper() {
         format!("ZooKeeper {list} did not respond within the time limit of the shutdown");
     let failure = shut_down_after(config, || servers.iter().for_each(|it| it.stall(true)));
     assert_eq!(failure, Some(expected));
-}
-
-#[test]
-fn failed_last_commit_names_the_coordinator() {
-    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
-        let cluster = quick_cluster().version(version);
-        let cluster = cluster.topic(TOPIC, 1, 1).start().unwrap();
-        cluster.produce(TOPIC, 0, ["a"]).unwrap();
-        let config = match version {
-            BrokerVersion::V4_4 => broker_config(&cluster.servers(), GROUP),
-            _ => config_in_kafka(&cluster.connect_string(), GROUP),
-        };
-        let config = config
-            .session_timeout(STEADY)
-            .zookeeper_session_timeout(STEADY)
-            .offsets_channel_socket_timeout(STEADY);
-        let silence = || cluster.disturb(0, ConnectionFault::Silence).unwrap();
-        assert_eq!(
-            shut_down_after(config, silence).unwrap(),
-            "the group's coordinator did not respond within the time limit of the shutdown"
-        );
-    }
 }
 
 /// Returns three addresses of the cluster's ZooKeeper, and a configuration with them.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{
     ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, Event, Events, ListenerResult,
-    MessageStream, OffsetsStorage, RebalanceListener, TopicPartition,
+    MessageStream, RebalanceListener, TopicPartition,
 };
 
 use crate::members::*;
@@ -136,39 +136,6 @@ fn next_owner_starts_at_the_commit_of_on_revoke() {
 }
 
 #[test]
-fn slow_listener_can_commit_during_a_shutdown() {
-    // The shutdown cancelled the commits of the listener.
-    for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
-        let cluster = cluster_with_orders(2, 10);
-        let settings = steady_config(&cluster, "g").offsets_storage(storage);
-        let settings = settings.auto_commit_enable(false);
-        let first = connect(settings.clone().consumer_id("a"));
-        let (mut recorder, _) = Recorder::new();
-        let (sender, outcome) = mpsc::channel();
-        recorder.on_revoke = Box::new(move |connector, _| {
-            let leaving = connector.clone();
-            let leaving = std::thread::spawn(move || leaving.shutdown());
-            // Longer than a shutdown waits for ZooKeeper.
-            std::thread::sleep(Duration::from_millis(2500));
-            sender.send((connector.commit_offsets(), leaving))?;
-            Ok(())
-        });
-        first.set_rebalance_listener(recorder).unwrap();
-        let by_first = Reader::start(streams(&first, "orders", 1));
-        by_first.until_numbers(2, 10);
-        wait_until(LIMIT, "all messages to be consumed", || {
-            let partitions = first.stats().partitions;
-            partitions.iter().all(|it| it.consumed == Some(10))
-        });
-        let second = connect(settings.consumer_id("b"));
-        let _by_second = Reader::start(streams(&second, "orders", 1));
-        let (committed, leaving) = outcome.recv_timeout(Duration::from_secs(30)).unwrap();
-        assert_eq!(committed.unwrap(), [(orders(0), 10), (orders(1), 10)]);
-        leaving.join().unwrap();
-    }
-}
-
-#[test]
 fn error_in_on_revoke_prevents_the_last_commit() {
     let (message, _) = first_after_revoke(true, Box::new(|_, _| Ok(())));
     assert_eq!(message, numbered(1, 10));
@@ -204,23 +171,6 @@ fn does_not_commit_partitions_of_an_expired_session() {
     assert_eq!(names(&calls), ["on_assign", "on_lost", "on_assign"]);
     assert_eq!(calls.lock().unwrap()[1].1, "rebalance");
     assert_eq!(stored(&cluster, 0), Some(0));
-}
-
-#[test]
-fn calls_on_lost_if_the_session_expires_during_shutdown() {
-    let cluster = cluster_with_orders(1, 1);
-    let settings = steady_config(&cluster, "g").zookeeper_session_timeout(SHORT_SESSION);
-    let connector = connect(settings.drain_timeout(LIMIT));
-    let (recorder, calls) = Recorder::new();
-    connector.set_rebalance_listener(recorder).unwrap();
-    let mut stream = only_stream(&connector, "orders");
-    // The shutdown waits for this message until the lease ends.
-    next(&mut stream).unwrap();
-    cluster.zookeeper().stop();
-    std::thread::spawn(move || connector.shutdown())
-        .join()
-        .unwrap();
-    assert_eq!(names(&calls), ["on_assign", "on_lost"]);
 }
 
 /// Calls every method that a listener may or may not use.

@@ -3,7 +3,6 @@
 mod assignments;
 mod filters;
 mod handles;
-mod in_flight;
 mod isolated_server;
 mod killed_pools;
 mod last_commits;

@@ -1,41 +1,12 @@
 //! Members of one group, and their ZooKeeper sessions.
 
-use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::sync::mpsc;
 
 use kafka_zk_consumer::embedded::CreateMode;
-use kafka_zk_consumer::{ConsumerConnector, Error, Event, TopicFilter};
+use kafka_zk_consumer::{ConsumerConnector, Event};
 
 use crate::members::*;
 use crate::support::*;
-
-#[test]
-fn failed_start_returns_and_can_be_retried() {
-    // The failed start waited forever for the auto-commit thread.
-    let cluster = quick_cluster().topic("orders", 2, 1).start().unwrap();
-    let other = cluster.zookeeper().local_session();
-    let taken = "/consumers/g/owners/orders/1";
-    other
-        .create_with_parents(taken, b"g_stranger-0", CreateMode::Ephemeral)
-        .unwrap();
-    let builder = steady_config(&cluster, "g")
-        .zookeeper_session_timeout(SHORT_SESSION)
-        .auto_commit_enable(true);
-    let connector = Arc::new(connect(builder));
-    let (sender, receiver) = mpsc::channel();
-    let starting = Arc::clone(&connector);
-    std::thread::spawn(move || sender.send(starting.create_message_streams([("orders", 1)])));
-    let outcome = receiver.recv_timeout(LIMIT);
-    match outcome.expect("the start to return") {
-        Err(Error::RebalanceFailed { .. }) => (),
-        other => panic!("{:?}", other.map(|streams| streams.len())),
-    }
-    other.close();
-    produce_numbers(&cluster, "orders", 2, 0..10);
-    let reading = Reader::start(streams(&connector, "orders", 1));
-    reading.until_numbers(2, 10);
-    reading.assert_once_in_order(2, 10);
-}
 
 #[test]
 fn shutdown_returns_while_partitions_are_added() {
@@ -50,26 +21,6 @@ fn shutdown_returns_while_partitions_are_added() {
                 .unwrap();
         }
         assert_shuts_down(connector);
-    }
-}
-
-#[test]
-fn shutdown_returns_while_a_filter_reads_topics() {
-    // KAFKA-4409: a shutdown deadlocked with a change of topics.
-    let cluster = quick_cluster().topic("orders-0", 1, 1).start().unwrap();
-    let delay = Duration::from_millis(60);
-    for round in 0..10_u32 {
-        let connector = connect(steady_config(&cluster, "g"));
-        let filter = TopicFilter::whitelist("orders-.*").unwrap();
-        let streams = connector.create_message_streams_by_filter(&filter, 1);
-        let _reading = Reader::start(streams.unwrap());
-        cluster.zookeeper().delay(delay);
-        let topic = format!("orders-{}", round + 1);
-        cluster.create_topic(&topic, 1, 1).unwrap();
-        // Covers shutdowns before the event, while the topics are read, and after that.
-        std::thread::sleep(delay / 3 * round);
-        assert_shuts_down(connector);
-        cluster.zookeeper().delay(Duration::ZERO);
     }
 }
 

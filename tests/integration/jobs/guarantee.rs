@@ -1,8 +1,8 @@
 //! A stream ends without an error only when the group has committed everything.
 
-use kafka_zk_consumer::IncompleteReason::{CommitFailed, OtherMember, ShutDown, Stalled};
+use kafka_zk_consumer::IncompleteReason::ShutDown;
 use kafka_zk_consumer::embedded::{Api, ResponseFault};
-use kafka_zk_consumer::{AutoOffsetReset, ConsumedOn, ErrorCode, Event};
+use kafka_zk_consumer::{AutoOffsetReset, ErrorCode, Event};
 
 use super::*;
 
@@ -24,16 +24,6 @@ fn waits_for_a_slow_worker_and_takes_over_its_share() {
         assert_eq!((reader.all_values().len(), reader.errors()), (17, vec![]));
         assert_eq!(cluster.committed(), [Some(10); 2]);
         assert_eq!(fast.stats().remaining, Some(0));
-    });
-}
-
-#[test]
-fn fails_if_another_member_makes_no_progress() {
-    in_both_modes(2, 10, |cluster| {
-        let [(_, stream), (stuck, _unread)] = cluster.pair(cluster.config().stop_wait(SHORT_WAIT));
-        let short = stuck.owned_partitions()[0].partition();
-        let reader = Reader::read_to_the_end([stream]);
-        assert!(incomplete(&reader).contains(&(short, OtherMember)));
     });
 }
 
@@ -81,16 +71,6 @@ fn one_thread_reads_several_streams_in_turn() {
 }
 
 #[test]
-fn the_partitions_of_a_dropped_stream_are_incomplete() {
-    in_both_modes(2, 5, |cluster| {
-        let connector = connect(cluster.config().stop_wait(SHORT_WAIT));
-        let mut streams = streams(&connector, TOPIC, 2);
-        streams.truncate(1);
-        assert!(incomplete(&Reader::read_to_the_end(streams)).contains(&(1, Stalled)));
-    });
-}
-
-#[test]
 fn a_shutdown_reports_the_partitions_of_other_workers_too() {
     in_both_modes(2, 10, |cluster| {
         let [(connector, stream), _other] = cluster.pair(cluster.config());
@@ -98,24 +78,6 @@ fn a_shutdown_reports_the_partitions_of_other_workers_too() {
         let reader = Reader::read_to_the_end([stream]);
         assert_eq!(incomplete(&reader), [(0, ShutDown), (1, ShutDown)]);
     });
-}
-
-#[test]
-fn a_refused_last_commit_is_incomplete() {
-    let cluster = cluster_with_orders(1, 5);
-    let path = offset_path("g", TOPIC, 0);
-    // A folder of another session cannot have children.
-    let shell = cluster.shell();
-    shell.put("/consumers/g/offsets", "").unwrap();
-    shell
-        .create_ephemeral(path.trim_end_matches("/0"), "")
-        .unwrap();
-    let config = steady_config(&cluster, "g").stop_at_end(true);
-    let (_, mut stream) = worker(config.stop_wait(SHORT_WAIT));
-    take(&mut stream, 5);
-    let reader = Reader::read_to_the_end([stream]);
-    assert_eq!(incomplete(&reader), [(0, CommitFailed)]);
-    assert!(reader.errors()[0].to_string().contains(&path));
 }
 
 #[test]
@@ -158,47 +120,6 @@ fn the_commit_of_a_finished_partition_omits_the_others() {
 }
 
 #[test]
-fn a_slow_application_does_not_start_the_timer() {
-    repeat_after_stall(|| {
-        let cluster = cluster_with_orders(1, 2);
-        let config = steady_config(&cluster, "g")
-            .stop_at_end(true)
-            .stop_wait(SHORT_WAIT);
-        for message in worker(config.consumed_on(ConsumedOn::Return)).1 {
-            message.unwrap();
-            std::thread::sleep(SHORT_WAIT + SHORT_WAIT / 2);
-        }
-        assert_eq!(stored(&cluster, 0), Some(2));
-    });
-}
-
-#[test]
-fn a_missing_acknowledgement_ends_at_an_explicit_limit() {
-    let cluster = cluster_with_orders(1, 2);
-    let config = steady_config(&cluster, "g")
-        .stop_at_end(true)
-        .stop_wait(SHORT_WAIT);
-    let (_, mut stream) = worker(config.consumed_on(ConsumedOn::Ack));
-    let _held = [next(&mut stream).unwrap(), next(&mut stream).unwrap()];
-    let error = next(&mut stream).unwrap_err();
-    assert_eq!(error.incomplete_reason(), Some(Stalled));
-    assert!(error.to_string().contains("not acknowledged"), "{error}");
-}
-
-#[test]
-fn a_job_without_brokers_fails_after_the_wait() {
-    let cluster = cluster_with_orders(2, 2);
-    cluster.stop(0).unwrap();
-    let (_, stream) = worker(
-        steady_config(&cluster, "g")
-            .stop_at_end(true)
-            .stop_wait(SHORT_WAIT),
-    );
-    let reader = Reader::read_to_the_end([stream]);
-    assert_eq!(incomplete(&reader), [(0, Stalled), (1, Stalled)]);
-}
-
-#[test]
 fn an_expired_offset_continues_at_the_start_of_the_log() {
     in_both_modes(1, 10, |cluster| {
         let connector = connect(cluster.config().auto_offset_reset(AutoOffsetReset::Largest));
@@ -210,24 +131,6 @@ fn an_expired_offset_continues_at_the_start_of_the_log() {
         assert!(events_so_far(&connector).any(is_reset));
         assert_eq!(connector.ranges_read(), [(orders(0), 6..10)]);
     });
-}
-
-#[test]
-fn a_leader_that_is_cut_off_does_not_set_the_end() {
-    let cluster = quick_cluster().version(BrokerVersion::V4_4).brokers(2);
-    let cluster = cluster.start().unwrap();
-    cluster.create_assigned_topic(TOPIC, &[vec![0, 1]]).unwrap();
-    produce_numbers(&cluster, TOPIC, 1, 0..5);
-    // These connectors know both brokers, and each chooses one at random.
-    let config = || broker_config(&cluster.servers(), "g").stop_at_end(true);
-    let connectors = [(); 10]
-        .map(|()| ConsumerConnector::connect_without_group(config().build().unwrap()).unwrap());
-    cluster.set_isolated(0, true).unwrap();
-    produce_numbers(&cluster, TOPIC, 1, 5..8);
-    for connector in connectors {
-        let streams = connector.create_message_streams_for([orders(0)], 1);
-        assert_eq!(read_all(streams.unwrap()).all_values(), values(0, 0..8));
-    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A job reports messages that it cannot read any more.
 
 use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::IncompleteReason::{MissingMessages, OtherMember};
+use kafka_zk_consumer::IncompleteReason::MissingMessages;
 
 use super::*;
 
@@ -89,17 +89,6 @@ fn no_commit_passes_messages_that_expire_during_the_job() {
 }
 
 #[test]
-fn deleted_messages_of_another_member_are_no_markers() {
-    in_both_modes(2, 10, |cluster| {
-        let [(_, stream), (other, _unread)] = cluster.pair(cluster.config().stop_wait(SHORT_WAIT));
-        let short = other.owned_partitions()[0].partition();
-        cluster.servers.set_log_start(TOPIC, short, 10).unwrap();
-        let reader = Reader::read_to_the_end([stream]);
-        assert!(incomplete(&reader).contains(&(short, OtherMember)));
-    });
-}
-
-#[test]
 fn a_seek_to_an_expired_offset_is_a_loss() {
     in_both_modes(1, 10, |cluster| {
         cluster.servers.set_log_start(TOPIC, 0, 6).unwrap();
@@ -110,24 +99,6 @@ fn a_seek_to_an_expired_offset_is_a_loss() {
         assert_eq!(reader.all_values(), values(0, 6..10));
         assert_eq!(incomplete(&reader), [(0, MissingMessages)]);
         assert!(reader.errors()[0].to_string().contains("offsets 2 to 5"));
-    });
-}
-
-#[test]
-fn an_emptied_log_of_another_member_needs_its_commit() {
-    in_both_modes(2, 10, |cluster| {
-        commit(cluster, [2, 2]);
-        for partition in 0..2 {
-            cluster.servers.set_log_start(TOPIC, partition, 10).unwrap();
-        }
-        let _member = worker(
-            cluster
-                .config()
-                .stop_at_end(false)
-                .auto_commit_enable(false),
-        );
-        let reader = Reader::read_to_the_end([worker(cluster.config().stop_wait(SHORT_WAIT)).1]);
-        assert_ne!(incomplete(&reader), []);
     });
 }
 

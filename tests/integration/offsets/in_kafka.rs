@@ -2,13 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_zk_consumer::embedded::{
-    Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster, ResponseFault,
+    Api, BrokerVersion, ClusterBuilder, EmbeddedCluster, ResponseFault,
 };
 use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, Event, OffsetsStorage,
+    ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, OffsetsStorage,
 };
 
 use crate::members::*;
@@ -80,29 +80,6 @@ fn commits_survive_the_death_of_each_coordinator() {
     for (group, last) in groups {
         let first = read_some(in_kafka(&cluster).group_id(&group), 1);
         assert_eq!(first, last.into_inner(), "of {group}");
-    }
-}
-
-#[test]
-fn loading_coordinator_causes_no_reset() {
-    // Kafka 0.8.2.2: an error of the coordinator was read as a missing offset.
-    // Kafka 0.8.2.2: a rebalance failed while the coordinator moved.
-    for version in VERSIONS {
-        let cluster = cluster(2)
-            .version(version)
-            .offsets_load_time(Duration::from_millis(700))
-            .start()
-            .unwrap();
-        produce_numbers(&cluster, "orders", 1, 0..10);
-        for round in 0..3 {
-            let connector = connect(in_kafka(&cluster));
-            assert_eq!(read_some_of(&connector, 2), 2 * round);
-            let failed = events_so_far(&connector)
-                .find(|event| matches!(event, Event::RebalanceAttemptFailed { .. }));
-            assert_eq!(failed, None, "in round {round} of {version}");
-            let other = 1 - coordinator(&cluster);
-            cluster.move_leader("__consumer_offsets", 0, other).unwrap();
-        }
     }
 }
 
@@ -260,70 +237,6 @@ fn retries_explicit_commits_but_not_those_of_the_timer() {
     assert_eq!(read_some(in_kafka(&cluster), 1), 4);
 }
 
-#[test]
-fn shutdown_does_not_wait_for_a_coordinator() {
-    // Kafka 0.8.2.2: the search for the coordinator never ended.
-    let cluster = cluster(1).start().unwrap();
-    produce_numbers(&cluster, "orders", 1, 0..10);
-    let no_coordinator = ResponseFault::Error(ErrorCode::CoordinatorNotAvailable);
-    cluster
-        .spoil_response(0, Api::FindCoordinator, no_coordinator)
-        .unwrap();
-    let connector = connect(in_kafka(&cluster).offsets_channel_backoff(LONG));
-    let offsets = [(orders(0), 1)];
-    thread::scope(|scope| {
-        let commit = scope.spawn(|| connector.commit_offsets_for(offsets));
-        wait_until(LIMIT, "a pause between two requests", || {
-            cluster.responses_to_spoil(0).unwrap() == 0
-        });
-        connector.shutdown();
-        let ended = commit.join().unwrap().unwrap_err();
-        assert!(
-            matches!(ended, Error::Closed | Error::Coordinator { .. }),
-            "{ended}"
-        );
-    });
-
-    let connector = connect(
-        in_kafka(&cluster)
-            .auto_commit_enable(true)
-            .auto_commit_interval(LONG),
-    );
-    let mut stream = only_stream(&connector, "orders");
-    next(&mut stream).unwrap();
-    consume(&mut stream);
-    cluster.disturb(0, ConnectionFault::Silence).unwrap();
-    let begun = Instant::now();
-    connector.shutdown();
-    assert!(begun.elapsed() < Duration::from_secs(20));
-}
-
-#[test]
-fn commit_waits_no_longer_than_the_ownership_lease() {
-    let cluster = cluster(1).start().unwrap();
-    produce_numbers(&cluster, "orders", 1, 0..10);
-    let connector = connect(
-        in_kafka(&cluster)
-            .offsets_channel_socket_timeout(LONG)
-            .zookeeper_session_timeout(SHORT_SESSION),
-    );
-    let mut stream = only_stream(&connector, "orders");
-    next(&mut stream).unwrap();
-    consume(&mut stream);
-    cluster.disturb(0, ConnectionFault::Silence).unwrap();
-    thread::scope(|scope| {
-        let commit = scope.spawn(|| connector.commit_offsets());
-        cluster.zookeeper().silence(true);
-        // No partitions remain to be committed after the revocation.
-        assert_eq!(commit.join().unwrap().unwrap_or_default(), []);
-    });
-    wait_until(LIMIT, "the release of the partitions", || {
-        connector.owned_partitions().is_empty()
-    });
-    cluster.zookeeper().silence(false);
-    cluster.heal(0).unwrap();
-}
-
 /// Creates `orders` and the offsets topic with one partition each.
 fn cluster(brokers: i32) -> ClusterBuilder {
     let replicas = usize::try_from(brokers).unwrap();
@@ -344,12 +257,6 @@ fn dual(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
         .offsets_channel_backoff(Duration::from_millis(100))
         .offsets_commit_max_retries(50)
         .auto_commit_enable(false)
-}
-
-fn coordinator(cluster: &EmbeddedCluster) -> i32 {
-    let description = cluster.describe();
-    let offsets = description.partition("__consumer_offsets", 0);
-    offsets.unwrap().leader.expect("a coordinator")
 }
 
 /// Reads `count` messages, commits and leaves. Returns the first offset.

@@ -1,26 +1,12 @@
 //! Offsets stored in ZooKeeper.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use kafka_zk_consumer::embedded::{ConnectionFault, CreateMode};
+use kafka_zk_consumer::embedded::CreateMode;
 use kafka_zk_consumer::{AutoOffsetReset, Error, Event};
 
 use crate::members::*;
 use crate::support::*;
-
-#[test]
-fn does_not_store_an_unknown_position() {
-    // Kafka 0.8.2.2: -1 was stored as an offset.
-    let cluster = quick_cluster().topic("orders", 2, 1).start().unwrap();
-    cluster.disturb(0, ConnectionFault::Silence).unwrap();
-    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(true));
-    let _streams = streams(&connector, "orders", 1);
-    assert_eq!(connector.owned_partitions().len(), 2);
-    assert_eq!(connector.commit_offsets().unwrap(), []);
-    connector.shutdown();
-    assert_eq!(stored(&cluster, 0), None);
-    assert_eq!(stored(&cluster, 1), None);
-}
 
 #[test]
 fn stores_first_positions_immediately() {
@@ -35,31 +21,6 @@ fn stores_first_positions_immediately() {
     wait_until(LIMIT, "both stored positions", || {
         [0, 1].map(|partition| stored(&cluster, partition)) == [Some(10); 2]
     });
-}
-
-#[test]
-fn failed_commit_returns_an_error() {
-    // Kafka 0.8.2.2: a failed commit was only logged.
-    let cluster = cluster_with_orders(1, 5);
-    let by_hand = steady_config(&cluster, "g")
-        .auto_commit_enable(false)
-        .zookeeper_session_timeout(SHORT_SESSION)
-        .offsets_commit_max_retries(0);
-    let connector = connect(by_hand);
-    let mut stream = only_stream(&connector, "orders");
-    next(&mut stream).unwrap();
-    consume(&mut stream);
-    cluster.zookeeper().stop();
-    let begun = Instant::now();
-    connector.commit_offsets().unwrap_err();
-    assert!(begun.elapsed() < Duration::from_secs(20));
-    cluster.zookeeper().restart().unwrap();
-    assert_eq!(stored(&cluster, 0), None);
-    wait_until(LIMIT, "a successful commit", || {
-        let _ = stream.next_batch(Duration::ZERO);
-        stream.commit().is_ok_and(|all| !all.is_empty())
-    });
-    assert!(stored(&cluster, 0).is_some());
 }
 
 #[test]

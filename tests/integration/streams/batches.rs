@@ -1,7 +1,6 @@
 //! Streams of several topics, and their batches.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{BatchLimits, Message, MessageStream, TopicFilter};
 
@@ -29,27 +28,6 @@ fn read(stream: &mut MessageStream, count: usize) -> Values {
         }
     }
     values
-}
-
-#[test]
-fn one_stream_reads_several_topics_in_order() {
-    let cluster = quick_cluster()
-        .brokers(2)
-        .topic("orders", 3, 1)
-        .topic("payments", 2, 1)
-        .start()
-        .unwrap();
-    produce_numbers(&cluster, "orders", 3, 0..100);
-    produce_numbers(&cluster, "payments", 2, 0..100);
-    let connector = connect(steady_config(&cluster, "g"));
-    let topics = vec!["orders", "payments"];
-    let mut stream = connector.create_message_stream(topics).unwrap();
-    let seen = read(&mut stream, 500);
-    assert_eq!(seen.len(), 5);
-    for ((_, partition), seen) in seen {
-        assert_eq!(seen, values(partition, 0..100));
-    }
-    assert_silent(&mut stream);
 }
 
 #[test]
@@ -112,41 +90,6 @@ fn fetches_while_the_application_processes_a_batch() {
 }
 
 #[test]
-fn seeks_and_pauses_apply_to_the_next_batch() {
-    let cluster = quick_cluster()
-        .topic("orders", 1, 1)
-        .topic("payments", 1, 1)
-        .start()
-        .unwrap();
-    produce_numbers(&cluster, "orders", 1, 0..20);
-    produce_numbers(&cluster, "payments", 1, 0..20);
-    let connector = connect(steady_config(&cluster, "g").max_poll_records(5));
-    let topics = ["orders", "payments"];
-    let mut stream = connector.create_message_stream(topics).unwrap();
-    connector.pause(&[orders(0)]).unwrap();
-    let of = |topic: &str| (topic.to_owned(), 0);
-    let expected = BTreeMap::from([(of("payments"), values(0, 0..20))]);
-    assert_eq!(read(&mut stream, 20), expected);
-    assert_silent(&mut stream);
-    // A seek and a resume must wake a waiting batch.
-    std::thread::scope(|scope| {
-        let reading = scope.spawn(|| read(&mut stream, 8));
-        connector.seek(&orders(0), 12).unwrap();
-        connector.resume(&[orders(0)]).unwrap();
-        let expected = BTreeMap::from([(of("orders"), values(0, 12..20))]);
-        assert_eq!(reading.join().unwrap(), expected);
-    });
-    // Seek to a fetched message.
-    connector.seek(&orders(0), 0).unwrap();
-    assert_eq!(read(&mut stream, 5)[&of("orders")], values(0, 0..5));
-    connector.pause(&[orders(0)]).unwrap();
-    assert_silent(&mut stream);
-    assert_eq!(connector.stats().partitions[0].consumed, Some(5));
-    connector.resume(&[orders(0)]).unwrap();
-    assert_eq!(read(&mut stream, 15)[&of("orders")], values(0, 5..20));
-}
-
-#[test]
 fn limits_batches_by_messages_and_bytes() {
     let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
     produce_numbers(&cluster, "orders", 1, 10..60);
@@ -173,36 +116,4 @@ fn limits_batches_by_messages_and_bytes() {
         [20, 5, 5]
     );
     assert_eq!([next(one), next(one)], [1, 1]);
-}
-
-#[test]
-fn minimum_batch_size_waits_until_the_timeout() {
-    let cluster = cluster_with_orders(1, 1);
-    let connector = connect(steady_config(&cluster, "g"));
-    let mut stream = connector.create_message_stream("orders").unwrap();
-    let two = BatchLimits {
-        fill: true,
-        messages: Some(2),
-        ..LIMIT.into()
-    };
-    std::thread::scope(|scope| {
-        let reading = scope.spawn(|| stream.next_batch(two));
-        wait_until(LIMIT, "the first message to be fetched", || {
-            let partitions = connector.stats().partitions;
-            partitions.first().is_some_and(|it| it.fetched == Some(1))
-        });
-        produce_numbers(&cluster, "orders", 1, 1..2);
-        assert_eq!(reading.join().unwrap().unwrap().unwrap().len(), 2);
-    });
-    produce_numbers(&cluster, "orders", 1, 2..3);
-    wait_until(LIMIT, "the last message to be fetched", || {
-        connector.stats().partitions[0].fetched == Some(3)
-    });
-    let begun = Instant::now();
-    let short = BatchLimits {
-        wait: Duration::from_secs(1),
-        ..two
-    };
-    assert_eq!(stream.next_batch(short).unwrap().unwrap().len(), 1);
-    assert!(begun.elapsed() >= short.wait);
 }

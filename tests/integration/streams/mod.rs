@@ -6,5 +6,4 @@ mod async_failures;
 mod async_streams;
 mod batches;
 mod chosen;
-mod gaps;
 mod positions;

@@ -2,9 +2,9 @@
 
 use std::io;
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
+use crate::runtime::TcpStream;
 use crate::support::LIMIT;
 
 const PRODUCE: i16 = 0;

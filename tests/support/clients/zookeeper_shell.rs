@@ -1,11 +1,13 @@
 //! A minimal ZooKeeper client, independent of the one under test.
 
 use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::ToSocketAddrs;
 use std::sync::mpsc::{RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 use std::{io, thread};
+
+use crate::runtime::TcpStream;
 
 const CREATE: i32 = 1;
 const DELETE: i32 = 2;

@@ -1,10 +1,8 @@
 //! A group that a broker coordinates, and the clusters for it.
 
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::thread;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crossbeam_channel::{RecvTimeoutError, Sender, unbounded};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::protocol::{MessageSet, RequiredAcks};
 use kafka_zk_consumer::{
@@ -12,10 +10,9 @@ use kafka_zk_consumer::{
     TopicPartition,
 };
 
-use super::{Journal, Member, NumberedProducer, connect, streams};
+use super::{Journal, Member, NumberedProducer, PAUSE, connect, streams};
+use crate::runtime::{JoinHandle, receive_within, spawn};
 use crate::support::{BrokerConnection, Cluster, KRaftNode, LIMIT, RealCluster, wait_until};
-
-const PAUSE: Duration = Duration::from_millis(40);
 
 /// Brokers from 2.4 on.
 pub(crate) trait Coordinators {
@@ -152,10 +149,10 @@ impl BrokerGroup {
     pub(crate) fn start(cluster: &impl Coordinators, name: &'static str) -> Self {
         println!("=== group {name}");
         cluster.create(name, 4);
-        let (servers, (stop, stopped)) = (cluster.servers(), channel());
-        let monitor = thread::spawn(move || {
+        let (servers, (stop, stopped)) = (cluster.servers(), unbounded());
+        let monitor = spawn(move || {
             let mut highest = [None; 4];
-            while stopped.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
+            while receive_within(&stopped, PAUSE) == Err(RecvTimeoutError::Timeout) {
                 for (high, now) in highest
                     .iter_mut()
                     .zip(coordinated_offsets(&servers, name, name, 4))

@@ -7,7 +7,7 @@ use kafka_zk_consumer::embedded::{
     BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster, EmbeddedZooKeeperOptions,
 };
 
-use super::produce_numbers;
+use super::{Servers, produce_numbers, start_servers};
 use crate::support::{Cluster, KafkaVersion, Version};
 
 /// Configures a cluster whose ZooKeeper grants the session timeouts that the real one of the tests grants.
@@ -21,9 +21,8 @@ pub(crate) fn quick_cluster() -> ClusterBuilder {
 }
 
 /// Starts a broker with the topic `orders`, and writes the numbers below `end` to each partition.
-pub(crate) fn cluster_with_orders(partitions: i32, end: i32) -> EmbeddedCluster {
-    let cluster = quick_cluster().topic(super::TOPIC, partitions, 1).start();
-    let cluster = cluster.unwrap();
+pub(crate) fn cluster_with_orders(partitions: i32, end: i32) -> Servers {
+    let cluster = start_servers(quick_cluster().topic(super::TOPIC, partitions, 1));
     produce_numbers(&cluster, super::TOPIC, partitions, 0..end);
     cluster
 }

@@ -1,9 +1,10 @@
 //! Waits for reports of a connector.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_zk_consumer::{ConsumerConnector, Event, Events};
 
+use crate::runtime::now;
 use crate::support::LIMIT;
 
 /// Takes the events reported so far.
@@ -19,10 +20,10 @@ pub(crate) fn find_event<T>(
     what: &str,
     mut fits: impl FnMut(&Event) -> Option<T>,
 ) -> T {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = now() + LIMIT;
     let mut others = Vec::new();
     loop {
-        let left = deadline.saturating_duration_since(Instant::now());
+        let left = deadline.saturating_duration_since(now());
         let Some(event) = events.next_timeout(left) else {
             panic!("no {what} within {LIMIT:?}; events: {others:#?}");
         };

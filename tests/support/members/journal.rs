@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use crate::runtime::now;
 use crate::support::{LIMIT, wait_until};
 
 /// A message delivered to a member.
@@ -45,7 +46,7 @@ impl Journal {
     /// Waits until every partition delivers new messages.
     #[track_caller]
     pub(crate) fn wait_for_flow(&self, partitions: i32) {
-        let since = Instant::now();
+        let since = now();
         wait_until(LIMIT, "messages of every partition", || {
             (0..partitions).all(|partition| self.count_since(partition, since) >= 5)
         });

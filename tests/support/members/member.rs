@@ -1,8 +1,6 @@
 //! A member that records its messages in a journal, and its events.
 
 use std::sync::{Arc, Mutex};
-use std::thread;
-use std::thread::JoinHandle;
 use std::time::Instant;
 
 use kafka_zk_consumer::{
@@ -10,6 +8,7 @@ use kafka_zk_consumer::{
 };
 
 use super::{Delivery, Journal, TOPIC, parse_numbered, streams, value};
+use crate::runtime::{JoinHandle, now, spawn};
 use crate::support::{LIMIT, wait_for};
 
 /// A member in this process that records its messages in a journal.
@@ -39,7 +38,7 @@ impl Member {
     ) -> Self {
         let readers = streams.into_iter().map(|stream| {
             let (journal, member) = (journal.clone(), id.to_owned());
-            thread::spawn(move || read(stream, &member, &journal))
+            spawn(move || read(stream, &member, &journal))
         });
         let events = Arc::default();
         Self {
@@ -108,7 +107,7 @@ fn read(stream: MessageStream, member: &str, journal: &Journal) {
             partition,
             offset: message.offset(),
             number,
-            at: Instant::now(),
+            at: now(),
         });
     }
 }
@@ -119,11 +118,11 @@ fn collect(
     into: &Arc<Mutex<Vec<(Instant, Event)>>>,
 ) -> JoinHandle<()> {
     let (events, into) = (connector.events(), Arc::clone(into));
-    let started = Instant::now();
+    let started = now();
     let member = id.to_owned();
-    thread::spawn(move || {
+    spawn(move || {
         for event in events {
-            let at = Instant::now();
+            let at = now();
             println!("{:>7.3?} {member}: {event}", at - started);
             into.lock().unwrap().push((at, event));
         }

@@ -8,6 +8,9 @@
 //!   process                members in other processes
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
 //!   broker_group           a group without ZooKeeper, and the clusters for it
+//!   one_coordinator        an embedded cluster for such a group, and its requests
+//!   blocking_listener      a rebalance listener that waits for the test
+//!   job_cluster            batch jobs in both kinds of groups
 //!   transactional          transactions and the expiry of offsets on these clusters
 //!   operator               the commands of kzc that show and change groups
 //!   archived               the visible files of kzc archive
@@ -19,12 +22,15 @@
 
 #[cfg(feature = "zstd")]
 mod archived;
+mod blocking_listener;
 mod broker_group;
 mod embedded;
 mod events;
+pub(crate) mod job_cluster;
 mod journal;
 mod member;
 mod numbers;
+pub(crate) mod one_coordinator;
 mod operator;
 mod owners;
 mod pair;
@@ -37,6 +43,8 @@ mod watch;
 
 #[cfg(feature = "zstd")]
 pub(crate) use archived::*;
+#[allow(unused_imports)]
+pub(crate) use blocking_listener::*;
 pub(crate) use broker_group::*;
 pub(crate) use embedded::*;
 pub(crate) use events::*;
@@ -52,3 +60,13 @@ pub(crate) use reader::*;
 pub(crate) use settings::*;
 pub(crate) use transactional::*;
 pub(crate) use watch::*;
+
+/// The pause between two messages of a [`BrokerGroup`].
+const PAUSE: std::time::Duration = std::time::Duration::from_millis(40);
+
+/// A running cluster. `src/tests/simulated/timeouts/members.rs` includes the same files with a simulated one.
+type Servers = kafka_zk_consumer::embedded::EmbeddedCluster;
+
+fn start_servers(builder: kafka_zk_consumer::embedded::ClusterBuilder) -> Servers {
+    builder.start().unwrap()
+}

@@ -1,14 +1,14 @@
 //! Appends numbered messages all the time.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::mpsc::{RecvTimeoutError, Sender};
-use std::sync::{Arc, mpsc};
-use std::thread;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crossbeam_channel::{RecvTimeoutError, Sender, unbounded};
+
 use super::numbered;
+use crate::runtime::{JoinHandle, receive_within, spawn};
 use crate::support::{BrokerConnection, Cluster, LIMIT, RecordBatch, wait_until};
 
 /// Appends numbered messages to each partition, one at a time, each acknowledged by all in-sync replicas.
@@ -87,19 +87,19 @@ impl NumberedProducer {
             sent: Vec::new(),
         };
         for partition in 0..partitions {
-            let (stop, stopped) = mpsc::channel();
+            let (stop, stopped) = unbounded();
             let sent = Arc::new(AtomicI64::new(0));
             producer.sent.push(Arc::clone(&sent));
             let mut leader = leader();
             let body = move || {
-                while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+                while receive_within(&stopped, pause) == Err(RecvTimeoutError::Timeout) {
                     let value = numbered(first + partition, sent.load(Ordering::SeqCst));
                     leader.append(topic, partition, &value);
                     sent.fetch_add(1, Ordering::SeqCst);
                 }
             };
             producer.stop.push(stop);
-            producer.threads.push(thread::spawn(body));
+            producer.threads.push(spawn(body));
         }
         producer
     }

@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, Weak};
-use std::thread;
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_zk_consumer::{
     BatchLimits, ConsumerConfigBuilder, ConsumerConnector, Event, Message, MessageStream,
@@ -13,6 +11,7 @@ use kafka_zk_consumer::{
 };
 
 use super::{Numbers, connect, numbers, value, values};
+use crate::runtime::{JoinHandle, now, sleep, spawn};
 use crate::support::{LIMIT, POLL};
 
 /// Longest time for a shutdown.
@@ -73,9 +72,9 @@ pub(crate) fn assert_silent(stream: &mut MessageStream) {
 }
 
 pub(crate) fn timed<T>(call: impl FnOnce() -> T) -> (T, Duration) {
-    let start = Instant::now();
+    let start = now();
     let outcome = call();
-    (outcome, start.elapsed())
+    (outcome, now() - start)
 }
 
 /// Shuts down and checks the time limit.
@@ -104,7 +103,7 @@ impl Reader {
         let seen = Arc::<Mutex<Seen>>::default();
         let start = |stream| {
             let seen = Arc::downgrade(&seen);
-            thread::spawn(move || keep(stream, &seen))
+            spawn(move || keep(stream, &seen))
         };
         Self {
             threads: streams.into_iter().map(start).collect(),
@@ -173,14 +172,14 @@ impl Reader {
     /// Reads until `is_enough`.
     #[track_caller]
     pub(crate) fn until(&self, what: &str, is_enough: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = now() + LIMIT;
         while !is_enough(self) {
-            if Instant::now() > deadline {
+            if now() > deadline {
                 let counts = self.seen().into_iter().map(|(of, seen)| (of, seen.len()));
                 let counts: Vec<(i32, usize)> = counts.collect();
                 panic!("no {what} after {counts:?} and {:?}", self.errors());
             }
-            thread::sleep(POLL);
+            sleep(POLL);
         }
     }
 
@@ -264,20 +263,22 @@ fn keep(mut stream: MessageStream, seen: &Weak<Mutex<Seen>>) {
     while let Some(batch) = stream.next_batch(one).transpose()
         && let Some(seen) = seen.upgrade()
     {
-        let mut seen = seen.lock().unwrap();
+        // The drop of a message can change the thread of a simulation, so it must not hold the lock.
         match batch.map(|mut batch| batch.pop()) {
             Ok(Some(message)) => {
                 let value = message.value().unwrap_or_default();
                 let word = value.split(|byte| *byte == b' ').next().unwrap_or_default();
                 let word = String::from_utf8_lossy(word).into_owned();
                 let of = message.topic_partition().clone();
-                seen.messages
+                seen.lock()
+                    .unwrap()
+                    .messages
                     .entry(of)
                     .or_default()
                     .push((message.offset(), word));
             }
             Ok(None) => {}
-            Err(error) => seen.errors.push(error),
+            Err(error) => seen.lock().unwrap().errors.push(error),
         }
     }
 }

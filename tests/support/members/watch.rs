@@ -1,20 +1,18 @@
 //! Checks that run all the time in another thread.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc;
-use std::sync::mpsc::RecvTimeoutError;
-use std::thread;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crossbeam_channel::{RecvTimeoutError, Sender, unbounded};
 use kafka_zk_consumer::TopicPartition;
 
 use super::{Member, offset_path};
+use crate::runtime::{JoinHandle, receive_within, spawn};
 use crate::support::ZooKeeperShell;
 
 /// Repeats a check until [`finish`](Self::finish) or the first error.
 pub(crate) struct Watch {
-    stop: mpsc::Sender<()>,
+    stop: Sender<()>,
     thread: JoinHandle<Result<(), String>>,
 }
 
@@ -23,9 +21,9 @@ impl Watch {
         pause: Duration,
         mut check: impl FnMut() -> Result<(), String> + Send + 'static,
     ) -> Self {
-        let (stop, stopped) = mpsc::channel();
-        let thread = thread::spawn(move || {
-            while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+        let (stop, stopped) = unbounded();
+        let thread = spawn(move || {
+            while receive_within(&stopped, pause) == Err(RecvTimeoutError::Timeout) {
                 check()?;
             }
             Ok(())

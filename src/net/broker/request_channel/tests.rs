@@ -5,7 +5,6 @@ mod harness;
 mod quotas;
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
 
 use super::*;
 use crate::cluster::TopicPartition;
@@ -17,6 +16,9 @@ use crate::protocol::{
     FullMetadataRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
     MetadataResponse, OffsetTime, PartitionOffsets, TopicMetadata, response_frame,
 };
+use crate::runtime::TcpStream;
+use crate::runtime::{now, spawn};
+use crate::tests::simulation::simulate;
 
 use harness::*;
 
@@ -124,20 +126,23 @@ fn only_brokers_from_0_10_receive_api_versions() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn a_probe_without_a_response_decides_nothing() {
-    let broker = builder()
-        .on::<MetadataRequest>(|received, stream| match received.before {
-            0 | 1 => ignore_all(stream),
-            _ => respond_to_probe(1, received, stream),
-        })
-        .respond(|_: ApiVersionsRequest| of_2_8())
-        .start();
-    let consumer = consumer_of(&broker, ProtocolVersion::Probe, SHORT);
-    let error = consumer.fetch(&FetchRequest::default()).unwrap_err();
-    assert!(matches!(error, Error::Broker { .. }), "{error:?}");
-    assert!(!error.chain().contains("TLS"), "{}", error.chain());
-    consumer.fetch(&FetchRequest::default()).unwrap();
-    assert_eq!(requests(&broker).last(), Some(&(1, 11)));
+    simulate(|| {
+        let broker = builder()
+            .on::<MetadataRequest>(|received, stream| match received.before {
+                0 | 1 => ignore_all(stream),
+                _ => respond_to_probe(1, received, stream),
+            })
+            .respond(|_: ApiVersionsRequest| of_2_8())
+            .start();
+        let consumer = consumer_of(&broker, ProtocolVersion::Probe, SHORT);
+        let error = consumer.fetch(&FetchRequest::default()).unwrap_err();
+        assert!(matches!(error, Error::Broker { .. }), "{error:?}");
+        assert!(!error.chain().contains("TLS"), "{}", error.chain());
+        consumer.fetch(&FetchRequest::default()).unwrap();
+        assert_eq!(requests(&broker).last(), Some(&(1, 11)));
+    });
 }
 
 #[test]

@@ -1,5 +1,4 @@
 use std::io::{ErrorKind, Write};
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Instant;
 use std::{io, thread};
@@ -17,6 +16,9 @@ use crate::protocol::{
     ArrivingSet, FetchedPartition, ListOffsetsRequest, ListOffsetsResponse, MessageSet, OffsetTime,
     PartitionHeader, PartitionOffsets, TopicMetadata,
 };
+use crate::runtime::TcpStream;
+use crate::runtime::{now, sleep};
+use crate::tests::simulation::simulate;
 
 /// Longer than any successful test takes.
 const LONG: Duration = Duration::from_secs(20);
@@ -210,37 +212,42 @@ fn unknown_host_is_a_connect_error() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn silent_broker_costs_two_timeouts() {
-    let broker = faulty(usize::MAX, |_, stream| await_hang_up(stream));
-    let consumer = consumer_of(broker.address(), SHORT);
-    let began = Instant::now();
-    let error = consumer.topic_metadata(&["a"]).unwrap_err();
-    let took = began.elapsed();
-    assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
-    assert!(took >= 2 * SHORT, "{took:?}");
-    assert!(took < LONG / 2, "{took:?}");
-    assert_eq!(broker.connections(), 2);
+    simulate(|| {
+        let broker = faulty(usize::MAX, |_, stream| await_hang_up(stream));
+        let consumer = consumer_of(broker.address(), SHORT);
+        let began = now();
+        let error = consumer.topic_metadata(&["a"]).unwrap_err();
+        let took = now() - began;
+        assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
+        assert_eq!(took, 2 * SHORT);
+        assert_eq!(broker.connections(), 2);
+    });
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn slow_response_does_not_extend_deadline() {
     // Kafka 0.8.2.2: a response that arrived byte by byte never timed out.
-    let broker = faulty(usize::MAX, |received, stream| {
-        let frame = received.frame(&of_topic(&"x".repeat(500)));
-        for byte in frame {
-            if stream.write_all(&[byte]).is_err() {
-                break;
+    simulate(|| {
+        let broker = faulty(usize::MAX, |received, stream| {
+            let frame = received.frame(&of_topic(&"x".repeat(500)));
+            for byte in frame {
+                if stream.write_all(&[byte]).is_err() {
+                    break;
+                }
+                sleep(SHORT / 10);
             }
-            thread::park_timeout(SHORT / 10);
-        }
-        Then::HangUp
+            Then::HangUp
+        });
+        let consumer = consumer_of(broker.address(), SHORT);
+        let began = now();
+        let error = consumer.topic_metadata(&["a"]).unwrap_err();
+        let took = now() - began;
+        assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
+        assert_eq!(took, 2 * SHORT);
     });
-    let consumer = consumer_of(broker.address(), SHORT);
-    let began = Instant::now();
-    let error = consumer.topic_metadata(&["a"]).unwrap_err();
-    let took = began.elapsed();
-    assert_eq!(kind_of(&error), Some(ErrorKind::TimedOut));
-    assert!(took < LONG / 2, "{took:?}");
 }
 
 #[test]

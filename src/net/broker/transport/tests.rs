@@ -12,7 +12,9 @@ use crate::cluster::address_order::tests::name_of;
 use crate::error::ErrorCode::{IllegalSaslState, UnsupportedSaslMechanism};
 use crate::net::broker::canceller::Canceller;
 use crate::protocol::{ApiVersionsRequest, MetadataRequest};
+use crate::runtime::now;
 use crate::support::{LIMIT, wait_until};
+use crate::tests::simulation::simulate;
 use script::Certificate::{Expired, OfStranger, Valid, WrongName};
 use script::Step::*;
 use script::{Step, channel, channel_at, serve};
@@ -190,18 +192,23 @@ fn cancelling_ends_a_handshake_and_a_login_within_100_ms() {
 
 /// With a timeout for each step, the client would receive the rejection.
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn one_timeout_covers_the_handshake_and_the_login() {
-    let delay = Duration::from_millis(700);
-    let steps = vec![
-        Delay(delay),
-        Tls(Valid),
-        Delay(delay),
-        Versions(1),
-        Mechanisms(None),
-        Reject("late"),
-    ];
-    let error = failure("SASL_SSL", &[("socket.timeout.ms", "1000")], steps);
-    assert!(error.contains("in time"), "{error}");
+    simulate(|| {
+        let delay = Duration::from_millis(700);
+        let steps = vec![
+            Delay(delay),
+            Tls(Valid),
+            Delay(delay),
+            Versions(1),
+            Mechanisms(None),
+            Reject("late"),
+        ];
+        let began = now();
+        let error = failure("SASL_SSL", &[("socket.timeout.ms", "1000")], steps);
+        assert_eq!(now() - began, Duration::from_secs(1));
+        assert!(error.contains("in time"), "{error}");
+    });
 }
 
 fn failure(protocol: &str, properties: &[(&str, &str)], steps: Vec<Step>) -> String {

@@ -16,6 +16,8 @@ use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, PartitionMetadata,
     Request, TopicMetadata,
 };
+use crate::runtime::{now, receive_within, scope};
+use crate::tests::simulation::simulate;
 
 use harness::*;
 
@@ -111,20 +113,23 @@ fn tries_each_broker_once_until_one_responds() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn tries_silent_broker_last() {
-    let silent = FakeBroker::handling::<MetadataRequest>(|_, stream| await_hang_up(stream));
-    let good = FakeBroker::responding(healthy);
-    let directory = Directory::of(vec![silent.as_broker(1), good.as_broker(2)]);
-    let metadata = metadata_of(&directory);
-    let begin = Instant::now();
-    while silent.connections() == 0 {
-        metadata.refresh(&names(&["a"]), &never().signal()).unwrap();
-    }
-    assert!(begin.elapsed() < LONG / 2, "{:?}", begin.elapsed());
-    for _ in 0..64 {
-        metadata.refresh(&names(&["a"]), &never().signal()).unwrap();
-    }
-    assert_eq!(silent.connections(), 1);
+    simulate(|| {
+        let silent = FakeBroker::handling::<MetadataRequest>(|_, stream| await_hang_up(stream));
+        let good = FakeBroker::responding(healthy);
+        let directory = Directory::of(vec![silent.as_broker(1), good.as_broker(2)]);
+        let metadata = metadata_of(&directory);
+        let begin = now();
+        while silent.connections() == 0 {
+            metadata.refresh(&names(&["a"]), &never().signal()).unwrap();
+        }
+        assert_eq!(now() - begin, Duration::from_secs(3));
+        for _ in 0..64 {
+            metadata.refresh(&names(&["a"]), &never().signal()).unwrap();
+        }
+        assert_eq!(silent.connections(), 1);
+    });
 }
 
 #[test]
@@ -512,24 +517,27 @@ fn refreshes_again_after_missing_leader_or_failure() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn refreshes_wait_for_backoff_until_stopped() {
-    let broker = FakeBroker::responding(healthy);
-    let options = ClusterMetadataOptions {
-        backoff: SHORT,
-        ..options()
-    };
-    let metadata = ClusterMetadata::new(Directory::of(vec![broker.as_broker(1)]), options);
-    let began = Instant::now();
-    for _ in 0..3 {
-        metadata.refresh(&names(&["a"]), &never().signal()).unwrap();
-    }
-    assert!(began.elapsed() >= 2 * SHORT);
+    simulate(|| {
+        let broker = FakeBroker::responding(healthy);
+        let options = ClusterMetadataOptions {
+            backoff: SHORT,
+            ..options()
+        };
+        let metadata = ClusterMetadata::new(Directory::of(vec![broker.as_broker(1)]), options);
+        let began = now();
+        for _ in 0..3 {
+            metadata.refresh(&names(&["a"]), &never().signal()).unwrap();
+        }
+        assert_eq!(now() - began, 2 * SHORT);
 
-    let stopper = never();
-    stopper.stop();
-    let stopped = metadata.refresh(&names(&["a"]), &stopper.signal());
-    assert!(matches!(stopped, Err(Error::Closed)));
-    assert_eq!(broker.received().len(), 3);
+        let stopper = never();
+        stopper.stop();
+        let stopped = metadata.refresh(&names(&["a"]), &stopper.signal());
+        assert!(matches!(stopped, Err(Error::Closed)));
+        assert_eq!(broker.received().len(), 3);
+    });
 }
 
 #[test]
@@ -566,21 +574,24 @@ fn threads_wait_for_the_refresh_in_flight() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn stop_ends_blocked_refresh() {
-    let (received, is_received) = unbounded();
-    let broker = FakeBroker::handling::<MetadataRequest>(move |_, stream| {
-        received.send(()).unwrap();
-        await_hang_up(stream)
-    });
-    let metadata = metadata_of(&Directory::of(vec![broker.as_broker(1)]));
-    let stopper = never();
-    thread::scope(|scope| {
-        let refreshing = scope.spawn(|| metadata.refresh(&names(&["a"]), &stopper.signal()));
-        is_received.recv_timeout(LONG).unwrap();
-        let stopped = Instant::now();
-        stopper.stop();
-        assert!(matches!(refreshing.join().unwrap(), Err(Error::Closed)));
-        assert!(stopped.elapsed() < LONG / 10, "{:?}", stopped.elapsed());
+    simulate(|| {
+        let (received, is_received) = unbounded();
+        let broker = FakeBroker::handling::<MetadataRequest>(move |_, stream| {
+            received.send(()).unwrap();
+            await_hang_up(stream)
+        });
+        let metadata = metadata_of(&Directory::of(vec![broker.as_broker(1)]));
+        let stopper = never();
+        scope(|scope| {
+            let refreshing = scope.spawn(|| metadata.refresh(&names(&["a"]), &stopper.signal()));
+            receive_within(&is_received, LONG).unwrap();
+            let stopped = now();
+            stopper.stop();
+            assert!(matches!(refreshing.join().unwrap(), Err(Error::Closed)));
+            assert!(now() - stopped <= Duration::from_millis(50));
+        });
     });
 }
 

@@ -15,7 +15,9 @@ use crate::protocol::{
     FindCoordinatorRequest, FindCoordinatorResponse, FullCommitResponse, FullFetchedOffset,
     FullOffsetFetchResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse,
 };
+use crate::runtime::{now, scope, sleep};
 use crate::security::Security;
+use crate::tests::simulation::simulate;
 use crate::thread::{StopSignal, Stopper};
 
 use super::*;
@@ -304,29 +306,32 @@ fn reconnects_to_same_coordinator_after_idle_close() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn search_waits_between_rounds_and_is_limited() {
     // Kafka 0.8.2.2: the search for the coordinator never ended.
-    let creating = no_coordinator(ErrorCode::CoordinatorNotAvailable);
-    let guide = guide(vec![creating]);
-    let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
-    let begun = Instant::now();
-    let error = bench.commit().unwrap_err();
-    assert!(error.is_retriable());
-    assert!(
-        error.to_string().contains("CoordinatorNotAvailable"),
-        "{error}"
-    );
-    assert_eq!(keys(&guide).len(), 3);
-    assert!(begun.elapsed() >= Duration::from_millis(20));
+    simulate(|| {
+        let creating = no_coordinator(ErrorCode::CoordinatorNotAvailable);
+        let guide = guide(vec![creating]);
+        let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
+        let begun = now();
+        let error = bench.commit().unwrap_err();
+        assert!(error.is_retriable());
+        assert!(
+            error.to_string().contains("CoordinatorNotAvailable"),
+            "{error}"
+        );
+        assert_eq!(keys(&guide).len(), 3);
+        assert_eq!(now() - begun, Duration::from_millis(20));
 
-    let error = ChannelHarness::new(Vec::new()).commit().unwrap_err();
-    assert!(error.is_retriable());
-    assert!(
-        error
-            .to_string()
-            .ends_with("no usable broker is registered in ZooKeeper"),
-        "{error}"
-    );
+        let error = ChannelHarness::new(Vec::new()).commit().unwrap_err();
+        assert!(error.is_retriable());
+        assert!(
+            error
+                .to_string()
+                .ends_with("no usable broker is registered in ZooKeeper"),
+            "{error}"
+        );
+    });
 }
 
 #[test]
@@ -362,24 +367,28 @@ fn reports_brokers_before_0_8_2() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn stop_ends_search_and_wait_for_response() {
-    let guide = guide(vec![no_coordinator(ErrorCode::CoordinatorNotAvailable)]);
-    let silent = FakeBroker::handling::<FindCoordinatorRequest>(|_, stream| await_hang_up(stream));
-    for broker in [&guide, &silent] {
-        let mut bench = ChannelHarness::new(vec![broker.as_broker(1)]);
-        bench.channel.channel.options.backoff = LONG;
-        std::thread::scope(|scope| {
-            let call = scope.spawn(|| bench.commit());
-            while broker.received().is_empty() {
-                std::thread::yield_now();
-            }
-            let stopped = Instant::now();
-            bench.stopper.stop();
-            let ended = call.join().unwrap().unwrap_err();
-            assert!(matches!(ended, Error::Closed), "{ended}");
-            assert!(stopped.elapsed() < LONG);
-        });
-    }
+    simulate(|| {
+        let guide = guide(vec![no_coordinator(ErrorCode::CoordinatorNotAvailable)]);
+        let silent =
+            FakeBroker::handling::<FindCoordinatorRequest>(|_, stream| await_hang_up(stream));
+        for broker in [&guide, &silent] {
+            let mut bench = ChannelHarness::new(vec![broker.as_broker(1)]);
+            bench.channel.channel.options.backoff = LONG;
+            scope(|scope| {
+                let call = scope.spawn(|| bench.commit());
+                while broker.received().is_empty() {
+                    sleep(Duration::from_millis(1));
+                }
+                let stopped = now();
+                bench.stopper.stop();
+                let ended = call.join().unwrap().unwrap_err();
+                assert!(matches!(ended, Error::Closed), "{ended}");
+                assert!(now() - stopped <= Duration::from_millis(50));
+            });
+        }
+    });
 }
 
 #[test]

@@ -33,10 +33,10 @@ impl OffsetStore for Notebook {
         offsets: &[(TopicPartition, i64)],
         _call: &OffsetCall,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        let begun = Instant::now();
+        let begun = now();
         let interruption = self.interruption.lock().take();
         interruption.into_iter().for_each(|interrupt| interrupt());
-        self.times.lock().push((begun, Instant::now()));
+        self.times.lock().push((begun, now()));
         if let Some(outcome) = self.outcomes.lock().pop_front() {
             return outcome;
         }

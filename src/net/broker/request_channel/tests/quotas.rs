@@ -1,7 +1,5 @@
 //! The request after a response with a throttle time.
 
-use std::thread;
-
 use super::*;
 use crate::support::wait_until;
 
@@ -40,39 +38,48 @@ fn throttled(broker: &FakeBroker) -> RequestChannel {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn request_waits_for_the_throttle_time() {
-    let (broker, began) = (throttling(MUTING, SHORT), Instant::now());
-    let mut channel = throttled(&broker);
-    let deadline = channel.send(&FetchRequest::default(), 4).unwrap();
-    assert!(began.elapsed() >= SHORT && deadline >= began + SHORT + LONG);
-    assert_eq!(channel.dialer.silence.take_throttle_time(), Some(SHORT));
-    assert_eq!(channel.dialer.silence.take_throttle_time(), None);
+    simulate(|| {
+        let (broker, began) = (throttling(MUTING, SHORT), now());
+        let mut channel = throttled(&broker);
+        let deadline = channel.send(&FetchRequest::default(), 4).unwrap();
+        assert_eq!((now() - began, deadline - began), (SHORT, SHORT + LONG));
+        assert_eq!(channel.dialer.silence.take_throttle_time(), Some(SHORT));
+        assert_eq!(channel.dialer.silence.take_throttle_time(), None);
+    });
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn delay_of_an_old_broker_only_extends_the_deadline() {
-    let (broker, began) = (throttling(DELAYING, HOUR), Instant::now());
-    let mut channel = throttled(&broker);
-    channel.dialer.silence.start(Duration::ZERO);
-    let deadline = channel.send(&FetchRequest::default(), 4).unwrap();
-    assert!(deadline >= began + HOUR + LONG);
-    assert_eq!(channel.dialer.silence.elapsed(), Duration::ZERO);
+    simulate(|| {
+        let (broker, began) = (throttling(DELAYING, HOUR), now());
+        let mut channel = throttled(&broker);
+        channel.dialer.silence.start(Duration::ZERO);
+        let deadline = channel.send(&FetchRequest::default(), 4).unwrap();
+        assert_eq!(deadline - began, HOUR + LONG);
+        assert_eq!(channel.dialer.silence.elapsed(), Duration::ZERO);
+    });
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn cancelling_ends_the_wait() {
-    let broker = throttling(MUTING, HOUR);
-    let mut channel = throttled(&broker);
-    let (canceller, silence) = (
-        channel.dialer.canceller.clone(),
-        channel.dialer.silence.clone(),
-    );
-    silence.start(Duration::ZERO);
-    let sending = thread::spawn(move || channel.send(&FetchRequest::default(), 4));
-    wait_until(LONG, "the wait", || silence.elapsed().is_zero());
-    canceller.cancel();
-    assert!(matches!(sending.join().unwrap(), Err(Error::Closed)));
-    assert_eq!(requests(&broker), [API_VERSIONS, (3, 4)]);
+    simulate(|| {
+        let broker = throttling(MUTING, HOUR);
+        let mut channel = throttled(&broker);
+        let (canceller, silence) = (
+            channel.dialer.canceller.clone(),
+            channel.dialer.silence.clone(),
+        );
+        silence.start(Duration::ZERO);
+        let sending = spawn(move || channel.send(&FetchRequest::default(), 4));
+        wait_until(LONG, "the wait", || silence.elapsed().is_zero());
+        canceller.cancel();
+        assert!(matches!(sending.join().unwrap(), Err(Error::Closed)));
+        assert_eq!(requests(&broker), [API_VERSIONS, (3, 4)]);
+    });
 }
 
 #[test]

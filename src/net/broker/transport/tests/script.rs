@@ -1,10 +1,9 @@
 //! A broker that serves one connection step by step, and then closes it.
 
+use std::io;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use std::{io, thread};
 
 use crossbeam_channel::Sender;
 use rcgen::{
@@ -25,7 +24,9 @@ use crate::protocol::sasl::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use crate::protocol::{
     ApiVersion, ApiVersionsResponse, Reader, RequestHeader, Response, response_frame,
 };
+use crate::runtime::{sleep, spawn};
 use crate::security::{provider, to_pem};
+use crate::tests::simulation::{TcpListener, TcpStream};
 
 pub(super) static TRUSTED: LazyLock<CertifiedIssuer<'static, KeyPair>> =
     LazyLock::new(|| authority("trusted"));
@@ -73,9 +74,9 @@ pub(super) fn channel(
 
 /// Starts a broker, and returns its address.
 pub(super) fn serve(steps: Vec<Step>) -> BrokerAddress {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = BrokerAddress::new("127.0.0.1", listener.local_addr().unwrap().port());
-    thread::spawn(move || {
+    let (listener, port) = TcpListener::on_free_port();
+    let address = BrokerAddress::new("127.0.0.1", port);
+    spawn(move || {
         let mut broker = ScriptedBroker {
             socket: listener.accept()?.0,
             tls: None,
@@ -162,7 +163,7 @@ impl ScriptedBroker {
             })?,
             Step::Receive => drop(self.receive()?),
             Step::Send(bytes) => self.socket.write_all(bytes)?,
-            Step::Delay(time) => thread::sleep(time),
+            Step::Delay(time) => sleep(time),
             Step::Meet(test) => test.send(()).map_err(io::Error::other)?,
         }
         Ok(())

@@ -1,104 +1,107 @@
-//! Damaged and oversized messages. The messages around them must arrive.
+//! Damaged and oversized messages, after which a partition stays silent.
 
-use std::time::Duration;
-
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::protocol::{Codec, MessageSetBuilder, RequiredAcks};
-use kafka_zk_consumer::{ConsumerConfigBuilder, Event, MessageStream, OnBadMessage, StreamError};
-
-use crate::members::*;
-use crate::support::*;
+use super::members::*;
+use crate::embedded::EmbeddedCluster;
+use crate::protocol::{Codec, MessageSetBuilder, RequiredAcks};
+use crate::support::Random;
+use crate::{ConsumerConfigBuilder, Event, MessageStream, OnBadMessage, StreamError};
 
 const FETCH_SIZE: i32 = 1000;
 
 /// Writes `bad` between ten other messages of partition 0, and 100 messages to partition 1.
-fn cluster_with(bad: impl FnOnce(&EmbeddedCluster)) -> EmbeddedCluster {
+fn cluster_with(bad: impl FnOnce(&EmbeddedCluster)) -> SimulatedCluster {
     let cluster = quick_cluster().brokers(2).topic("orders", 2, 2);
-    let cluster = cluster.start().unwrap();
-    produce_to(&cluster, "orders", 0, 0..5);
+    let cluster = SimulatedCluster::start(cluster);
+    write(&cluster, 0, 0..5);
     bad(&cluster);
-    produce_to(&cluster, "orders", 0, 0..5);
-    produce_to(&cluster, "orders", 1, 0..100);
+    write(&cluster, 0, 0..5);
+    write(&cluster, 1, 0..100);
     cluster
 }
 
 #[test]
 fn oversized_message_reports_the_fetch_size_it_needs() {
-    let large = "x".repeat(5000);
-    let cluster = cluster_with(|cluster| {
-        cluster.produce("orders", 0, [&large]).unwrap();
-    });
-    // The size includes framing and header.
-    let needed = 12 + 14 + 5000;
-    let expected = StreamError::TooLarge {
-        topic_partition: orders(0),
-        offset: 5,
-        fetch_size: FETCH_SIZE,
-        needed: Some(needed),
-    };
-    assert_stops_and_skips(&cluster, |error| *error == expected, 11, &[5]);
-
-    // The reported size is sufficient, but one byte less is not.
-    let needed = i32::try_from(needed).unwrap();
-    for (group, size, outcome) in [("enough", needed, 11), ("short", needed - 1, 10)] {
-        let settings = settings(&cluster, group, OnBadMessage::Skip);
-        let connector = connect(settings.fetch_message_max_bytes(size));
-        let reader = Reader::start([only_stream(&connector, "orders")]);
-        wait_until(LIMIT, "the last message", || {
-            reader.offsets("orders", 0).last() == Some(&10)
+    simulate(|| {
+        let large = "x".repeat(5000);
+        let cluster = cluster_with(|cluster| {
+            cluster.produce("orders", 0, [&large]).unwrap();
         });
-        assert_eq!(reader.offsets("orders", 0).len(), outcome);
-        shut_down(&connector);
-    }
+        // The size includes framing and header.
+        let needed = 12 + 14 + 5000;
+        let expected = StreamError::TooLarge {
+            topic_partition: orders(0),
+            offset: 5,
+            fetch_size: FETCH_SIZE,
+            needed: Some(needed),
+        };
+        assert_stops_and_skips(&cluster, |error| *error == expected, 11, &[5]);
+
+        // The reported size is sufficient, but one byte less is not.
+        let needed = i32::try_from(needed).unwrap();
+        for (group, size, outcome) in [("enough", needed, 11), ("short", needed - 1, 10)] {
+            let settings = settings(&cluster, group, OnBadMessage::Skip);
+            let connector = connect(settings.fetch_message_max_bytes(size));
+            let reader = Reader::start([only_stream(&connector, "orders")]);
+            wait_until(LIMIT, "the last message", || {
+                reader.offsets("orders", 0).last() == Some(&10)
+            });
+            assert_eq!(reader.offsets("orders", 0).len(), outcome);
+            shut_down(&connector);
+        }
+    });
 }
 
 #[test]
 fn skips_an_oversized_compressed_set_as_a_whole() {
     // After a skip, the position was still within the same compressed message, which was reported once per message.
-    let mut random = Random::new(1);
-    let mut set = MessageSetBuilder::compressed(Codec::Gzip);
-    for offset in 0..10 {
-        let value: String = (0..100).map(|_| random.number().to_string()).collect();
-        set.message(offset, None, Some(value.as_bytes())).unwrap();
-    }
-    let set = set.build().unwrap();
-    let cluster = cluster_with(|cluster| {
-        let acks = RequiredAcks::All;
-        cluster.produce_set(&orders(0), &set, acks).unwrap();
+    simulate(|| {
+        let mut random = Random::new(1);
+        let mut set = MessageSetBuilder::compressed(Codec::Gzip);
+        for offset in 0..10 {
+            let value: String = (0..100).map(|_| random.number().to_string()).collect();
+            set.message(offset, None, Some(value.as_bytes())).unwrap();
+        }
+        let set = set.build().unwrap();
+        let cluster = cluster_with(|cluster| {
+            let acks = RequiredAcks::All;
+            cluster.produce_set(&orders(0), &set, acks).unwrap();
+        });
+        let is_expected = |error: &StreamError| {
+            matches!(
+                error,
+                StreamError::TooLarge {
+                    offset: 5,
+                    needed: Some(2000..),
+                    ..
+                }
+            )
+        };
+        let lost: Vec<i64> = (5..15).collect();
+        assert_stops_and_skips(&cluster, is_expected, 20, &lost);
     });
-    let is_expected = |error: &StreamError| {
-        matches!(
-            error,
-            StreamError::TooLarge {
-                offset: 5,
-                needed: Some(2000..),
-                ..
-            }
-        )
-    };
-    let lost: Vec<i64> = (5..15).collect();
-    assert_stops_and_skips(&cluster, is_expected, 20, &lost);
 }
 
 #[test]
 fn skips_a_damaged_message_that_no_replica_replaces() {
     // Kafka 0.8.2.2: a bad message ended the stream.
     // KAFKA-861: corrupt data ended the fetcher or kept it busy.
-    let cluster = cluster_with(|cluster| {
-        cluster.produce("orders", 0, ["damaged"]).unwrap();
-        cluster.corrupt("orders", 0, 5).unwrap();
-    });
-    let is_expected = |error: &StreamError| matches!(error, StreamError::Corrupt { offset: 5, reason, .. } if reason.contains("checksum"));
-    assert_stops_and_skips(&cluster, is_expected, 11, &[5]);
+    simulate(|| {
+        let cluster = cluster_with(|cluster| {
+            cluster.produce("orders", 0, ["damaged"]).unwrap();
+            cluster.corrupt("orders", 0, 5).unwrap();
+        });
+        let is_expected = |error: &StreamError| matches!(error, StreamError::Corrupt { offset: 5, reason, .. } if reason.contains("checksum"));
+        assert_stops_and_skips(&cluster, is_expected, 11, &[5]);
 
-    // The other replica is undamaged.
-    cluster.move_leader("orders", 0, 1).unwrap();
-    let connector = connect(settings(&cluster, "other", OnBadMessage::Fail));
-    let reader = Reader::start([only_stream(&connector, "orders")]);
-    reader.until("message of partition 0", |reader| {
-        reader.offsets("orders", 0).len() == 11
+        // The other replica is undamaged.
+        cluster.move_leader("orders", 0, 1).unwrap();
+        let connector = connect(settings(&cluster, "other", OnBadMessage::Fail));
+        let reader = Reader::start([only_stream(&connector, "orders")]);
+        reader.until("message of partition 0", |reader| {
+            reader.offsets("orders", 0).len() == 11
+        });
+        reader.leave(&connector);
     });
-    reader.leave(&connector);
 }
 
 fn settings(cluster: &EmbeddedCluster, group: &str, choice: OnBadMessage) -> ConsumerConfigBuilder {
@@ -111,7 +114,7 @@ fn settings(cluster: &EmbeddedCluster, group: &str, choice: OnBadMessage) -> Con
 /// Partition 0 has messages up to `end`, those in `lost` cannot be read. Partition 1 has 100 messages.
 #[track_caller]
 fn assert_stops_and_skips(
-    cluster: &EmbeddedCluster,
+    cluster: &SimulatedCluster,
     is_expected: impl Fn(&StreamError) -> bool,
     end: i64,
     lost: &[i64],
@@ -150,10 +153,7 @@ fn assert_stops_and_skips(
     );
     // The position stays before the bad message, even after a commit and a restart.
     connector.commit_offsets().unwrap();
-    let stored = cluster
-        .shell()
-        .get("/consumers/fail/offsets/orders/0")
-        .unwrap();
+    let stored = node(cluster, "/consumers/fail/offsets/orders/0").unwrap();
     assert_eq!(stored, lost[0].to_string());
     connector.skip_bad_message(&bad).unwrap();
     assert!(connector.skip_bad_message(&bad).is_err());
@@ -170,10 +170,7 @@ fn assert_stops_and_skips(
     assert!(errors.len() == 1 && is_expected(&errors[0]), "{errors:?}");
     connector.commit_offsets().unwrap();
     shut_down(&connector);
-    let stored = cluster
-        .shell()
-        .get("/consumers/skip/offsets/orders/0")
-        .unwrap();
+    let stored = node(cluster, "/consumers/skip/offsets/orders/0").unwrap();
     assert_eq!(stored, end.to_string());
 }
 
@@ -193,7 +190,14 @@ fn until_silence(stream: &mut MessageStream, count: usize) -> ([Vec<i64>; 2], Ve
         }
         if offsets.iter().map(Vec::len).sum::<usize>() + errors.len() >= count {
             // Wait a little for unexpected messages.
-            limit = Duration::from_millis(700);
+            limit = millis(700);
         }
     }
+}
+
+/// Appends plain numbers to one partition, in one request.
+fn write(cluster: &EmbeddedCluster, partition: i32, numbers: std::ops::Range<i64>) {
+    cluster
+        .produce(TOPIC, partition, numbers.map(|it| it.to_string()))
+        .unwrap();
 }
