@@ -8,7 +8,7 @@
 //! | gap | no commit passes an unread message that was deleted after the start of its worker |
 //! | back | no stored offset goes back |
 //! | repeat | no message comes twice without a fault; without automatic commits, only after a lost session or a slow message |
-//! | commit | a commit of the application covers what it has consumed and will not receive again, or names the partition |
+//! | commit | in a job, a commit of the application covers what it has consumed and will not receive again, or names the partition |
 //! | cause | each error has its cause: a shutdown, a deleted topic, lost messages, or the end of `stop.wait.ms` |
 //! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, also after a deletion or beside an ended stream |
 //! | flow | within `Layout::recovery` after the last fault, members read each partition whose leader they can reach |

@@ -165,6 +165,8 @@ impl Ledger {
     /// Checks that a commit of the application covers what it has consumed, or names the partitions that it lacks.
     pub(super) fn check_commit(&mut self, process: usize, outcome: &Result<Offsets, Error>) {
         match outcome {
+            // Only a job promises to name the partitions that it has lost.
+            Ok(_) if !self.history.is_job => {}
             Ok(_) => {
                 for ((index, partition), consumed) in self.workers[process].consumed.clone() {
                     let log = self.topics.log_at(index, partition);
