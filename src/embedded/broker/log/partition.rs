@@ -49,6 +49,8 @@ pub(crate) struct Appended {
     pub(crate) log_end: i64,
     /// The new timestamp of the messages, in milliseconds since 1970. `None` if they kept their own.
     pub(crate) log_append_time: Option<i64>,
+    /// The term of the leader that has stored them.
+    pub(crate) term: u64,
 }
 
 impl Partition {
@@ -144,6 +146,7 @@ impl Partition {
         let mut assigned = rules.assign(set, base_offset)?;
         if assigned.entries.is_empty() {
             return Ok(Appended {
+                term: self.term,
                 base_offset: None,
                 log_end: base_offset,
                 log_append_time: None,
@@ -161,6 +164,7 @@ impl Partition {
             ErrorCode::UnknownServerError
         })?;
         Ok(Appended {
+            term: self.term,
             base_offset: Some(base_offset),
             log_end: assigned.log_end,
             log_append_time: rules.log_append_time,

@@ -27,7 +27,7 @@ impl RequestHandler {
         for wanted in &request.partitions {
             let tp = &wanted.topic_partition;
             let appended = self.append(wanted, request.acks, context);
-            ends.extend(appended.map(|appended| (outcomes.len(), tp, appended.log_end)));
+            ends.extend(appended.map(|appended| (outcomes.len(), tp, appended)));
             outcomes.push(ProducedPartition {
                 topic_partition: tp.clone(),
                 error: appended.err(),
@@ -93,14 +93,14 @@ impl RequestHandler {
     fn await_replicas(
         &self,
         request: &ProduceRequest,
-        ends: &[(usize, &TopicPartition, i64)],
+        ends: &[(usize, &TopicPartition, Appended)],
         stop: &StopSignal,
     ) -> Vec<(usize, ErrorCode)> {
         self.shared.wait_for(request.timeout, stop, |state| {
             let mut is_complete = true;
             let mut late = Vec::new();
-            for (index, tp, log_end) in ends {
-                match is_replicated(state, self.id, tp, *log_end, request.acks) {
+            for (index, tp, appended) in ends {
+                match is_replicated(state, self.id, tp, *appended, request.acks) {
                     Ok(true) => (),
                     Ok(false) => {
                         is_complete = false;
@@ -139,19 +139,19 @@ pub(crate) fn replication(
     appended: Appended,
     acks: RequiredAcks,
 ) -> Result<Result<i64, ErrorCode>, Result<i64, ErrorCode>> {
-    match is_replicated(state, broker, tp, appended.log_end, acks) {
+    match is_replicated(state, broker, tp, appended, acks) {
         Ok(true) => Ok(Ok(appended.base_offset.unwrap_or(appended.log_end))),
         Ok(false) => Err(Err(ErrorCode::RequestTimedOut)),
         Err(code) => Ok(Err(code)),
     }
 }
 
-/// Returns whether the replicas that `acks` requires have all messages before `log_end`.
+/// Returns whether the replicas that `acks` requires have the appended messages.
 fn is_replicated(
     state: &ClusterState,
     broker: i32,
     tp: &TopicPartition,
-    log_end: i64,
+    Appended { log_end, term, .. }: Appended,
     acks: RequiredAcks,
 ) -> Result<bool, ErrorCode> {
     if matches!(acks, RequiredAcks::None | RequiredAcks::Leader) {
@@ -160,6 +160,9 @@ fn is_replicated(
     let partition = state.known(tp)?;
     // Fails after a change of leader, which can lose the messages.
     partition.led_by(broker)?;
+    if partition.term().0 != term {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
     Ok(match acks {
         RequiredAcks::Replicas(replicas) => usize::try_from(replicas)
             .is_ok_and(|replicas| partition.replicas_with(log_end) >= replicas),
