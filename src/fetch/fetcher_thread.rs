@@ -190,6 +190,7 @@ impl Fetcher {
         let (leader, context) = (&*self.consumer, &self.context);
         let began = sync::now();
         let failed = Lookups {
+            broker: self.broker.id,
             leader,
             context,
             stop,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::cluster::{TopicId, TopicPartition};
+use crate::config::GroupCoordination;
 use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
@@ -97,15 +98,14 @@ fn confirmed_id<'a>(
 /// A leader that is cut off from its cluster has a short log, in which valid offsets are out of range.
 pub(super) fn check_leaders(
     wanted: &Positions,
+    broker: i32,
     context: &FetchContext,
     stop: &StopSignal,
 ) -> Failures {
-    let has_epoch =
-        |info: &&Arc<PartitionTopicInfo>| info.update(|it| it.leaders.epoch().is_some());
     let infos: Vec<_> = wanted
         .iter()
         .map(|(info, _)| info)
-        .filter(has_epoch)
+        .filter(|it| is_confirmable(it, context))
         .collect();
     if infos.is_empty() {
         return Failures::new();
@@ -120,7 +120,7 @@ pub(super) fn check_leaders(
     let view = context.metadata.confirm(&topics, confirmation, stop);
     let failure = |info: &Arc<PartitionTopicInfo>| {
         let mut failure = FetchFailure::from(match &view {
-            Ok(view) if !has_moved(info, view) => return None,
+            Ok(view) if !has_moved(info, broker, view) => return None,
             Ok(_) => String::from("the partition has a newer leader"),
             Err(error) => error.chain(),
         });
@@ -130,14 +130,23 @@ pub(super) fn check_leaders(
     infos.into_iter().filter_map(failure).collect()
 }
 
-/// Whether `view` has another leader epoch or topic than the partition is fetched from.
-pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, view: &ClusterView) -> bool {
+/// Whether newer metadata is recognisable: by its leader epoch, or because ZooKeeper lists no broker that is cut off.
+pub(crate) fn is_confirmable(info: &Arc<PartitionTopicInfo>, context: &FetchContext) -> bool {
+    let topic = info.topic_partition().topic();
+    info.update(|it| it.leaders.epoch().is_some())
+        || context.config().group_coordination() == GroupCoordination::ZooKeeper
+            && context.metadata.view().topic(topic).is_some()
+}
+
+/// Whether `view` has another leader or topic than the partition is fetched from, at `broker`.
+pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, broker: i32, view: &ClusterView) -> bool {
     let of = info.topic_partition();
     let (epoch, id) = info.update(|it| (it.leaders.epoch(), it.identity.id()));
     TopicId::differ(id, view.topic(of.topic()).and_then(|it| it.id))
-        || epoch
-            .zip(view.leader_epoch(of))
-            .is_some_and(|(ours, theirs)| ours != theirs)
+        || match epoch.zip(view.leader_epoch(of)) {
+            Some((ours, theirs)) => ours != theirs,
+            None => view.leader(of).is_some_and(|it| it.id != broker),
+        }
 }
 
 /// Returns the leader epochs that the metadata must have reached.

@@ -51,6 +51,8 @@ impl Lookup {
 /// Sends lookups to a leader, and applies the responses.
 pub(crate) struct Lookups<'a> {
     pub(crate) leader: &'a dyn LeaderConnection,
+    /// The id of the leader.
+    pub(crate) broker: i32,
     pub(crate) context: &'a FetchContext,
     pub(crate) stop: &'a StopSignal,
 }
@@ -72,7 +74,7 @@ impl Lookups<'_> {
     }
 
     fn find_resets(&self, mut wanted: Wanted<LookupTicket>) -> Failures {
-        let mut failed = check_leaders(&wanted, self.context, self.stop);
+        let mut failed = check_leaders(&wanted, self.broker, self.context, self.stop);
         let omit = |wanted: &mut Wanted<_>, failed: &Failures| {
             let failed: HashSet<_> = failed
                 .iter()

@@ -15,5 +15,5 @@ mod log_checks;
 mod lookups;
 
 pub(crate) use gap_checks::GapChecks;
-pub(crate) use log_checks::{has_moved, known_epochs, topics_of};
+pub(crate) use log_checks::{has_moved, is_confirmable, known_epochs, topics_of};
 pub(crate) use lookups::{Lookup, Lookups, Wanted};

@@ -13,7 +13,7 @@ use crate::cluster::{Broker, TopicPartition, java_hash};
 use crate::config::GroupCoordination;
 use crate::error::{Error, ErrorCode};
 use crate::events::{Event, ReportedReasons};
-use crate::fetch::checks::{has_moved, known_epochs, topics_of};
+use crate::fetch::checks::{has_moved, is_confirmable, known_epochs, topics_of};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::ELECTION_TIME;
 use crate::fetch::fetcher_thread::FetcherThread;
@@ -215,13 +215,9 @@ impl LeaderFinder {
             return;
         }
         self.confirmed = sync::now();
-        // Without leader epochs, nothing shows which of two responses is newer. But ZooKeeper lists no broker that is
-        // cut off, so all responses are recent then.
-        let has_zookeeper =
-            self.context.config().group_coordination() == GroupCoordination::ZooKeeper;
-        let has_epoch =
-            |it: &Arc<PartitionTopicInfo>| it.update(|state| state.leaders.epoch().is_some());
-        if self.infos.is_empty() || !has_zookeeper && !self.infos.iter().any(has_epoch) {
+        let mut infos = self.infos.clone();
+        infos.retain(|it| is_confirmable(it, &self.context));
+        if infos.is_empty() {
             return;
         }
         match self.context.metadata.confirm(
@@ -230,15 +226,11 @@ impl LeaderFinder {
             stop,
         ) {
             Ok(view) => {
-                let is_misplaced = |of| {
-                    view.leader(of)
-                        .zip(self.places.get(of))
-                        .is_some_and(|(leader, key)| leader.id != key.0)
-                };
-                let moved = self.infos.iter().filter(|it| {
-                    has_moved(it, &view) || has_zookeeper && is_misplaced(it.topic_partition())
+                infos.retain(|it| {
+                    let place = self.places.get(it.topic_partition());
+                    place.is_some_and(|(broker, _)| has_moved(it, *broker, &view))
                 });
-                self.context.leaderless.add(moved.cloned());
+                self.context.leaderless.add(infos);
             }
             Err(error) => log::debug!("leaders not confirmed: {}", error.chain()),
         }

@@ -2,12 +2,14 @@
 //!
 //! - `harness`: the clusters and members that the tests share
 //! - `connections`: how many connections and round trips a client needs
+//! - `cut_off_leaders`: old leaders that do not know of their successors
 //! - `idle_members`: members whose fetchers send long polls
 //! - `lost_connections`: connections that are closed, or dropped in silence
 //! - `slow_networks`: distant brokers with a login
 //! - `timeouts`: tests that wait for a timeout or assert an elapsed time
 
 mod connections;
+mod cut_off_leaders;
 mod harness;
 mod idle_members;
 mod lost_connections;
