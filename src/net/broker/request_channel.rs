@@ -269,7 +269,9 @@ impl RequestChannel {
         if *deadline <= due || old.stream.responds_by(due)? {
             return Ok(());
         }
-        let new = self.dialer.connect((*deadline - due).min(3 * patience));
+        // The rest of a short timeout would not suffice for a distant name with several addresses.
+        let timeout = (*deadline - due).min(3 * patience).max(PATIENCE);
+        let new = self.dialer.connect(timeout);
         let Dialer {
             canceller, silence, ..
         } = &self.dialer;

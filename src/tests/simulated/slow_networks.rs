@@ -36,3 +36,23 @@ fn a_silent_address_delays_one_connection_by_three_seconds() {
         assert!(took <= millis(3100), "{took:?}");
     });
 }
+
+#[test]
+fn a_short_session_survives_forgotten_distant_connections() {
+    simulate(|| {
+        let cluster = start(modern().brokers(6).advertised_host_name("far"), 1);
+        network(|it| {
+            it.round_trip = millis(200);
+            it.add_name("far", 3);
+        });
+        let (connector, _stream) = join(
+            config(&cluster)
+                .session_timeout(seconds(6))
+                .heartbeat_interval(seconds(2)),
+        );
+        sleep(seconds(30));
+        network(|it| it.cut(Route::All, None));
+        sleep(seconds(12));
+        assert_eq!(connector.stats().sessions_lost, 0);
+    });
+}
