@@ -179,16 +179,19 @@ impl CoordinatorChannel {
     fn current(&self, known: Option<Coordinator>, end: &CallEnd) -> Result<Coordinator, Error> {
         self.observe(end);
         let doubts = self.options.doubts.count();
-        let broker = match known.filter(|it| it.doubts == doubts) {
-            Some(mut known) => {
-                if known.channel.reuse() {
-                    return Ok(known);
-                }
-                known.broker
-            }
-            None => self.find_or_adopt(doubts, end)?,
+        let broker = match &known {
+            Some(known) if known.doubts == doubts => known.broker.clone(),
+            _ => self
+                .find_or_adopt(doubts, end)
+                .inspect(|it| *self.found.lock() = Some(it.clone()))?,
         };
-        *self.found.lock() = Some(broker.clone());
+        // Also after a doubt, because another login could outlast the lease.
+        if let Some(mut known) = known
+            && known.broker == broker
+            && known.channel.reuse()
+        {
+            return Ok(Coordinator { doubts, ..known });
+        }
         let version = self.directory.version_of(broker.id, &end.stop)?;
         let options = self.options.for_channel(version.without_probe());
         let mut channel =
