@@ -1,7 +1,7 @@
 //! Keeps connections open between requests for metadata, coordinators and offsets.
 
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -29,9 +29,13 @@ const LONGEST_SPARE: Duration = Duration::from_secs(10);
 /// The pause between two checks for a connection that another call has borrowed.
 const RETURN_CHECK: Duration = Duration::from_millis(5);
 
+/// How long a call waits for such a connection before it opens another one.
+const SHORT_LOAN: Duration = Duration::from_millis(50);
+const _: () = assert!(RETURN_CHECK.as_millis() < SHORT_LOAN.as_millis());
+
 /// The idle connections of one client to one cluster. Clones share them.
 ///
-/// A call has its connection to itself. Another call opens a second one, and waits only if that fails.
+/// A call has its connection to itself. Another call soon opens a second one, and waits for longer only if that fails.
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionPool {
     pub(crate) cluster: ClusterIdentity,
@@ -153,30 +157,36 @@ impl PoolShare {
     pub(super) fn acquire(&mut self, dialer: &mut Dialer) -> Result<Connection, Error> {
         let (timeout, is_kept) = (dialer.options.socket_timeout, self.tenure == Tenure::Kept);
         if (!is_kept || self.has_spare(&dialer.options))
-            && let Some(idle) = self.take(dialer)
+            && let Some(idle) = self.await_return(dialer, sync::now() + SHORT_LOAN)?
         {
             return Ok(idle);
         }
         let deadline = sync::now() + timeout;
         self.begin_loan();
-        let error = match dialer.connect(timeout) {
-            Err(error) if !(is_timeout(&error) || is_kept && error.is_rejection()) => error,
-            result => return result,
-        };
-        self.loan = None;
-        while sync::now() < deadline {
-            let is_lent = self.is_lent();
-            if let Some(idle) = self.take(dialer) {
-                return Ok(idle);
+        match dialer.connect(timeout) {
+            Err(error) if !(is_timeout(&error) || is_kept && error.is_rejection()) => {
+                self.await_return(dialer, deadline)?.ok_or(error)
             }
-            if !is_lent {
-                break;
+            result => result,
+        }
+    }
+
+    /// Takes an idle connection. Waits for one until `deadline`, while another call has borrowed any.
+    fn await_return(
+        &mut self,
+        dialer: &Dialer,
+        deadline: Instant,
+    ) -> Result<Option<Connection>, Error> {
+        self.loan = None;
+        loop {
+            let (is_lent, idle) = (self.is_lent(), self.take(dialer));
+            if idle.is_some() || !is_lent || deadline <= sync::now() {
+                return Ok(idle);
             }
             if !dialer.canceller.pause(RETURN_CHECK) {
                 return Err(Error::Closed);
             }
         }
-        Err(error)
     }
 
     /// Removes the latest usable connection. Closes the unusable ones before it, and all that have expired.
