@@ -662,11 +662,12 @@ fn an_idle_fetcher_pauses_where_brokers_do_not() {
             let broker = scripted(&cluster).start();
             cluster.brokers.lock().push(broker.as_broker(0));
             cluster.silent.lock().push(0);
-            let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[setting]);
+            // At the high watermark, because an empty response before it causes requests that check for a gap.
+            let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(1000)], &[setting]);
             // The first requests for a new partition have no pause.
             sleep(Duration::from_millis(5));
             let first = harness.requested(0).len();
-            assert!(first <= 4, "{first}");
+            assert!(first <= 3, "{first}");
             sleep(Duration::from_millis(200));
             assert_eq!(harness.requested(0).len() - first, 20);
         }

@@ -328,8 +328,8 @@ impl ScriptedCluster {
             .iter()
             .all(|it| it.message_set.is_empty() && it.header.error.is_none());
         if is_empty && request.min_bytes > 0 {
-            // An empty long poll.
-            sleep(request.max_wait);
+            // An empty long poll. One that takes no time would stop a simulated clock.
+            sleep(request.max_wait.max(Duration::from_micros(10)));
         }
         FetchResponse {
             partitions,
