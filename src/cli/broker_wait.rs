@@ -47,10 +47,10 @@ impl BrokerWait {
             if !is_reported {
                 is_reported = true;
                 if self.limit.is_none() {
-                    log::warn!("property {KEY} is ignored; set it to a number of milliseconds");
+                    log::warn!("property {KEY} is ignored; set it to 0 or more milliseconds");
                 }
                 let millis = limit.as_millis();
-                log::warn!("retrying for {millis} ms ({KEY}): {}", error.chain());
+                log::warn!("{}; retrying for {millis} ms ({KEY})", error.chain());
             }
             if !ending.pause(BACKOFF.min(limit.saturating_sub(began.elapsed()))) {
                 return Err(error);

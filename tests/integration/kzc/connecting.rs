@@ -63,7 +63,7 @@ fn readers_wait_for_a_broker_behind_a_proxy() {
             proxy.connect_string()
         );
         let mut running = Running::start(&Vec::from_iter(words.split(' ')));
-        running.wait_for_error("warning: retrying for 90000 ms");
+        running.wait_for_error("; retrying for 90000 ms");
         proxy.mend();
         assert_eq!(running.end(), 0, "{command}");
         assert!(running.lines().next().unwrap().unwrap().contains(output));
