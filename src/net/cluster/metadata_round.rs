@@ -84,6 +84,15 @@ impl MetadataRound<'_> {
     /// Returns the response that the [`Quorum`] chooses, or the first one that needs no confirmation.
     pub(super) fn run(&mut self, registered: &RegisteredBrokers) -> Result<FullMetadata, Error> {
         let mut queue = VecDeque::from(self.order.sort(&registered.brokers));
+        if queue.front().is_some_and(|it| it.id < 0) {
+            // All brokers count as silent, perhaps for one fetch each. A bootstrap server would need a new connection.
+            let pool = self.directory.connections();
+            let listed = Vec::from_iter(queue.iter().filter(|it| it.id >= 0).cloned());
+            let is_alias = |it: &Broker| it.id < 0 && pool.cluster.is_alias(&it.address, &listed);
+            queue
+                .make_contiguous()
+                .sort_by_cached_key(|it| (!pool.has(it), is_alias(it)));
+        }
         let (mut tried, mut failures) = (Vec::new(), Vec::new());
         let mut quorum = Quorum::default();
         while let Some(broker) = queue.pop_front().filter(|_| !quorum.is_complete()) {

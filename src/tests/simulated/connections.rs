@@ -81,6 +81,20 @@ fn each_other_name_of_the_only_broker_costs_one_connection() {
 }
 
 #[test]
+fn a_silent_fetch_opens_no_connection_to_another_name() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let alias = network(|it| Route::ToAddress(it.add_name("other", 1)[0]));
+        let servers = format!("other:{}", cluster.bootstrap()[0].port);
+        let _member = join(config(&cluster).bootstrap_servers(servers));
+        sleep(seconds(1));
+        network(|it| it.cut(Route::All, None));
+        sleep(seconds(20));
+        assert_eq!(network(|it| it.connections(alias)), 1);
+    });
+}
+
+#[test]
 fn a_connection_is_replaced_after_its_idle_time() {
     for (limit, expected) in [
         ("4000", 1),
