@@ -38,7 +38,7 @@ const KEYS: &[(&str, JavaKey)] = &[
     ("client.rack", Different("the consumer always fetches from the leader")),
     ("config.providers", Same),
     ("connections.max.idle.ms", Same),
-    ("default.api.timeout.ms", OfTool("limits the wait of consume, archive and perf for the first broker")),
+    ("default.api.timeout.ms", OfTool("limits the retries of the first connection of consume, archive and perf")),
     ("enable.auto.commit", Renamed("auto.commit.enable")),
     ("enable.metrics.push", Harmless),
     ("exclude.internal.topics", Same),
