@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::cluster::{BrokerAddress, OFFSETS_TOPIC, TopicPartition};
 use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder};
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::broker_server::BrokerServer;
 use crate::embedded::broker::control::cluster_state::{
     ClusterState, SharedState, missing_partition,
@@ -484,6 +485,15 @@ impl EmbeddedCluster {
     /// Returns the number of responses that a broker will still spoil.
     pub fn responses_to_spoil(&self, broker: i32) -> Result<usize, Error> {
         self.with_broker(broker, |server| server.faults().responses_left())
+    }
+
+    /// Denies all clients a right on the topic or group `name`, or grants it again.
+    ///
+    /// The topic or group need not exist. Brokers of all versions respond as those of Kafka 4.4 do. ZooKeeper and the
+    /// methods of this type are not affected.
+    pub fn set_denied(&self, right: AccessRight, name: &str, is_denied: bool) {
+        self.shared
+            .change(|state| state.denied.set(right, name, is_denied));
     }
 
     /// Limits the messages that each connection of a broker produces and fetches. `None` ends the quota.

@@ -29,6 +29,7 @@
 //! | write messages, stop brokers or move leaders | [`EmbeddedCluster`] |
 //! | write transactions | [`EmbeddedCluster::begin_transaction`], [`TransactionId`] |
 //! | break connections or responses | [`ConnectionFault`], [`ResponseFault`] |
+//! | deny rights, as ACLs do | [`EmbeddedCluster::set_denied`], [`AccessRight`] |
 //! | inspect leaders and logs | [`ClusterDescription`] |
 //! | run only ZooKeeper, or read and write its nodes | [`EmbeddedZooKeeper`], [`LocalSession`] |
 
@@ -42,12 +43,13 @@
 // - `broker`, `zookeeper`: the servers
 // - `broker_settings`, `broker_version`: the configuration of the brokers, and the Kafka versions that they emulate
 // - `local_producer`, `transactions`: append messages and transactions without a connection
-// - `faults`: the faults that a broker can cause
+// - `faults`, `access_right`: the faults that a broker can cause, and the rights that it can deny
 // - `acceptor`, `reserved_port`: listen for connections
 // - `listener_security`: the certificate and the users of the brokers
 // - `clock`: the time in Kafka's unit
 
 mod acceptor;
+mod access_right;
 mod broker;
 mod broker_settings;
 mod broker_version;
@@ -71,6 +73,7 @@ pub use zookeeper::{
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::deprecated::AnswerFault;
+pub use access_right::AccessRight;
 pub use broker_version::BrokerVersion;
 pub use cluster_builder::ClusterBuilder;
 pub use cluster_description::{BrokerDescription, ClusterDescription, PartitionDescription};

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 
 use crate::cluster::{Broker, BrokerAddress, OFFSETS_TOPIC, TopicPartition, java_hash};
+use crate::embedded::access_right::DeniedRights;
 use crate::embedded::broker::control::consumer_group::ConsumerGroup;
 use crate::embedded::broker::control::group_age::GroupAge;
 use crate::embedded::broker::log::append_rules::{AppendOrigin, AppendRules};
@@ -34,6 +35,7 @@ pub(crate) struct ClusterState {
     pub(crate) groups: BTreeMap<String, ConsumerGroup>,
     /// By group. Unlike `groups`, it includes those without members.
     pub(crate) ages: BTreeMap<String, GroupAge>,
+    pub(crate) denied: DeniedRights,
     /// The state of each isolated broker, by id. For the other brokers, it is not running.
     pub(crate) isolated: BTreeMap<i32, ClusterState>,
 }
@@ -62,6 +64,7 @@ impl ClusterState {
             brokers: BTreeMap::new(),
             topics: BTreeMap::new(),
             groups: BTreeMap::new(),
+            denied: DeniedRights::default(),
             ages: BTreeMap::new(),
             isolated: BTreeMap::new(),
         }
@@ -74,6 +77,7 @@ impl ClusterState {
             brokers: self.brokers.clone(),
             topics: self.topics.clone(),
             groups: self.groups.clone(),
+            denied: self.denied.clone(),
             ages: BTreeMap::new(),
             isolated: BTreeMap::new(),
         };

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::replica_log::{Oversize, ReadError, ReplicaLog};
@@ -152,6 +153,8 @@ impl RequestHandler {
         max_bytes: i32,
         oversize: Oversize,
     ) -> Result<LogRead, ErrorCode> {
+        let topic = wanted.topic_partition.topic();
+        state.denied.check(AccessRight::ReadTopic, topic)?;
         let partition = state.known(&wanted.topic_partition)?;
         let high_watermark = partition.high_watermark;
         partition.check_epoch(wanted.current_leader_epoch)?;

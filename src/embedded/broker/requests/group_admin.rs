@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::CommittedOffset;
@@ -60,7 +61,8 @@ impl RequestHandler {
         let groups = request.groups.iter().map(|name| DescribedGroup {
             group: name.clone(),
             ..self
-                .described(name, context)
+                .authorize(AccessRight::DescribeGroup, name)
+                .and_then(|()| self.described(name, context))
                 .unwrap_or_else(|code| DescribedGroup {
                     error: (code != ErrorCode::GroupIdNotFound).then_some(code),
                     state: DEAD.into(),
@@ -81,7 +83,8 @@ impl RequestHandler {
     ) -> ConsumerGroupDescribeResponse {
         let groups = request.groups.iter().map(|name| DescribedConsumerGroup {
             error: self
-                .described(name, context)
+                .authorize(AccessRight::DescribeGroup, name)
+                .and_then(|()| self.described(name, context))
                 .err()
                 .or(Some(ErrorCode::GroupIdNotFound)),
             group: name.clone(),
@@ -99,6 +102,7 @@ impl RequestHandler {
         context: &RequestContext<'_>,
     ) -> DeleteGroupsResponse {
         let delete = |name: &str| {
+            self.authorize(AccessRight::ReadGroup, name)?;
             if !self.described(name, context)?.members.is_empty() {
                 return Err(ErrorCode::NonEmptyGroup);
             }
@@ -121,20 +125,29 @@ impl RequestHandler {
         request: &OffsetDeleteRequest,
         context: &RequestContext<'_>,
     ) -> OffsetDeleteResponse {
-        let partitions = self.described(&request.group, context).and_then(|group| {
+        let group = self
+            .authorize(AccessRight::ReadGroup, &request.group)
+            .and_then(|()| self.described(&request.group, context));
+        let partitions = group.and_then(|group| {
             let topics: BTreeSet<String> = group
                 .members
                 .iter()
                 .flat_map(|it| decode_subscription(&it.subscription).unwrap_or_default())
                 .collect();
+            let refusal = |topic: &str| {
+                let subscribed = topics
+                    .contains(topic)
+                    .then_some(ErrorCode::GroupSubscribedToTopic);
+                self.authorize(AccessRight::ReadTopic, topic)
+                    .err()
+                    .or(subscribed)
+            };
             let mut unused = request.partitions.clone();
-            unused.retain(|it| !topics.contains(it.topic()));
+            unused.retain(|it| refusal(it.topic()).is_none());
             self.delete_offsets(&request.group, &unused, context.stop)?;
             let results = request.partitions.iter().map(|it| CommittedOffset {
                 topic_partition: it.clone(),
-                error: topics
-                    .contains(it.topic())
-                    .then_some(ErrorCode::GroupSubscribedToTopic),
+                error: refusal(it.topic()),
             });
             Ok(results.collect())
         });

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::consumer_group::ConsumerGroup;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
@@ -125,6 +126,7 @@ impl RequestHandler {
         change: impl FnOnce(&mut ConsumerGroup, Instant) -> Result<T, ErrorCode>,
     ) -> Result<T, ErrorCode> {
         context.check()?;
+        self.authorize(AccessRight::ReadGroup, name)?;
         self.shared.change(|state| {
             self.coordinated(state, name)?;
             let now = sync::now();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::{ClusterState, partition_of};
 use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue, record_set};
@@ -36,6 +37,7 @@ impl RequestHandler {
     ) -> FindCoordinatorResponse {
         let find = || {
             context.check()?;
+            self.authorize(AccessRight::DescribeGroup, &request.group)?;
             if !matches!(self.create_when_missing(OFFSETS_TOPIC), Ok(false)) {
                 return Err(ErrorCode::CoordinatorNotAvailable);
             }
@@ -60,6 +62,9 @@ impl RequestHandler {
         request: &FullCommitRequest,
         context: &RequestContext<'_>,
     ) -> FullCommitResponse {
+        if let Err(code) = self.authorize(AccessRight::ReadGroup, &request.group) {
+            return committed(request, |_| Err(code));
+        }
         match context.version {
             0 => self.commit_to_zookeeper(request, context),
             _ => self.commit_to_log(request, context),
@@ -121,6 +126,7 @@ impl RequestHandler {
     ) -> FullCommitResponse {
         committed(request, |partition| {
             context.check()?;
+            self.authorize(AccessRight::ReadTopic, partition.topic_partition.topic())?;
             self.check_known(&partition.topic_partition)?;
             self.check_metadata(partition)?;
             self.check_connected(ErrorCode::UnknownServerError)?;
@@ -140,6 +146,8 @@ impl RequestHandler {
     ) -> FullOffsetFetchResponse {
         fetched(request.partitions.iter().flatten(), |tp| {
             context.check()?;
+            self.authorize(AccessRight::DescribeGroup, &request.group)?;
+            self.authorize(AccessRight::DescribeTopic, tp.topic())?;
             self.check_known(tp)?;
             let path = node(&request.group, tp);
             let text = self
@@ -170,6 +178,7 @@ impl RequestHandler {
         let mut records = Vec::new();
         let mut checked = committed(request, |partition| {
             context.check()?;
+            self.authorize(AccessRight::ReadTopic, partition.topic_partition.topic())?;
             admitted?;
             self.check_metadata(partition)?;
             if !behaviour.stores_offsets_of_unknown_topics {
@@ -194,7 +203,12 @@ impl RequestHandler {
         let behaviour = self.behaviour();
         let group = &request.basic.group;
         let loaded = |()| self.with_loaded(group, |it| (it.of_group(group), it.pending_of(group)));
-        let stored = match context.check().and_then(loaded) {
+        let admitted = context
+            .check()
+            .and_then(|()| self.authorize(AccessRight::DescribeGroup, group));
+        let check_topic =
+            |tp: &TopicPartition| self.authorize(AccessRight::DescribeTopic, tp.topic());
+        let stored = match admitted.and_then(loaded) {
             Err(code) if context.version >= GROUP_ERROR_VERSION && concerns_group(code) => {
                 return FullOffsetFetchResponse {
                     error: Some(code),
@@ -208,10 +222,11 @@ impl RequestHandler {
         let named = request.basic.partitions.as_ref();
         let wanted = match named.filter(|named| !is_all(named)) {
             Some(partitions) => partitions.iter().collect::<Vec<_>>(),
-            None => all.collect(),
+            None => all.filter(|tp| check_topic(tp).is_ok()).collect(),
         };
         fetched(wanted, |tp| {
-            context.check()?;
+            admitted?;
+            check_topic(tp)?;
             if behaviour.checks_topics_first {
                 self.check_known(tp)?;
             }

@@ -1,5 +1,6 @@
 //! Responses about the end offsets of leader epochs.
 
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
@@ -16,6 +17,7 @@ impl RequestHandler {
     ) -> OffsetForLeaderEpochResponse {
         let end_of = |wanted: &EpochOfPartition| {
             context.check()?;
+            self.authorize(AccessRight::DescribeTopic, wanted.topic_partition.topic())?;
             self.shared.read(|state| {
                 let partition = state.known(&wanted.topic_partition)?;
                 end_offset(partition, self.id, wanted)

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::replica_log::{ReplicaLog, StoredEntry};
@@ -27,6 +28,9 @@ impl RequestHandler {
         let partitions = request.partitions.iter().map(|wanted| {
             let found = context
                 .check()
+                .and_then(|()| {
+                    self.authorize(AccessRight::DescribeTopic, wanted.topic_partition.topic())
+                })
                 .and_then(|()| {
                     self.shared.read(|it| {
                         it.known(&wanted.topic_partition)?

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{Broker, OFFSETS_TOPIC, TopicPartition};
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::control::replica_assignment::{offsets_topic, spread};
 use crate::embedded::broker::control::topic_name;
@@ -41,7 +42,14 @@ impl RequestHandler {
             .map(String::as_str)
             .collect();
         let mut failures = BTreeMap::new();
-        for topic in wanted.iter().filter(|_| request.allow_auto_topic_creation) {
+        for topic in &wanted {
+            if let Err(code) = self.authorize(AccessRight::DescribeTopic, topic) {
+                failures.insert(*topic, code);
+                continue;
+            }
+            if !request.allow_auto_topic_creation {
+                continue;
+            }
             match self.create_when_missing(topic) {
                 Ok(true) => drop(failures.insert(*topic, ErrorCode::LeaderNotAvailable)),
                 Ok(false) => (),
@@ -55,9 +63,10 @@ impl RequestHandler {
             }
         }
         self.shared.read(|state| {
-            let all = || state.topics.keys().map(String::as_str).collect();
+            let is_visible = |it: &&str| state.denied.check(AccessRight::DescribeTopic, it).is_ok();
+            let all = state.topics.keys().map(String::as_str);
             let wanted = if request.topics.is_none() {
-                all()
+                all.filter(is_visible).collect()
             } else {
                 wanted
             };

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::append_rules::AppendOrigin;
 use crate::embedded::broker::log::partition::Appended;
@@ -53,6 +54,7 @@ impl RequestHandler {
         context: &RequestContext<'_>,
     ) -> Result<Appended, ErrorCode> {
         context.check()?;
+        self.authorize(AccessRight::DescribeTopic, wanted.topic_partition.topic())?;
         if matches!(acks, RequiredAcks::Replicas(_)) && !self.behaviour().counts_acks {
             return Err(ErrorCode::InvalidRequiredAcks);
         }

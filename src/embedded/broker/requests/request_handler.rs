@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::broker_view::BrokerView;
 use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
@@ -103,6 +104,11 @@ impl RequestHandler {
     /// Fails with `code` if this broker cannot reach its cluster.
     pub(super) fn check_connected(&self, code: ErrorCode) -> Result<(), ErrorCode> {
         (!self.shared.is_isolated()).then_some(()).ok_or(code)
+    }
+
+    /// Fails if clients lack a right on the topic or group `name`.
+    pub(super) fn authorize(&self, right: AccessRight, name: &str) -> Result<(), ErrorCode> {
+        self.shared.read(|state| state.denied.check(right, name))
     }
 
     pub(crate) fn handle<R: Read>(&self, body: &mut Reader<R>, stop: &StopSignal) -> Reaction {
