@@ -9,7 +9,7 @@ use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::error::Error;
 use crate::net::{
     BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions, Confirmation,
-    CoordinatorOptions, FoundOffsets, OffsetChannel, OffsetLookup, SimpleConsumer,
+    CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, OffsetLookup, SimpleConsumer,
     SimpleConsumerOptions,
 };
 use crate::protocol::OffsetTime;
@@ -116,10 +116,25 @@ impl Brokers {
             .logs
             .keys()
             .map(|it| (it.clone(), OffsetTime::Timestamp(time)));
-        let options = SimpleConsumerOptions::of(&self.config);
-        let (isolation, stop) = (self.config.isolation_level(), self.stopper.signal());
-        self.metadata
-            .offsets_for_times(&times.collect(), isolation, &options, &stop)
+        LeaderRequests::new(&self.metadata, &self.config, &self.stopper.signal())
+            .starts(&times.collect(), self.config.isolation_level())?
+            .into_complete()
+    }
+
+    /// Sets the start and end of all logs that have a leader. Returns the failures.
+    pub(super) fn set_ends(&self, topology: &mut Topology) -> Vec<Error> {
+        let led = topology.logs.iter().filter(|(_, it)| it.leader.is_some());
+        let led = Vec::from_iter(led.map(|(name, _)| name.clone()));
+        let stop = self.stopper.signal();
+        let requests = LeaderRequests::new(&self.metadata, &self.config, &stop);
+        let ranges = match requests.ranges(&led, IsolationLevel::default()) {
+            Ok(ranges) => ranges,
+            Err(error) => return vec![error],
+        };
+        for (name, log) in &mut topology.logs {
+            (log.start, log.end) = ranges.found.get(name).map(|it| (it.start, it.end)).unzip();
+        }
+        ranges.failed.into_iter().map(|(_, error)| error).collect()
     }
 
     /// Returns those of `partitions` for which an open transaction holds an offset of `group`.
@@ -186,32 +201,6 @@ impl Topology {
             clients: self.clients.clone(),
             groups: OnceCell::new(),
         }
-    }
-
-    /// Sets the start and end of all logs, with two requests per leader. Returns the failures.
-    pub(super) fn request_ends(&mut self) -> Vec<Error> {
-        let mut failures = Vec::new();
-        for (id, client) in &self.clients {
-            let led: Vec<_> = self
-                .logs
-                .iter_mut()
-                .filter(|(_, it)| it.leader == Some(*id))
-                .collect();
-            let lookup = OffsetLookup::new(client, IsolationLevel::default());
-            let request = |time| lookup.ends(led.iter().map(|(name, _)| *name), time);
-            let found = request(OffsetTime::Earliest)
-                .and_then(|starts| Ok(starts.into_iter().zip(request(OffsetTime::Latest)?)));
-            match found {
-                Ok(found) => {
-                    for ((_, log), (start, end)) in led.into_iter().zip(found) {
-                        log.start = start.ok();
-                        log.end = end.map_err(|error| failures.push(error)).ok();
-                    }
-                }
-                Err(error) => failures.push(error),
-            }
-        }
-        failures
     }
 
     /// Returns whether a leader knows only the times of whole segments.

@@ -124,7 +124,7 @@ impl GroupAdmin {
         let used: BTreeSet<_> = groups.iter().flat_map(|it| it.partitions.keys()).collect();
         topology.logs.retain(|name, _| used.contains(name));
         // Request the ends last, or a commit in between would seem to be after the end.
-        failures.extend(topology.request_ends());
+        failures.extend(self.brokers.set_ends(&mut topology));
         for group in &mut groups {
             for (name, partition) in &mut group.partitions {
                 if let Some(log) = topology.logs.get(name) {
@@ -187,7 +187,7 @@ impl GroupAdmin {
             [] => !INTERNAL_TOPICS.contains(&it.topic()),
             names => names.iter().any(|name| name == it.topic()),
         });
-        for failure in topology.request_ends() {
+        for failure in self.brokers.set_ends(&mut topology) {
             log::warn!("{}", failure.chain());
         }
         Ok(topology.logs)
@@ -291,7 +291,10 @@ impl GroupAdmin {
                 );
             }
         }
-        topology.request_ends().pop().map_or(Ok(()), Err)?;
+        self.brokers
+            .set_ends(&mut topology)
+            .pop()
+            .map_or(Ok(()), Err)?;
         plan.add_changes(&group, &topology, target, &at_time)?;
         // For another group, the search for its coordinator could create the offsets topic in a dry run.
         if is_in_kafka {

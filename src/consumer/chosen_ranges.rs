@@ -5,10 +5,9 @@ use std::ops::Range;
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
+use crate::consumer::cluster_logs::ClusterLogs;
 use crate::error::Error;
-use crate::job::JobLogs;
 use crate::partition::OffsetRanges;
-use crate::protocol::OffsetTime;
 use crate::sync;
 use crate::thread::StopSignal;
 
@@ -47,10 +46,10 @@ impl ChosenRanges {
 
     /// Returns the ranges that are not empty. Fails if one is outside its log.
     ///
-    /// Waits up to `stop.wait.ms` for the leaders.
+    /// Waits up to `stop.wait.ms` for a first leader. The streams report the ranges of leaders that do not respond.
     pub(super) fn check(
         &self,
-        logs: &dyn JobLogs,
+        logs: &ClusterLogs,
         config: &ConsumerConfig,
         stop: &StopSignal,
     ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
@@ -71,16 +70,22 @@ impl ChosenRanges {
 
     fn check_once(
         &self,
-        logs: &dyn JobLogs,
+        logs: &ClusterLogs,
         config: &ConsumerConfig,
         stop: &StopSignal,
     ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
         let partitions: Vec<_> = self.partitions().collect();
-        let offsets = |time| logs.offsets(&partitions, time, config.isolation_level(), stop);
-        let (starts, ends) = (offsets(OffsetTime::Earliest)?, offsets(OffsetTime::Latest)?);
+        let results = logs
+            .leaders(stop)
+            .ranges(&partitions, config.isolation_level())?;
+        let logs = if results.found.is_empty() {
+            results.into_complete()?
+        } else {
+            results.found
+        };
         let mut all: BTreeMap<_, OffsetRanges> = BTreeMap::new();
         for (partition, ranges) in &self.0 {
-            let [start, end] = [&starts, &ends].map(|it| it.get(partition).copied().unwrap_or(0));
+            let Range { start, end } = logs.get(partition).cloned().unwrap_or(0..i64::MAX);
             // An empty range loses nothing when it expires.
             let first = |range: &Range<i64>| if range.is_empty() { 0 } else { start };
             if let Some(range) = ranges

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
@@ -15,10 +15,15 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::job::{JobLogs, TopicStamp};
-use crate::net::{ClusterMetadata, Confirmation, OffsetMap, SimpleConsumerOptions, TimeLookup};
+use crate::net::{
+    ClusterMetadata, Confirmation, LeaderRequests, OffsetMap, PartitionResults, TimeLookup,
+};
 use crate::offsets::GroupSession;
 use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
+
+/// The least time for the response of a leader, however short `stop.wait.ms` is.
+const SHORTEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 type Stamps = BTreeMap<String, TopicStamp>;
 
@@ -60,15 +65,15 @@ impl JobLogs for ClusterLogs {
     }
 
     fn first_messages(&self, from: &OffsetMap, stop: &StopSignal) -> Result<OffsetMap, Error> {
-        let (config, partitions) = (&self.context.config, Vec::from_iter(from.keys().cloned()));
-        let options = SimpleConsumerOptions::of(config);
-        self.metadata
-            .request_from_leaders(&partitions, &options, stop, |leader, led| {
-                let from = led
-                    .iter()
-                    .filter_map(|it| Some((it.clone(), *from.get(it)?)));
-                TimeLookup::new(leader, config.isolation_level()).first_messages(from.collect())
-            })
+        let isolation = self.context.config.isolation_level();
+        let partitions = Vec::from_iter(from.keys().cloned());
+        let results = self.leaders(stop).send(&partitions, |leader, led| {
+            let from = led
+                .iter()
+                .filter_map(|it| Some((it.clone(), *from.get(it)?)));
+            TimeLookup::new(leader, isolation).first_messages(from.collect())
+        })?;
+        Ok(results.found)
     }
 
     fn offsets(
@@ -77,22 +82,24 @@ impl JobLogs for ClusterLogs {
         time: OffsetTime,
         isolation: IsolationLevel,
         stop: &StopSignal,
-    ) -> Result<OffsetMap, Error> {
-        if let OffsetTime::Timestamp(time) = time {
-            return self.window.find(&self.metadata, partitions, time, stop);
+    ) -> Result<PartitionResults<i64>, Error> {
+        match time {
+            OffsetTime::Timestamp(time) => self.window.find(&self.metadata, partitions, time, stop),
+            _ => self.leaders(stop).offsets(partitions, time, isolation),
         }
-        let options = SimpleConsumerOptions::of(&self.context.config);
-        let found =
-            self.metadata
-                .request_from_leaders(partitions, &options, stop, |leader, led| {
-                    let times = led.iter().map(|it| (it.clone(), time)).collect();
-                    TimeLookup::new(leader, isolation).ends(&times, &OffsetMap::new())
-                })?;
-        Ok(found.into_iter().map(|(of, it)| (of, it.offset)).collect())
     }
 }
 
 impl ClusterLogs {
+    /// A silent leader delays the other partitions, so it gets no more time than a stalled partition.
+    pub(super) fn leaders<'a>(&'a self, stop: &'a StopSignal) -> LeaderRequests<'a> {
+        let config = &self.context.config;
+        let mut requests = LeaderRequests::new(&self.metadata, config, stop);
+        let most = config.stop_wait().max(SHORTEST_TIMEOUT);
+        requests.options.socket_timeout = requests.options.socket_timeout.min(most);
+        requests
+    }
+
     /// Returns the selected partitions, and the stamps of their topics unless the application has chosen partitions.
     pub(super) fn list(&self, stop: &StopSignal) -> Result<(Vec<TopicPartition>, Stamps), Error> {
         let (topics, found) = match &self.selection {
@@ -118,21 +125,11 @@ impl ClusterLogs {
     }
 
     /// Returns the start and the readable end of the log of each selected partition.
-    pub(super) fn ranges(
-        &self,
-        stop: &StopSignal,
-    ) -> Result<BTreeMap<TopicPartition, Range<i64>>, Error> {
+    pub(super) fn ranges(&self, stop: &StopSignal) -> Result<PartitionResults<Range<i64>>, Error> {
         let partitions = self.partitions(stop)?;
         self.confirm_leaders(&topic_names(&partitions), stop)?;
         let isolation = self.context.config.isolation_level();
-        let offsets = |time| self.offsets(&partitions, time, isolation, stop);
-        let (starts, ends) = (offsets(OffsetTime::Earliest)?, offsets(OffsetTime::Latest)?);
-        // An open transaction can begin before the start.
-        let range = |(of, start): (_, i64)| {
-            let end = start.max(*ends.get(&of)?);
-            Some((of, start..end))
-        };
-        Ok(starts.into_iter().filter_map(range).collect())
+        self.leaders(stop).ranges(&partitions, isolation)
     }
 
     /// Describes the selected topics.

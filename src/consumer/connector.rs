@@ -20,7 +20,7 @@ use crate::coordination::{TopicCount, TopicFilter, check_topic};
 use crate::error::Error;
 use crate::events::Events;
 use crate::group::{ConnectorState, ListenerResult, guarded};
-use crate::net::SimpleConsumerOptions;
+use crate::net::{LeaderRequests, PartitionResults};
 use crate::offsets::Offsets;
 use crate::protocol::OffsetTime;
 use crate::stats::{PartitionStats, StatsSnapshot};
@@ -248,7 +248,7 @@ impl ConsumerConnector {
     /// # Errors
     /// As [`create_message_streams_for`](Self::create_message_streams_for), but the list may be empty.
     /// [`Error::InvalidArgument`] also for a range that is outside its log, overlaps another one, or ends before its
-    /// start. [`Error::NoLeader`] or [`Error::Broker`] if a leader does not respond within `stop.wait.ms`.
+    /// start. [`Error::NoLeader`] or [`Error::Broker`] if no leader responds within `stop.wait.ms`.
     pub fn create_message_streams_for_ranges(
         &self,
         ranges: impl IntoIterator<Item = (TopicPartition, Range<i64>)>,
@@ -429,7 +429,7 @@ impl ConsumerConnector {
     /// # Errors
     /// [`Error::InvalidArgument`] for an illegal topic, and for a negative partition or time. [`Error::NoLeader`]
     /// if a partition has no leader or its topic does not exist. [`Error::Broker`] and [`Error::Partition`] if the
-    /// request fails. [`Error::Closed`] after the shutdown.
+    /// request fails, [`Error::TopicDenied`] if an ACL hides a topic. [`Error::Closed`] after the shutdown.
     pub fn offsets_for_times(
         &self,
         times: impl IntoIterator<Item = (TopicPartition, OffsetTime)>,
@@ -438,10 +438,9 @@ impl ConsumerConnector {
         let times: BTreeMap<TopicPartition, OffsetTime> = times.into_iter().collect();
         times.iter().try_for_each(check_time)?;
         let config = self.core.config();
-        let options = SimpleConsumerOptions::of(config);
-        let metadata = &self.core.metadata;
-        let found =
-            metadata.offsets_for_times(&times, config.isolation_level(), &options, &stop)?;
+        let found = LeaderRequests::new(&self.core.metadata, config, &stop)
+            .starts(&times, config.isolation_level())?
+            .into_complete()?;
         self.core.time_warnings.on_lookup(&found);
         Ok(found.into_iter().map(|(of, it)| (of, it.offset)).collect())
     }
@@ -476,6 +475,18 @@ impl ConsumerConnector {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Range<i64>>, Error> {
+        self.log_range_results(partitions)?.into_complete()
+    }
+
+    /// As [`log_ranges`](Self::log_ranges), but a denied, missing or unreachable partition fails only itself.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for an illegal topic or a negative partition. [`Error::Metadata`] or
+    /// [`Error::ZooKeeper`] if no leaders can be requested. [`Error::Closed`] after the shutdown.
+    pub fn log_range_results(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+    ) -> Result<PartitionResults<Range<i64>>, Error> {
         let stop = self.core.delivery.stop_of_caller()?;
         let partitions = BTreeSet::from_iter(partitions);
         let chosen = ChosenPartitions::of_argument("partitions", partitions, 1)?;

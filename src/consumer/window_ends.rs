@@ -12,7 +12,7 @@ use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::consumer::time_warnings::TimeWarnings;
 use crate::error::Error;
 use crate::net::{
-    ClusterMetadata, FoundOffset, OffsetMap, SimpleConsumer, SimpleConsumerOptions, TimeLookup,
+    ClusterMetadata, FoundOffset, LeaderRequests, PartitionResults, SimpleConsumer, TimeLookup,
 };
 use crate::protocol::OffsetTime;
 use crate::sync;
@@ -68,19 +68,22 @@ impl WindowEnds {
         partitions: &[TopicPartition],
         time: i64,
         stop: &StopSignal,
-    ) -> Result<OffsetMap, Error> {
+    ) -> Result<PartitionResults<i64>, Error> {
         // After a failure, the next call starts again, because the logs may have been replaced.
         let mut ends = mem::take(&mut *self.known.lock());
         let mut open = partitions.to_vec();
         open.retain(|of| ends.get(of).is_none_or(|it| it.found.is_log_end));
-        let options = SimpleConsumerOptions::of(&self.config);
+        let leaders = LeaderRequests::new(metadata, &self.config, stop);
+        let mut failed = Vec::new();
         let (mut since, mut is_reported) = (None, false);
         loop {
             let request =
                 |leader: &SimpleConsumer, led: &[_]| self.request(leader, led, time, &ends);
-            let found = metadata.request_from_leaders(&open, &options, stop, request)?;
-            open.retain(|of| found.get(of).is_some_and(|it| it.is_blocked));
-            ends.extend(found);
+            let results = leaders.send(&open, request)?;
+            open.iter().for_each(|of| _ = ends.remove(of));
+            ends.extend(results.found);
+            open.retain(|of| ends.get(of).is_some_and(|it| it.is_blocked));
+            failed.extend(results.failed);
             let Some((of, end)) = open.first().and_then(|of| ends.get_key_value(of)) else {
                 break;
             };
@@ -108,9 +111,9 @@ impl WindowEnds {
             .iter()
             .filter_map(|of| Some((of, ends.get(of)?.found)));
         let found = found.inspect(|(of, it)| self.warnings.check_timestamp(of, it));
-        let offsets = found.map(|(of, it)| (of.clone(), it.offset)).collect();
+        let found = found.map(|(of, it)| (of.clone(), it.offset)).collect();
         *self.known.lock() = ends;
-        Ok(offsets)
+        Ok(PartitionResults { found, failed })
     }
 
     fn request(

@@ -397,6 +397,7 @@ impl JobWatcher {
         for (of, end) in self
             .logs
             .offsets(&partitions, OffsetTime::Latest, isolation, stop)?
+            .found
         {
             if let Some(partition) = self.job.shared.lock().state.partitions.get_mut(&of) {
                 partition.on_log_end(end);

@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::events::Event;
 use crate::job::job_topics::TopicStamp;
-use crate::net::OffsetMap;
+use crate::net::{OffsetMap, PartitionResults};
 use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
 
@@ -46,7 +46,7 @@ pub(crate) trait JobLogs: Send {
         time: OffsetTime,
         isolation: IsolationLevel,
         stop: &StopSignal,
-    ) -> Result<OffsetMap, Error>;
+    ) -> Result<PartitionResults<i64>, Error>;
 }
 
 /// The offsets of a log when the worker started.
@@ -92,14 +92,19 @@ pub(super) fn find_ends(
         context.config.isolation_level(),
     );
     let end = time.map_or(OffsetTime::Latest, OffsetTime::Timestamp);
-    let goals = logs.offsets(partitions, end, isolation, stop)?;
+    let goals = logs
+        .offsets(partitions, end, isolation, stop)?
+        .into_complete()?;
     // Again, because a worker that was faster may wait for a new partition.
     let partitions = if is_whole {
         logs.partitions(stop)?
     } else {
         partitions.to_vec()
     };
-    let offsets = |time, isolation| logs.offsets(&partitions, time, isolation, stop);
+    let offsets = |time, isolation| {
+        logs.offsets(&partitions, time, isolation, stop)?
+            .into_complete()
+    };
     let is_committed = isolation == IsolationLevel::ReadCommitted;
     let mut watermarks = OffsetMap::new();
     if is_committed || time.is_some() {
@@ -182,7 +187,7 @@ mod tests {
             time: OffsetTime,
             isolation: IsolationLevel,
             _: &StopSignal,
-        ) -> Result<OffsetMap, Error> {
+        ) -> Result<PartitionResults<i64>, Error> {
             let end = self.0.fetch_add(1, Ordering::Relaxed);
             let offset = match (time, isolation) {
                 (OffsetTime::Earliest, _) => 3,
@@ -190,7 +195,8 @@ mod tests {
                 (_, IsolationLevel::ReadCommitted) => end.min(12),
                 _ => end,
             };
-            Ok(partitions.iter().map(|it| (it.clone(), offset)).collect())
+            let found = partitions.iter().map(|it| (it.clone(), offset));
+            Ok(PartitionResults::of(found.collect()))
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::IsolationLevel;
-use crate::net::SimpleConsumerOptions;
+use crate::net::{LeaderRequests, SimpleConsumerOptions};
 use crate::thread::Stopper;
 
 /// The responses to requests with a time, in order.
@@ -37,15 +37,15 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
     let stopper = Stopper::new();
     let of = TopicPartition::new(TOPIC, 0);
     let times = BTreeMap::from([(of.clone(), OffsetTime::Timestamp(7_000))]);
-    let options = SimpleConsumerOptions::default();
-    let metadata = &harness.context.metadata;
-    let found = metadata.offsets_for_times(
-        &times,
-        IsolationLevel::default(),
-        &options,
-        &stopper.signal(),
-    );
-    let found = found.unwrap();
+    let leaders = LeaderRequests {
+        metadata: &harness.context.metadata,
+        options: SimpleConsumerOptions::default(),
+        stop: &stopper.signal(),
+    };
+    let found = leaders
+        .starts(&times, IsolationLevel::default())
+        .unwrap()
+        .found;
     let requested = requested.lock().clone();
     (found[&of].offset, requested)
 }

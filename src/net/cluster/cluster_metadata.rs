@@ -10,32 +10,24 @@ use std::{mem, slice};
 
 use parking_lot::Mutex;
 
-use crate::cluster::{Broker, TopicId, TopicPartition, topic_names};
-use crate::config::{IsolationLevel, SecurityProtocol};
+use crate::cluster::{TopicId, TopicPartition};
+use crate::config::SecurityProtocol;
 use crate::error::{Error, ErrorCode};
 use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection_pool::ConnectionPool;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::PATIENCE;
-use crate::net::broker::simple_consumer::{FoundOffsets, SimpleConsumer, TimeLookup};
-use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::cluster_metadata::elected_leaders::ElectedLeaders;
 use crate::net::cluster::cluster_view::ClusterView;
 use crate::net::cluster::metadata_round::{Confirmation, MetadataQuery, MetadataRound};
-use crate::protocol::{FullMetadata, MetadataResponse, OffsetTime};
+use crate::protocol::{FullMetadata, MetadataResponse};
 use crate::sync;
 use crate::thread::{StopSignal, Stopper};
 
 pub(crate) use options::ClusterMetadataOptions;
-
-/// Attempts to find offsets. The second one finds a leader that has just moved.
-const LOOKUP_ROUNDS: usize = 2;
-
-/// The pause before another request to a leader whose offsets are not available.
-const UNAVAILABLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -346,7 +338,7 @@ impl ClusterMetadata {
         Ok(found)
     }
 
-    /// Requests the metadata of all topics. Does not change the view.
+    /// Requests the metadata of all topics, and makes it the view.
     pub(crate) fn all_topics(
         &self,
         confirmation: Confirmation,
@@ -357,7 +349,10 @@ impl ClusterMetadata {
             finds_all: true,
             ..MetadataQuery::new(&names, confirmation)
         };
-        let (_, full, _) = self.request(query, &CallEnd::at(stop))?;
+        let (registered, full, _) = self.request(query, &CallEnd::at(stop))?;
+        let mut state = self.state.lock();
+        state.view = Arc::new(state.view.updated(full.clone(), &registered, |_| false));
+        (state.last_success, state.is_stale) = (Some(sync::now()), false);
         Ok(full.basic)
     }
 
@@ -546,112 +541,6 @@ impl ClusterMetadata {
                 }
             }
         }
-    }
-
-    /// Returns an offset per partition that misses no message of its time or later. See [`TimeLookup::starts`].
-    pub(crate) fn offsets_for_times(
-        &self,
-        times: &BTreeMap<TopicPartition, OffsetTime>,
-        isolation: IsolationLevel,
-        options: &SimpleConsumerOptions,
-        stop: &StopSignal,
-    ) -> Result<FoundOffsets, Error> {
-        let partitions: Vec<_> = times.keys().cloned().collect();
-        if !partitions.is_empty() {
-            self.confirm(&topic_names(&partitions), Confirmation::Required, stop)?;
-        }
-        self.request_from_leaders(&partitions, options, stop, |leader, led| {
-            let times = led
-                .iter()
-                .filter_map(|of| Some((of.clone(), *times.get(of)?)));
-            TimeLookup::new(leader, isolation).starts(&times.collect())
-        })
-    }
-
-    /// Calls `request` with each leader and its share of `partitions`, in the calling thread. Joins the results.
-    ///
-    /// Waits up to the socket timeout for a new leader whose high watermark is still too low (KIP-207).
-    ///
-    /// # Errors
-    ///
-    /// [`Error::NoLeader`], [`Error::Broker`] or [`Error::Partition`] if the request for any partition fails.
-    pub(crate) fn request_from_leaders<T>(
-        &self,
-        partitions: &[TopicPartition],
-        options: &SimpleConsumerOptions,
-        stop: &StopSignal,
-        request: impl Fn(
-            &SimpleConsumer,
-            &[TopicPartition],
-        ) -> Result<BTreeMap<TopicPartition, T>, Error>,
-    ) -> Result<BTreeMap<TopicPartition, T>, Error> {
-        let mut found = BTreeMap::new();
-        let deadline = sync::now() + options.socket_timeout;
-        let mut rounds = 1;
-        loop {
-            let missing = partitions.iter().filter(|of| !found.contains_key(*of));
-            let missing: Vec<_> = missing.cloned().collect();
-            if missing.is_empty() {
-                return Ok(found);
-            }
-            let Err(error) = self.with_leaders(missing, options, stop, |leader, led| {
-                request(leader, led).map(|results| found.extend(results))
-            }) else {
-                return Ok(found);
-            };
-            let may_retry = match &error {
-                Error::Partition {
-                    code: ErrorCode::OffsetNotAvailable,
-                    ..
-                } => sync::now() < deadline && stop.pause(UNAVAILABLE_PAUSE),
-                error if can_have_moved(error) => {
-                    self.request_refresh();
-                    rounds += 1;
-                    rounds <= LOOKUP_ROUNDS && !stop.is_stopped()
-                }
-                _ => false,
-            };
-            if !may_retry {
-                return Err(error);
-            }
-        }
-    }
-
-    fn with_leaders(
-        &self,
-        partitions: Vec<TopicPartition>,
-        options: &SimpleConsumerOptions,
-        stop: &StopSignal,
-        mut call: impl FnMut(&SimpleConsumer, &[TopicPartition]) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        let view = self.view_of(&partitions, stop)?;
-        let mut by_leader: BTreeMap<&Broker, Vec<_>> = BTreeMap::new();
-        for topic_partition in partitions {
-            match view.leader(&topic_partition) {
-                Some(leader) => by_leader.entry(leader).or_default().push(topic_partition),
-                None => return Err(Error::NoLeader { topic_partition }),
-            }
-        }
-        for (leader, led) in by_leader {
-            let options = SimpleConsumerOptions {
-                broker_version: view.broker_version(leader.id),
-                ..options.clone()
-            };
-            options.check()?;
-            let pool = self.directory.connections();
-            let channel = pool.lend(leader, options, &CallEnd::at(stop));
-            call(&SimpleConsumer::over(channel), &led)?;
-        }
-        Ok(())
-    }
-}
-
-/// Whether a request to a leader can have failed because another broker leads now.
-fn can_have_moved(error: &Error) -> bool {
-    match error {
-        Error::Partition { code, .. } => means_stale(*code),
-        Error::Broker { .. } | Error::Response { .. } | Error::NoLeader { .. } => true,
-        _ => false,
     }
 }
 

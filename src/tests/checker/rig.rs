@@ -16,7 +16,7 @@ use crate::fetch::tests::unconnected_context;
 use crate::fetch::{FetchContext, FetchRound, Fetcher, Fetchers};
 use crate::group::Delivery;
 use crate::job::{Job, JobLogs, JobWatcher, Proof};
-use crate::net::OffsetMap;
+use crate::net::PartitionResults;
 use crate::protocol::OffsetTime;
 use crate::queue::{Offers, PartitionTopicInfo};
 use crate::stream::{Message, MessageStream, StreamQueues};
@@ -205,7 +205,7 @@ impl JobLogs for ModelLogs {
         time: OffsetTime,
         _: IsolationLevel,
         _: &StopSignal,
-    ) -> Result<OffsetMap, Error> {
+    ) -> Result<PartitionResults<i64>, Error> {
         let offset = |of: &TopicPartition| {
             let mut book = self.0.book(of);
             let (start, end) = (book.log.start, book.log.end);
@@ -213,7 +213,9 @@ impl JobLogs for ModelLogs {
             let is_start = time == OffsetTime::Earliest;
             (of.clone(), if is_start { start } else { end })
         };
-        Ok(partitions.iter().map(offset).collect())
+        Ok(PartitionResults::of(
+            partitions.iter().map(offset).collect(),
+        ))
     }
 }
 
