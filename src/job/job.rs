@@ -28,7 +28,7 @@ const COMMIT_PAUSE: Duration = Duration::from_millis(20);
 
 /// The [`JobState`] of a worker under a lock, with the partitions that the worker owns.
 pub(crate) struct Job {
-    pub(super) shared: Mutex<SharedJob>,
+    shared: Mutex<SharedJob>,
     /// By the number of the stream.
     queues: Vec<Arc<ChunkQueue>>,
     /// The number of each stream, by the address of its queue.
@@ -199,6 +199,11 @@ impl Job {
         job
     }
 
+    /// Calls the state under its lock, for the next request of the watcher or with a response.
+    pub(super) fn update<T>(&self, call: impl FnOnce(&mut SharedJob) -> T) -> T {
+        call(&mut self.shared.lock())
+    }
+
     /// Makes the streams end together, and each later assignment start at the stored offsets.
     pub(crate) fn set_bounded(&self) {
         self.shared.lock().state.is_bounded = true;
@@ -260,12 +265,7 @@ impl Job {
         }
         shared.state.on_ends(ends);
         for (partition, lost) in expired {
-            shared
-                .state
-                .partitions
-                .entry(partition)
-                .or_default()
-                .expired = Some(lost);
+            shared.with(&partition, |it| it.losses.on_expired(lost));
         }
         shared.set_limits(&shared.owned);
         self.wake_streams();
@@ -273,9 +273,9 @@ impl Job {
 
     /// Makes the job end with an error, because its time window begins before `log_start`.
     pub(crate) fn on_late_start(&self, of: &TopicPartition, log_start: i64) {
-        if let Some(partition) = self.shared.lock().state.partitions.get_mut(of) {
-            partition.late_start = Some(log_start);
-        }
+        self.shared
+            .lock()
+            .with(of, |it| it.losses.on_late_start(log_start));
     }
 
     /// Sets the start and the end of each partition of a new assignment.
@@ -338,7 +338,8 @@ impl Job {
             if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {
                 let read = info.update(|state| jobs::ranges_read(state));
                 let returned = in_flight.get(info.topic_partition()).copied();
-                let is_open = !partition.is_deleted && returned > partition.progress.position;
+                let is_open =
+                    !partition.fate.is_deleted() && returned > partition.progress.position;
                 partition.on_release(&read, returned, commits);
                 shared.unfinished.extend(is_open.then(|| Arc::clone(info)));
             }
@@ -357,7 +358,9 @@ impl Job {
     pub(crate) fn on_deleted(&self, topics: &BTreeSet<String>) {
         let mut shared = self.shared.lock();
         for (of, partition) in &mut shared.state.partitions {
-            partition.is_deleted |= topics.contains(of.topic());
+            if topics.contains(of.topic()) {
+                partition.fate.on_deleted();
+            }
         }
         self.wake_streams_after(&shared, !topics.is_empty());
     }
@@ -381,11 +384,11 @@ impl Job {
         let is_assigned = shared.state.phase == JobPhase::Assigned;
         let all = shared.state.partitions.iter_mut();
         for (name, partition) in
-            all.filter(|(name, it)| !it.is_deleted && topics.contains(name.topic()))
+            all.filter(|(name, it)| !it.fate.is_deleted() && topics.contains(name.topic()))
         {
             match shared.owned.info(name).filter(|_| is_assigned) {
                 Some(info) => info.update(|state| state.on_deleted()),
-                None => partition.is_deleted = true,
+                None => partition.fate.on_deleted(),
             }
         }
         self.wake_streams();
@@ -409,7 +412,8 @@ impl Job {
             let mut read = partition.read.clone();
             // A commit can cover messages of an assignment before `on_assign` has adopted it.
             let latest = shared.starting.iter().chain([&shared.owned]);
-            let owned = latest.filter_map(|it| it.info(of).filter(|_| !partition.is_deleted));
+            let owned =
+                latest.filter_map(|it| it.info(of).filter(|_| !partition.fate.is_deleted()));
             let earlier = shared
                 .unfinished
                 .iter()
@@ -429,10 +433,10 @@ impl Job {
         let all = shared.state.partitions.iter();
         let own = all.filter(|(_, it)| it.stream.is_some() || it.progress != Progress::default());
         let copy = |it: &JobPartition| WorkerPartition {
-            limit: it.ends.map(|ends| ends.limit),
+            limit: it.fate.ends().map(|ends| ends.limit),
             progress: it.progress.clone(),
             is_owned: it.stream.is_some(),
-            is_deleted: it.is_deleted,
+            is_deleted: it.fate.is_deleted(),
         };
         own.map(|(of, it)| (of.clone(), copy(it))).collect()
     }
@@ -456,7 +460,7 @@ impl Job {
         (shared.owned, shared.changes) = (Arc::clone(owned), shared.changes + 1);
         shared.starting = None;
         for (of, partition) in &mut shared.state.partitions {
-            let info = owned.info(of).filter(|_| !partition.is_deleted);
+            let info = owned.info(of).filter(|_| !partition.fate.is_deleted());
             partition.set_stream(info.and_then(|it| self.number_of(it.queue())));
         }
         shared.copy_progress();

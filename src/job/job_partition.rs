@@ -1,18 +1,15 @@
 //! What a job knows of one partition, also if another member owns it.
 
-use std::ops::Range;
-use std::time::{Duration, Instant};
-
 use crate::cluster::TopicPartition;
 use crate::error::{Shortfall, StreamError};
-use crate::job::log_ends::LogEnds;
+use crate::job::fate::Fate;
+use crate::job::losses::Losses;
 use crate::partition::{OffsetRanges, Progress};
 
 /// A partition of a job. Unlike its `PartitionState`, it outlasts rebalances.
 #[derive(Debug, Default)]
 pub(super) struct JobPartition {
-    /// `None` until the leaders of all partitions have responded.
-    pub(super) ends: Option<LogEnds>,
+    pub(super) fate: Fate,
     /// The group's offset, from the last poll or commit.
     pub(super) stored: Option<i64>,
     /// The stream that reads it in the last assignment. `None` if that assignment lacks it.
@@ -21,20 +18,11 @@ pub(super) struct JobPartition {
     pub(super) progress: Progress,
     /// What this worker has consumed in earlier assignments.
     pub(super) read: OffsetRanges,
-    /// The offsets that had expired unread at the start, until a stream reports them. Only with `fail.on.data.loss`.
-    pub(super) expired: Option<Range<i64>>,
-    /// The start of the log if the time window begins before it, until a stream reports it. As for `expired`.
-    pub(super) late_start: Option<i64>,
-    /// The loss that had stopped the partition before a rebalance. A later worker can pass it.
-    earlier_stop: Option<Shortfall>,
+    pub(super) losses: Losses,
     /// Whether a stream has returned an error for it.
     pub(super) is_reported: bool,
     /// The stream that had consumed uncommitted messages when the worker released the partition.
     pub(super) lost_by: Option<usize>,
-    /// Set once the topic is deleted. Later offsets belong to another topic.
-    pub(super) is_deleted: bool,
-    /// Since when its topic has been listed without it.
-    unlisted_since: Option<Instant>,
     /// The offsets that `largest` has skipped in earlier assignments.
     passed_over: u64,
     /// Whether a warning has counted them.
@@ -54,7 +42,7 @@ pub(super) struct JobPartition {
 impl JobPartition {
     /// Whether the group's offset has reached the goal.
     pub(super) fn has_reached_goal(&self) -> bool {
-        let Some(ends) = self.ends else {
+        let Some(ends) = self.fate.ends() else {
             return false;
         };
         let offset = self.resume.filter(|_| self.is_rewound()).or(self.stored);
@@ -62,18 +50,20 @@ impl JobPartition {
         // An earlier offset in an empty log shows a loss, which its owner reports before it commits.
         (ends.start >= ends.goal && self.stored.is_none_or(|it| it >= ends.goal))
             || offset.is_some_and(|it| (ends.goal..=ends.highest).contains(&it))
-            || ((self.is_deleted || self.progress.is_deleted) && self.progress.is_read)
+            || ((self.fate.is_deleted() || self.progress.is_deleted) && self.progress.is_read)
     }
 
     /// Whether the group has an offset from the goal to the end of the log, even if the log is empty.
     pub(super) fn is_stored(&self) -> bool {
-        let both = self.ends.zip(self.stored);
+        let both = self.fate.ends().zip(self.stored);
         both.is_some_and(|(ends, it)| (ends.goal..=ends.highest).contains(&it))
     }
 
     /// Whether the stored offset is after the known end of the log. The log has grown, or the offset is wrong.
     pub(super) fn is_doubtful(&self) -> bool {
-        !self.is_deleted && self.ends.is_some_and(|it| self.stored > Some(it.highest))
+        self.fate
+            .open()
+            .is_some_and(|it| self.stored > Some(it.highest))
     }
 
     /// Records the stream that reads the partition in a new assignment.
@@ -83,7 +73,7 @@ impl JobPartition {
 
     /// Records the group's offset. Returns whether that is progress.
     pub(super) fn on_stored(&mut self, offset: Option<i64>) -> bool {
-        if self.is_deleted {
+        if self.fate.is_deleted() {
             return false;
         }
         (self.stored, self.is_in_doubt) = (offset, false);
@@ -92,7 +82,7 @@ impl JobPartition {
 
     /// Returns where the group continues, if that is before the goal and it is unknown whether a message is left.
     pub(super) fn unsearched(&self) -> Option<i64> {
-        let ends = self.ends.filter(|_| !self.is_deleted)?;
+        let ends = self.fate.open()?;
         let from = self.stored.unwrap_or(0).max(ends.start);
         Some(from).filter(|it| *it < ends.goal && self.searched != Some(*it))
     }
@@ -100,32 +90,21 @@ impl JobPartition {
     /// Records the `first` message from an offset on. Other clients do not commit the markers after their last one.
     pub(super) fn on_searched(&mut self, from: i64, first: i64) {
         self.searched = Some(from);
-        if let Some(ends) = self.ends.as_mut().filter(|it| first >= it.goal) {
+        if let Fate::Open(ends) = &mut self.fate
+            && first >= ends.goal
+        {
             ends.goal = ends.goal.min(from);
-        }
-    }
-
-    /// Records whether the listing of its topic has it. It counts as deleted after it was missing for `patience`.
-    pub(super) fn on_listing(&mut self, is_listed: bool, patience: Duration, now: Instant) {
-        self.unlisted_since = self.unlisted_since.or(Some(now)).filter(|_| !is_listed);
-        self.is_deleted |= self.unlisted_since.is_some_and(|it| now > it + patience);
-    }
-
-    /// Records that the log has the offsets up to `end`.
-    pub(super) fn on_log_end(&mut self, end: i64) {
-        if let Some(ends) = &mut self.ends {
-            ends.highest = ends.highest.max(end);
         }
     }
 
     /// Records how far this worker has come. Returns whether that is progress.
     pub(super) fn on_progress(&mut self, progress: Progress) -> bool {
-        if self.is_deleted {
+        if self.fate.is_deleted() {
             return false;
         }
         let position = progress.position;
         if let Some(position) = position.filter(|_| progress.is_read) {
-            self.on_log_end(position);
+            self.fate.on_log_end(position);
         }
         // The offset that a commit stores for a deleted topic belongs to its successor.
         if !progress.is_deleted {
@@ -139,24 +118,21 @@ impl JobPartition {
 
     /// Records the end of the ownership, after the last progress. `returned` is the end of the messages in flight.
     pub(super) fn on_release(&mut self, read: &OffsetRanges, returned: Option<i64>, commits: bool) {
-        if self.is_deleted {
+        if self.fate.is_deleted() {
             return;
         }
         let Progress {
             position, stored, ..
         } = self.progress;
         self.read.extend(read.iter());
-        if let Some(loss @ Shortfall::Overtaken(_)) = &self.progress.obstacle {
-            self.earlier_stop.get_or_insert_with(|| loss.clone());
-        }
-        if self.progress.is_cut_back {
-            self.earlier_stop.get_or_insert(Shortfall::CutBack);
-        }
+        self.losses.on_release(&self.progress);
         self.passed_over = self.passed_over.max(self.progress.passed_over);
-        self.is_deleted = self.progress.is_deleted;
-        let is_open = !self.progress.is_committed && !self.is_deleted;
+        if self.progress.is_deleted {
+            self.fate.on_deleted();
+        }
+        let is_open = !self.progress.is_committed && !self.fate.is_deleted();
         let has_consumed = is_open && position > stored && !self.read.is_empty();
-        let is_processing = returned > position.max(stored) && !self.is_deleted;
+        let is_processing = returned > position.max(stored) && !self.fate.is_deleted();
         let is_lost = !commits && (has_consumed || is_processing);
         // An assignment that has failed to start keeps the loss of the one before.
         self.lost_by = self.stream.filter(|_| is_lost).or(self.lost_by);
@@ -168,7 +144,7 @@ impl JobPartition {
     pub(super) fn take_resume(&mut self, stored: Option<i64>) -> Option<i64> {
         self.is_rewinding = self.is_rewound();
         let is_unchanged = stored == self.progress.stored;
-        let resume = self.resume.take().filter(|_| !self.is_deleted);
+        let resume = self.resume.take().filter(|_| !self.fate.is_deleted());
         resume.filter(|it| is_unchanged || Some(*it) > stored)
     }
 
@@ -182,21 +158,16 @@ impl JobPartition {
         self.resume = self.resume.filter(|_| self.is_rewound());
     }
 
-    /// Returns the losses that no error has reported yet.
-    pub(super) fn take_losses(&mut self) -> impl Iterator<Item = Shortfall> + use<> {
-        let late_start = self.late_start.take().map(Shortfall::LateStart);
-        let expired = self.expired.take().map(Shortfall::Skipped);
-        let stop = self.earlier_stop.take().filter(|_| !self.is_reported);
-        [expired.or(late_start), stop].into_iter().flatten()
-    }
-
     /// Returns the error that the job has not finished this partition.
     pub(super) fn incomplete(&self, name: &TopicPartition, shortfall: &Shortfall) -> StreamError {
-        let is_own = self.stream.is_some() || self.is_deleted;
+        let is_own = self.stream.is_some() || self.fate.is_deleted();
         StreamError::Incomplete {
             topic_partition: name.clone(),
             position: self.progress.position.filter(|_| is_own).or(self.stored),
-            end: self.ends.map(|it| if is_own { it.limit } else { it.goal }),
+            end: self
+                .fate
+                .ends()
+                .map(|it| if is_own { it.limit } else { it.goal }),
             reason: shortfall.to_string(),
         }
     }
@@ -211,7 +182,7 @@ impl JobPartition {
 
     /// Returns the obstacle that no wait removes.
     pub(super) fn failure(&self) -> Option<Shortfall> {
-        if self.is_deleted {
+        if self.fate.is_deleted() {
             return Some(Shortfall::Deleted);
         }
         let obstacle = self.stream.and(self.progress.obstacle.as_ref());
@@ -224,41 +195,9 @@ impl JobPartition {
     }
 
     fn reach(&mut self, offset: Option<i64>) -> bool {
-        let offset = offset.min(self.ends.map(|it| it.limit));
+        let offset = offset.min(self.fate.ends().map(|it| it.limit));
         let is_further = offset > self.reached;
         self.reached = self.reached.max(offset);
         is_further
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_partition_that_is_unlisted_for_a_moment_is_not_deleted() {
-        let (mut partition, began) = (JobPartition::default(), Instant::now());
-        let second = Duration::from_secs(1);
-        let listings = [(0, false), (1, true), (3, false), (4, false), (6, false)];
-        let deleted = listings.map(|(time, is_listed)| {
-            partition.on_listing(is_listed, 2 * second, began + time * second);
-            partition.is_deleted
-        });
-        assert_eq!(deleted, [false, false, false, false, true]);
-    }
-
-    #[test]
-    fn losses_before_and_during_the_job_are_both_reported_once() {
-        let mut partition = JobPartition {
-            expired: Some(2..6),
-            ..JobPartition::default()
-        };
-        partition.progress.obstacle = Some(Shortfall::Overtaken(7..9));
-        partition.on_release(&OffsetRanges::default(), None, true);
-        assert_eq!(
-            Vec::from_iter(partition.take_losses()),
-            [Shortfall::Skipped(2..6), Shortfall::Overtaken(7..9)]
-        );
-        assert_eq!(partition.take_losses().count(), 0);
     }
 }

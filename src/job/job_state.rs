@@ -26,12 +26,12 @@ pub(crate) enum Proof {
 #[derive(Debug)]
 pub(super) struct JobState {
     pub(super) partitions: BTreeMap<TopicPartition, JobPartition>,
-    /// Why the ends are unknown. `None` once they are known.
-    pub(super) lookup_failure: Option<String>,
+    /// Whether a request for the ends has succeeded for all partitions.
+    has_ends: bool,
     /// The error of the last commit.
-    pub(super) commit_failure: Option<String>,
+    commit_failure: Option<String>,
     /// The error of the last check that fetched topics were not replaced.
-    pub(super) check_failure: Option<String>,
+    check_failure: Option<String>,
     pub(super) phase: JobPhase,
     /// Whether the streams end together, and each assignment starts at the stored offsets.
     pub(super) is_bounded: bool,
@@ -125,7 +125,7 @@ impl JobState {
         let partitions = partitions.into_iter();
         Self {
             partitions: partitions.map(|it| (it, JobPartition::default())).collect(),
-            lookup_failure: Some(String::from("no leader has responded")),
+            has_ends: false,
             commit_failure: None,
             check_failure: None,
             phase: JobPhase::Joining,
@@ -140,13 +140,25 @@ impl JobState {
 
     /// Records the ends of the logs. A partition without ends was deleted.
     pub(super) fn on_ends(&mut self, ends: BTreeMap<TopicPartition, LogEnds>) {
-        for (of, partition) in &mut self.partitions {
-            partition.is_deleted |= !ends.contains_key(of);
-        }
         for (of, ends) in ends {
-            self.partitions.entry(of).or_default().ends = Some(ends);
+            self.partitions.entry(of).or_default().fate.on_ends(ends);
         }
-        self.lookup_failure = None;
+        let rest = self
+            .partitions
+            .values_mut()
+            .filter(|it| it.fate.is_pending());
+        rest.for_each(|it| it.fate.on_deleted());
+        self.has_ends = true;
+    }
+
+    pub(super) fn has_ends(&self) -> bool {
+        self.has_ends
+    }
+
+    /// Returns the partitions that pass a filter, sorted.
+    pub(super) fn select(&self, passes: impl Fn(&JobPartition) -> bool) -> Vec<TopicPartition> {
+        let passing = self.partitions.iter().filter(|(_, it)| passes(it));
+        passing.map(|(name, _)| name.clone()).collect()
     }
 
     /// Records that the delivery of an assignment has started.
@@ -194,12 +206,11 @@ impl JobState {
             stream.idle_since = stream.idle_since.and(Some(now));
         }
         // The position can come from a seek, as with offsets in a database.
-        if self.fails_on_data_loss && partition.progress.expired_from.is_none() {
-            let lost = progress.expired_from.zip(partition.ends);
-            partition.expired = partition
-                .expired
-                .take()
-                .or(lost.map(|(from, ends)| from..ends.start));
+        if self.fails_on_data_loss
+            && partition.progress.expired_from.is_none()
+            && let Some((from, ends)) = progress.expired_from.zip(partition.fate.ends())
+        {
+            partition.losses.on_expired(from..ends.start);
         }
         if partition.on_progress(progress) {
             self.moved = now;
@@ -215,6 +226,25 @@ impl JobState {
         {
             self.moved = now;
         }
+    }
+
+    /// Records the outcome of a commit of finished partitions.
+    pub(super) fn on_commit(&mut self, failure: Option<String>) {
+        self.commit_failure = failure;
+    }
+
+    /// Records the outcome of a check that fetched topics were not replaced.
+    pub(super) fn on_check(&mut self, failure: Option<String>) {
+        self.check_failure = failure;
+    }
+
+    /// Returns whether the group has committed everything. The worker then stays outside it.
+    pub(super) fn try_idle(&mut self) -> bool {
+        let is_done = self.partitions.values().all(JobPartition::is_stored);
+        if is_done {
+            self.phase = JobPhase::Idle;
+        }
+        is_done
     }
 
     /// Returns when a stream gives up, unless it gets a message or an offset moves.
@@ -236,7 +266,7 @@ impl JobState {
             _ if !is_last => false,
             _ if self.is_shared() => !it.has_reached_goal() || self.phase == JobPhase::Joining,
             _ => {
-                (is_unassigned || it.is_deleted || (owns && it.stream.is_some()))
+                (is_unassigned || it.fate.is_deleted() || (owns && it.stream.is_some()))
                     && !self.is_finished(it)
             }
         };
@@ -260,7 +290,7 @@ impl JobState {
         let partitions = self.partitions.iter_mut();
         let meant = partitions.filter(|(name, _)| topic.is_none_or(|it| it == name.topic()));
         let errors = meant.flat_map(|(name, partition)| {
-            let losses = partition.take_losses();
+            let losses = partition.losses.take(partition.is_reported);
             losses.map(|loss| partition.incomplete(name, &loss))
         });
         errors.collect()
@@ -288,10 +318,7 @@ impl JobState {
                 .get(stream)
                 .is_some_and(|it: &JobStream| !it.is_open)
         };
-        let is_unread =
-            |it: &JobPartition| it.stream.is_some_and(has_ended) && !it.progress.is_read;
-        let unread = self.partitions.iter().filter(|(_, it)| is_unread(it));
-        unread.map(|(of, _)| of.clone()).collect()
+        self.select(|it| it.stream.is_some_and(has_ended) && !it.progress.is_read)
     }
 
     /// Returns the topics that have their own streams, all of which have ended.
@@ -340,7 +367,8 @@ impl JobState {
         partitions: impl Iterator<Item = (&'a TopicPartition, &'a JobPartition)>,
     ) -> Vec<TopicPartition> {
         let is_owned = |it: &JobPartition| self.phase == JobPhase::Assigned && it.stream.is_some();
-        let is_open = |it: &JobPartition| !is_owned(it) && !it.is_deleted && !it.has_reached_goal();
+        let is_open =
+            |it: &JobPartition| !is_owned(it) && it.fate.open().is_some() && !it.has_reached_goal();
         let open = partitions.filter(|(_, it)| self.is_shared() && is_open(it));
         open.map(|(name, _)| name.clone()).collect()
     }
@@ -352,16 +380,15 @@ impl JobState {
                 Some(_) => !self.is_finished(it),
                 None => !it.has_reached_goal(),
             };
-            is_short && !it.is_deleted && !it.progress.is_deleted
+            is_short && !it.fate.is_deleted() && !it.progress.is_deleted
         };
-        let open = self.partitions.iter().filter(|(_, it)| is_open(it));
-        topic_names(open.map(|(name, _)| name))
+        topic_names(&self.select(is_open))
     }
 
     /// Returns the number of offsets that the job has not passed. `None` while the ends are unknown.
     pub(super) fn remaining(&self) -> Option<u64> {
         let of_partition = |it: &JobPartition| {
-            let ends = it.ends?;
+            let ends = it.fate.ends()?;
             let next = it.stored.unwrap_or(0).max(ends.start);
             let by_group = u64::try_from(ends.goal.saturating_sub(next)).unwrap_or(0);
             let is_owned = self.phase == JobPhase::Assigned && it.stream.is_some();
@@ -413,7 +440,7 @@ impl JobState {
         self.proof
     }
 
-    fn is_shared(&self) -> bool {
+    pub(super) fn is_shared(&self) -> bool {
         self.proof == Proof::GroupCommitted
     }
 
@@ -464,8 +491,8 @@ impl JobState {
     }
 
     fn incomplete(&self, of: &TopicPartition, it: &JobPartition, cause: EndCause) -> StreamError {
-        let is_own = it.stream.is_some() || it.is_deleted;
-        let shortfall = match (it.failure(), &self.lookup_failure, &self.commit_failure) {
+        let is_own = it.stream.is_some() || it.fate.is_deleted();
+        let shortfall = match (it.failure(), it.fate.obstacle(), &self.commit_failure) {
             (Some(failure), ..) => failure,
             _ if is_own && cause == EndCause::Blocked => Shortfall::Blocked,
             (.., failure) if is_own && it.progress.is_read => {
@@ -473,7 +500,7 @@ impl JobState {
                 Shortfall::Uncommitted(failure.clone().unwrap_or_else(unknown))
             }
             _ if cause == EndCause::Shutdown => Shortfall::ShutDown,
-            (_, Some(failure), _) => Shortfall::NoEnds(failure.clone()),
+            (_, Some(obstacle), _) => obstacle,
             _ if self.phase != JobPhase::Assigned => Shortfall::Unassigned,
             _ if is_own && it.progress.is_unconfirmed => {
                 let unknown = || String::from("no server has responded");

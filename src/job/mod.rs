@@ -14,22 +14,26 @@
 //! - `job`: shares the state of a worker between threads
 //! - `job_state`: the rules, without a lock or a clock
 //! - `job_partition`: the job's state of one partition
+//! - `fate`, `losses`: what has become of its log, and which messages it has lost
 //! - `job_topics`: detects deleted topics
-//! - `job_watcher`: sends the requests
+//! - `watch_round`, `job_watcher`: the next request, and the thread that sends it
 //! - `log_ends`: finds the goals and limits
 //! - `passed_over`: warns of a start at the end of a log
 //! - `poll_schedule`: when to read the offsets of other members
 //! - `shared_job`: copies between the rules and the owned partitions
 
+mod fate;
 mod job;
 mod job_partition;
 mod job_state;
 mod job_topics;
 mod job_watcher;
 mod log_ends;
+mod losses;
 mod passed_over;
 mod poll_schedule;
 mod shared_job;
+mod watch_round;
 
 #[cfg(test)]
 mod tests;

@@ -1,11 +1,15 @@
 //! Keeps the rules of a job in step with the partitions that its worker owns.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
+use crate::error::{Error, Shortfall};
+use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, JobState, Proof};
 use crate::job::job_topics::JobTopics;
+use crate::net::OffsetMap;
 use crate::offsets::OwnedPartitions;
 use crate::partition::{Progress, jobs};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
@@ -27,6 +31,12 @@ pub(super) struct SharedJob {
     unfetched: HashMap<usize, TopicPartition>,
 }
 
+/// The offsets of the group that the job knew when it requested them again.
+pub(super) struct OffsetsTicket {
+    pub(super) offsets: BTreeMap<TopicPartition, Option<i64>>,
+    changes: u64,
+}
+
 impl SharedJob {
     pub(super) fn new(state: JobState) -> Self {
         Self {
@@ -37,6 +47,75 @@ impl SharedJob {
             unfinished: Vec::new(),
             starting: None,
             unfetched: HashMap::new(),
+        }
+    }
+
+    pub(super) fn offsets_ticket(&self, partitions: Vec<TopicPartition>) -> OffsetsTicket {
+        let known = |of| {
+            let stored = self.state.partitions.get(&of).and_then(|it| it.stored);
+            (of, stored)
+        };
+        OffsetsTicket {
+            offsets: partitions.into_iter().map(known).collect(),
+            changes: self.changes,
+        }
+    }
+
+    /// Records the group's offsets, unless the assignment has changed since their request.
+    pub(super) fn on_offsets(&mut self, read: &OffsetsTicket, now: Instant) {
+        for (of, offset) in read.offsets.iter().filter(|_| read.changes == self.changes) {
+            self.state.on_stored(of, *offset, now);
+        }
+    }
+
+    /// Records why the ends of `partitions` are unknown.
+    pub(super) fn on_lookup_failure(&mut self, partitions: &[TopicPartition], error: &Error) {
+        let cause = Shortfall::NoEnds(error.chain());
+        for of in partitions {
+            self.with(of, |it| it.fate.on_failure(&cause));
+        }
+    }
+
+    /// Marks the partitions that their topic lacks as deleted, because they will never have a leader.
+    ///
+    /// A smaller topic can have replaced that of the job before its stamp was noted.
+    /// A broker that lags omits added partitions for a moment, so the worker waits as for a missing topic.
+    pub(super) fn on_listing(
+        &mut self,
+        listed: &[TopicPartition],
+        patience: Duration,
+        now: Instant,
+    ) {
+        let topics: BTreeSet<_> = listed.iter().map(TopicPartition::topic).collect();
+        let listed: BTreeSet<_> = listed.iter().collect();
+        for (name, partition) in &mut self.state.partitions {
+            if topics.contains(name.topic()) {
+                partition
+                    .fate
+                    .on_listing(listed.contains(name), patience, now);
+            }
+        }
+    }
+
+    /// Records the `first` messages from the offsets `from` on.
+    pub(super) fn on_first_messages(&mut self, from: &OffsetMap, first: &OffsetMap) {
+        for (of, from) in from {
+            if let Some(first) = first.get(of) {
+                self.with(of, |it| it.on_searched(*from, *first));
+            }
+        }
+    }
+
+    pub(super) fn on_log_ends(&mut self, ends: &OffsetMap) {
+        for (of, end) in ends {
+            self.with(of, |it| it.fate.on_log_end(*end));
+        }
+    }
+
+    /// Changes a partition, if the job has it.
+    pub(super) fn with(&mut self, of: &TopicPartition, change: impl FnOnce(&mut JobPartition)) {
+        if let Some(partition) = self.state.partitions.get_mut(of) {
+            change(partition);
         }
     }
 
@@ -95,7 +174,9 @@ impl SharedJob {
     pub(super) fn set_limits(&self, owned: &OwnedPartitions) {
         let set_limit = |info: &Arc<PartitionTopicInfo>| {
             let partition = self.state.partitions.get(info.topic_partition());
-            let ends = partition.filter(|it| !it.is_deleted).and_then(|it| it.ends);
+            let ends = partition
+                .filter(|it| !it.fate.is_deleted())
+                .and_then(|it| it.fate.ends());
             let has_stamp = self.topics.has_stamp(info.topic_partition().topic());
             info.update(|state| {
                 if has_stamp && ends.is_some() {
@@ -104,7 +185,7 @@ impl SharedJob {
                 jobs::set_span(state, ends.map(|it| it.start..it.limit));
             });
         };
-        if self.state.lookup_failure.is_none() {
+        if self.state.has_ends() {
             owned.infos().for_each(set_limit);
         }
     }

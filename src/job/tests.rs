@@ -48,7 +48,7 @@ fn a_failed_check_of_the_topic_is_named() {
         ..at(10, 0)
     };
     state.on_progress(&orders(), fetched, began);
-    state.check_failure = Some(String::from("connection refused"));
+    state.on_check(Some(String::from("connection refused")));
     let Verdict::End(errors) = state.decide(0, true, began + WAIT) else {
         panic!("the stream waits");
     };
@@ -74,11 +74,11 @@ fn an_offset_after_the_end_of_the_log_proves_nothing() {
     let (mut state, began) = waiting_job(false);
     state.on_stored(&orders(), Some(50), began);
     for end in [10, 49] {
-        partition(&mut state).on_log_end(end);
+        partition(&mut state).fate.on_log_end(end);
         assert!(partition(&mut state).is_doubtful());
         assert_eq!(reasons(state.decide(0, true, began)), None);
     }
-    partition(&mut state).on_log_end(50);
+    partition(&mut state).fate.on_log_end(50);
     assert_eq!(reasons(state.decide(0, true, began)), Some(vec![]));
 }
 
@@ -174,7 +174,7 @@ fn a_loss_counts_although_the_next_owner_passes_it() {
 #[test]
 fn a_commit_of_another_member_replaces_a_seek_back() {
     let (mut state, began) = job_after_seek_back();
-    partition(&mut state).on_log_end(12);
+    partition(&mut state).fate.on_log_end(12);
     state.on_stored(&orders(), Some(12), began);
     assert_eq!(reasons(state.decide(0, true, began)), Some(vec![]));
     assert_eq!(partition(&mut state).take_resume(Some(12)), None);

@@ -1,0 +1,122 @@
+//! What has become of the log of a job's partition.
+
+use std::time::{Duration, Instant};
+
+use crate::error::Shortfall;
+use crate::job::log_ends::LogEnds;
+
+/// The state of a log, whichever member owns its partition.
+///
+/// ```text
+///  Pending ---> Open
+///     |          |
+///     +----------+---> Deleted
+/// ```
+#[derive(Clone, Debug)]
+pub(super) enum Fate {
+    /// The leader has not reported the ends.
+    Pending {
+        /// The failure of the last request for them.
+        cause: Shortfall,
+        /// Since when the topic has been listed without this partition.
+        unlisted_since: Option<Instant>,
+    },
+    /// The job reads the log up to these ends.
+    Open(LogEnds),
+    /// The topic was deleted. Later offsets belong to another topic.
+    Deleted(Option<LogEnds>),
+}
+
+impl Default for Fate {
+    fn default() -> Self {
+        Self::Pending {
+            cause: Shortfall::NoEnds(String::from("no leader has responded")),
+            unlisted_since: None,
+        }
+    }
+}
+
+impl Fate {
+    pub(super) fn on_ends(&mut self, ends: LogEnds) {
+        match self {
+            Self::Pending { .. } => *self = Self::Open(ends),
+            Self::Deleted(known @ None) => *known = Some(ends),
+            _ => {}
+        }
+    }
+
+    /// Records why the ends are still unknown.
+    pub(super) fn on_failure(&mut self, failure: &Shortfall) {
+        if let Self::Pending { cause, .. } = self {
+            cause.clone_from(failure);
+        }
+    }
+
+    /// Records whether its topic lists the partition. It counts as deleted after it was missing for `patience`.
+    pub(super) fn on_listing(&mut self, is_listed: bool, patience: Duration, now: Instant) {
+        if let Self::Pending { unlisted_since, .. } = self {
+            *unlisted_since = unlisted_since.or(Some(now)).filter(|_| !is_listed);
+            if unlisted_since.is_some_and(|it| now > it + patience) {
+                self.on_deleted();
+            }
+        }
+    }
+
+    /// Records that the log has the offsets up to `end`.
+    pub(super) fn on_log_end(&mut self, end: i64) {
+        if let Self::Open(ends) = self {
+            ends.highest = ends.highest.max(end);
+        }
+    }
+
+    pub(super) fn on_deleted(&mut self) {
+        *self = Self::Deleted(self.ends());
+    }
+
+    pub(super) fn ends(&self) -> Option<LogEnds> {
+        match self {
+            Self::Pending { .. } => None,
+            Self::Open(ends) => Some(*ends),
+            Self::Deleted(ends) => *ends,
+        }
+    }
+
+    /// Returns the ends, if the job can read up to them.
+    pub(super) fn open(&self) -> Option<LogEnds> {
+        self.ends().filter(|_| matches!(self, Self::Open(_)))
+    }
+
+    pub(super) fn is_pending(&self) -> bool {
+        matches!(self, Self::Pending { .. })
+    }
+
+    pub(super) fn is_deleted(&self) -> bool {
+        matches!(self, Self::Deleted(_))
+    }
+
+    /// Returns why the job cannot read the log.
+    pub(super) fn obstacle(&self) -> Option<Shortfall> {
+        match self {
+            Self::Pending { cause, .. } => Some(cause.clone()),
+            Self::Open(_) => None,
+            Self::Deleted(_) => Some(Shortfall::Deleted),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_that_is_unlisted_for_a_moment_is_not_deleted() {
+        let (mut fate, began) = (Fate::default(), Instant::now());
+        let second = Duration::from_secs(1);
+        let listings = [(0, false), (1, true), (3, false), (4, false), (6, false)];
+        let deleted = listings.map(|(time, is_listed)| {
+            fate.on_listing(is_listed, 2 * second, began + time * second);
+            fate.is_deleted()
+        });
+        assert_eq!(deleted, [false, false, false, false, true]);
+    }
+}
