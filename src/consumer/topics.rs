@@ -79,6 +79,18 @@ impl<T: AsRef<str>> From<&[T]> for Topics {
     }
 }
 
+impl<T: AsRef<str>, const N: usize> From<&[T; N]> for Topics {
+    fn from(names: &[T; N]) -> Self {
+        names.as_slice().into()
+    }
+}
+
+impl<T: AsRef<str>> From<&Vec<T>> for Topics {
+    fn from(names: &Vec<T>) -> Self {
+        names.as_slice().into()
+    }
+}
+
 impl From<TopicFilter> for Topics {
     fn from(filter: TopicFilter) -> Self {
         Self(Selection::Filter(filter))
@@ -88,5 +100,18 @@ impl From<TopicFilter> for Topics {
 impl From<&TopicFilter> for Topics {
     fn from(filter: &TopicFilter) -> Self {
         filter.clone().into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn borrowed_lists_name_their_topics() {
+        let owned = vec![String::from("a"), String::from("b")];
+        for topics in [Topics::from(&["a", "b"]), Topics::from(&owned)] {
+            assert!(matches!(topics.0, Selection::Names(names) if names == owned));
+        }
     }
 }
