@@ -77,7 +77,7 @@ impl Level {
     fn new(buffer: MessageBuffer, cursor: EntryCursor, shared_offset: Option<i64>) -> Self {
         let buffer = Arc::new(buffer);
         Self {
-            lent: Message::new(&buffer, RawMessage::default()),
+            lent: Message::in_buffer(&buffer, RawMessage::default()),
             buffer,
             cursor,
             shared_offset,

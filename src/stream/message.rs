@@ -7,9 +7,13 @@ use std::{fmt, mem};
 use bytes::Bytes;
 
 use crate::cluster::TopicPartition;
-use crate::partition::MessageId;
-use crate::protocol::{Headers, RawMessage, Timestamp};
-use crate::queue::PartitionTopicInfo;
+use crate::error::Error;
+use crate::partition::{MessageId, PartitionState};
+use crate::protocol::{
+    Entry, EntryCursor, Headers, MessageFormat, MessageSetBuilder, NewMessage, RawMessage,
+    Timestamp,
+};
+use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
 /// A fetched message set, or the unpacked content of a compressed message. Messages are slices of it.
 #[derive(Debug)]
@@ -35,8 +39,48 @@ pub struct Message {
 }
 
 impl Message {
+    /// Creates a message without a cluster, for the unit test of a handler.
+    ///
+    /// It belongs to no stream, so [`ack`](Self::ack) has no effect.
+    ///
+    /// ```
+    /// use kafka_zk_consumer::protocol::NewMessage;
+    /// use kafka_zk_consumer::{Message, TopicPartition};
+    ///
+    /// let content = NewMessage { value: Some(b"2 apples"), ..NewMessage::default() };
+    /// let message = Message::new(TopicPartition::new("orders", 0), 7, &content)?;
+    /// assert_eq!(message.value(), content.value);
+    /// # Ok::<(), kafka_zk_consumer::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for a message of more than 2 GiB.
+    pub fn new(
+        topic_partition: TopicPartition,
+        offset: i64,
+        content: &NewMessage<'_>,
+    ) -> Result<Self, Error> {
+        let mut set = MessageSetBuilder::new().in_format(MessageFormat::V2);
+        set.add(0, content)?;
+        let bytes = Bytes::copy_from_slice(set.build()?.as_bytes());
+        let Some(Ok(Entry::Message(raw))) = EntryCursor::outer().next(&bytes) else {
+            return Err(Error::InvalidArgument {
+                name: "message",
+                reason: String::from("it does not fit into a record batch"),
+            });
+        };
+        let queue = ChunkQueue::new(1, 1, None);
+        let buffer = Arc::new(MessageBuffer {
+            info: PartitionTopicInfo::new(topic_partition, queue, PartitionState::default()),
+            epoch: 0,
+            high_watermark: None,
+            bytes,
+        });
+        Ok(Self::in_buffer(&buffer, RawMessage { offset, ..raw }))
+    }
+
     #[inline]
-    pub(crate) fn new(buffer: &Arc<MessageBuffer>, raw: RawMessage) -> Self {
+    pub(crate) fn in_buffer(buffer: &Arc<MessageBuffer>, raw: RawMessage) -> Self {
         Self {
             buffer: Arc::clone(buffer),
             raw,
@@ -288,5 +332,32 @@ impl fmt::Debug for Message {
             .field("key_len", &self.key().map(<[u8]>::len))
             .field("value_len", &self.value().map(<[u8]>::len))
             .finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_without_a_stream_has_its_content() {
+        let full = NewMessage {
+            key: Some(b""),
+            value: Some(b"2 apples"),
+            timestamp: Some(5),
+            headers: &[("trace", Some(b"1"))],
+        };
+        for (offset, content) in [(7, full), (i64::MAX, NewMessage::default())] {
+            let message = Message::new(TopicPartition::new("orders", 3), offset, &content).unwrap();
+            message.ack();
+            assert_eq!((message.partition(), message.offset()), (3, offset));
+            assert_eq!(
+                (message.key(), message.value()),
+                (content.key, content.value)
+            );
+            assert_eq!(message.timestamp().map(|it| it.millis), content.timestamp);
+            let values = content.headers.iter().map(|it| it.1);
+            assert!(message.headers().map(|it| it.value).eq(values));
+        }
     }
 }
