@@ -51,6 +51,8 @@ pub(crate) struct Unacknowledged {
     abandoned: usize,
     /// Offset of the first message that was taken back from a batch. No commit passes it.
     discarded: Option<i64>,
+    /// The message that `peek` shows, and the number of its clones. They hold it once the stream returns it.
+    peeked: Option<(MessageId, usize)>,
     last_check: Option<Instant>,
     last_report: Option<Instant>,
 }
@@ -68,25 +70,27 @@ impl Unacknowledged {
     #[inline(always)]
     pub(super) fn add(&mut self, id: MessageId, now: Instant) {
         let at = Some(self.last_check.map_or(now, |it| it.max(now)));
-        if self.ring.back().is_some_and(|last| last.id >= id) {
+        if self.peeked.is_some() || self.ring.back().is_some_and(|last| last.id >= id) {
             return self.insert(id.epoch, id.offset, id.place, at);
         }
         self.ring.push_back(Returned { id, at, holders: 1 });
         self.len += 1;
     }
 
-    /// Adds a message out of order, for example after a peek.
+    /// Adds a message out of order, or after a peek.
     ///
     /// Takes the parts of the id, so that they stay in registers. A copy of fields that were just written stalls the CPU.
     #[cold]
     fn insert(&mut self, epoch: u64, offset: i64, place: usize, at: Option<Instant>) {
         let id = MessageId::new(epoch, offset, place);
-        let new = Returned { id, at, holders: 1 };
+        let peeked = self.peeked.take().filter(|it| it.0 == id);
+        let holders = 1 + peeked.map_or(0, |(_, clones)| clones);
+        let new = Returned { id, at, holders };
         let index = self.ring.partition_point(|it| it.id < new.id);
         match self.ring.get_mut(index).filter(|it| it.id == new.id) {
             Some(entry) if entry.at.is_some() => {
                 self.abandoned -= usize::from(entry.holders == 0);
-                (entry.at, entry.holders) = (new.at, entry.holders + 1);
+                (entry.at, entry.holders) = (new.at, entry.holders + holders);
                 return;
             }
             Some(entry) => *entry = new,
@@ -109,10 +113,12 @@ impl Unacknowledged {
 
     fn acknowledge_among_others(&mut self, id: &MessageId) -> bool {
         let Some(entry) = self.find(*id) else {
+            // A holder does not report its drop after an acknowledgement.
+            self.change_peeked(*id, -1);
             return false;
         };
         entry.at = None;
-        // A clone of a peeked message is no holder, but can acknowledge it.
+        // A clone from `peek` is no holder after an early acknowledgement, but can repeat that.
         if entry.holders == 0 {
             self.abandoned -= 1;
         }
@@ -129,8 +135,22 @@ impl Unacknowledged {
         true
     }
 
+    /// Takes back a message that `peek` only shows.
+    pub(crate) fn set_peeked(&mut self, id: MessageId) {
+        let clones = self.find(id).map(|it| it.holders.saturating_sub(1));
+        self.acknowledge(id);
+        self.peeked = clones.map(|clones| (id, clones));
+    }
+
+    fn change_peeked(&mut self, id: MessageId, by: isize) {
+        if let Some((_, clones)) = self.peeked.as_mut().filter(|it| it.0 == id) {
+            *clones = clones.saturating_add_signed(by);
+        }
+    }
+
     /// Records that a holder of a message was cloned.
     pub(crate) fn add_holder(&mut self, id: MessageId) {
+        self.change_peeked(id, 1);
         if let Some(entry) = self.find(id).filter(|it| it.holders > 0) {
             entry.holders += 1;
         }
@@ -138,6 +158,7 @@ impl Unacknowledged {
 
     /// Records that a holder was dropped. Returns whether that has abandoned the message.
     pub(crate) fn remove_holder(&mut self, id: MessageId) -> bool {
+        self.change_peeked(id, -1);
         let Some(entry) = self.find(id).filter(|it| it.holders > 0) else {
             return false;
         };

@@ -213,6 +213,11 @@ impl PartitionTopicInfo {
         );
     }
 
+    /// Takes back a message that `peek` only shows.
+    pub(crate) fn set_peeked(&self, message: MessageId) {
+        self.update_acks(|state| state.acks.set_peeked(message));
+    }
+
     /// Records that a `Message` or an `Acker` of an unacknowledged message was cloned.
     pub(crate) fn add_holder(&self, message: MessageId) {
         self.locked().acks.add_holder(message);
@@ -231,12 +236,12 @@ impl PartitionTopicInfo {
 
     /// As [`update`](Self::update), for a change that moves no offset. Faster, because each message needs two.
     #[inline(always)]
-    fn update_acks(&self, change: impl FnOnce(&mut PartitionState) -> bool) -> bool {
+    fn update_acks<T>(&self, change: impl FnOnce(&mut PartitionState) -> T) -> T {
         let mut state = self.locked();
         let before = state.acks.counts();
-        let has_changed = change(&mut state);
+        let result = change(&mut state);
         self.count_in_flight(before, state.acks.counts());
-        has_changed
+        result
     }
 
     #[inline]

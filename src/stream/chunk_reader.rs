@@ -227,12 +227,12 @@ impl ChunkReader {
             let is_full = lent.origin().0.queue().in_flight().is_full();
             lent.replace_holder(true);
             let visited = visit(lent, raw);
-            // The flag is still set if the visitor has neither taken the message nor acknowledged it.
-            if lent.replace_holder(false) {
-                match visited {
-                    Break(Stop::Left) => lent.origin().0.acknowledge(id),
-                    _ => lent.origin().0.remove_holder(id),
-                }
+            if matches!(visited, Break(Stop::Left)) {
+                // The flag stays set, so that the partition counts the clones.
+                lent.origin().0.set_peeked(id);
+            } else if lent.replace_holder(false) {
+                // The visitor has neither taken the message nor acknowledged it.
+                lent.origin().0.remove_holder(id);
             }
             match visited {
                 Continue(()) if is_full => Break(Stop::Taken),

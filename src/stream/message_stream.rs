@@ -85,9 +85,8 @@ impl MessageStream {
     /// Waits as [`next`](Self::next) does, and marks earlier messages as consumed. A commit does not cover the
     /// borrowed message. Returns `None` after the shutdown, and at the end of a job.
     ///
-    /// [`Message::ack`] has no effect until the stream has returned the message. Acknowledge the result of
-    /// `next`, which can differ after a seek, a pause or a rebalance. A clone or an `Acker` of the borrowed message does
-    /// not keep that result from being [abandoned](Event::MessageAbandoned).
+    /// [`Message::ack`] has no effect until the stream has returned the message. From then on, a clone or an `Acker`
+    /// of the borrowed message can acknowledge it. The result of `next` can differ after a seek, a pause or a rebalance.
     ///
     /// # Errors
     /// Returns each error once, as `next` does.

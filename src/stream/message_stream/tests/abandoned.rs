@@ -37,6 +37,26 @@ fn any_holder_can_acknowledge_for_all() {
 }
 
 #[test]
+fn a_clone_from_peek_holds_the_returned_message() {
+    let mut harness = harness(None, "10");
+    let clone = harness.stream.peek().unwrap().unwrap().clone();
+    drop(harness.stream.peek().unwrap().cloned());
+    assert_eq!(harness.next(), Some(Ok(0)));
+    let acker = harness.stream.peek().unwrap().unwrap().acker();
+    assert_eq!(harness.next(), Some(Ok(1)));
+    clone.ack();
+    assert!(reported(&harness).is_empty());
+    drop(acker);
+    assert_eq!(reported(&harness), [1]);
+    assert_eq!(harness.info.consumed(), Some(1));
+
+    // An acknowledgement before the return has no effect.
+    harness.stream.peek().unwrap().unwrap().acker().ack();
+    assert_eq!(harness.next(), Some(Ok(2)));
+    assert_eq!(reported(&harness), [2]);
+}
+
+#[test]
 fn a_visitor_abandons_what_it_neither_keeps_nor_acknowledges() {
     let (mut harness, mut kept) = (harness(None, "10"), None);
     let visit = |message: &Message| match message.offset() {
