@@ -20,6 +20,12 @@ pub(crate) use reported_reasons::ReportedReasons;
 /// Maximum number of unread events.
 const CAPACITY: usize = 1024;
 
+#[cfg(test)]
+thread_local! {
+    /// Counts the events that this thread has logged.
+    pub(crate) static LOGGED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 /// Logs events and queues them for the application. Never blocks.
 #[derive(Clone, Debug)]
 pub(crate) struct EventSender {
@@ -31,8 +37,15 @@ pub(crate) struct EventSender {
 }
 
 impl EventSender {
-    pub(crate) fn send(&self, mut event: Event) {
+    pub(crate) fn send(&self, event: Event) {
+        #[cfg(test)]
+        LOGGED.set(LOGGED.get() + 1);
         log::log!(event.level(), "{event}");
+        self.send_unlogged(event);
+    }
+
+    /// Only queues an event, because the log has a line with the same cause.
+    pub(crate) fn send_unlogged(&self, mut event: Event) {
         let Some(sender) = self.sender.lock().clone() else {
             return;
         };

@@ -431,6 +431,7 @@ events! {
     ///
     /// No commit covers it or any later message of its partition, and it counts towards `ack.max.pending`. A seek, a
     /// rebalance or a restart delivers it again. Not reported during a shutdown, or once its partition is being revoked.
+    /// Each message has an event, but it is logged only if its partition has no other abandoned message.
     MessageAbandoned {
         /// The partition.
         topic_partition: TopicPartition,

@@ -140,11 +140,13 @@ impl InFlight {
         self.state.lock().reports = reports;
     }
 
-    /// Reports an abandoned message, except during a shutdown.
-    pub(super) fn report(&self, event: Event) {
+    /// Reports an abandoned message, except during a shutdown. Logs only the first one of a partition.
+    pub(super) fn report(&self, event: Event, is_first: bool) {
         let reports = self.state.lock().reports.clone();
-        if let Some((events, _)) = reports.filter(|(_, closing)| !closing.is_stopped()) {
-            events.send(event);
+        match reports.filter(|(_, closing)| !closing.is_stopped()) {
+            Some((events, _)) if is_first => events.send(event),
+            Some((events, _)) => events.send_unlogged(event),
+            None => {}
         }
     }
 

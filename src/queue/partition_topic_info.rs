@@ -226,11 +226,14 @@ impl PartitionTopicInfo {
     /// Records the drop of such a holder. Reports the last one, unless the message is delivered again anyway.
     #[inline(never)]
     pub(crate) fn remove_holder(&self, message: MessageId) {
-        if self.update_acks(|state| state.acks.remove_holder(message)) && !self.is_revoking() {
-            self.queue.in_flight().report(Event::MessageAbandoned {
+        let (is_abandoned, counts) =
+            self.update_acks(|state| (state.acks.remove_holder(message), state.acks.counts()));
+        if is_abandoned && !self.is_revoking() {
+            let event = Event::MessageAbandoned {
                 topic_partition: self.topic_partition.clone(),
                 offset: message.offset,
-            });
+            };
+            self.queue.in_flight().report(event, counts.abandoned == 1);
         }
     }
 

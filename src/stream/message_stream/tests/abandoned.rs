@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::error::IncompleteReason;
+use crate::events::LOGGED;
 
 const ACK: (&str, &str) = ("consumed.on", "ack");
 
@@ -20,6 +21,18 @@ fn only_the_drop_of_the_last_holder_is_reported() {
     assert_eq!(harness.stream.commit().unwrap()[0].1, 0);
     let stats = harness.info.stats();
     assert_eq!((stats.unacknowledged, stats.abandoned), (1, 1));
+}
+
+#[test]
+fn a_dropped_batch_logs_one_line() {
+    let mut harness = harness(None, "10");
+    for _ in 0..2 {
+        LOGGED.set(0);
+        drop(harness.stream.next_batch(up_to(3)));
+        assert_eq!((LOGGED.get(), reported(&harness)), (1, vec![0, 1, 2]));
+        assert!(harness.info.seek(0));
+        harness.fetch(plain(0..3), 3);
+    }
 }
 
 #[test]
