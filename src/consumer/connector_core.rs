@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::{FetchContext, FetcherManager, LeaderlessPartitions};
 use crate::group::{Delivery, FixedAssignment, Listener, Rebalancer};
-use crate::job::{Job, JobWatcher, Proof};
+use crate::job::{EndFinder, Job, JobClient, JobWatcher, Proof};
 use crate::net::ClusterMetadata;
 use crate::offsets::AutoCommit;
 use crate::queue::{BufferPool, Offers};
@@ -55,7 +55,7 @@ enum ConnectorStage {
     /// There are no streams yet.
     Connected(GroupBackend),
     Started {
-        /// The threads `rebalance`, `auto-commit` and `job`. Empty after the shutdown.
+        /// The threads `rebalance`, `auto-commit`, `job` and `job-ends`. Empty after the shutdown.
         threads: Vec<ShutdownableThread>,
         /// The join that a job with nothing to do has skipped.
         skipped: Option<FirstRebalance>,
@@ -69,7 +69,15 @@ struct FirstRebalance {
 }
 
 /// The source of a member's partitions, and their job.
-type Reading = (Box<dyn Rebalancer>, Option<(Arc<Job>, JobWatcher)>);
+type Reading = (Box<dyn Rebalancer>, Option<NewJob>);
+
+/// A job, and the bodies of its threads.
+struct NewJob {
+    job: Arc<Job>,
+    watcher: JobWatcher,
+    /// `None` if the ends are known.
+    finder: Option<EndFinder>,
+}
 
 impl ConnectorCore {
     pub(super) fn connect(config: ConsumerConfig, offsets: StoreChoice) -> Result<Self, Error> {
@@ -163,9 +171,9 @@ impl ConnectorCore {
                     let ranges = ranges.check(&logs, self.config(), stop)?;
                     chosen.partitions.retain(|it| ranges.contains_key(it));
                     let job = Job::of_ranges(ranges, queues, self.config());
-                    let (job, mut watcher) = self.watched(job, logs);
-                    watcher.watch_topics(stop)?;
-                    Some((job, watcher))
+                    let mut job = NewJob::new(self.job_client(job, logs), None);
+                    job.watcher.watch_topics(stop)?;
+                    Some(job)
                 }
             };
             let assignment = FixedAssignment {
@@ -239,24 +247,32 @@ impl ConnectorCore {
         let mut stage = self.stage.lock();
         self.delivery.stop_of_caller()?;
         let (rebalancer, job) = reading(stage.backend()?)?;
-        let (job, watcher) = job.unzip();
-        self.delivery.set_streams(queues.clone(), job);
+        self.delivery
+            .set_streams(queues.clone(), job.as_ref().map(|it| Arc::clone(&it.job)));
         // A listener can seek, which the stored offsets do not show.
         let may_skip = !self.delivery.listener.is_set();
         let skips = may_skip
-            && watcher
+            && job
                 .as_ref()
-                .is_some_and(|it| it.skips_join(&self.delivery.stop));
+                .is_some_and(|it| it.watcher.skips_join(&self.delivery.stop));
         // Start the threads first, because nothing may fail after the member has joined.
         let (thread, handed_over) = bounded(1);
         let mut threads = vec![start_rebalance(handed_over)?];
         if self.delivery.commits_automatically() {
             threads.push(self.start_auto_commit()?);
         }
-        if let Some(watcher) = watcher {
+        if let Some(NewJob {
+            watcher, finder, ..
+        }) = job
+        {
             threads.push(ShutdownableThread::start("job", move |stop| {
                 watcher.run(&stop)
             })?);
+            if let Some(finder) = finder {
+                threads.push(ShutdownableThread::start("job-ends", move |stop| {
+                    finder.run(&stop)
+                })?);
+            }
         }
         let mut skipped = Some(FirstRebalance { rebalancer, thread });
         skipped
@@ -273,7 +289,7 @@ impl ConnectorCore {
         proof: Proof,
         queues: &StreamQueues,
         ending: StreamEnding,
-    ) -> Result<Option<(Arc<Job>, JobWatcher)>, Error> {
+    ) -> Result<Option<NewJob>, Error> {
         let (config, stop) = (self.config(), &self.delivery.stop);
         let proof = match ending {
             StreamEnding::Configured if !config.stop_at_end() => return Ok(None),
@@ -282,28 +298,19 @@ impl ConnectorCore {
         };
         let logs = self.logs(selection);
         let (partitions, stamps) = logs.list(stop)?;
-        let (job, mut watcher) = self.watched(Job::new(proof, partitions, queues, config), logs);
-        watcher.note_stamps(&stamps);
-        match watcher.find_ends(stop) {
-            Err(error) if !error.is_retriable() => Err(error),
-            _ => Ok(Some((job, watcher))),
-        }
+        let client = self.job_client(Job::new(proof, partitions, queues, config), logs);
+        let mut finder = EndFinder::new(client.clone(), &stamps);
+        finder.attempt(stop)?;
+        Ok(Some(NewJob::new(client, Some(finder))))
     }
 
-    fn watched(&self, job: Job, logs: ClusterLogs) -> (Arc<Job>, JobWatcher) {
-        let (
-            job,
-            Delivery {
-                committer, context, ..
-            },
-        ) = (Arc::new(job), &*self.delivery);
-        let watcher = JobWatcher::new(
-            Arc::clone(&job),
-            Box::new(logs),
-            Arc::clone(committer),
-            context.clone(),
-        );
-        (job, watcher)
+    fn job_client(&self, job: Job, logs: ClusterLogs) -> JobClient {
+        JobClient {
+            job: Arc::new(job),
+            logs: Arc::new(logs),
+            committer: Arc::clone(&self.delivery.committer),
+            context: self.delivery.context.clone(),
+        }
     }
 
     pub(super) fn logs(&self, selection: JobSelection) -> ClusterLogs {
@@ -343,6 +350,16 @@ impl ConnectorStage {
         match self {
             Self::Connected(backend) => Ok(backend),
             Self::Started { .. } => Err(Error::MessageStreamsExist),
+        }
+    }
+}
+
+impl NewJob {
+    fn new(client: JobClient, finder: Option<EndFinder>) -> Self {
+        Self {
+            job: Arc::clone(&client.job),
+            watcher: JobWatcher::new(client),
+            finder: finder.filter(EndFinder::is_needed),
         }
     }
 }

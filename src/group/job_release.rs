@@ -8,7 +8,7 @@ use crate::group::delivery::Delivery;
 use crate::sync;
 
 /// The trigger of a rebalance that releases topics.
-pub(super) const STREAMS_ENDED: &str = "streams of the job have ended";
+pub(super) const STREAMS_ENDED: &str = "streams of the job have ended, or its ends are complete";
 
 /// Pause between two checks for ended streams. Most programs shut down within it, which needs no rebalance.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -30,12 +30,14 @@ impl JobRelease {
         until
     }
 
-    /// Returns whether the member must rebalance, to leave the group or some of its `topics`.
+    /// Returns whether the member must rebalance, to leave the group or some of its `topics`, or for later limits.
     pub(super) fn is_due(&self, delivery: &Delivery, topics: &TopicCount) -> bool {
         let job = delivery
             .job()
             .filter(|job| self.has_peers && !job.is_bounded());
-        job.is_some_and(|job| job.is_over() || unfinished(delivery, topics).is_some())
+        job.is_some_and(|job| {
+            job.is_over() || job.has_old_limits() || unfinished(delivery, topics).is_some()
+        })
     }
 }
 

@@ -161,6 +161,7 @@ impl Member {
         if owned.generation == 0
             || owned.session != Some(session)
             || owned.threads() != mine
+            || self.delivery.job().is_some_and(|job| job.has_old_limits())
             || owned.partitions.keys().any(is_renewed)
         {
             return Ok(false);

@@ -37,12 +37,18 @@ impl Default for Fate {
 }
 
 impl Fate {
-    pub(super) fn on_ends(&mut self, ends: LogEnds) {
+    /// Records the ends, or if the limit `may_rise` a later one. Returns whether it has risen.
+    pub(super) fn on_ends(&mut self, ends: LogEnds, may_rise: bool) -> bool {
         match self {
             Self::Pending { .. } => *self = Self::Open(ends),
             Self::Deleted(known @ None) => *known = Some(ends),
+            Self::Open(known) if may_rise && known.limit < ends.limit => {
+                (known.limit, known.highest) = (ends.limit, ends.highest.max(known.highest));
+                return true;
+            }
             _ => {}
         }
+        false
     }
 
     /// Records why the ends are still unknown.

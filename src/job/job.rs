@@ -162,7 +162,7 @@ impl StreamEnd for Job {
 }
 
 impl Job {
-    /// Creates a job for `partitions`. Its `JobWatcher` finds their ends.
+    /// Creates a job for `partitions`. Its `EndFinder` finds their ends.
     pub(crate) fn new(
         proof: Proof,
         partitions: Vec<TopicPartition>,
@@ -194,7 +194,7 @@ impl Job {
         let ends = ranges
             .iter()
             .filter_map(|(of, ranges)| Some((of.clone(), LogEnds::of(ranges.span()?))));
-        job.shared.lock().state.on_ends(ends.collect());
+        job.shared.lock().state.on_ends(ends.collect(), true);
         job.ranges = Some(ranges);
         job
     }
@@ -207,6 +207,16 @@ impl Job {
     /// Makes the streams end together, and each later assignment start at the stored offsets.
     pub(crate) fn set_bounded(&self) {
         self.shared.lock().state.is_bounded = true;
+    }
+
+    /// Whether all goals and limits are final.
+    pub(crate) fn has_ends(&self) -> bool {
+        self.shared.lock().state.has_ends()
+    }
+
+    /// Whether other workers can wait for messages that this one reads only in a new assignment.
+    pub(crate) fn has_old_limits(&self) -> bool {
+        self.shared.lock().has_old_limits
     }
 
     /// Whether the job ignores the offsets of the group.
@@ -249,6 +259,7 @@ impl Job {
         &self,
         ends: BTreeMap<TopicPartition, LogEnds>,
         expired: Vec<(TopicPartition, Range<i64>)>,
+        is_complete: bool,
     ) {
         let shared = &mut *self.shared.lock();
         // An owned partition can be newer than the job. Without its stream, the job would not commit it.
@@ -263,7 +274,7 @@ impl Job {
                 added.set_stream(self.number_of(info.queue()));
             }
         }
-        shared.state.on_ends(ends);
+        shared.has_old_limits |= shared.state.on_ends(ends, is_complete);
         for (partition, lost) in expired {
             shared.with(&partition, |it| it.losses.on_expired(lost));
         }
@@ -286,7 +297,7 @@ impl Job {
             Some((info.topic_partition().topic(), TopicStamp::Id(id)))
         }));
         let mut shared = self.shared.lock();
-        shared.starting = Some(Arc::clone(owned));
+        (shared.starting, shared.has_old_limits) = (Some(Arc::clone(owned)), false);
         for info in owned.infos() {
             let of = info.topic_partition();
             let ranges = self.ranges.as_ref().and_then(|all| all.get(of));

@@ -138,17 +138,30 @@ impl JobState {
         }
     }
 
-    /// Records the ends of the logs. A partition without ends was deleted.
-    pub(super) fn on_ends(&mut self, ends: BTreeMap<TopicPartition, LogEnds>) {
+    /// Records the ends of some logs. Returns whether a limit has risen, which only other workers can need.
+    ///
+    /// If the result `is_complete`, a partition without ends was deleted.
+    pub(super) fn on_ends(
+        &mut self,
+        ends: BTreeMap<TopicPartition, LogEnds>,
+        is_complete: bool,
+    ) -> bool {
+        let (may_rise, mut has_risen) = (self.is_shared(), false);
         for (of, ends) in ends {
-            self.partitions.entry(of).or_default().fate.on_ends(ends);
+            has_risen |= self
+                .partitions
+                .entry(of)
+                .or_default()
+                .fate
+                .on_ends(ends, may_rise);
         }
         let rest = self
             .partitions
             .values_mut()
-            .filter(|it| it.fate.is_pending());
+            .filter(|it| is_complete && it.fate.is_pending());
         rest.for_each(|it| it.fate.on_deleted());
-        self.has_ends = true;
+        self.has_ends = is_complete;
+        has_risen
     }
 
     pub(super) fn has_ends(&self) -> bool {

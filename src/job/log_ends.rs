@@ -15,7 +15,7 @@ use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
 
 /// The logs that a job reads.
-pub(crate) trait JobLogs: Send {
+pub(crate) trait JobLogs: Send + Sync {
     /// Returns the partitions that exist now. Fails if a topic is missing or unusable.
     fn partitions(&self, stop: &StopSignal) -> Result<Vec<TopicPartition>, Error>;
 
@@ -74,90 +74,93 @@ impl LogEnds {
     }
 }
 
-/// Requests the goals of all `partitions`, and then the limits.
+/// The partitions of a request for the ends, sorted.
+pub(super) struct WantedEnds {
+    /// Those that need a goal.
+    pub(super) pending: Vec<TopicPartition>,
+    /// Those that have their ends from an earlier request.
+    pub(super) known: Vec<TopicPartition>,
+    /// `false` if a topic of the job was deleted, so that its partitions cannot be listed again.
+    pub(super) is_whole: bool,
+}
+
+impl WantedEnds {
+    pub(super) fn is_new(&self, of: &TopicPartition) -> bool {
+        self.known.binary_search(of).is_err()
+    }
+}
+
+/// Requests the goals of the pending partitions, and then the limits.
 ///
 /// With one request, two workers could get (10, 20) and (11, 19), and wait for each other. With two, the worker that
 /// had its goals first needs no more than any worker reads. It leaves, and the next one takes over.
-///
-/// `is_whole` is `false` if a topic of the job was deleted, so that its partitions cannot be listed again.
+/// That needs all limits after the last goal, so a result without a failure also has the known partitions.
 pub(super) fn find_ends(
     logs: &dyn JobLogs,
-    partitions: &[TopicPartition],
-    is_whole: bool,
+    wanted: &WantedEnds,
     context: &Context,
     stop: &StopSignal,
-) -> Result<BTreeMap<TopicPartition, LogEnds>, Error> {
+) -> Result<PartitionResults<LogEnds>, Error> {
     let (time, isolation) = (
         context.config.stop_at_time(),
         context.config.isolation_level(),
     );
     let end = time.map_or(OffsetTime::Latest, OffsetTime::Timestamp);
-    let goals = logs
-        .offsets(partitions, end, isolation, stop)?
-        .into_complete()?;
-    // Again, because a worker that was faster may wait for a new partition.
-    let partitions = if is_whole {
-        logs.partitions(stop)?
-    } else {
-        partitions.to_vec()
-    };
-    let offsets = |time, isolation| {
-        logs.offsets(&partitions, time, isolation, stop)?
-            .into_complete()
-    };
-    let is_committed = isolation == IsolationLevel::ReadCommitted;
-    let mut watermarks = OffsetMap::new();
-    if is_committed || time.is_some() {
-        watermarks = offsets(OffsetTime::Latest, IsolationLevel::ReadUncommitted)?;
-    }
-    let limits = offsets(end, isolation)?;
-    let starts = offsets(OffsetTime::Earliest, isolation)?;
-    if is_committed {
-        let stable = time.map(|_| offsets(OffsetTime::Latest, isolation));
-        let stable = stable.transpose()?;
-        report_transactions(
-            &limits,
-            stable.as_ref().unwrap_or(&limits),
-            &watermarks,
-            context,
-        );
-    }
-    if time.is_some_and(is_in_future) {
-        log::warn!("the end time of the job is in the future; it ends where the logs end now");
-    }
-    let ends = limits.into_iter().map(|(partition, limit)| {
-        let of = |offsets: &OffsetMap| offsets.get(&partition).copied().unwrap_or(0);
-        let ends = LogEnds {
-            start: of(&starts),
-            goal: of(&goals),
-            // A new leader can report less for a moment.
-            limit: limit.max(of(&goals)),
-            highest: limit.max(of(&watermarks)),
+    let at = |time, isolation| move |of: &[TopicPartition]| logs.offsets(of, time, isolation, stop);
+    let mut ends = at(end, isolation)(&wanted.pending)?.map(|goal| LogEnds::of(0..goal));
+    if ends.failed.is_empty() {
+        // Again, because a worker that was faster may wait for a new partition.
+        let listed = match wanted.is_whole.then(|| logs.partitions(stop)) {
+            Some(Err(error)) if error.is_retriable() => return Err(error),
+            Some(Ok(listed)) => listed,
+            _ => Vec::new(),
         };
-        (partition, ends)
-    });
-    Ok(ends.collect())
-}
-
-/// Reports the partitions whose limit an open transaction has lowered.
-fn report_transactions(
-    limits: &OffsetMap,
-    stable: &OffsetMap,
-    watermarks: &OffsetMap,
-    context: &Context,
-) {
-    for (partition, &offset) in stable {
-        if let Some(&high_watermark) = watermarks.get(partition)
-            && offset < high_watermark
-            && limits.get(partition) == Some(&offset)
-        {
-            context.events.send(Event::OpenTransaction {
-                topic_partition: partition.clone(),
-                offset,
-                high_watermark,
-            });
+        for of in listed.into_iter().chain(wanted.known.iter().cloned()) {
+            ends.found.entry(of).or_insert(LogEnds::of(0..0));
         }
     }
+    let is_committed = isolation == IsolationLevel::ReadCommitted;
+    if is_committed || time.is_some() {
+        let watermarks = at(OffsetTime::Latest, IsolationLevel::ReadUncommitted);
+        ends.refine(watermarks, |it, end| it.highest = end)?;
+    }
+    ends.refine(at(end, isolation), |it, limit| {
+        // A new leader can report less for a moment.
+        (it.limit, it.highest) = (limit.max(it.goal), limit.max(it.highest));
+    })?;
+    ends.refine(at(OffsetTime::Earliest, isolation), |it, start| {
+        it.start = start
+    })?;
+    if !ends.failed.is_empty() {
+        ends.found
+            .retain(|of, _| wanted.pending.binary_search(of).is_ok());
+    }
+    let new = Vec::from_iter(ends.found.keys().filter(|of| wanted.is_new(of)).cloned());
+    if is_committed {
+        let stable = time.map(|_| at(OffsetTime::Latest, isolation)(&new));
+        let stable = stable.transpose()?.map(|it| it.found);
+        for (of, ends) in ends.found.iter().filter(|(of, _)| wanted.is_new(of)) {
+            let is_stable = stable
+                .as_ref()
+                .is_none_or(|it| it.get(of) == Some(&ends.limit));
+            if is_stable && ends.limit < ends.highest {
+                report_transaction(of, ends, context);
+            }
+        }
+    }
+    if time.is_some_and(is_in_future) && wanted.known.is_empty() && !new.is_empty() {
+        log::warn!("the end time of the job is in the future; it ends where the logs end now");
+    }
+    Ok(ends)
+}
+
+/// Reports a partition whose limit an open transaction has lowered.
+fn report_transaction(of: &TopicPartition, ends: &LogEnds, context: &Context) {
+    context.events.send(Event::OpenTransaction {
+        topic_partition: of.clone(),
+        offset: ends.limit,
+        high_watermark: ends.highest,
+    });
 }
 
 fn is_in_future(millis: i64) -> bool {
@@ -208,7 +211,14 @@ mod tests {
     fn find(end: i64, properties: &[(&str, &str)]) -> (Vec<(i64, i64)>, Vec<Event>) {
         let (context, events) = Context::with(properties);
         let (logs, stopper) = (GrowingLogs(end.into()), Stopper::new());
-        let ends = find_ends(&logs, &[partition(0)], true, &context, &stopper.signal()).unwrap();
+        let wanted = WantedEnds {
+            pending: vec![partition(0)],
+            known: Vec::new(),
+            is_whole: true,
+        };
+        let ends = find_ends(&logs, &wanted, &context, &stopper.signal())
+            .unwrap()
+            .found;
         context.events.close();
         (
             ends.values().map(|it| (it.goal, it.limit)).collect(),

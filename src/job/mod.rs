@@ -4,7 +4,7 @@
 //!  streams --- may I end? ---> Job <--- assignments --- Delivery
 //!                               ^
 //!                               | ends of the logs, commits, offsets of the group
-//!                          JobWatcher, thread job
+//!                     EndFinder, JobWatcher
 //! ```
 //!
 //! If the goals are committed in ZooKeeper alone, the worker does not join, unless it has a listener or the application
@@ -17,13 +17,16 @@
 //! - `fate`, `losses`: what has become of its log, and which messages it has lost
 //! - `job_topics`: detects deleted topics
 //! - `watch_round`, `job_watcher`: the next request, and the thread that sends it
-//! - `log_ends`: finds the goals and limits
+//! - `log_ends`, `end_finder`: the requests for the goals and limits, and their retries
+//! - `job_client`: the requests that both threads send
 //! - `passed_over`: warns of a start at the end of a log
 //! - `poll_schedule`: when to read the offsets of other members
 //! - `shared_job`: copies between the rules and the owned partitions
 
+mod end_finder;
 mod fate;
 mod job;
+mod job_client;
 mod job_partition;
 mod job_state;
 mod job_topics;
@@ -38,7 +41,9 @@ mod watch_round;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use end_finder::EndFinder;
 pub(crate) use job::{Job, WorkerPartition};
+pub(crate) use job_client::JobClient;
 pub(crate) use job_state::Proof;
 pub(crate) use job_topics::TopicStamp;
 pub(crate) use job_watcher::JobWatcher;

@@ -9,6 +9,7 @@ use crate::error::{Error, Shortfall};
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, JobState, Proof};
 use crate::job::job_topics::JobTopics;
+use crate::job::log_ends::WantedEnds;
 use crate::net::OffsetMap;
 use crate::offsets::OwnedPartitions;
 use crate::partition::{Progress, jobs};
@@ -27,6 +28,8 @@ pub(super) struct SharedJob {
     pub(super) unfinished: Vec<Arc<PartitionTopicInfo>>,
     /// The assignment that is being started. Its listener may commit, and must not wait for it.
     pub(super) starting: Option<Arc<OwnedPartitions>>,
+    /// Whether a limit has risen since the last assignment began.
+    pub(super) has_old_limits: bool,
     /// By stream, the partition that was last found unfetched.
     unfetched: HashMap<usize, TopicPartition>,
 }
@@ -38,6 +41,19 @@ pub(super) struct OffsetsTicket {
 }
 
 impl SharedJob {
+    /// Returns the next request for the ends. A deleted topic has no leaders.
+    pub(super) fn wanted_ends(&mut self) -> WantedEnds {
+        self.refresh();
+        let exists = |it: &JobPartition| !it.fate.is_deleted() && !it.progress.is_deleted;
+        WantedEnds {
+            pending: self.state.select(|it| exists(it) && it.fate.is_pending()),
+            known: self
+                .state
+                .select(|it| exists(it) && it.fate.open().is_some()),
+            is_whole: self.state.partitions.values().all(exists),
+        }
+    }
+
     pub(super) fn new(state: JobState) -> Self {
         Self {
             state,
@@ -46,6 +62,7 @@ impl SharedJob {
             changes: 0,
             unfinished: Vec::new(),
             starting: None,
+            has_old_limits: false,
             unfetched: HashMap::new(),
         }
     }
@@ -172,8 +189,11 @@ impl SharedJob {
 
     /// Passes the limits to the partitions, once they are known.
     pub(super) fn set_limits(&self, owned: &OwnedPartitions) {
-        let set_limit = |info: &Arc<PartitionTopicInfo>| {
+        for info in owned.infos() {
             let partition = self.state.partitions.get(info.topic_partition());
+            if partition.map_or(!self.state.has_ends(), |it| it.fate.is_pending()) {
+                continue;
+            }
             let ends = partition
                 .filter(|it| !it.fate.is_deleted())
                 .and_then(|it| it.fate.ends());
@@ -184,9 +204,6 @@ impl SharedJob {
                 }
                 jobs::set_span(state, ends.map(|it| it.start..it.limit));
             });
-        };
-        if self.state.has_ends() {
-            owned.infos().for_each(set_limit);
         }
     }
 }

@@ -213,7 +213,7 @@ fn waiting_job(limits_application: bool) -> (JobState, Instant) {
     };
     let (topics, now) = ([None].into_iter(), Instant::now());
     let mut state = JobState::new(Proof::GroupCommitted, [orders()], topics, timer, now);
-    state.on_ends(BTreeMap::from([(orders(), LogEnds::of(0..10))]));
+    state.on_ends(BTreeMap::from([(orders(), LogEnds::of(0..10))]), true);
     state.on_assign();
     state.on_idle(0, false, true, now);
     (state, now)

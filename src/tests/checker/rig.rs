@@ -15,7 +15,7 @@ use crate::events::{Events, event_channel};
 use crate::fetch::tests::unconnected_context;
 use crate::fetch::{FetchContext, FetchRound, Fetcher, Fetchers};
 use crate::group::Delivery;
-use crate::job::{Job, JobLogs, JobWatcher, Proof};
+use crate::job::{EndFinder, Job, JobClient, JobLogs, JobWatcher, Proof};
 use crate::net::PartitionResults;
 use crate::protocol::OffsetTime;
 use crate::queue::{Offers, PartitionTopicInfo};
@@ -33,7 +33,7 @@ pub(super) struct Rig {
     /// Receives the requests for the thread `auto-commit`.
     pub(super) positions_found: Receiver<()>,
     /// `None` without a job, during a call, and while it has a thread.
-    watcher: Mutex<Option<JobWatcher>>,
+    watcher: Mutex<Option<(EndFinder, JobWatcher)>>,
     watcher_thread: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -115,7 +115,8 @@ impl Rig {
     pub(super) fn with_watcher(&self, call: impl FnOnce(&mut JobWatcher, &StopSignal)) {
         let watcher = self.watcher.lock().take();
         if let Some(mut watcher) = watcher {
-            call(&mut watcher, &self.delivery.stop);
+            watcher.0.attempt(&self.delivery.stop).unwrap();
+            call(&mut watcher.1, &self.delivery.stop);
             *self.watcher.lock() = Some(watcher);
         }
     }
@@ -123,9 +124,9 @@ impl Rig {
     /// Starts the thread `job`, if there is a job. It finds the ends before or after the first assignment.
     pub(super) fn spawn_watcher(&self) {
         let (watcher, stop) = (self.watcher.lock().take(), self.delivery.stop.clone());
-        *self.watcher_thread.lock() = watcher.map(|mut watcher| {
+        *self.watcher_thread.lock() = watcher.map(|(mut finder, watcher)| {
             spawn(move || {
-                watcher.find_ends(&stop).unwrap();
+                finder.attempt(&stop).unwrap();
                 watcher.run(&stop);
             })
         });
@@ -174,7 +175,7 @@ fn set_streams(
     delivery: &Delivery,
     queues: &StreamQueues,
     servers: &Arc<Servers>,
-) -> Option<JobWatcher> {
+) -> Option<(EndFinder, JobWatcher)> {
     let (context, logs) = (&delivery.context, ModelLogs(Arc::clone(servers)));
     let job = servers.setup.settings.stops_at_end.then(|| {
         let partitions = logs.partitions(&delivery.stop).unwrap();
@@ -188,7 +189,16 @@ fn set_streams(
     });
     delivery.set_streams(queues.clone(), job.clone());
     let committer = Arc::clone(&delivery.committer);
-    job.map(|job| JobWatcher::new(job, Box::new(logs), committer, context.clone()))
+    let client = JobClient {
+        job: job?,
+        logs: Arc::new(logs),
+        committer,
+        context: context.clone(),
+    };
+    Some((
+        EndFinder::new(client.clone(), &Default::default()),
+        JobWatcher::new(client),
+    ))
 }
 
 /// Returns the offsets of the logs to a job, and enters its first ones into the books.

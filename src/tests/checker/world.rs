@@ -241,9 +241,8 @@ impl World {
         let Some(generation) = self.rig.fetchers.generation() else {
             return;
         };
-        // As late as possible, so that the operations before can change the logs of a job.
-        self.rig
-            .with_watcher(|watcher, stop| watcher.find_ends(stop).unwrap());
+        // Finds the ends as late as possible, so that the operations before can change the logs of a job.
+        self.rig.with_watcher(|_, _| ());
         generation.find_leaders();
         let broker = generation.places.lock()[p];
         let Some(mut fetcher) = generation.fetchers.lock()[broker].take() else {

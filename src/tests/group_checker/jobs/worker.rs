@@ -75,7 +75,7 @@ impl Worker {
 
     pub(super) fn has_ends(&self) -> bool {
         let job = self.connector.get().and_then(|it| it.core.delivery.job());
-        job.is_some_and(|it| it.remaining().is_some())
+        job.is_some_and(|it| it.has_ends() && it.remaining().is_some())
     }
 
     pub(super) fn describe(&self) -> String {

@@ -1,0 +1,151 @@
+//! Requests the ends of a job, until each partition has them.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::cluster::{TopicPartition, topic_names};
+use crate::error::{Error, Truncated};
+use crate::events::ReportedReasons;
+use crate::job::job_client::JobClient;
+use crate::job::job_topics::TopicStamp;
+use crate::job::log_ends::{LogEnds, find_ends};
+use crate::job::shared_job::SharedJob;
+use crate::offsets::offset_store::StartOffset;
+use crate::sync;
+use crate::thread::StopSignal;
+
+/// Pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// Later attempts have their own thread, because a silent leader must not delay the commits of other partitions.
+pub(crate) struct EndFinder {
+    client: JobClient,
+    reported: ReportedReasons,
+    /// Whether the stamps of all topics have just been noted.
+    has_new_stamps: bool,
+}
+
+impl EndFinder {
+    /// The body of the thread `job-ends`.
+    pub(crate) fn run(mut self, stop: &StopSignal) {
+        while self.is_needed() && stop.pause(PAUSE) {
+            // The partitions keep the error.
+            let _ = self.attempt(stop);
+        }
+    }
+
+    /// Requests the missing ends once. Fails if no partition can get them without a change by the caller.
+    pub(crate) fn attempt(&mut self, stop: &StopSignal) -> Result<(), Error> {
+        if !self.is_needed() {
+            return Ok(());
+        }
+        let job = self.client.job.clone();
+        let mut failed = self
+            .look_up(stop)
+            .unwrap_or_else(|error| vec![(job.update(SharedJob::wanted_ends).pending, error)]);
+        for (partitions, error) in &failed {
+            job.update(|job| job.on_lookup_failure(partitions, error));
+        }
+        // ZooKeeper lists a new topic before the brokers do.
+        let may_heal = |it: &Error| it.is_retriable() || matches!(it, Error::UnknownTopic { .. });
+        let has_work = !job.update(SharedJob::wanted_ends).known.is_empty()
+            || failed.iter().any(|(_, it)| may_heal(it));
+        let is_fatal =
+            |it: &Error| !has_work || matches!(it, Error::InvalidConfig { .. } | Error::Closed);
+        if let Some(fatal) = failed.iter().position(|(_, it)| is_fatal(it)) {
+            return Err(failed.swap_remove(fatal).1);
+        }
+        if let Some(reason) = failed.first().map(|(_, it)| it.chain())
+            && self.reported.is_new(&reason)
+        {
+            let all = Vec::from_iter(failed.iter().flat_map(|(partitions, _)| partitions));
+            log::warn!(
+                "cannot find the ends of the logs {}, retrying: {reason}",
+                Truncated(&all)
+            );
+        }
+        if failed
+            .iter()
+            .any(|(_, it)| matches!(it, Error::NoLeader { .. }))
+        {
+            let listed = self.client.logs.partitions(stop).unwrap_or_default();
+            let patience = self.client.context.config.rebalance_backoff();
+            job.update(|job| job.on_listing(&listed, patience, sync::now()));
+        }
+        Ok(())
+    }
+
+    /// Records the `stamps` of all topics, or none, from the response that has listed their partitions.
+    pub(crate) fn new(client: JobClient, stamps: &BTreeMap<String, TopicStamp>) -> Self {
+        let all = stamps.iter().map(|(topic, stamp)| (topic.as_str(), *stamp));
+        client.job.on_stamps(all);
+        Self {
+            client,
+            reported: ReportedReasons::default(),
+            has_new_stamps: !stamps.is_empty(),
+        }
+    }
+
+    pub(crate) fn is_needed(&self) -> bool {
+        let job = &self.client.job;
+        !job.has_ends() && job.update(|job| job.state.has_open_stream())
+    }
+
+    /// Passes the ends that it finds to the job, and returns the other partitions.
+    fn look_up(&mut self, stop: &StopSignal) -> Result<Vec<(Vec<TopicPartition>, Error)>, Error> {
+        let JobClient {
+            job, logs, context, ..
+        } = &self.client;
+        // First, so that any later topic of the same name differs from that of the ends.
+        let topics = topic_names(&job.update(SharedJob::wanted_ends).pending);
+        if !mem::take(&mut self.has_new_stamps) {
+            self.client.check_topics(&topics, stop)?;
+        }
+        logs.confirm_leaders(&topics, stop)?;
+        let wanted = job.update(SharedJob::wanted_ends);
+        let ends = find_ends(&**logs, &wanted, context, stop)?;
+        let mut new = ends.found.clone();
+        new.retain(|of, _| wanted.is_new(of));
+        // Before the worker fetches, because its first commit passes the expired offsets.
+        let expired = self.find_expired(&new, stop)?;
+        if job.update(|job| job.state.is_shared()) {
+            // No poll would read the offset of a log that has lost all its messages.
+            new.retain(|_, it| it.start >= it.goal.max(1));
+            let emptied = job.update(|job| job.offsets_ticket(new.into_keys().collect()));
+            self.client.read_offsets(emptied, stop)?;
+        }
+        job.on_ends(ends.found, expired, ends.failed.is_empty());
+        Ok(ends.failed)
+    }
+
+    /// Returns the offsets between the group's offset and the start of each log, with `fail.on.data.loss`.
+    fn find_expired(
+        &self,
+        ends: &BTreeMap<TopicPartition, LogEnds>,
+        stop: &StopSignal,
+    ) -> Result<Vec<(TopicPartition, Range<i64>)>, Error> {
+        let shortened = ends.iter().filter(|(_, it)| it.start > 0);
+        let partitions: Vec<_> = shortened.map(|(name, _)| name.clone()).collect();
+        if !self.client.context.config.fail_on_data_loss() || partitions.is_empty() {
+            return Ok(Vec::new());
+        }
+        let stored = self
+            .client
+            .committer
+            .peek(&partitions, stop)?
+            .offsets
+            .into_iter();
+        let expired = stored.filter_map(|(partition, offset)| {
+            let next = match offset {
+                StartOffset::At(offset) => offset,
+                StartOffset::First => 0,
+                StartOffset::Unusable => return None,
+            };
+            let lost = next..ends.get(&partition)?.start;
+            (!lost.is_empty()).then_some((partition, lost))
+        });
+        Ok(expired.collect())
+    }
+}

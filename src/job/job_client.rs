@@ -1,0 +1,66 @@
+//! The requests that both threads of a job send.
+
+use std::collections::BTreeSet;
+use std::mem;
+use std::sync::Arc;
+
+use crate::cluster::topic_names;
+use crate::context::Context;
+use crate::error::Error;
+use crate::job::job::Job;
+use crate::job::log_ends::JobLogs;
+use crate::job::shared_job::OffsetsTicket;
+use crate::offsets::Committer;
+use crate::sync;
+use crate::thread::StopSignal;
+
+/// A job, with its logs and the offsets of its group.
+#[derive(Clone)]
+pub(crate) struct JobClient {
+    pub(crate) job: Arc<Job>,
+    pub(crate) logs: Arc<dyn JobLogs>,
+    pub(crate) committer: Arc<Committer>,
+    pub(crate) context: Context,
+}
+
+impl JobClient {
+    /// Stops the partitions of deleted topics. Returns the `topics` that may not be those of the job.
+    pub(super) fn check_topics(
+        &self,
+        topics: &[String],
+        stop: &StopSignal,
+    ) -> Result<BTreeSet<String>, Error> {
+        if topics.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let found = self.logs.topics(topics, stop)?;
+        let (patience, now) = (self.context.config.rebalance_backoff(), sync::now());
+        let deleted = self
+            .job
+            .update(|job| job.topics.find_deleted(topics, &found, patience, now));
+        self.job.stop_deleted(&deleted);
+        let missing = topics.iter().filter(|it| !found.contains_key(*it));
+        Ok(missing.cloned().chain(deleted).collect())
+    }
+
+    pub(super) fn read_offsets(
+        &self,
+        mut ticket: OffsetsTicket,
+        stop: &StopSignal,
+    ) -> Result<(), Error> {
+        if ticket.offsets.is_empty() {
+            return Ok(());
+        }
+        let partitions = Vec::from_iter(ticket.offsets.keys().cloned());
+        let stored = self.committer.peek(&partitions, stop)?.offsets;
+        let changed = ticket.offsets.iter_mut().filter_map(|(of, known)| {
+            let offset = stored.get(of).and_then(|it| it.number());
+            (mem::replace(known, offset) != offset).then_some(of)
+        });
+        // A new offset can belong to the next topic of the same name.
+        let doubted = self.check_topics(&topic_names(changed), stop)?;
+        ticket.offsets.retain(|of, _| !doubted.contains(of.topic()));
+        self.job.update(|job| job.on_offsets(&ticket, sync::now()));
+        Ok(())
+    }
+}
