@@ -11,7 +11,7 @@ use crate::consumer::topic_description::TopicDescription;
 use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
 use crate::coordination::{
-    TopicCount, TopicPartitions, TopicRegistry, invalid_filter, unknown_topic,
+    TopicCount, TopicPartitions, TopicRegistry, invalid_filter, nearest_topic, unknown_topic,
 };
 use crate::error::Error;
 use crate::job::{JobLogs, TopicStamp};
@@ -53,7 +53,7 @@ impl JobLogs for ClusterLogs {
     }
 
     fn topics(&self, topics: &[String], stop: &StopSignal) -> Result<Stamps, Error> {
-        Ok(stamps(topics, &self.session.partitions(topics, stop)?))
+        self.stamps(topics, &self.session.partitions(topics, stop)?, stop)
     }
 
     fn confirm_leaders(&self, topics: &[String], stop: &StopSignal) -> Result<(), Error> {
@@ -109,7 +109,7 @@ impl ClusterLogs {
             } => self.find_topics(topic_count, *ignores_missing, stop)?,
             JobSelection::Partitions(partitions) => return Ok((partitions.clone(), Stamps::new())),
         };
-        let mut all = Vec::new();
+        let (mut all, stamps) = (Vec::new(), self.stamps(&topics, &found, stop)?);
         for topic in &topics {
             match found.partitions.get(topic).filter(|it| !it.is_empty()) {
                 Some(numbers) => all.extend(
@@ -117,11 +117,27 @@ impl ClusterLogs {
                         .iter()
                         .map(|it| TopicPartition::new(topic.as_str(), *it)),
                 ),
+                None if stamps.get(topic) == Some(&TopicStamp::Hidden) => {}
                 None if found.missing.contains(topic) => return Err(unknown_topic(topic, &[])),
                 None => return Err(TopicRegistry::without_partitions(topic)),
             }
         }
-        Ok((all, stamps(&topics, &found)))
+        Ok((all, stamps))
+    }
+
+    /// Returns the stamps of those `topics` that exist or are hidden.
+    fn stamps(
+        &self,
+        topics: &[String],
+        found: &TopicPartitions,
+        stop: &StopSignal,
+    ) -> Result<Stamps, Error> {
+        let mut stamps = stamps(topics, found);
+        if !found.missing.is_empty() {
+            let hidden = self.metadata.denied(&found.missing, stop)?.into_iter();
+            stamps.extend(hidden.map(|it| (it, TopicStamp::Hidden)));
+        }
+        Ok(stamps)
     }
 
     /// Returns the start and the readable end of the log of each selected partition.
@@ -137,7 +153,11 @@ impl ClusterLogs {
         &self,
         stop: &StopSignal,
     ) -> Result<BTreeMap<String, TopicDescription>, Error> {
-        let partitions = self.partitions(stop)?;
+        let (partitions, stamps) = self.list(stop)?;
+        if let Some((topic, _)) = stamps.into_iter().find(|(_, it)| *it == TopicStamp::Hidden) {
+            let nearest = nearest_topic(&topic, &self.session.topics(stop)?);
+            return Err(Error::TopicDenied { topic, nearest });
+        }
         let names = topic_names(&partitions);
         let created = self.session.partitions(&names, stop)?.created_at;
         let view = self
@@ -178,7 +198,7 @@ impl ClusterLogs {
         Ok((topics, found))
     }
 
-    /// Returns the topics by name. Fails if one does not exist, or if none passes the filter.
+    /// Returns the topics by name. Fails if one does not exist, if all are hidden, or if none passes the filter.
     ///
     /// Otherwise a job with a misspelt topic would end at once, without an error.
     fn selected_topics(
@@ -200,12 +220,17 @@ impl ClusterLogs {
         if let Some(regex) = topic_count.regex().filter(|_| topics.is_empty()) {
             return Err(unknown_topic(regex, &existing));
         }
-        match topics.iter().find(|it| existing.binary_search(it).is_err()) {
-            Some(topic) => Err(self
+        let is_listed = |it: &String| existing.binary_search(it).is_ok();
+        for topic in topics.iter().filter(|it| !is_listed(it)) {
+            match self
                 .metadata
-                .or_denied(unknown_topic(topic, &existing), stop)),
-            None => Ok(topics),
+                .or_denied(unknown_topic(topic, &existing), stop)
+            {
+                Error::TopicDenied { .. } if topics.iter().any(is_listed) => {}
+                error => return Err(error),
+            }
         }
+        Ok(topics)
     }
 }
 

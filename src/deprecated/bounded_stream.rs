@@ -161,7 +161,11 @@ impl BoundedEnd {
             let reason = it.incomplete_reason();
             matches!(
                 reason,
-                Some(IncompleteReason::Stalled | IncompleteReason::Abandoned)
+                Some(
+                    IncompleteReason::Stalled
+                        | IncompleteReason::Denied
+                        | IncompleteReason::Abandoned
+                )
             )
         });
     }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::Range;
 
+use crate::error::GRANT_TOPIC;
+
 /// The cause of a [`StreamError::Incomplete`](crate::StreamError::Incomplete).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -25,6 +27,8 @@ pub enum IncompleteReason {
     OtherMember,
     /// The application has dropped a message without an acknowledgement. The next run repeats it.
     Abandoned,
+    /// An ACL denies READ or DESCRIBE on the topic. The next run continues once the right is granted.
+    Denied,
 }
 
 /// An [`IncompleteReason`] with its details.
@@ -62,6 +66,10 @@ pub(crate) enum Shortfall {
     /// With the error of the last check of the topic.
     Unchecked(String),
     OtherMember,
+    /// With the topic.
+    Denied(String),
+    /// With the reason why the last fetch has failed, or why there is no leader.
+    Unfetched(String),
 }
 
 const SHUT_DOWN: &str = "the consumer was shut down";
@@ -73,6 +81,7 @@ const LOST: &str = "the log has lost";
 const DELETED: &str = "the topic was deleted";
 const STALLED: &str = "no progress within stop.wait.ms";
 const ABANDONED: &str = "the application has dropped";
+const DENIED: &str = "the brokers deny access";
 const OTHER_MEMBER: &str = "no member of the group has committed the rest";
 
 impl IncompleteReason {
@@ -89,6 +98,7 @@ impl IncompleteReason {
             (STALLED, Self::Stalled),
             (OTHER_MEMBER, Self::OtherMember),
             (ABANDONED, Self::Abandoned),
+            (DENIED, Self::Denied),
         ];
         let mut beginnings = beginnings.into_iter();
         beginnings.find_map(|(beginning, reason)| text.starts_with(beginning).then_some(reason))
@@ -167,6 +177,8 @@ impl fmt::Display for Shortfall {
                     "{STALLED}: cannot check whether the topic was replaced: {cause}"
                 )
             }
+            Self::Denied(topic) => write!(f, "{DENIED} to topic {topic}; {GRANT_TOPIC}"),
+            Self::Unfetched(cause) => write!(f, "{STALLED}: {cause}"),
             Self::OtherMember => write!(f, "{OTHER_MEMBER}; check the other members"),
         }
     }
@@ -205,6 +217,8 @@ mod tests {
             (Shortfall::Abandoned(7), Reason::Abandoned),
             (Shortfall::Blocked, Reason::Abandoned),
             (Shortfall::Silent, Reason::Stalled),
+            (Shortfall::Unfetched(detail()), Reason::Stalled),
+            (Shortfall::Denied(detail()), Reason::Denied),
             (Shortfall::Unassigned, Reason::Stalled),
             (Shortfall::NoEnds(detail()), Reason::Stalled),
             (Shortfall::Unchecked(detail()), Reason::Stalled),

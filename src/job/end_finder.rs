@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::cluster::{TopicPartition, topic_names};
-use crate::error::{Error, Truncated};
+use crate::error::{Error, Shortfall, Truncated};
 use crate::events::ReportedReasons;
 use crate::job::job_client::JobClient;
 use crate::job::job_topics::TopicStamp;
@@ -80,7 +80,10 @@ impl EndFinder {
     /// Records the `stamps` of all topics, or none, from the response that has listed their partitions.
     pub(crate) fn new(client: JobClient, stamps: &BTreeMap<String, TopicStamp>) -> Self {
         let all = stamps.iter().map(|(topic, stamp)| (topic.as_str(), *stamp));
-        client.job.on_stamps(all);
+        client.job.on_stamps(all.clone());
+        for (topic, _) in all.filter(|(_, it)| *it == TopicStamp::Hidden) {
+            client.job.omit(topic, Shortfall::Denied(topic.to_owned()));
+        }
         Self {
             client,
             reported: ReportedReasons::default(),

@@ -8,9 +8,9 @@ use crate::job::log_ends::LogEnds;
 /// The state of a log, whichever member owns its partition.
 ///
 /// ```text
-///  Pending ---> Open
-///     |          |
-///     +----------+---> Deleted
+///  Pending ---> Open <---> Hidden
+///     |          |           |
+///     +----------+-----------+---> Deleted
 /// ```
 #[derive(Clone, Debug)]
 pub(super) enum Fate {
@@ -23,6 +23,10 @@ pub(super) enum Fate {
     },
     /// The job reads the log up to these ends.
     Open(LogEnds),
+    /// An ACL has hidden the topic since its ends were found. The job continues if it gets the right back.
+    Hidden(LogEnds),
+    /// The topic was hidden or deleted before the job, which only reports that. Partition 0 stands for all.
+    Omitted,
     /// The topic was deleted. Later offsets belong to another topic.
     Deleted(Option<LogEnds>),
 }
@@ -42,7 +46,7 @@ impl Fate {
         match self {
             Self::Pending { .. } => *self = Self::Open(ends),
             Self::Deleted(known @ None) => *known = Some(ends),
-            Self::Open(known) if may_rise && known.limit < ends.limit => {
+            Self::Open(known) | Self::Hidden(known) if may_rise && known.limit < ends.limit => {
                 (known.limit, known.highest) = (ends.limit, ends.highest.max(known.highest));
                 return true;
             }
@@ -76,13 +80,29 @@ impl Fate {
     }
 
     pub(super) fn on_deleted(&mut self) {
-        *self = Self::Deleted(self.ends());
+        if !self.is_omitted() {
+            *self = Self::Deleted(self.ends());
+        }
+    }
+
+    pub(super) fn set_hidden(&mut self, is_hidden: bool) {
+        if let Self::Open(ends) | Self::Hidden(ends) = *self {
+            *self = if is_hidden {
+                Self::Hidden(ends)
+            } else {
+                Self::Open(ends)
+            };
+        }
+    }
+
+    pub(super) fn is_omitted(&self) -> bool {
+        matches!(self, Self::Omitted)
     }
 
     pub(super) fn ends(&self) -> Option<LogEnds> {
         match self {
-            Self::Pending { .. } => None,
-            Self::Open(ends) => Some(*ends),
+            Self::Pending { .. } | Self::Omitted => None,
+            Self::Open(ends) | Self::Hidden(ends) => Some(*ends),
             Self::Deleted(ends) => *ends,
         }
     }
@@ -101,10 +121,11 @@ impl Fate {
     }
 
     /// Returns why the job cannot read the log.
-    pub(super) fn obstacle(&self) -> Option<Shortfall> {
+    pub(super) fn obstacle(&self, topic: &str) -> Option<Shortfall> {
         match self {
             Self::Pending { cause, .. } => Some(cause.clone()),
-            Self::Open(_) => None,
+            Self::Open(_) | Self::Omitted => None,
+            Self::Hidden(_) => Some(Shortfall::Denied(topic.to_owned())),
             Self::Deleted(_) => Some(Shortfall::Deleted),
         }
     }

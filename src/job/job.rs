@@ -9,7 +9,8 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
-use crate::error::{Error, StreamError, Truncated};
+use crate::error::{Error, Shortfall, StreamError, Truncated};
+use crate::job::fate::Fate;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
 use crate::job::job_topics::TopicStamp;
@@ -280,6 +281,14 @@ impl Job {
         }
         shared.set_limits(&shared.owned);
         self.wake_streams();
+    }
+
+    /// Makes the job end with an error for a topic whose partitions it cannot list.
+    pub(crate) fn omit(&self, topic: &str, cause: Shortfall) {
+        let all = &mut self.shared.lock().state.partitions;
+        let partition = all.entry(TopicPartition::new(topic, 0)).or_default();
+        partition.fate = Fate::Omitted;
+        partition.losses.on_omitted(cause);
     }
 
     /// Makes the job end with an error, because its time window begins before `log_start`.

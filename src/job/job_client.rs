@@ -8,6 +8,7 @@ use crate::cluster::topic_names;
 use crate::context::Context;
 use crate::error::Error;
 use crate::job::job::Job;
+use crate::job::job_topics::TopicStamp;
 use crate::job::log_ends::JobLogs;
 use crate::job::shared_job::OffsetsTicket;
 use crate::offsets::Committer;
@@ -37,9 +38,11 @@ impl JobClient {
         let (patience, now) = (self.context.config.rebalance_backoff(), sync::now());
         let deleted = self
             .job
-            .update(|job| job.topics.find_deleted(topics, &found, patience, now));
+            .update(|job| job.on_topics(topics, &found, patience, now));
         self.job.stop_deleted(&deleted);
-        let missing = topics.iter().filter(|it| !found.contains_key(*it));
+        let missing = topics
+            .iter()
+            .filter(|it| found.get(*it).is_none_or(|it| *it == TopicStamp::Hidden));
         Ok(missing.cloned().chain(deleted).collect())
     }
 

@@ -43,7 +43,7 @@ impl JobPartition {
     /// Whether the group's offset has reached the goal.
     pub(super) fn has_reached_goal(&self) -> bool {
         let Some(ends) = self.fate.ends() else {
-            return false;
+            return self.fate.is_omitted();
         };
         let offset = self.resume.filter(|_| self.is_rewound()).or(self.stored);
         let offset = offset.filter(|_| !self.is_rewinding && !self.is_in_doubt);

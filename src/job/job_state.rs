@@ -274,7 +274,7 @@ impl JobState {
             || (self.phase == JobPhase::Released && cause == EndCause::Timer);
         let owns = self.phase == JobPhase::Assigned || cause == EndCause::Shutdown;
         let is_short = |it: &JobPartition| match it.stream {
-            _ if it.is_reported => false,
+            _ if it.is_reported || it.fate.is_omitted() => false,
             Some(own) if own == stream && owns => !self.is_finished(it),
             _ if !is_last => false,
             _ if self.is_shared() => !it.has_reached_goal() || self.phase == JobPhase::Joining,
@@ -505,8 +505,13 @@ impl JobState {
 
     fn incomplete(&self, of: &TopicPartition, it: &JobPartition, cause: EndCause) -> StreamError {
         let is_own = it.stream.is_some() || it.fate.is_deleted();
-        let shortfall = match (it.failure(), it.fate.obstacle(), &self.commit_failure) {
+        let shortfall = match (
+            it.failure(),
+            it.fate.obstacle(of.topic()),
+            &self.commit_failure,
+        ) {
             (Some(failure), ..) => failure,
+            (_, Some(denied @ Shortfall::Denied(_)), _) => denied,
             _ if is_own && cause == EndCause::Blocked => Shortfall::Blocked,
             (.., failure) if is_own && it.progress.is_read => {
                 let unknown = || String::from("the last commit has not stored it");

@@ -13,6 +13,8 @@ pub(crate) enum TopicStamp {
     Id(TopicId),
     /// The brokers are older than 2.8, and there is no ZooKeeper.
     Unknown,
+    /// An ACL hides the topic, or that it was deleted.
+    Hidden,
 }
 
 /// The topics to which the ends of a job belong.
@@ -29,6 +31,7 @@ impl JobTopics {
     pub(super) fn is_replaced(&mut self, topic: &str, stamp: TopicStamp) -> bool {
         self.missing_since.remove(topic);
         match (self.stamps.get(topic), stamp) {
+            (_, TopicStamp::Hidden) => false,
             (None | Some(TopicStamp::Unknown), _) => {
                 self.stamps.insert(topic.to_owned(), stamp);
                 false
@@ -72,7 +75,7 @@ impl JobTopics {
     pub(super) fn id(&self, topic: &str) -> Option<TopicId> {
         match self.stamps.get(topic)? {
             TopicStamp::Id(id) => Some(*id),
-            TopicStamp::Created(..) | TopicStamp::Unknown => None,
+            TopicStamp::Created(..) | TopicStamp::Unknown | TopicStamp::Hidden => None,
         }
     }
 }

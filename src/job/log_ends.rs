@@ -19,7 +19,7 @@ pub(crate) trait JobLogs: Send + Sync {
     /// Returns the partitions that exist now. Fails if a topic is missing or unusable.
     fn partitions(&self, stop: &StopSignal) -> Result<Vec<TopicPartition>, Error>;
 
-    /// Returns those of `topics` that exist.
+    /// Returns those of `topics` that exist or are hidden.
     fn topics(
         &self,
         topics: &[String],

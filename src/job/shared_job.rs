@@ -8,7 +8,7 @@ use crate::cluster::TopicPartition;
 use crate::error::{Error, Shortfall};
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, JobState, Proof};
-use crate::job::job_topics::JobTopics;
+use crate::job::job_topics::{JobTopics, TopicStamp};
 use crate::job::log_ends::WantedEnds;
 use crate::net::OffsetMap;
 use crate::offsets::OwnedPartitions;
@@ -49,7 +49,7 @@ impl SharedJob {
             pending: self.state.select(|it| exists(it) && it.fate.is_pending()),
             known: self
                 .state
-                .select(|it| exists(it) && it.fate.open().is_some()),
+                .select(|it| exists(it) && it.fate.ends().is_some()),
             is_whole: self.state.partitions.values().all(exists),
         }
     }
@@ -85,9 +85,29 @@ impl SharedJob {
         }
     }
 
+    /// Records which of the `requested` topics were `found`, and returns the deleted ones.
+    pub(super) fn on_topics(
+        &mut self,
+        requested: &[String],
+        found: &BTreeMap<String, TopicStamp>,
+        patience: Duration,
+        now: Instant,
+    ) -> BTreeSet<String> {
+        for (topic, stamp) in found {
+            let [first, last] = [0, i32::MAX].map(|it| TopicPartition::new(topic.as_str(), it));
+            for (_, partition) in self.state.partitions.range_mut(first..=last) {
+                partition.fate.set_hidden(*stamp == TopicStamp::Hidden);
+            }
+        }
+        self.topics.find_deleted(requested, found, patience, now)
+    }
+
     /// Records why the ends of `partitions` are unknown.
     pub(super) fn on_lookup_failure(&mut self, partitions: &[TopicPartition], error: &Error) {
-        let cause = Shortfall::NoEnds(error.chain());
+        let cause = match error {
+            Error::TopicDenied { topic, .. } => Shortfall::Denied(topic.clone()),
+            error => Shortfall::NoEnds(error.chain()),
+        };
         for of in partitions {
             self.with(of, |it| it.fate.on_failure(&cause));
         }
