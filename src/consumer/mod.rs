@@ -14,6 +14,7 @@
 //! - `chosen_partitions`: reads partitions without a group
 //! - `chosen_ranges`: checks ranges of offsets
 //! - `cluster_logs`: the partitions and offsets that a job requests
+//! - `lost_topics`: the deleted topics that the filter of a job has read before
 //! - `window_ends`: finds the ends of a time window, and waits for its transactions
 //! - `time_warnings`: reports wrong timestamps, and times before a log
 //! - `member_owner`: shuts the member down when the application has dropped its handles
@@ -31,6 +32,7 @@ mod cluster_logs;
 mod connector;
 mod connector_core;
 mod group_backend;
+mod lost_topics;
 mod member_owner;
 mod rebalance_listener;
 mod time_warnings;

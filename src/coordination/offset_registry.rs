@@ -10,6 +10,9 @@ use crate::coordination::topic_registry::TopicRegistry;
 use crate::error::Error;
 use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
 
+/// The data of the parent of a topic's offsets, once a job has reported its deletion. Other clients ignore it.
+const DELETED: &[u8] = b"deleted";
+
 /// The next offset to consume, or `None` if nothing is stored. The error describes an invalid value.
 pub(crate) type StoredOffset = Result<Option<i64>, String>;
 
@@ -158,6 +161,31 @@ impl OffsetRegistry {
             .zip(self.zk.created_all(&paths))
             .filter_map(|((topic, before), now)| (now.ok()? != Some(before)).then_some(topic))
             .collect()
+    }
+
+    /// Returns the topics that have a folder for offsets.
+    pub(crate) fn topics(&self) -> Result<Vec<String>, Error> {
+        Ok(self.zk.children(&self.path)?.unwrap_or_default())
+    }
+
+    /// Returns whether `topic` has an offset that is later than its last [`mark_deleted`](Self::mark_deleted).
+    pub(crate) fn is_unmarked(&self, topic: &str) -> Result<bool, Error> {
+        let parent = self.parent_of(topic);
+        let marked = self
+            .zk
+            .get(&parent)?
+            .filter(|it| it.data == DELETED)
+            .map(|it| it.modified);
+        let children = self.zk.children(&parent)?.unwrap_or_default();
+        let paths = Vec::from_iter(children.iter().map(|it| format!("{parent}/{it}")));
+        let nodes: Result<Vec<_>, _> = self.zk.get_all(&paths).into_iter().collect();
+        Ok(nodes?.iter().flatten().any(|it| Some(it.modified) > marked))
+    }
+
+    /// Records that the deletion of `topic` is reported. Its offsets stay, because they reveal a recreated topic.
+    pub(crate) fn mark_deleted(&self, topic: &str) -> Result<(), Error> {
+        self.zk.set(&self.parent_of(topic), DELETED, None)?;
+        Ok(())
     }
 
     /// Stores offsets unconditionally and returns the versions of the nodes, in the same order.
