@@ -1,5 +1,6 @@
 //! The errors that callers receive.
 
+mod cure;
 mod error_code;
 mod incomplete_reason;
 mod stream_error;
@@ -10,8 +11,10 @@ use std::path::PathBuf;
 use std::{fmt, io};
 
 use crate::cluster::{BrokerAddress, TopicPartition};
+use crate::error::cure::{cure, partition_cure};
 use crate::quoting::{encode_name, shell_group, shell_word};
 
+pub(crate) use cure::{SAME_STRATEGY, coordinator_cure};
 pub use error_code::ErrorCode;
 pub use incomplete_reason::IncompleteReason;
 pub(crate) use incomplete_reason::Shortfall;
@@ -19,14 +22,8 @@ pub(crate) use stream_error::LEAST_UNPACKED_LIMIT;
 pub use stream_error::StreamError;
 pub(crate) use truncated::Truncated;
 
-/// The usual cause of a permanent conflict between owners.
-pub(crate) const SAME_STRATEGY: &str =
-    "all members of a group need the same partition.assignment.strategy";
-
 /// The cure for a topic that an ACL hides.
 pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
-
-const GRANT_GROUP: &str = "; grant READ on the group to the user of this client";
 
 /// The error of a lower layer. Its type is private.
 type Source = Box<dyn std::error::Error + Send + Sync>;
@@ -187,7 +184,7 @@ pub enum Error {
     },
 
     /// A broker rejected a request with an error code.
-    #[error("broker {address} refused {api}: {code}{}", cure(*code))]
+    #[error("broker {address} refused {api}: {code}{}", cure(api, *code))]
     Refused {
         /// The broker.
         address: BrokerAddress,
@@ -198,7 +195,7 @@ pub enum Error {
     },
 
     /// A broker rejected a request for one partition with an error code.
-    #[error("broker {address} refused {api} of {topic_partition}: {code}{}", commit_cure(*code))]
+    #[error("broker {address} refused {api} of {topic_partition}: {code}{}", partition_cure(api, *code))]
     Partition {
         /// The broker.
         address: BrokerAddress,
@@ -233,8 +230,8 @@ pub enum Error {
         offset: i64,
     },
 
-    /// No coordinator was found for the group or its offsets.
-    #[error("no coordinator for group {}: {reason}", encode_name(group))]
+    /// No coordinator was found for the group or its offsets, or an ACL hides the group.
+    #[error("{} group {}: {reason}", without_coordinator(*code), encode_name(group))]
     Coordinator {
         /// The group.
         group: String,
@@ -320,7 +317,7 @@ pub enum Error {
     },
 
     /// An ACL denies access to a topic. The brokers do not reveal whether it exists.
-    #[error("the brokers deny access to topic {topic}; {GRANT_TOPIC}{}", did_you_mean(nearest.as_deref()))]
+    #[error("the brokers deny access to topic {topic}; {GRANT_TOPIC}, or DESCRIBE if it only lists partitions and offsets{}", did_you_mean(nearest.as_deref()))]
     TopicDenied {
         /// The topic.
         topic: String,
@@ -573,27 +570,10 @@ fn assignments(variables: &[(&str, String)]) -> String {
     Vec::from_iter(assignments).join(" ")
 }
 
-fn cure(code: ErrorCode) -> String {
+fn without_coordinator(code: Option<ErrorCode>) -> &'static str {
     match code {
-        ErrorCode::InconsistentGroupProtocol => format!(
-            "; {SAME_STRATEGY}; if Java members have only CooperativeStickyAssignor, add RangeAssignor to them"
-        ),
-        ErrorCode::GroupAuthorizationFailed => String::from(GRANT_GROUP),
-        ErrorCode::InvalidSessionTimeout => String::from(
-            "; set session.timeout.ms within the broker's limits, by default 6000 to 1800000",
-        ),
-        _ => String::new(),
-    }
-}
-
-fn commit_cure(code: ErrorCode) -> &'static str {
-    match code {
-        ErrorCode::GroupAuthorizationFailed => GRANT_GROUP,
-        ErrorCode::UnknownMemberId => "; only members that this broker coordinates may commit",
-        ErrorCode::UnstableOffsetCommit => {
-            "; an open transaction holds this offset of the group, so try again when it has ended"
-        }
-        _ => "",
+        Some(ErrorCode::GroupAuthorizationFailed) => "the brokers deny access to",
+        _ => "no coordinator for",
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::cluster::Broker;
 use crate::config::{BrokerAddressMap, ConsumerConfig};
-use crate::error::{Error, ErrorCode};
+use crate::error::{Error, ErrorCode, coordinator_cure};
 use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::connection_pool::{ConnectionPool, Tenure};
@@ -26,6 +26,8 @@ use crate::sync::Mutex;
 pub(crate) struct CoordinatorOptions {
     /// `group.id`.
     pub(crate) group: String,
+    /// The right on the group that the caller needs, for the error after a denial.
+    pub(crate) right: &'static str,
     /// `client.id`.
     pub(crate) client_id: String,
     /// `broker.address.map`.
@@ -46,6 +48,7 @@ impl CoordinatorOptions {
     pub(crate) fn of(config: &ConsumerConfig) -> Self {
         Self {
             group: config.group_id().to_owned(),
+            right: "READ",
             client_id: config.client_id().to_owned(),
             address_map: config.broker_address_map().clone(),
             security: config.security().clone(),
@@ -284,7 +287,8 @@ impl CoordinatorChannel {
         Ok(match (response.coordinator, response.error) {
             (Some(broker), None) => Ok(broker),
             (_, Some(code)) => {
-                let reason = format!("broker {address} returned {code}");
+                let cure = coordinator_cure(code, self.options.right);
+                let reason = format!("broker {address} returned {code}{cure}");
                 Err(self.not_found(reason, Some(code), None))
             }
             (None, None) => {

@@ -12,6 +12,9 @@ use kafka_zk_consumer::protocol::{
 };
 use kafka_zk_consumer::{ClusterLeaders, ConsumerConfig, Error, ErrorCode, TopicPartition};
 
+/// The cure for a denied topic.
+pub(super) const GRANT_WRITE: &str = "grant WRITE on the topic to the user of this client";
+
 /// Time limit for an append on the broker.
 const APPEND: Duration = Duration::from_secs(30);
 
@@ -253,6 +256,9 @@ impl Producer {
                     "broker {leader} refused messages for {of}: {code}; a compacted topic needs a \
                      key in every message: pass --key-separator"
                 ),
+                Some(code @ ErrorCode::TopicAuthorizationFailed) => {
+                    format!("broker {leader} refused messages for {of}: {code}; {GRANT_WRITE}")
+                }
                 Some(code) => format!("broker {leader} refused messages for {of}: {code}"),
                 None => format!("broker {leader} did not respond for {of}"),
             },

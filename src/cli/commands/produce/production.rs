@@ -11,7 +11,7 @@ use crate::cli::commands::produce::batch_sender::{BACKOFF, BatchSender};
 use crate::cli::commands::produce::line_batch::{BatchFormat, LineBatch};
 use crate::cli::commands::produce::lines::LineReader;
 use crate::cli::commands::produce::produce_settings::ProduceSettings;
-use crate::cli::commands::produce::producer::{Producer, chain};
+use crate::cli::commands::produce::producer::{GRANT_WRITE, Producer, chain};
 use crate::cli::commands::produce::standard_input::{has_unread_bytes, read_ahead};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -191,6 +191,11 @@ fn await_partitions(
             None | Some(ErrorCode::LeaderNotAvailable) => {}
             Some(ErrorCode::UnknownTopicOrPartition) if attempt < CREATION_ATTEMPTS => {}
             Some(ErrorCode::UnknownTopicOrPartition) => return Err(no_such(topic)),
+            Some(code @ ErrorCode::TopicAuthorizationFailed) => {
+                return Err(ExitError::Runtime(format!(
+                    "topic {topic}: {code}; {GRANT_WRITE}"
+                )));
+            }
             Some(code) => return Err(ExitError::Runtime(format!("topic {topic}: {code}"))),
         }
         if !ending.pause(BACKOFF) {

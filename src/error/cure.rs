@@ -1,0 +1,105 @@
+//! The advice that follows an error code of a broker.
+
+use crate::error::error_code::ErrorCode;
+
+/// The usual cause of a permanent conflict between owners.
+pub(crate) const SAME_STRATEGY: &str =
+    "all members of a group need the same partition.assignment.strategy";
+
+/// Returns the end of the text for a rejected request. Empty if there is no advice.
+pub(super) fn cure(api: &str, code: ErrorCode) -> String {
+    match code {
+        ErrorCode::InconsistentGroupProtocol => format!(
+            "; {SAME_STRATEGY}; if the running members have `range` or `roundrobin`, set that here; \
+             otherwise add `range` to their assignors, or stop them all before this member starts, \
+             which keeps the offsets of the group"
+        ),
+        ErrorCode::InvalidSessionTimeout => String::from(
+            "; set session.timeout.ms within the broker's limits, by default 6000 to 1800000",
+        ),
+        _ => missing_right(api, code),
+    }
+}
+
+/// As [`cure`], for one partition of a request.
+pub(super) fn partition_cure(api: &str, code: ErrorCode) -> String {
+    match code {
+        ErrorCode::UnknownMemberId => {
+            String::from("; only members that this broker coordinates may commit")
+        }
+        ErrorCode::UnstableOffsetCommit => String::from(
+            "; an open transaction holds this offset of the group, so try again when it has ended",
+        ),
+        _ => missing_right(api, code),
+    }
+}
+
+/// As [`cure`], for the search for a coordinator by a caller that needs `right` on the group.
+pub(crate) fn coordinator_cure(code: ErrorCode, right: &str) -> String {
+    match code {
+        ErrorCode::GroupAuthorizationFailed => grant(right, "group"),
+        ErrorCode::CoordinatorNotAvailable => String::from(
+            "; if the cluster has fewer brokers than offsets.topic.replication.factor (3 by default), \
+             lower that key on the brokers; otherwise check the leaders of __consumer_offsets",
+        ),
+        _ => String::new(),
+    }
+}
+
+fn missing_right(api: &str, code: ErrorCode) -> String {
+    let resource = match code {
+        ErrorCode::GroupAuthorizationFailed => "group",
+        ErrorCode::TopicAuthorizationFailed => "topic",
+        _ => return String::new(),
+    };
+    let right = match (api, resource) {
+        ("DeleteGroups" | "OffsetDelete", "group") => "DELETE",
+        ("Produce", _) => "WRITE",
+        ("Fetch" | "OffsetCommit" | "OffsetDelete", _)
+        | ("JoinGroup" | "SyncGroup" | "Heartbeat" | "LeaveGroup", _) => "READ",
+        _ => "DESCRIBE",
+    };
+    grant(right, resource)
+}
+
+fn grant(right: &str, resource: &str) -> String {
+    format!("; grant {right} on the {resource} to the user of this client")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ErrorCode::{GroupAuthorizationFailed, TopicAuthorizationFailed};
+
+    #[test]
+    fn a_denial_names_the_right_of_its_request() {
+        for (api, code, right) in [
+            ("JoinGroup", GroupAuthorizationFailed, "READ on the group"),
+            (
+                "OffsetFetch",
+                GroupAuthorizationFailed,
+                "DESCRIBE on the group",
+            ),
+            (
+                "OffsetDelete",
+                GroupAuthorizationFailed,
+                "DELETE on the group",
+            ),
+            (
+                "OffsetDelete",
+                TopicAuthorizationFailed,
+                "READ on the topic",
+            ),
+            (
+                "ListOffsets",
+                TopicAuthorizationFailed,
+                "DESCRIBE on the topic",
+            ),
+            ("Produce", TopicAuthorizationFailed, "WRITE on the topic"),
+        ] {
+            for text in [cure(api, code), partition_cure(api, code)] {
+                assert!(text.contains(right), "{api}{text}");
+            }
+        }
+    }
+}
