@@ -142,7 +142,8 @@ events! {
 
     /// A background rebalance failed at least `rebalance.max.retries` times, and is still retried.
     ///
-    /// Reported once for each reason. The first rebalance returns an error instead.
+    /// Reported once for each reason. The first rebalance returns an error instead. Any rebalance also reports this
+    /// when the brokers have had no coordinator for the group for 5 s.
     RebalanceFailed {
         /// Number of attempts so far.
         attempts: u32,

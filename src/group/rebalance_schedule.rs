@@ -2,9 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use crate::error::{Error, SAME_STRATEGY};
+use crate::error::{Error, ErrorCode, SAME_STRATEGY};
 use crate::events::{Event, ReportedReasons};
 use crate::group::connector_state::ConnectorState;
+
+/// How long brokers may take to create the offsets topic, or to elect its leader, before a warning.
+const COORDINATOR_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Minimum pause before a retry that an event triggers early. Doubles with each failure.
 pub(super) const SHORTEST_BACKOFF: Duration = Duration::from_millis(50);
@@ -100,6 +103,21 @@ impl RebalanceSchedule {
         pending.next_attempt = now + pause.min(self.backoff);
         pending.obstacle = obstacle;
         let attempt = pending.failed_attempts;
+        // The first rebalance would be silent until it gives up, after `session.timeout.ms`.
+        if matches!(
+            error,
+            Error::Coordinator {
+                code: Some(ErrorCode::CoordinatorNotAvailable),
+                ..
+            }
+        ) && now >= pending.since + COORDINATOR_PATIENCE
+            && pending.reported_failed.is_new(&reason)
+        {
+            return Some(Event::RebalanceFailed {
+                attempts: attempt,
+                reason,
+            });
+        }
         let is_new = pending.reported.is_new(&reason);
         is_new.then_some(Event::RebalanceAttemptFailed { attempt, reason })
     }

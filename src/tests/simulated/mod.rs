@@ -5,6 +5,7 @@
 //! - `cut_off_leaders`: old leaders that do not know of their successors
 //! - `idle_members`: members whose fetchers send long polls
 //! - `lost_connections`: connections that are closed, or dropped in silence
+//! - `refused_joins`: members that cannot join their group
 //! - `slow_networks`: distant brokers with a login
 //! - `timeouts`: tests that wait for a timeout or assert an elapsed time
 
@@ -13,6 +14,7 @@ mod cut_off_leaders;
 mod harness;
 mod idle_members;
 mod lost_connections;
+mod refused_joins;
 #[cfg(feature = "security")]
 mod slow_networks;
 mod timeouts;

@@ -1,0 +1,43 @@
+//! Members that cannot join their group.
+
+use super::harness::*;
+use crate::embedded::ResponseFault;
+use crate::{Error, ErrorCode, GroupAdmin};
+
+const STRATEGY: &str = "partition.assignment.strategy";
+
+#[test]
+fn only_a_long_wait_for_a_coordinator_warns() {
+    for (refusals, warnings) in [(2, 0), (10, 1)] {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let fault = ResponseFault::Error(ErrorCode::CoordinatorNotAvailable);
+            for _ in 0..refusals {
+                cluster
+                    .spoil_response(0, Api::FindCoordinator, fault)
+                    .unwrap();
+            }
+            let ((connector, _stream), took) = timed(|| join(config(&cluster)));
+            let mut found = events(&connector);
+            found.retain(|it| it.level() <= log::Level::Warn);
+            assert_eq!(found.len(), warnings, "{found:?}");
+            let key = "offsets.topic.replication.factor";
+            assert!(found.iter().all(|it| it.to_string().contains(key)));
+            assert!(took < seconds(15), "{took:?}");
+        });
+    }
+}
+
+#[test]
+fn refused_assignors_get_advice_for_any_client() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let _old = join(config(&cluster).set(STRATEGY, "roundrobin"));
+        let refused = connect(config(&cluster)).create_message_stream(TOPIC);
+        let text = refused.unwrap_err().to_string();
+        assert!(
+            text.contains(STRATEGY) && text.contains("stop them all"),
+            "{text}"
+        );
+    });
+}
