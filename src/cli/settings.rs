@@ -7,7 +7,7 @@ use std::str::FromStr;
 use jiff::Timestamp;
 use kafka_zk_consumer::{
     AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder, GroupCoordination,
-    OffsetsStorage,
+    OffsetsStorage, PartitionAssignmentStrategy,
 };
 
 use crate::cli::broker_wait::BrokerWait;
@@ -23,6 +23,7 @@ const CONSUMED_ON: &str = "consumed.on";
 const GROUP: &str = "group.id";
 const RESET: &str = "auto.offset.reset";
 const STOP_AT_TIME: &str = "stop.at.time";
+const STRATEGY: &str = "partition.assignment.strategy";
 const TIMEOUT: &str = "consumer.timeout.ms";
 
 /// The configuration of one run.
@@ -235,6 +236,13 @@ fn for_reading(
     let (mut builder, is_temporary) = common(arguments, group_prefix, uses_group)?;
     if is_temporary && choice(&builder, "offsets.storage")? == Some(OffsetsStorage::Kafka) {
         builder = builder.offsets_storage(OffsetsStorage::ZooKeeper);
+    }
+    if is_temporary
+        && let Some(list) = value(&builder, STRATEGY)?
+        && list.parse::<PartitionAssignmentStrategy>().is_err()
+    {
+        // The list is for the application's group, and may have no supported assignor.
+        builder = builder.set(STRATEGY, format!("{list},range"));
     }
     Ok((builder, is_temporary))
 }

@@ -2,6 +2,7 @@
 
 use crate::config::choices::PartitionAssignmentStrategy;
 use crate::config::key_table::trimmed;
+use crate::error::Error;
 
 const PACKAGE: &str = "org.apache.kafka.clients.consumer.";
 
@@ -17,6 +18,25 @@ pub(super) fn supported(list: &str) -> Vec<PartitionAssignmentStrategy> {
         }
     }
     strategies
+}
+
+/// Returns whether a list names a sticky assignor or a class, and so is no typing error.
+pub(super) fn is_of_other_clients(list: &str) -> bool {
+    let list = list.to_lowercase();
+    ["sticky", "assignor", "."]
+        .iter()
+        .any(|it| list.contains(it))
+}
+
+/// Returns the error for a list without a supported assignor.
+pub(super) fn unsupported(list: &str) -> Error {
+    Error::InvalidConfig {
+        key: String::from("partition.assignment.strategy"),
+        reason: format!(
+            "`{list}` is not supported; add `range` (RangeAssignor) or `roundrobin` (RoundRobinAssignor) \
+             in all members, or stop the others and set one here"
+        ),
+    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::cluster::BrokerAddress;
 use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 use crate::config::keys::Values;
 use crate::config::limits::broker_addresses;
-use crate::config::{GroupCoordination, OffsetsStorage, PartitionAssignmentStrategy};
+use crate::config::{GroupCoordination, OffsetsStorage, PartitionAssignmentStrategy, assignors};
 use crate::error::Error;
 use crate::security::Security;
 
@@ -32,7 +32,7 @@ pub struct ConsumerConfig {
     pub(super) security: Security,
     /// The known keys that are set.
     pub(super) explicit_keys: Vec<&'static str>,
-    pub(super) assignors: Vec<PartitionAssignmentStrategy>,
+    pub(super) assignors: String,
     pub(super) reset_duration: Option<Duration>,
     pub(super) unrecognised_keys: Vec<String>,
 }
@@ -74,8 +74,16 @@ impl ConsumerConfig {
     }
 
     /// Returns the supported entries of `partition.assignment.strategy`, the preferred one first.
-    pub(crate) fn assignors(&self) -> &[PartitionAssignmentStrategy] {
-        &self.assignors
+    pub(crate) fn assignors(&self) -> Vec<PartitionAssignmentStrategy> {
+        assignors::supported(&self.assignors)
+    }
+
+    /// Fails if a member could offer its group no assignor.
+    pub(crate) fn check_assignors(&self) -> Result<(), Error> {
+        if self.assignors().is_empty() {
+            return Err(assignors::unsupported(&self.assignors));
+        }
+        Ok(())
     }
 
     /// Returns the duration of `auto.offset.reset=by_duration`.

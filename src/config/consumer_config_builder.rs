@@ -11,7 +11,7 @@ use crate::config::key_table::trimmed;
 use crate::config::keys::{KEYS, Values};
 use crate::config::providers::ConfigProviders;
 use crate::config::value::invalid;
-use crate::config::{assignors, java_keys, nearest_key, property_file, reset_duration};
+use crate::config::{java_keys, nearest_key, property_file, reset_duration};
 use crate::error::{Error, did_you_mean};
 #[cfg(feature = "security")]
 use crate::security::OauthToken;
@@ -159,7 +159,7 @@ impl ConsumerConfigBuilder {
                 .map(|(key, _)| *key)
                 .filter(|key| self.properties.contains_key(*key))
                 .collect(),
-            assignors: assignors::supported(self.get(STRATEGY).unwrap_or("range")),
+            assignors: self.get(STRATEGY).map_or("range", trimmed).to_owned(),
             reset_duration: self
                 .get("auto.offset.reset")
                 .and_then(|it| reset_duration::parse(reset_duration::duration_text(it.trim())?)),

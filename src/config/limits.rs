@@ -71,14 +71,13 @@ pub(super) fn by_duration(key: &str, text: String) -> Result<String, Error> {
     }
 }
 
-/// Turns a list of assignors into the first supported one.
-pub(super) fn first_assignor(key: &str, text: String) -> Result<String, Error> {
-    let first = assignors::supported(&text).first().map(ToString::to_string);
-    first.ok_or_else(|| {
-        let cure =
-            "add `range` (RangeAssignor) or `roundrobin` (RoundRobinAssignor) in all members";
-        invalid(key, format!("`{text}` is not supported; {cure}"))
-    })
+/// Turns a list of assignors into the first supported one. A list of other clients fails only at the join.
+pub(super) fn first_assignor(_key: &str, text: String) -> Result<String, Error> {
+    match assignors::supported(&text).first() {
+        Some(first) => Ok(first.to_string()),
+        None if assignors::is_of_other_clients(&text) => Ok(String::from("range")),
+        None => Err(assignors::unsupported(&text)),
+    }
 }
 
 pub(super) fn not_empty(key: &str, text: String) -> Result<String, Error> {

@@ -140,6 +140,7 @@ impl ConnectorCore {
                 reason: String::from("the connector has no group; use create_message_streams_for"),
             });
         }
+        self.config().check_assignors()?;
         let mut lost = None;
         self.start(queues, |backend| {
             let selection = JobSelection::Topics {

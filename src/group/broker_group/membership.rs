@@ -284,10 +284,13 @@ impl Membership {
             api: JoinGroupRequest::API,
             source: source.into(),
         })?;
-        let protocols = config.assignors().iter().map(|assignor| GroupProtocol {
-            name: assignor.to_string(),
-            subscription: subscription.clone(),
-        });
+        let protocols = config
+            .assignors()
+            .into_iter()
+            .map(|assignor| GroupProtocol {
+                name: assignor.to_string(),
+                subscription: subscription.clone(),
+            });
         Ok(JoinGroupRequest {
             group: config.group_id().to_owned(),
             session_timeout: config.session_timeout(),

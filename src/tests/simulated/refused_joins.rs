@@ -41,3 +41,21 @@ fn refused_assignors_get_advice_for_any_client() {
         );
     });
 }
+
+#[test]
+fn a_sticky_assignor_fails_only_the_join() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        for list in ["CooperativeStickyAssignor", "cooperative-sticky", "a.Own"] {
+            let sticky = config(&cluster).set(STRATEGY, list);
+            GroupAdmin::connect(&sticky.clone().build().unwrap()).unwrap();
+            let connector = connect(sticky);
+            let error = connector.create_message_stream(TOPIC).unwrap_err();
+            assert!(matches!(error, Error::InvalidConfig { reason, .. } if reason.contains(list)));
+            connector
+                .create_message_streams_for([orders(0)], 1)
+                .unwrap();
+        }
+        config(&cluster).set(STRATEGY, "rnage").build().unwrap_err();
+    });
+}

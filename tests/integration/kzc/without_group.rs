@@ -76,3 +76,12 @@ fn a_connector_without_a_group_cannot_subscribe() {
     let error = connector.create_message_stream("orders").unwrap_err();
     assert!(error.to_string().contains("has no group"), "{error}");
 }
+
+#[test]
+fn a_sticky_assignor_matters_only_in_its_group() {
+    let (_cluster, broker) = cluster(BrokerVersion::V4_4);
+    let words = "--topic orders --from-beginning --property partition.assignment.strategy=cooperative-sticky";
+    assert_eq!(consume(&broker, words).1, "a\nb\n");
+    let (status, _, stderr) = consume(&broker, &format!("{words} --group g"));
+    assert!(status == 2 && stderr.contains("add `range`"), "{stderr}");
+}
