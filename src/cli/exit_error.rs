@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use kafka_zk_consumer::StreamError;
+use kafka_zk_consumer::{ErrorCode, StreamError};
 
 use crate::cli::printable::printable;
 
@@ -13,6 +13,8 @@ pub(crate) enum ExitError {
     Usage(String),
     /// The run failed.
     Runtime(String),
+    /// The run failed, because the brokers deny a right on the group.
+    GroupDenied(String),
     /// A check ran and found problems.
     Unhealthy(String),
 }
@@ -25,7 +27,9 @@ impl ExitError {
 
     /// Wraps an error of the library, which checks some of the configuration late.
     pub(crate) fn library(error: &kafka_zk_consumer::Error) -> Self {
-        use kafka_zk_consumer::Error::{InvalidArgument, InvalidConfig, UnknownGroup};
+        use kafka_zk_consumer::Error::{
+            Coordinator, InvalidArgument, InvalidConfig, Refused, UnknownGroup,
+        };
         match error {
             // The prefix of the library would repeat the first words.
             InvalidArgument { reason, .. } if reason.starts_with("invalid ") => {
@@ -37,6 +41,14 @@ impl ExitError {
                  those of KafkaConsumer with --bootstrap-server, and the others with --zookeeper",
                 printable(&error.to_string())
             )),
+            Coordinator {
+                code: Some(code), ..
+            }
+            | Refused { code, .. }
+                if *code == ErrorCode::GroupAuthorizationFailed =>
+            {
+                Self::GroupDenied(printable(&error.chain()))
+            }
             _ => Self::Runtime(printable(&error.chain())),
         }
     }
@@ -84,7 +96,7 @@ impl ExitError {
 
     pub(crate) fn status(&self) -> u8 {
         match self {
-            Self::Runtime(_) => 1,
+            Self::Runtime(_) | Self::GroupDenied(_) => 1,
             Self::Usage(_) => 2,
             Self::Unhealthy(_) => 3,
         }
@@ -92,7 +104,10 @@ impl ExitError {
 
     pub(crate) fn text(&self) -> &str {
         match self {
-            Self::Usage(text) | Self::Runtime(text) | Self::Unhealthy(text) => text,
+            Self::Usage(text)
+            | Self::Runtime(text)
+            | Self::GroupDenied(text)
+            | Self::Unhealthy(text) => text,
         }
     }
 }

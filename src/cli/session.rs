@@ -8,7 +8,7 @@ use std::{io, thread};
 use kafka_zk_consumer::{
     AutoOffsetReset, BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event,
     GroupAdmin, GroupCoordination, MessageStream, PartitionStats, StreamError, TopicFilter,
-    TopicPartition,
+    TopicPartition, Topics,
 };
 
 use crate::cli::ending::Ending;
@@ -31,6 +31,9 @@ const SHORTEST_START: Duration = Duration::from_secs(5);
 const NO_ENDS: &str = "stopped before the end: timed out while requesting the ends of the logs; \
                        check the brokers, or raise --timeout-ms or consumer.timeout.ms";
 
+const WITHOUT_GROUP: &str = "the brokers deny a temporary group, so this run reads only the partitions that exist now; \
+                             to read later ones too, grant READ on group";
+
 const UNCOMMITTED: &str = "the last commit may have failed, so the next run can repeat messages";
 
 /// Topics, partition or ranges to read, and the number of streams.
@@ -46,13 +49,23 @@ pub(crate) enum Subscription {
 }
 
 impl Subscription {
-    /// Creates the streams.
+    /// Creates the streams. Without `joins_group`, they read the partitions that exist now.
     pub(crate) fn join(
         &self,
         connector: &ConsumerConnector,
         config: &ConsumerConfig,
+        joins_group: bool,
     ) -> Result<Vec<MessageStream>, ExitError> {
+        let assign = |topics: Topics, streams| {
+            let found = connector.describe_topics(topics)?.into_values();
+            connector.create_message_streams_for(found.flat_map(|it| it.partitions), streams)
+        };
         Ok(match self {
+            Self::Topics(topics, streams) if !joins_group => {
+                assign(topics.clone().into(), streams.saturating_mul(topics.len()))
+                    .map_err(|error| with_missing_topics(&error, topics, config))?
+            }
+            Self::Filter(filter, streams) if !joins_group => assign(filter.into(), *streams)?,
             Self::Topics(topics, streams) => {
                 let counts = topics.iter().map(|topic| (topic.as_str(), *streams));
                 let made = connector.create_message_streams(counts);
@@ -90,17 +103,45 @@ struct ConnectorRun<'a> {
 
 /// Joins the group, reads each stream in its own thread, and leaves the group.
 ///
-/// Deletes a temporary group. `join` creates the streams. `read` returns whether its stream has ended.
+/// Deletes a temporary group, and reads without one that the brokers deny.
+/// `join` creates the streams, and learns whether the connector has a group. `read` returns whether its stream has ended.
 /// Returns the errors that the other streams of a job have after the shutdown.
 pub(crate) fn run(
     settings: &Settings,
+    mut join: impl FnMut(&ConsumerConnector, bool) -> Result<Vec<MessageStream>, ExitError>,
+    ending: &Ending,
+    progress: &MessageProgress,
+    read: impl Fn(usize, &mut MessageStream) -> bool + Sync,
+) -> Result<Vec<StreamError>, ExitError> {
+    let mut attempt = |joins_group| {
+        let join = |connector: &ConsumerConnector| join(connector, joins_group);
+        run_connector(settings, joins_group, join, ending, progress, &read)
+    };
+    match attempt(settings.joins_group) {
+        Err(ExitError::GroupDenied(_)) if settings.is_temporary => {
+            if !settings.config.stop_at_end() {
+                let prefix = settings
+                    .config
+                    .group_id()
+                    .trim_end_matches(char::is_numeric);
+                log::warn!("{WITHOUT_GROUP} names with the prefix {prefix}");
+            }
+            attempt(false)
+        }
+        result => result,
+    }
+}
+
+fn run_connector(
+    settings: &Settings,
+    joins_group: bool,
     join: impl FnOnce(&ConsumerConnector) -> Result<Vec<MessageStream>, ExitError>,
     ending: &Ending,
     progress: &MessageProgress,
     read: impl Fn(usize, &mut MessageStream) -> bool + Sync,
 ) -> Result<Vec<StreamError>, ExitError> {
     let connector = settings.broker_wait.retry(ending, || {
-        if settings.joins_group {
+        if joins_group {
             ConsumerConnector::connect(settings.config.clone())
         } else {
             ConsumerConnector::connect_without_group(settings.config.clone())
@@ -116,6 +157,15 @@ pub(crate) fn run(
         closing: AtomicBool::new(false),
         ended_streams: AtomicUsize::new(0),
     };
+    let mut denial = None;
+    let join = |connector: &ConsumerConnector| match join(connector) {
+        // A failure of `ending` would also end the run without the group.
+        Err(failure @ ExitError::GroupDenied(_)) => {
+            denial = Some(failure);
+            Ok(Vec::new())
+        }
+        made => made,
+    };
     let (has_ended, errors, uncommitted) = thread::scope(|scope| {
         let watch = scope.spawn(|| session.watch());
         let streams = session.join_and_read(join, &read);
@@ -129,8 +179,9 @@ pub(crate) fn run(
             .collect();
         (has_ended, errors, watch.join().unwrap_or_default())
     });
+    denial.map_or(Ok(()), Err)?;
     match uncommitted {
-        _ if !settings.joins_group => {}
+        _ if !joins_group => {}
         // The servers are usually down, and deleting the group would wait for the connection timeout.
         Some(Event::ShutdownIncomplete { .. }) if settings.is_temporary => {
             log::warn!("temporary group {} stays", settings.config.group_id());

@@ -95,7 +95,10 @@ impl Settings {
             builder = builder.consumed_on(ConsumedOn::Next);
         }
         let mut settings = Self::build(builder, &arguments.common, is_temporary)?;
-        settings.joins_group = !arguments.chooses_partitions();
+        // A temporary group only finds later partitions, which a window with an end does not read.
+        let is_window = has_start && settings.config.stop_at_end();
+        let needs_rights = settings.config.group_coordination() == GroupCoordination::Kafka;
+        settings.joins_group = !(arguments.chooses_partitions() || (is_window && needs_rights));
         settings.check_end(arguments)?;
         Ok(settings)
     }

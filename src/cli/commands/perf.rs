@@ -68,8 +68,8 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
     };
     let subscription =
         Subscription::Topics(vec![arguments.topic.clone()], arguments.common.streams);
-    let join = |connector: &ConsumerConnector| {
-        let streams = subscription.join(connector, &settings.config)?;
+    let join = |connector: &ConsumerConnector, joins_group| {
+        let streams = subscription.join(connector, &settings.config, joins_group)?;
         if arguments.show_detailed_stats && !arguments.hide_header {
             print(DETAILED_HEADER, ending);
         }

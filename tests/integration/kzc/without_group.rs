@@ -1,7 +1,7 @@
 //! Runs of `kzc consume` without `--group`, with only the address of a broker.
 
-use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
-use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, ErrorCode};
 
 use super::kzc;
 use crate::members::quick_cluster;
@@ -84,4 +84,45 @@ fn a_sticky_assignor_matters_only_in_its_group() {
     assert_eq!(consume(&broker, words).1, "a\nb\n");
     let (status, _, stderr) = consume(&broker, &format!("{words} --group g"));
     assert!(status == 2 && stderr.contains("add `range`"), "{stderr}");
+}
+
+#[test]
+fn a_time_window_needs_no_coordinator() {
+    let (cluster, broker) = cluster(BrokerVersion::V4_4);
+    for words in [
+        "--topic orders --from-time 1h",
+        "--include o.* --from-time 1h",
+        "--include o.* --offset -2",
+    ] {
+        let (status, stdout, stderr) = consume(&broker, words);
+        assert_eq!((status, stdout.as_str()), (0, "a\nb\n"), "{stderr}");
+    }
+    let requests = cluster.take_requests();
+    assert!(requests.iter().all(|it| it.0 != Api::FindCoordinator));
+}
+
+#[test]
+fn reads_without_a_temporary_group_that_is_denied() {
+    // Without DESCRIBE, and with it.
+    for api in [Api::FindCoordinator, Api::JoinGroup] {
+        let (cluster, broker) = cluster(BrokerVersion::V4_4);
+        let fault = ResponseFault::Error(ErrorCode::GroupAuthorizationFailed);
+        for _ in 0..100 {
+            cluster.spoil_response(0, api, fault).unwrap();
+        }
+        for (words, warnings) in [
+            ("--from-time 1h --max-messages 2", 1),
+            ("--from-beginning --exit-at-end", 0),
+        ] {
+            let line = format!("consume --bootstrap-server {broker} --topic orders {words}");
+            let (status, stdout, stderr) = kzc(&Vec::from_iter(line.split(' ')), "");
+            assert_eq!((status, stdout.as_str()), (0, "a\nb\n"), "{stderr}");
+            assert_eq!(stderr.lines().count(), 1 + warnings, "{stderr}");
+        }
+        let (status, _, stderr) = consume(&broker, "--topic orders --group g");
+        assert!(
+            status == 1 && stderr.contains("grant READ on the group"),
+            "{stderr}"
+        );
+    }
 }

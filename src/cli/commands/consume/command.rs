@@ -52,7 +52,7 @@ fn run(
         arguments.json,
         arguments.values,
     )?;
-    let subscription = subscription(arguments, &settings, ending)?;
+    let subscription = subscription(arguments)?;
     let ranges_out = arguments.ranges_out.as_deref();
     let ranges_out = ranges_out.map(|it| RangesOut::check(it, arguments.common.config.as_deref()));
     let ranges_out = ranges_out.transpose()?;
@@ -66,11 +66,11 @@ fn run(
     let output = Output::new(sink, format, config.on_bad_message());
     let consumption = Consumption::new(arguments, &settings, &output, &checkpoint, ending);
     let mut reader = None;
-    let join = |connector: &ConsumerConnector| {
+    let join = |connector: &ConsumerConnector, joins_group| {
         if moves_group {
             checkpoint.precede_commits_of(connector);
         }
-        let streams = subscription.join(connector, config)?;
+        let streams = subscription.join(connector, config, joins_group)?;
         start_position::seek(connector, arguments, config.stop_at_time())?;
         reader = Some(connector.clone());
         consumption.set_streams(streams.len());

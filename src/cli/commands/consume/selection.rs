@@ -2,23 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use kafka_zk_consumer::{GroupAdmin, TopicFilter, TopicPartition};
+use kafka_zk_consumer::{TopicFilter, TopicPartition};
 
 use crate::cli::consume_arguments::ConsumeArguments;
-use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
-use crate::cli::missing_topics::with_missing_topics;
 use crate::cli::printable::printable;
 use crate::cli::session::Subscription;
-use crate::cli::settings::Settings;
 
 /// Returns the topics, partition or ranges to read. Fails if a regular expression or the file is invalid.
-pub(super) fn subscription(
-    arguments: &ConsumeArguments,
-    settings: &Settings,
-    ending: &Ending,
-) -> Result<Subscription, ExitError> {
+pub(super) fn subscription(arguments: &ConsumeArguments) -> Result<Subscription, ExitError> {
     let streams = arguments.common.streams;
     let topics = &arguments.topics;
     if let Some(path) = &topics.ranges {
@@ -27,18 +20,14 @@ pub(super) fn subscription(
     let filter = match (&topics.whitelist, &topics.blacklist) {
         (Some(regex), _) => TopicFilter::whitelist(regex),
         (None, Some(regex)) => TopicFilter::blacklist(regex),
-        (None, None) => return of_topics(arguments, settings, ending),
+        (None, None) => return of_topics(arguments),
     };
     filter
         .map(|filter| Subscription::Filter(filter, streams))
         .map_err(|error| ExitError::usage(&error))
 }
 
-fn of_topics(
-    arguments: &ConsumeArguments,
-    settings: &Settings,
-    ending: &Ending,
-) -> Result<Subscription, ExitError> {
+fn of_topics(arguments: &ConsumeArguments) -> Result<Subscription, ExitError> {
     let topics = Vec::from_iter(BTreeSet::from_iter(arguments.topics.topic.iter().cloned()));
     if let Some(topic) = topics.iter().find(|it| it.contains([',', '|', '*'])) {
         return Err(ExitError::Usage(format!(
@@ -51,13 +40,6 @@ fn of_topics(
         Some(number) => {
             let partitions = topics.into_iter().map(|it| TopicPartition::new(it, number));
             Subscription::Partitions(partitions.collect(), 1)
-        }
-        None if arguments.chooses_partitions() => {
-            let config = &settings.config;
-            let connect = || GroupAdmin::connect(config);
-            let logs = settings.broker_wait.retry(ending, connect)?.topics(&topics);
-            let logs = logs.map_err(|error| with_missing_topics(&error, &topics, config))?;
-            Subscription::Partitions(logs.into_keys().collect(), streams)
         }
         None => Subscription::Topics(topics, streams),
     })
