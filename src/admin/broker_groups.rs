@@ -1,9 +1,10 @@
 //! Reads and deletes the groups that brokers coordinate.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::admin::brokers::{Brokers, Topology};
 use crate::admin::group_description::{GroupDescription, GroupMember};
+use crate::admin::group_list::GroupList;
 use crate::admin::group_type::GroupType;
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::error::Error;
@@ -15,7 +16,7 @@ use crate::protocol::group::consumer_group_describe::{
 use crate::protocol::group::consumer_protocol::{decode_assignment, decode_subscription};
 use crate::protocol::group::delete_groups::DeleteGroupsRequest;
 use crate::protocol::group::describe_groups::{DEAD, DescribeGroupsRequest, DescribedGroup};
-use crate::protocol::group::list_groups::{EMPTY, ListedGroup};
+use crate::protocol::group::list_groups::{EMPTY, ListGroupsRequest, ListedGroup};
 use crate::protocol::group::offset_delete::OffsetDeleteRequest;
 use crate::quoting::encode_name;
 
@@ -23,25 +24,22 @@ use crate::quoting::encode_name;
 pub(super) struct BrokerGroups<'a>(pub(super) &'a Brokers);
 
 impl BrokerGroups<'_> {
-    pub(super) fn names(&self) -> Result<Vec<String>, Error> {
-        Ok(self.list()?.into_keys().collect())
-    }
-
-    /// Reads members, assignments and offsets. Returns `None` for an unknown group.
+    /// Reads members, assignments and offsets, for a caller that needs `right`. Returns `None` for an unknown group.
     pub(super) fn read(
         &self,
         name: &str,
+        right: &'static str,
         topology: &Topology,
     ) -> Result<Option<GroupDescription>, Error> {
         // The search for a coordinator would create the topic. An ACL can hide it, so check the list too.
-        if topology.partitions(OFFSETS_TOPIC).is_empty() && self.listed(name, topology)?.is_none() {
+        if topology.partitions(OFFSETS_TOPIC).is_empty() && self.is_absent(name, topology)? {
             return Ok(None);
         }
         let fetch = OffsetFetchRequest {
             group: name.to_owned(),
             partitions: None,
         };
-        let (described, fetched) = self.0.with_coordinator(name, |channel, end| {
+        let (described, fetched) = self.0.with_coordinator(name, right, |channel, end| {
             let described = describe(name, channel, end)?;
             let fetched = channel.call(&fetch, end, |it| {
                 it.error.or(it.partitions.iter().find_map(|it| it.error))
@@ -51,7 +49,7 @@ impl BrokerGroups<'_> {
         let mut group = match described {
             Some(group) => group,
             None => match self.listed(name, topology)? {
-                Some(listed) => of_listed(listed),
+                Some(group) => group,
                 None => return Ok(None),
             },
         };
@@ -69,11 +67,14 @@ impl BrokerGroups<'_> {
     }
 
     pub(super) fn delete(&self, name: &str, topic: Option<&str>) -> Result<(), Error> {
-        let Some(group) = self.read(name, &self.0.topology()?)? else {
+        let topology = self.0.topology()?;
+        let Some(group) = self.read(name, "DELETE", &topology)? else {
             return Ok(());
         };
         group.check_stopped(topic)?;
-        self.0.with_coordinator(name, |channel, end| {
+        self.0
+            .check_visible(&topology.absent(topic.map(str::to_owned)))?;
+        self.0.with_coordinator(name, "DELETE", |channel, end| {
             let Some(topic) = topic else {
                 let request = DeleteGroupsRequest {
                     groups: vec![name.to_owned()],
@@ -95,27 +96,45 @@ impl BrokerGroups<'_> {
         })
     }
 
-    /// Finds a group in the list of all, which is requested once for each `topology`.
-    fn listed<'t>(
-        &self,
-        name: &str,
-        topology: &'t Topology,
-    ) -> Result<Option<&'t ListedGroup>, Error> {
-        if topology.groups.get().is_none() {
-            _ = topology.groups.set(self.list()?);
+    /// Returns the list of all groups, which is requested once for each `topology`.
+    pub(super) fn list<'t>(&self, topology: &'t Topology) -> Result<&'t GroupList, Error> {
+        match topology.groups.get() {
+            Some(list) => Ok(list),
+            None => GroupList::request(self.0).map(|it| topology.groups.get_or_init(|| it)),
         }
-        Ok(topology.groups.get().and_then(|all| all.get(name)))
     }
 
-    fn list(&self) -> Result<BTreeMap<String, ListedGroup>, Error> {
-        self.0.retry(|| {
-            let mut all = BTreeMap::new();
-            for client in self.0.topology()?.clients.values() {
-                let groups = client.list_groups()?.into_iter();
-                all.extend(groups.map(|it| (it.group.clone(), it)));
-            }
-            Ok(all)
+    /// Returns whether a group is neither listed nor denied. Fails if an unreachable broker may have it.
+    fn is_absent(&self, name: &str, topology: &Topology) -> Result<bool, Error> {
+        let list = self.list(topology)?;
+        let is_denied = || {
+            list.source
+                .as_ref()
+                .map_or(Ok(false), |it| it.denies_group(name))
+        };
+        if list.groups.contains_key(name) || is_denied()? {
+            return Ok(false);
+        }
+        list.failures.first().map_or(Ok(true), |failure| {
+            Err(Error::Coordinator {
+                group: name.to_owned(),
+                reason: failure.chain(),
+                code: None,
+                source: None,
+            })
         })
+    }
+
+    /// Finds a group that its coordinator does not describe.
+    fn listed(&self, name: &str, topology: &Topology) -> Result<Option<GroupDescription>, Error> {
+        let list = self.list(topology)?;
+        if list.failures.is_empty() {
+            return Ok(list.groups.get(name).map(of_listed));
+        }
+        let own = self.0.with_coordinator(name, "DESCRIBE", |channel, end| {
+            channel.call(&ListGroupsRequest::default(), end, |it| it.error)
+        })?;
+        Ok(own.groups.iter().find(|it| it.group == name).map(of_listed))
     }
 }
 

@@ -4,8 +4,13 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
+use crate::admin::group_list::GroupList;
+use crate::admin::outages::Outages;
 use crate::cluster::TopicPartition;
 use crate::config::{ConsumerConfig, IsolationLevel};
+use crate::coordination::check_topic;
 use crate::error::Error;
 use crate::net::{
     BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions, Confirmation,
@@ -13,7 +18,7 @@ use crate::net::{
     SimpleConsumerOptions,
 };
 use crate::protocol::OffsetTime;
-use crate::protocol::group::list_groups::ListedGroup;
+use crate::sync;
 use crate::thread::Stopper;
 
 /// The brokers and the offset range of a partition.
@@ -37,6 +42,7 @@ pub(super) struct Brokers {
     pub(super) config: Arc<ConsumerConfig>,
     directory: Arc<dyn BrokerDirectory>,
     metadata: ClusterMetadata,
+    outages: Mutex<Outages>,
     stopper: Stopper,
 }
 
@@ -46,7 +52,7 @@ pub(super) struct Topology {
     pub(super) logs: BTreeMap<TopicPartition, PartitionLog>,
     pub(super) clients: BTreeMap<i32, Arc<SimpleConsumer>>,
     /// The groups of all coordinators, once the search for a group has needed them.
-    pub(super) groups: OnceCell<BTreeMap<String, ListedGroup>>,
+    pub(super) groups: OnceCell<GroupList>,
 }
 
 impl Brokers {
@@ -57,6 +63,7 @@ impl Brokers {
             config,
             directory,
             metadata,
+            outages: Mutex::default(),
             stopper: Stopper::new(),
         }
     }
@@ -69,6 +76,20 @@ impl Brokers {
     /// Replaces [`Error::UnknownTopic`] by [`Error::TopicDenied`] if an ACL hides the topic.
     pub(super) fn or_denied(&self, error: Error) -> Error {
         self.metadata.or_denied(error, &self.stopper.signal())
+    }
+
+    /// Returns the `topics` that an ACL hides.
+    pub(super) fn denied(&self, topics: &[String]) -> Result<Vec<String>, Error> {
+        if topics.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.metadata.denied(topics, &self.stopper.signal())
+    }
+
+    /// Fails if an ACL hides one of `topics`, and with it the offsets that brokers store for it.
+    pub(super) fn check_visible(&self, topics: &[String]) -> Result<(), Error> {
+        let (denied, nearest) = (self.denied(topics)?.pop(), None);
+        denied.map_or(Ok(()), |topic| Err(Error::TopicDenied { topic, nearest }))
     }
 
     pub(super) fn topology(&self) -> Result<Topology, Error> {
@@ -122,19 +143,19 @@ impl Brokers {
     }
 
     /// Sets the start and end of all logs that have a leader. Returns the failures.
-    pub(super) fn set_ends(&self, topology: &mut Topology) -> Vec<Error> {
+    pub(super) fn set_ends(&self, topology: &mut Topology) -> Vec<(Vec<TopicPartition>, Error)> {
         let led = topology.logs.iter().filter(|(_, it)| it.leader.is_some());
         let led = Vec::from_iter(led.map(|(name, _)| name.clone()));
         let stop = self.stopper.signal();
         let requests = LeaderRequests::new(&self.metadata, &self.config, &stop);
         let ranges = match requests.ranges(&led, IsolationLevel::default()) {
             Ok(ranges) => ranges,
-            Err(error) => return vec![error],
+            Err(error) => return vec![(led, error)],
         };
         for (name, log) in &mut topology.logs {
             (log.start, log.end) = ranges.found.get(name).map(|it| (it.start, it.end)).unzip();
         }
-        ranges.failed.into_iter().map(|(_, error)| error).collect()
+        ranges.failed
     }
 
     /// Returns those of `partitions` for which an open transaction holds an offset of `group`.
@@ -143,7 +164,7 @@ impl Brokers {
         group: &str,
         partitions: &[TopicPartition],
     ) -> Result<Vec<TopicPartition>, Error> {
-        let results = self.with_coordinator(group, |channel, end| {
+        let results = self.with_coordinator(group, "DESCRIBE", |channel, end| {
             channel.fetch_with_origins(partitions, true, end)
         })?;
         let errors = results.iter().filter_map(|it| it.as_ref().err());
@@ -151,27 +172,44 @@ impl Brokers {
     }
 
     /// Runs `call` with the group's coordinator, and again while that moves or loads its offsets.
+    ///
+    /// If an ACL hides the group, the error names `right`.
     pub(super) fn with_coordinator<T>(
         &self,
         group: &str,
+        right: &'static str,
         mut call: impl FnMut(&OffsetChannel, &CallEnd) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let options = CoordinatorOptions {
             group: group.to_owned(),
+            right,
             rounds: 1,
             ..CoordinatorOptions::of(&self.config)
         };
         let channel = OffsetChannel::new(Arc::clone(&self.directory), options);
         let end = CallEnd::at(&self.stopper.signal());
-        self.retry(|| call(&channel, &end).inspect_err(|_| channel.forget()))
+        let is_known = |error: &Error| self.outages.lock().contains(group, error, sync::now());
+        self.repeat(
+            || call(&channel, &end).inspect_err(|_| channel.forget()),
+            |result| {
+                result
+                    .as_ref()
+                    .is_err_and(|it| it.is_retriable() && !is_known(it))
+            },
+        )
+        .inspect_err(|error| self.outages.lock().record(group, error, sync::now()))
     }
 
-    /// Repeats `call` after retriable errors, as often as a commit.
-    pub(super) fn retry<T>(&self, mut call: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+    /// Repeats `call` while its result `may_improve`, at most as often as a commit.
+    pub(super) fn repeat<T>(
+        &self,
+        mut call: impl FnMut() -> T,
+        may_improve: impl Fn(&T) -> bool,
+    ) -> T {
         for _ in 1..self.config.commit_attempts() {
-            match call() {
-                Err(error) if error.is_retriable() => log::debug!("retrying: {}", error.chain()),
-                result => return result,
+            let result = call();
+            if !may_improve(&result) {
+                return result;
             }
             self.stopper
                 .signal()
@@ -191,6 +229,14 @@ impl Topology {
     pub(super) fn partitions(&self, topic: &str) -> Vec<TopicPartition> {
         let range = TopicPartition::new(topic, 0)..=TopicPartition::new(topic, i32::MAX);
         self.logs.range(range).map(|(it, _)| it.clone()).collect()
+    }
+
+    /// Returns the `topics` that are missing or denied, once each. Skips names that no topic can have.
+    pub(super) fn absent(&self, topics: impl IntoIterator<Item = String>) -> Vec<String> {
+        let topics = BTreeSet::from_iter(topics).into_iter();
+        topics
+            .filter(|it| check_topic(it).is_ok() && self.partitions(it).is_empty())
+            .collect()
     }
 
     /// Returns a copy with only these partitions, which shares the connections.

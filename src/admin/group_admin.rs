@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use crate::admin::broker_groups::BrokerGroups;
 use crate::admin::brokers::{Brokers, PartitionLog, Topology};
 use crate::admin::group_description::GroupDescription;
+use crate::admin::group_list::GroupList;
+use crate::admin::group_logs::add_logs;
 use crate::admin::reset_plan::{ResetPlan, ResetTarget, invalid, select, select_all, topics_of};
 use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
@@ -76,13 +78,20 @@ impl GroupAdmin {
         })
     }
 
-    /// Returns the sorted names of the groups of all types.
+    /// Returns the sorted names of the groups of all types. Fails if a coordinator is unreachable.
     pub fn groups(&self) -> Result<Vec<String>, Error> {
+        let (names, mut failures) = self.reachable_groups()?;
+        failures.pop().map_or(Ok(names), Err)
+    }
+
+    /// Returns the sorted groups of the coordinators that respond, and the errors of the others.
+    pub fn reachable_groups(&self) -> Result<(Vec<String>, Vec<Error>), Error> {
         self.check_version()?;
-        match &self.zookeeper {
-            Some(zookeeper) => zookeeper.names(),
-            None => BrokerGroups(&self.brokers).names(),
+        if let Some(zookeeper) = &self.zookeeper {
+            return Ok((zookeeper.names()?, Vec::new()));
         }
+        let list = GroupList::request(&self.brokers)?;
+        Ok((list.groups.into_keys().collect(), list.failures))
     }
 
     /// Returns the members, owners, offsets and lag of a group.
@@ -90,52 +99,64 @@ impl GroupAdmin {
     /// # Errors
     ///
     /// [`Error::UnknownGroup`]. An unreachable leader is no error: the ends of its logs are `None`.
+    /// For a group that an ACL hides, [`Error::Coordinator`] has the code `GroupAuthorizationFailed`.
     pub fn describe(&self, group: &str) -> Result<GroupDescription, Error> {
         self.describe_all(&[group.to_owned()])?
             .pop()
-            .ok_or_else(|| self.unknown_group(group))
+            .ok_or_else(|| self.unknown_group(group, &Topology::default()))
     }
 
     /// Describes several groups, or with an empty list all. Requests each log's ends once.
     ///
     /// # Errors
     ///
-    /// As [`describe`](Self::describe).
+    /// As [`describe`](Self::describe), for the first group that fails.
     pub fn describe_all(&self, names: &[String]) -> Result<Vec<GroupDescription>, Error> {
+        if !names.is_empty() {
+            return self.describe_each(names)?.into_iter().collect();
+        }
+        let all = self.describe_each(&self.groups()?)?.into_iter();
+        // A listed group can have been deleted since.
+        all.filter(|it| !matches!(it, Err(Error::UnknownGroup { .. })))
+            .collect()
+    }
+
+    /// Returns one result for each of `names`, so that a denied, missing or unreachable group fails only itself.
+    ///
+    /// # Errors
+    ///
+    /// Only failures of the whole cluster, such as a lost connection to ZooKeeper.
+    pub fn describe_each(
+        &self,
+        names: &[String],
+    ) -> Result<Vec<Result<GroupDescription, Error>>, Error> {
         self.check_version()?;
-        let (mut topology, mut failures) = match self.brokers.topology() {
+        let (topology, failure) = match self.brokers.topology() {
             Err(error) if self.zookeeper.is_some() && error.is_retriable() => {
-                (Topology::default(), vec![error])
+                (Topology::default(), Some(error))
             }
-            topology => (topology?, Vec::new()),
+            topology => (topology?, None),
         };
-        let mut groups = Vec::new();
+        let is_lost = || {
+            self.zookeeper
+                .as_ref()
+                .is_some_and(|it| !it.zk.is_connected())
+        };
+        let mut results = Vec::new();
         for name in names {
-            groups.push(
-                self.read(name, &topology)?
-                    .ok_or_else(|| self.unknown_group(name))?,
-            );
+            results.push(match self.read(name, &topology) {
+                Err(error) if is_lost() => return Err(error),
+                found => found.and_then(|it| it.ok_or_else(|| self.unknown_group(name, &topology))),
+            });
         }
-        if names.is_empty() {
-            for name in self.groups()? {
-                groups.extend(self.read(&name, &topology)?);
-            }
+        let groups = results.iter_mut().flatten();
+        match failure {
+            Some(error) => groups
+                .filter(|it| !it.partitions.is_empty())
+                .for_each(|it| it.problems.push(error.chain())),
+            None => add_logs(groups.collect(), topology, &self.brokers),
         }
-        let used: BTreeSet<_> = groups.iter().flat_map(|it| it.partitions.keys()).collect();
-        topology.logs.retain(|name, _| used.contains(name));
-        // Request the ends last, or a commit in between would seem to be after the end.
-        failures.extend(self.brokers.set_ends(&mut topology));
-        for group in &mut groups {
-            for (name, partition) in &mut group.partitions {
-                if let Some(log) = topology.logs.get(name) {
-                    (partition.log_start, partition.log_end) = (log.start, log.end);
-                }
-            }
-            if group.partitions.values().any(|it| it.log_end.is_none()) {
-                group.problems.extend(failures.first().map(Error::chain));
-            }
-        }
-        Ok(groups)
+        Ok(results)
     }
 
     /// Checks that [`delete`](Self::delete) accepts a group, and changes nothing.
@@ -146,6 +167,9 @@ impl GroupAdmin {
     pub fn check_delete(&self, group: &GroupDescription, topic: Option<&str>) -> Result<(), Error> {
         topic.map(check_topic).transpose()?;
         group.check_stopped(topic)?;
+        if let Some(topic) = topic.filter(|_| self.zookeeper.is_none()) {
+            self.brokers.check_visible(&[topic.to_owned()])?;
+        }
         self.check_migration(&group.name)
     }
 
@@ -157,6 +181,7 @@ impl GroupAdmin {
     /// # Errors
     ///
     /// [`Error::GroupRunning`] if the group has a member, or one that subscribes to `topic`, or unknown members.
+    /// [`Error::TopicDenied`] if an ACL hides the offsets of `topic`.
     pub fn delete(&self, group: &str, topic: Option<&str>) -> Result<(), Error> {
         topic.map(check_topic).transpose()?;
         match &self.zookeeper {
@@ -187,7 +212,7 @@ impl GroupAdmin {
             [] => !INTERNAL_TOPICS.contains(&it.topic()),
             names => names.iter().any(|name| name == it.topic()),
         });
-        for failure in self.brokers.set_ends(&mut topology) {
+        for (_, failure) in self.brokers.set_ends(&mut topology) {
             log::warn!("{}", failure.chain());
         }
         Ok(topology.logs)
@@ -256,7 +281,9 @@ impl GroupAdmin {
         let mut selected =
             select(topics, target, topology).map_err(|it| self.brokers.or_denied(it))?;
         let group = self.read_for_reset(group, &selected, target, topology)?;
-        if topics.is_empty() {
+        if topics.is_empty() && !matches!(target, ResetTarget::Offsets(_)) {
+            self.brokers
+                .check_visible(&topology.absent(group.topics()))?;
             selected.extend(select_all(&group, target, topology));
         }
         let mut stored = group.partitions.values();
@@ -294,7 +321,7 @@ impl GroupAdmin {
         self.brokers
             .set_ends(&mut topology)
             .pop()
-            .map_or(Ok(()), Err)?;
+            .map_or(Ok(()), |(_, error)| Err(error))?;
         plan.add_changes(&group, &topology, target, &at_time)?;
         // For another group, the search for its coordinator could create the offsets topic in a dry run.
         if is_in_kafka {
@@ -347,7 +374,7 @@ impl GroupAdmin {
             Some(zookeeper) => {
                 Some(zookeeper.read(name, topics_of(selected.iter()), &self.brokers)?)
             }
-            None => BrokerGroups(&self.brokers).read(name, topology)?,
+            None => BrokerGroups(&self.brokers).read(name, "READ", topology)?,
         };
         match group {
             Some(GroupDescription {
@@ -362,7 +389,7 @@ impl GroupAdmin {
             }),
             Some(group) => Ok(group),
             None if may_create => Ok(GroupDescription::new(name)),
-            None => Err(self.unknown_group(name)),
+            None => Err(self.unknown_group(name, topology)),
         }
     }
 
@@ -383,8 +410,14 @@ impl GroupAdmin {
         groups.members(group)?.check_stopped(None)
     }
 
-    fn unknown_group(&self, group: &str) -> Error {
-        let names = self.groups().unwrap_or_default();
+    fn unknown_group(&self, group: &str, topology: &Topology) -> Error {
+        let names = match &self.zookeeper {
+            Some(zookeeper) => zookeeper.names(),
+            None => BrokerGroups(&self.brokers)
+                .list(topology)
+                .map(|it| it.groups.keys().cloned().collect()),
+        }
+        .unwrap_or_default();
         Error::UnknownGroup {
             group: group.to_owned(),
             nearest: nearest(group, names.iter().map(String::as_str)).map(str::to_owned),
@@ -397,7 +430,7 @@ impl GroupAdmin {
             Some(zookeeper) => zookeeper
                 .read(name, BTreeSet::new(), &self.brokers)
                 .map(Some),
-            None => BrokerGroups(&self.brokers).read(name, topology),
+            None => BrokerGroups(&self.brokers).read(name, "DESCRIBE", topology),
         }
     }
 }

@@ -26,6 +26,12 @@ pub struct GroupDescription {
     pub partitions: BTreeMap<TopicPartition, GroupPartition>,
     /// Why the offsets that Kafka may store for a group in ZooKeeper are missing.
     pub kafka_failure: Option<String>,
+    /// The topics of the group that an ACL hides, with their logs and their offsets in Kafka.
+    ///
+    /// Without ZooKeeper, only running members reveal such a topic.
+    pub denied_topics: BTreeSet<String>,
+    /// The topics of the group that do not exist.
+    pub(super) missing_topics: BTreeSet<String>,
     /// Invalid znodes and unreachable brokers.
     pub(super) problems: Vec<String>,
 }
@@ -151,6 +157,9 @@ impl GroupDescription {
                 .iter()
                 .map(|it| format!("offsets in Kafka are unknown: {it}")),
         );
+        for topic in &self.denied_topics {
+            notes.push(format!("the brokers deny access to topic {topic}; grant DESCRIBE on the topic to the user of this client"));
+        }
         let group_type = &self.group_type;
         if self.hides_members {
             notes.push(format!(
@@ -192,6 +201,13 @@ impl GroupDescription {
                 .filter_map(|(name, it)| it.range_note(name)),
         );
         notes
+    }
+
+    /// Returns the topics with a subscriber, an owner or an offset.
+    pub(super) fn topics(&self) -> BTreeSet<String> {
+        let mut topics = self.subscribed_topics();
+        topics.extend(self.partitions.keys().map(|it| it.topic().to_owned()));
+        topics
     }
 
     pub(super) fn subscribed_topics(&self) -> BTreeSet<String> {

@@ -27,7 +27,7 @@ pub struct GroupMonitor {
 /// The status of a partition. The worst compares lowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PartitionStatus {
-    /// It has no leader, or no live owner that subscribes to its topic.
+    /// Its topic is missing or denied, or it has no leader, or no live owner that subscribes to its topic.
     Stop,
     /// It had lag during the whole window, and its offset has not moved.
     Stall,
@@ -98,9 +98,10 @@ impl GroupMonitor {
                 history.add(partition, now);
             }
             let (status, reason) = match history.unowned_since {
-                _ if partition.log_end.is_none() => {
-                    (PartitionStatus::Stop, Some("no-leader".into()))
-                }
+                _ if partition.log_end.is_none() => (
+                    PartitionStatus::Stop,
+                    Some(log_fault(group, name.topic()).into()),
+                ),
                 Some(since) if now - since >= self.owner_grace => {
                     (PartitionStatus::Stop, fault.map(str::to_owned))
                 }
@@ -200,6 +201,17 @@ impl fmt::Display for PartitionStatus {
             Self::Unknown => "-",
             Self::Ok => "OK",
         })
+    }
+}
+
+/// Returns why the end of a log is unknown.
+fn log_fault(group: &GroupDescription, topic: &str) -> &'static str {
+    if group.denied_topics.contains(topic) {
+        "topic-denied"
+    } else if group.missing_topics.contains(topic) {
+        "no-topic"
+    } else {
+        "no-leader"
     }
 }
 

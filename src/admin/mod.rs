@@ -8,7 +8,9 @@
 //!
 //! - `group_admin`: the application's handle
 //! - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
-//! - `brokers`: requests the ends of logs, and retries requests to coordinators
+//! - `brokers`: requests the ends of logs, and retries requests to coordinators; `outages` limits those retries
+//! - `group_list`: the groups of all coordinators that respond
+//! - `group_logs`: adds the ends of logs to descriptions
 //! - `cluster_leaders`: the leaders of a topic, for a producer; `last_registered` keeps its brokers without ZooKeeper
 //! - `group_description`: members, owners, offsets and lag at one time
 //! - `group_type`: the protocol of a group
@@ -21,9 +23,12 @@ mod brokers;
 mod cluster_leaders;
 mod group_admin;
 mod group_description;
+mod group_list;
+mod group_logs;
 mod group_monitor;
 mod group_type;
 mod last_registered;
+mod outages;
 mod reset_plan;
 mod topic_selection;
 mod zookeeper_groups;

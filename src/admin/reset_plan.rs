@@ -144,7 +144,7 @@ impl ResetPlan {
         let mut failed = Vec::new();
         // Write to Kafka first, so that a rejection by the coordinator changes nothing.
         if self.writes_to_kafka {
-            let result = brokers.with_coordinator(&self.group, |channel, end| {
+            let result = brokers.with_coordinator(&self.group, "READ", |channel, end| {
                 let (origins, mut failed) = (self.origins(channel, end)?, Vec::new());
                 let committed = succeeded(
                     &committed,
@@ -281,7 +281,6 @@ pub(super) fn select_all(
         partition.and_then(GroupPartition::offset).is_some()
     };
     match target {
-        ResetTarget::Offsets(_) => Vec::new(),
         // The end of the log would skip the messages of a partition that the group has never read.
         ResetTarget::Current => all.filter(has_offset).collect(),
         _ => all.collect(),

@@ -199,27 +199,21 @@ fn add_kafka_offsets(
     partitions: &[TopicPartition],
     brokers: &Brokers,
 ) -> Result<(), Error> {
-    let offsets: Vec<Option<i64>> = brokers.with_coordinator(&group.name, |channel, end| {
-        let offsets = channel
-            .fetch(partitions, end)?
-            .into_iter()
-            .map(|it| match it {
-                Err(Error::Partition {
+    brokers.with_coordinator(&group.name.clone(), "DESCRIBE", |channel, end| {
+        let mut outcome = Ok(());
+        for (partition, offset) in partitions.iter().zip(channel.fetch(partitions, end)?) {
+            match offset {
+                Ok(None)
+                | Err(Error::Partition {
                     code: ErrorCode::UnknownTopicOrPartition,
                     ..
-                }) => Ok(None),
-                offset => offset,
-            });
-        offsets.collect()
-    })?;
-    for (partition, offset) in partitions
-        .iter()
-        .zip(offsets)
-        .filter(|(_, it)| it.is_some())
-    {
-        group.partition(partition.clone()).kafka_offset = offset;
-    }
-    Ok(())
+                }) => {}
+                Ok(offset) => group.partition(partition.clone()).kafka_offset = offset,
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
+        }
+        outcome
+    })
 }
 
 /// Rejects names that would address a part of another group, or all groups.

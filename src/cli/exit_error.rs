@@ -1,5 +1,6 @@
 //! Failures of the tool, with their exit status.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 
 use kafka_zk_consumer::{ErrorCode, StreamError};
@@ -92,6 +93,24 @@ impl ExitError {
             Ok(()) => text,
             Err(first) => format!("{}\n{text}", first.text()),
         })
+    }
+
+    /// Fails with each different text of `failures`. The status is 2 if one of them has it.
+    pub(crate) fn all(failures: impl IntoIterator<Item = Self>) -> Result<(), Self> {
+        let mut failures = Vec::from_iter(failures);
+        if failures.len() < 2 {
+            return failures.pop().map_or(Ok(()), Err);
+        }
+        let mut seen = BTreeSet::new();
+        let texts = failures
+            .iter()
+            .map(Self::text)
+            .filter(|it| seen.insert(*it));
+        let text = Vec::from_iter(texts).join("\n");
+        if failures.iter().any(|it| matches!(it, Self::Usage(_))) {
+            return Err(Self::Usage(text));
+        }
+        Err(Self::Runtime(text))
     }
 
     pub(crate) fn status(&self) -> u8 {

@@ -1,8 +1,8 @@
 //! Reports all missing topics of a command line at once.
 
-use std::slice;
+use std::collections::BTreeMap;
 
-use kafka_zk_consumer::{ConsumerConfig, Error, GroupAdmin};
+use kafka_zk_consumer::{ConsumerConfig, Error, GroupAdmin, PartitionLog, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 
@@ -16,22 +16,39 @@ pub(crate) fn with_missing_topics(
     let (Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. }) = error else {
         return failure;
     };
-    let others = Vec::from_iter(topics.iter().filter(|it| *it != topic));
-    let Some(admin) = others
+    let others = Vec::from_iter(topics.iter().filter(|it| *it != topic).cloned());
+    if let Some(admin) = others
         .first()
         .and_then(|_| GroupAdmin::connect(config).ok())
-    else {
-        return failure;
-    };
-    for other in others {
-        match admin.topics(slice::from_ref(other)) {
-            Ok(_) => {}
-            Err(error @ (Error::UnknownTopic { .. } | Error::TopicDenied { .. })) => {
-                failure = ExitError::after(Err(failure), ExitError::from(error).text().into());
-            }
-            // Each further request could wait for the same timeout.
-            Err(_) => break,
+    {
+        for error in find_topics(&admin, others).1 {
+            failure = ExitError::after(Err(failure), ExitError::from(error).text().into());
         }
     }
     failure
+}
+
+/// Returns the partitions of the topics that are neither missing nor denied, and the errors of the others.
+pub(crate) fn find_topics(
+    admin: &GroupAdmin,
+    mut names: Vec<String>,
+) -> (BTreeMap<TopicPartition, PartitionLog>, Vec<Error>) {
+    let mut failures = Vec::new();
+    while !names.is_empty() {
+        let error = match admin.topics(&names) {
+            Ok(logs) => return (logs, failures),
+            Err(error) => error,
+        };
+        match &error {
+            Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. }
+                if names.contains(topic) =>
+            {
+                names.retain(|it| it != topic)
+            }
+            // Each further request could wait for the same timeout.
+            _ => names.clear(),
+        }
+        failures.push(error);
+    }
+    (BTreeMap::new(), failures)
 }

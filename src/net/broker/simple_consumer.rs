@@ -7,7 +7,7 @@ use std::{fmt, iter};
 
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::config::{IsolationLevel, OffsetsStorage};
-use crate::error::Error;
+use crate::error::{Error, ErrorCode};
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection_pool::{ConnectionPool, Tenure};
@@ -16,6 +16,7 @@ use crate::net::broker::fetch_session::{FetchSession, RequestedSizes};
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::protocol::group::describe_groups::DescribeGroupsRequest;
 use crate::protocol::group::list_groups::{ListGroupsRequest, ListedGroup};
 use crate::protocol::{
     ArrivingSet, FIRST_WITH_ONE_MESSAGE, FIRST_WITH_TOPIC_IDS, FetchRequest, FetchResponse,
@@ -314,6 +315,17 @@ impl SimpleConsumer {
                 .refused(ListGroupsRequest::API, code)),
             None => Ok(response.groups),
         }
+    }
+
+    /// Returns whether an ACL hides a group. Any broker checks that, and creates no topic for it.
+    pub(crate) fn denies_group(&self, group: &str) -> Result<bool, Error> {
+        let request = DescribeGroupsRequest {
+            groups: vec![group.to_owned()],
+            ..DescribeGroupsRequest::default()
+        };
+        let response = self.call(&request, DescribeGroupsRequest::VERSIONS)?;
+        let denial = Some(ErrorCode::GroupAuthorizationFailed);
+        Ok(response.groups.iter().any(|it| it.error == denial))
     }
 
     /// Stores offsets of a group, without checking which member owns the partitions.

@@ -3,6 +3,7 @@
 //! - `harness`: the clusters and members that the tests share
 //! - `connections`: how many connections and round trips a client needs
 //! - `cut_off_leaders`: old leaders that do not know of their successors
+//! - `group_admins`: denied, missing and unreachable groups, seen from outside
 //! - `idle_members`: members whose fetchers send long polls
 //! - `lost_connections`: connections that are closed, or dropped in silence
 //! - `refused_joins`: members that cannot join their group
@@ -11,6 +12,7 @@
 
 mod connections;
 mod cut_off_leaders;
+mod group_admins;
 mod harness;
 mod idle_members;
 mod lost_connections;

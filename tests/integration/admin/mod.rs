@@ -1,5 +1,6 @@
 //! The tools for operators: `kzc groups`, `kzc top`, `kzc topics` and metrics.
 
+mod bad_parts;
 mod groups;
 mod metrics;
 mod watching;

@@ -1,5 +1,6 @@
 //! The command lines of `groups`, `top` and `topics`.
 
+use std::mem;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use kafka_zk_consumer::quoting::shell_option;
 use kafka_zk_consumer::{ConsumerConfig, GroupAdmin, OffsetsStorage, TopicSelection};
 
+use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::consume_arguments::CommonArguments;
 use crate::cli::exit_error::ExitError;
 use crate::cli::settings::Settings;
@@ -273,14 +275,19 @@ impl GroupArguments {
     }
 
     /// Like [`resolve`](Self::resolve), but fails without a group.
-    pub(super) fn require(&self) -> Result<(ConsumerConfig, Vec<String>), ExitError> {
+    pub(super) fn require(
+        &self,
+        skipped: &mut SkippedGroups,
+    ) -> Result<(ConsumerConfig, Vec<String>), ExitError> {
         let (config, mut names) = self.resolve()?;
         if self.all_groups {
-            names = GroupAdmin::connect(&config)?.groups()?;
+            names = skipped.list(&GroupAdmin::connect(&config)?)?;
         }
-        Some((config, names))
-            .filter(|(_, names)| !names.is_empty())
-            .ok_or_else(|| ExitError::Usage("no group: pass GROUP or set group.id".into()))
+        if names.is_empty() {
+            let usage = ExitError::Usage("no group: pass GROUP or set group.id".into());
+            mem::take(skipped).after(&names, || Err(usage))?;
+        }
+        Ok((config, names))
     }
 
     /// Returns whether the command line names a group, and not only the file of `--config`.

@@ -9,17 +9,22 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 use crate::cli::status_line::print_status;
 
-/// Prints planned or applied changes. Fails with the first `error` of a row.
+/// Prints planned or applied changes. Fails with the first `error` of each group and topic.
 pub(super) fn print_changes(
     columns: &str,
     rows: &[JsonObject],
     execute: bool,
     format: Format,
 ) -> Result<(), ExitError> {
-    let error_of = |row: &JsonObject| row.get("error").as_str().map(printable);
-    if let Some(error) = rows.iter().find_map(error_of) {
+    let mut failed = Vec::from_iter(rows.iter().filter(|it| !it.get("error").is_null()));
+    failed.dedup_by_key(|it| (it.get("group"), it.get("topic")));
+    if !failed.is_empty() {
         print_table(&format!("{columns} result"), rows, format)?;
-        return Err(ExitError::Runtime(error));
+        return ExitError::all(failed.into_iter().map(|row| {
+            let group = encode_name(row.get("group").as_str().unwrap_or_default());
+            let error = printable(row.get("error").as_str().unwrap_or_default());
+            ExitError::Runtime(format!("group {group}: {error}"))
+        }));
     }
     print_table(columns, rows, format)?;
     if !execute {

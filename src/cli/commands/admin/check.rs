@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
 use kafka_zk_consumer::{
-    Error, GroupAdmin, GroupDescription, GroupMonitor, PartitionHealth, PartitionStatus,
+    GroupAdmin, GroupDescription, GroupMonitor, PartitionHealth, PartitionStatus,
 };
 
 use crate::cli::commands::admin::arguments::CheckArguments;
 use crate::cli::commands::admin::changes::{print_note, print_notes};
+use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::commands::admin::table::print_table;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -39,9 +40,12 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
     };
     loop {
         let may_wait = start.elapsed().as_secs() < arguments.wait.into();
-        match admin.describe_all(&names) {
-            // The first member of a new group may still be starting.
-            Err(Error::UnknownGroup { .. }) if may_wait => {}
+        let mut skipped = SkippedGroups::default();
+        match skipped.describe(&admin, &names) {
+            Ok(groups) if groups.is_empty() && !skipped.is_empty() && !skipped.is_transient => {
+                return skipped.after(&groups, || Ok(()));
+            }
+            Ok(_) if may_wait && skipped.is_transient => {}
             Err(error) if may_wait && error.is_retriable() => log::warn!("{}", error.chain()),
             groups => {
                 let mut groups = groups?;
@@ -55,7 +59,7 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
                     .flat_map(|(_, rows)| rows)
                     .all(|it| it.status != PartitionStatus::Unknown);
                 if (has_failed && !may_wait) || (!has_failed && is_certain) {
-                    return report(&groups, arguments);
+                    return skipped.after(&groups, || report(&groups, arguments));
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
 use kafka_zk_consumer::{
-    GroupAdmin, GroupCoordination, GroupDescription, GroupMember, GroupPartition, GroupType,
+    Error, GroupAdmin, GroupCoordination, GroupDescription, GroupMember, GroupPartition, GroupType,
     TopicPartition, TopicSelection,
 };
 
@@ -13,10 +13,13 @@ use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsComma
 use crate::cli::commands::admin::changes::{print_changes, print_note, print_notes, result};
 use crate::cli::commands::admin::check::check;
 use crate::cli::commands::admin::reset_offsets::reset_offsets;
+use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::commands::admin::table::{print_lines, print_table};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::offsets_file::{format_csv, format_znodes};
+use crate::cli::missing_topics::find_topics;
+use crate::cli::printable::printable;
 use crate::cli::standard_output::write;
 
 const LIST: &str = "group members partitions unowned lag last_commit";
@@ -31,8 +34,7 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             names: true,
             ..
         } => list_names(groups),
-        GroupsCommand::List { groups, format, .. } => {
-            let groups = describe(groups, &[])?;
+        GroupsCommand::List { groups, format, .. } => describe(groups, &[], |groups| {
             // Scripts count the columns of consumer groups.
             let is_usual = |it: &GroupDescription| {
                 matches!(
@@ -50,17 +52,16 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
                 &Vec::from_iter(groups.iter().map(summary)),
                 *format,
             )
-        }
+        }),
         GroupsCommand::Describe {
             groups,
             topic,
             offset_checker,
             members,
             format,
-        } => {
-            let groups = describe(groups, topic)?;
+        } => describe(groups, topic, |groups| {
             if *offset_checker {
-                return print_lines(as_offset_checker(&groups));
+                return print_lines(as_offset_checker(groups));
             }
             if *members {
                 let rows = Vec::from_iter(groups.iter().flat_map(member_rows));
@@ -68,8 +69,10 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             }
             let rows = groups.iter().flat_map(|it| rows(it, topic.is_empty()));
             print_table(DESCRIBE, &Vec::from_iter(rows), *format)
+        }),
+        GroupsCommand::ExportOffsets { groups, csv } => {
+            describe(groups, &[], |it| export(it, *csv))
         }
-        GroupsCommand::ExportOffsets { groups, csv } => export(&describe(groups, &[])?, *csv),
         GroupsCommand::ResetOffsets(arguments) => reset_offsets(arguments),
         GroupsCommand::Check(arguments) => check(arguments, ending),
         GroupsCommand::Delete {
@@ -82,31 +85,49 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
     }
 }
 
+/// Prints the groups that can be described, and then fails with the others.
 fn describe(
     arguments: &GroupArguments,
     topics: &[TopicSelection],
-) -> Result<Vec<GroupDescription>, ExitError> {
+    print: impl FnOnce(&[GroupDescription]) -> Result<(), ExitError>,
+) -> Result<(), ExitError> {
     let (config, names) = arguments.resolve()?;
-    let mut groups = GroupAdmin::connect(&config)?.describe_all(&names)?;
+    let (admin, mut skipped) = (GroupAdmin::connect(&config)?, SkippedGroups::default());
+    let mut groups = skipped.describe(&admin, &names)?;
+    let mut unseen = Vec::from_iter(topics.iter().map(|it| it.topic.clone()));
     for group in &mut groups {
+        unseen.retain(|topic| group.partitions.keys().all(|it| it.topic() != topic));
         group.select(topics);
         print_notes(&group.name, &group.notes());
     }
-    Ok(groups)
+    skipped.after(&groups, || {
+        print(&groups)?;
+        // A coordinator omits the offsets of a denied topic, as if there were none.
+        let failures = find_topics(&admin, unseen).1.into_iter();
+        ExitError::all(
+            failures
+                .filter(|it| matches!(it, Error::TopicDenied { .. }))
+                .map(ExitError::from),
+        )
+    })
 }
 
 fn list_names(arguments: &GroupArguments) -> Result<(), ExitError> {
     let (config, names) = arguments.resolve()?;
-    let admin = GroupAdmin::connect(&config)?;
-    if names.is_empty() {
-        return print_lines(admin.groups()?.iter().map(|it| encode_name(it)));
-    }
-    print_lines(
-        admin
-            .describe_all(&names)?
-            .iter()
-            .map(|it| encode_name(&it.name)),
-    )
+    let (admin, mut skipped) = (GroupAdmin::connect(&config)?, SkippedGroups::default());
+    let found = if names.is_empty() {
+        skipped.list(&admin)?
+    } else {
+        Vec::from_iter(
+            skipped
+                .describe(&admin, &names)?
+                .into_iter()
+                .map(|it| it.name),
+        )
+    };
+    skipped.after(&found, || {
+        print_lines(found.iter().map(|it| encode_name(it)))
+    })
 }
 
 fn summary(group: &GroupDescription) -> JsonObject {
@@ -218,13 +239,9 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
 }
 
 fn export(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError> {
-    if let Some(group) = groups.iter().find(|it| it.kafka_failure.is_some()) {
-        return Err(ExitError::Runtime(format!(
-            "cannot export {} without a response from its coordinator",
-            encode_name(&group.name)
-        )));
-    }
-    let offsets = groups.iter().flat_map(|group| {
+    // An offset in ZooKeeper may be older than the unknown one in Kafka.
+    let known = groups.iter().filter(|it| it.kafka_failure.is_none());
+    let offsets = known.flat_map(|group| {
         let partitions = group.partitions.iter();
         partitions.filter_map(|(name, it)| Some((group.name.as_str(), name, it.offset()?)))
     });
@@ -233,7 +250,17 @@ fn export(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError> {
     } else {
         format_znodes(offsets)?
     };
-    write(&text).map(drop)
+    write(&text)?;
+    ExitError::all(groups.iter().filter_map(|group| {
+        let lacks_topics =
+            group.group_type != GroupType::ZooKeeper && !group.denied_topics.is_empty();
+        let denial = lacks_topics.then_some("the brokers deny access to some of its topics");
+        let reason = printable(group.kafka_failure.as_deref().or(denial)?);
+        let name = encode_name(&group.name);
+        Some(ExitError::Runtime(format!(
+            "cannot export all offsets of {name}: {reason}"
+        )))
+    }))
 }
 
 fn delete(
@@ -242,18 +269,27 @@ fn delete(
     execute: bool,
     format: Format,
 ) -> Result<(), ExitError> {
-    let (config, names) = arguments.require()?;
+    let mut skipped = SkippedGroups::default();
+    let (config, names) = arguments.require(&mut skipped)?;
     let admin = GroupAdmin::connect(&config)?;
     let mut topics = BTreeSet::from_iter(topics.iter().map(|it| Some(it.as_str())));
     if topics.is_empty() {
         topics.insert(None);
     }
     let mut groups = Vec::new();
-    for group in admin.describe_all(&names)? {
-        groups.extend(topics.iter().map(|topic| (group.clone(), *topic)));
+    for group in skipped.describe(&admin, &names)? {
+        for topic in &topics {
+            match admin.check_delete(&group, *topic) {
+                Ok(()) => groups.push((group.clone(), *topic)),
+                Err(error) => skipped.add(&group.name, &error, ExitError::library(&error)),
+            }
+        }
+    }
+    skipped.advise(", and DELETE for this command");
+    if skipped.has_mistake {
+        groups.clear();
     }
     for &mut (ref mut group, topic) in &mut groups {
-        admin.check_delete(group, topic)?;
         group
             .partitions
             .retain(|it, _| topic.is_none_or(|topic| topic == it.topic()));
@@ -283,10 +319,8 @@ fn delete(
             .with("result", result(execute, error.is_some()))
             .with("error", error.map(|it| it.chain()))
     });
-    print_changes(
-        "group topic members offsets last_commit",
-        &Vec::from_iter(rows),
-        execute,
-        format,
-    )
+    let columns = "group topic members offsets last_commit";
+    skipped.after(&groups, || {
+        print_changes(columns, &Vec::from_iter(rows), execute, format)
+    })
 }

@@ -5,6 +5,7 @@
 //! - `groups`: `list`, `describe`, `export-offsets` and `delete`
 //! - `check`, `reset_offsets`, `top`, `topics`: the command of that name
 //! - `changes`: planned and applied changes, and notes
+//! - `skipped_groups`: the groups that fail while a command continues with the others
 //! - `table`, `live_table`: aligned columns or JSON, and a table that is redrawn
 
 mod action_flags;
@@ -14,6 +15,7 @@ mod check;
 mod groups;
 mod live_table;
 mod reset_offsets;
+mod skipped_groups;
 mod table;
 mod top;
 mod topics;

@@ -6,14 +6,34 @@ use kafka_zk_consumer::{Error, ErrorCode, GroupAdmin, ResetPlan, ResetTarget, To
 
 use crate::cli::commands::admin::arguments::ResetArguments;
 use crate::cli::commands::admin::changes::{print_changes, print_notes, result};
+use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::offsets_file::{OffsetsFile, format_csv};
 use crate::cli::standard_output::write;
 
 pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError> {
-    let (admin, plans) = plan(arguments)?;
+    let mut skipped = SkippedGroups::default();
+    let (admin, plans) = plan(arguments, &mut skipped)?;
+    let is_partial = !skipped.is_empty();
+    skipped.after(&plans, || {
+        apply(&admin, &plans, arguments)?;
+        if is_partial && arguments.execute && arguments.shift_by.is_some() {
+            return Err(ExitError::Runtime(
+                "repeat --shift-by only for the groups that were skipped:".into(),
+            ));
+        }
+        Ok(())
+    })
+}
+
+/// Prints the plans, and writes them with `--execute`.
+fn apply(
+    admin: &GroupAdmin,
+    plans: &[ResetPlan],
+    arguments: &ResetArguments,
+) -> Result<(), ExitError> {
     // Before the first write, because a name can be unfit for the format.
-    let export = arguments.export.then(|| export(&plans, arguments));
+    let export = arguments.export.then(|| export(plans, arguments));
     let export = export.transpose()?;
     let is_shift = arguments.execute && arguments.shift_by.is_some();
     let (mut rows, mut cure) = (Vec::new(), String::new());
@@ -21,10 +41,10 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
         print_notes(&plan.group, &plan.notes);
         let error = arguments
             .execute
-            .then(|| admin.reset(&plan))
+            .then(|| admin.reset(plan))
             .and_then(Result::err);
         if is_shift {
-            cure += &describe_writes(&plan, error.as_ref());
+            cure += &describe_writes(plan, error.as_ref());
         }
         for (name, change) in &plan.changes {
             let error = error.as_ref().and_then(|it| failure_of(name, it));
@@ -53,11 +73,14 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
     }
 }
 
-/// Connects, and returns the plan of each group.
-fn plan(arguments: &ResetArguments) -> Result<(GroupAdmin, Vec<ResetPlan>), ExitError> {
+/// Connects, and returns the plan of each group that is not `skipped`.
+fn plan(
+    arguments: &ResetArguments,
+    skipped: &mut SkippedGroups,
+) -> Result<(GroupAdmin, Vec<ResetPlan>), ExitError> {
     let (config, names) = match arguments.from_file {
         Some(_) => arguments.groups.resolve()?,
-        None => arguments.groups.require()?,
+        None => arguments.groups.require(skipped)?,
     };
     let file = arguments.from_file.as_deref().map(OffsetsFile::read);
     let file = file.transpose()?;
@@ -75,18 +98,33 @@ fn plan(arguments: &ResetArguments) -> Result<(GroupAdmin, Vec<ResetPlan>), Exit
         }
     }
     let admin = GroupAdmin::connect(&config)?;
-    let plans = admin.plan_resets(&targets, &arguments.topic, arguments.force);
-    let plans = plans.zip(&targets).map(|(plan, (group, _))| {
-        plan.map_err(|error| match &file {
-            Some(file) => file.locate(group, &error),
-            None if matches!(error, Error::UnknownGroup { .. }) => ExitError::Runtime(format!(
-                "{}\nto create the group, pass its offsets with --from-file, as lines of topic,partition,offset",
-                ExitError::library(&error).text()
-            )),
-            None => error.into(),
-        })
-    });
-    let plans = plans.collect::<Result<_, _>>()?;
+    let explain = |group: &str, error: &Error| match &file {
+        Some(file) => file.locate(group, error),
+        None if matches!(error, Error::UnknownGroup { .. }) => ExitError::Runtime(format!(
+            "{}\nto create the group, pass its offsets with --from-file, as lines of topic,partition,offset",
+            ExitError::library(error).text()
+        )),
+        None => ExitError::library(error),
+    };
+    let mut plans = Vec::new();
+    for (plan, (group, _)) in admin
+        .plan_resets(&targets, &arguments.topic, arguments.force)
+        .zip(&targets)
+    {
+        match plan {
+            Ok(plan) => plans.push(plan),
+            // Each further group would fail in the same way, possibly after a timeout.
+            Err(
+                error @ (Error::Metadata { .. }
+                | Error::ZooKeeper { .. }
+                | Error::UnsupportedVersion { .. }),
+            ) => return Err(error.into()),
+            Err(error) => skipped.add(group, &error, explain(group, &error)),
+        }
+    }
+    if skipped.has_mistake {
+        plans.clear();
+    }
     Ok((admin, plans))
 }
 

@@ -14,6 +14,7 @@ use kafka_zk_consumer::{
 
 use crate::cli::commands::admin::arguments::TopArguments;
 use crate::cli::commands::admin::live_table::LiveTable;
+use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::commands::admin::table::table;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -29,7 +30,7 @@ const NAMED: usize = 3;
 const ESSENTIAL_WIDTH: usize = 22;
 
 pub(crate) fn top(arguments: &TopArguments, ending: &Ending) -> Result<(), ExitError> {
-    let (config, names) = arguments.groups.require()?;
+    let (config, names) = arguments.groups.require(&mut SkippedGroups::default())?;
     let [name] = names.as_slice() else {
         return Err(ExitError::Usage("top shows only one GROUP".into()));
     };

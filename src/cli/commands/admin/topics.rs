@@ -1,21 +1,34 @@
 //! `kzc topics`: prints the brokers and the offset range of each partition.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_zk_consumer::GroupAdmin;
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
+use kafka_zk_consumer::{GroupAdmin, PartitionLog, TopicPartition};
 
 use crate::cli::commands::admin::arguments::TopicsArguments;
 use crate::cli::commands::admin::table::{print_lines, print_table};
 use crate::cli::exit_error::ExitError;
-use crate::cli::missing_topics::with_missing_topics;
+use crate::cli::missing_topics::find_topics;
 
 pub(crate) fn topics(arguments: &TopicsArguments) -> Result<(), ExitError> {
     let config = arguments.cluster.settings()?.config;
     let names = [&arguments.topics[..], &arguments.topic].concat();
-    let logs = GroupAdmin::connect(&config)?.topics(&names);
-    let logs = logs.map_err(|error| with_missing_topics(&error, &names, &config))?;
+    let admin = GroupAdmin::connect(&config)?;
+    if names.is_empty() {
+        return print(&admin.topics(&[])?, arguments);
+    }
+    let (logs, failures) = find_topics(&admin, names);
+    if !logs.is_empty() {
+        print(&logs, arguments)?;
+    }
+    ExitError::all(failures.into_iter().map(ExitError::from))
+}
+
+fn print(
+    logs: &BTreeMap<TopicPartition, PartitionLog>,
+    arguments: &TopicsArguments,
+) -> Result<(), ExitError> {
     if arguments.list {
         let names = BTreeSet::from_iter(logs.keys().map(|it| it.topic()));
         return print_lines(names.into_iter().map(encode_name));

@@ -43,6 +43,7 @@ impl ChannelHarness {
         let directory = Arc::new(ChannelDirectory { brokers, versions });
         let options = CoordinatorOptions {
             group: "g".into(),
+            right: "READ",
             client_id: "c".into(),
             address_map: BrokerAddressMap::default(),
             security: Security::default(),

@@ -1,0 +1,121 @@
+//! Commands for several groups or topics, of which some are denied, missing or unreachable.
+
+use kafka_zk_consumer::embedded::AccessRight::{
+    DescribeGroup, DescribeTopic, ReadGroup, ReadTopic,
+};
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+
+use crate::members::*;
+
+#[test]
+fn denied_groups_do_not_hide_the_others() {
+    let (cluster, kzc) = three_groups();
+    cluster.set_denied(DescribeGroup, "a", true);
+    cluster.set_denied(DescribeGroup, "c", true);
+    let line = "deny access to 2 groups: a, c; for each, grant DESCRIBE";
+    for command in ["list", "describe", "check"] {
+        assert_eq!(columns(&kzc.reports(command, 1, line), &[0]), ["b"]);
+    }
+    assert_eq!(
+        kzc.reports("export-offsets --csv", 1, line),
+        "b,orders,0,4\n"
+    );
+    assert_eq!(
+        kzc.reports("list --names b x", 1, "x does not exist"),
+        "b\n"
+    );
+}
+
+#[test]
+fn changes_skip_only_the_denied_group() {
+    let (cluster, kzc) = three_groups();
+    cluster.set_denied(DescribeGroup, "a", true);
+    let reset = "reset-offsets a b --all-topics --execute";
+    kzc.reports(
+        &format!("{reset} --to-offset 6"),
+        1,
+        "grant READ on the group",
+    );
+    kzc.reports(
+        &format!("{reset} --shift-by 1"),
+        1,
+        "repeat --shift-by only",
+    );
+    kzc.reports(
+        &format!("{reset} typo --to-latest"),
+        1,
+        "typo does not exist",
+    );
+    kzc.reports("delete a c --execute", 1, "DELETE");
+    cluster.set_denied(DescribeGroup, "a", false);
+    assert_eq!(kzc.offsets(""), ["4", "7"]);
+}
+
+#[test]
+fn a_denied_command_fails_with_its_right() {
+    let (cluster, kzc) = three_groups();
+    let (delete, reset) = (
+        "delete a --topic orders --execute",
+        "reset-offsets a --topic orders --to-latest --execute",
+    );
+    for (right, name, words, cure) in [
+        (ReadGroup, "a", "delete a --execute", "DELETE on the group"),
+        (ReadGroup, "a", delete, "DELETE on the group"),
+        (ReadGroup, "a", reset, "READ on the group"),
+        (ReadTopic, TOPIC, delete, "READ on the topic"),
+        (ReadTopic, TOPIC, reset, "READ on the topic"),
+        (DescribeTopic, TOPIC, delete, "READ on the topic"),
+        (
+            DescribeTopic,
+            TOPIC,
+            "describe a --topic orders",
+            "DESCRIBE",
+        ),
+    ] {
+        cluster.set_denied(right, name, true);
+        kzc.reports(words, 1, cure);
+        cluster.set_denied(right, name, false);
+    }
+    assert_eq!(kzc.offsets("a"), ["4"]);
+}
+
+#[test]
+fn bad_topics_do_not_hide_the_others() {
+    let (cluster, kzc) = three_groups();
+    cluster.set_denied(DescribeTopic, "secret", true);
+    let (table, stderr) = kzc.run("topics gone orders secret", "", 1);
+    assert_eq!(columns(&table, &[0, 6]), ["orders 9"]);
+    for part in ["no topic matches gone", "deny access to topic secret"] {
+        assert!(stderr.contains(part), "{stderr}");
+    }
+    let (_, stderr) = kzc.run("produce --topic secret", "a", 1);
+    assert!(stderr.contains("grant WRITE"), "{stderr}");
+}
+
+#[test]
+fn a_stopped_coordinator_hides_only_its_groups() {
+    let (cluster, mut kzc) = three_groups();
+    kzc.options += " --property offsets.commit.max.retries=1";
+    cluster.stop(1).unwrap();
+    let cause = "may be missing: no leader of __consumer_offsets/1";
+    assert_eq!(kzc.reports("list --names", 1, cause), "b\n");
+    let table = kzc.reports("describe a b", 1, "no coordinator for group a");
+    assert_eq!(columns(&table, &[0, 3]), ["b 4"]);
+}
+
+/// Broker 0 has the topic and the group `b`, and broker 1 the groups `a` and `c`.
+fn three_groups() -> (EmbeddedCluster, Operator) {
+    let cluster = quick_cluster()
+        .version(BrokerVersion::V4_4)
+        .brokers(2)
+        .start()
+        .unwrap();
+    cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
+    cluster
+        .create_assigned_topic("__consumer_offsets", &[vec![0], vec![1]])
+        .unwrap();
+    cluster.produce(TOPIC, 0, ["a"; 9]).unwrap();
+    let kzc = Operator::of_brokers(&cluster.servers());
+    kzc.import("a b c", "orders,0,4");
+    (cluster, kzc)
+}
