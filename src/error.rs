@@ -553,7 +553,7 @@ pub(crate) fn did_you_mean(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |name| format!("; did you mean {name}?"))
 }
 
-/// Adds the exact name if it differs from the one in a table, which is no valid argument.
+/// Adds the exact name if it differs from the one in a table, which another group can have.
 fn suggest_group(name: &str) -> String {
     let encoded = encode_name(name);
     let question = did_you_mean(Some(&encoded));

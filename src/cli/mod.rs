@@ -16,6 +16,7 @@
 //! - `value_parsers`: numbers, times, offsets and properties in options
 //! - `exit_error`, `ending`: why a run ends, with its exit status
 //! - `missing_topics`, `time_tip`: add further topics, and the form of a time, to errors
+//! - `listed_names`: accepts the names of groups as tables print them
 //! - `settings`, `start_position`: the configuration of `consume` and `perf`
 //! - `restart`: replaces the process if Kerberos needs other environment variables
 //! - `broker_wait`: retries the first connection to the brokers
@@ -43,6 +44,7 @@ mod held_lines;
 mod key_decoder;
 mod keyboard;
 mod limits;
+mod listed_names;
 mod message_progress;
 mod missing_topics;
 mod printable;

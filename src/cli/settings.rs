@@ -13,6 +13,7 @@ use kafka_zk_consumer::{
 use crate::cli::broker_wait::BrokerWait;
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::exit_error::ExitError;
+use crate::cli::listed_names::exact_names;
 use crate::cli::restart::build_or_restart;
 use crate::cli::value_parsers::OffsetArgument;
 
@@ -182,7 +183,15 @@ impl Settings {
             builder = builder.set("enable.auto.commit", "true");
         }
         let broker_wait = BrokerWait::of(&builder);
-        let config = build_or_restart(builder, arguments.config.as_deref())?;
+        let build = |builder| build_or_restart(builder, arguments.config.as_deref());
+        let mut config = build(builder.clone())?;
+        // The run itself waits for an unreachable cluster, and reports it.
+        if let Some(group) = &arguments.group
+            && let Ok([exact]) = exact_names(&config, vec![group.clone()]).as_deref()
+            && exact != group
+        {
+            config = build(builder.group_id(exact))?;
+        }
         Ok(Self {
             config,
             is_temporary,

@@ -361,6 +361,22 @@ fn odd_names_are_not_printed_as_other_groups() {
 }
 
 #[test]
+fn listed_names_are_valid_arguments() {
+    let cluster = brokers_with_orders();
+    cluster.produce(TOPIC, 0, ["a", "b"]).unwrap();
+    let kzc = Operator::of_brokers(&cluster.servers());
+    kzc.import("", "canary-5%,orders,0,0\na b,orders,0,0");
+    for name in kzc.groups("list --names").lines() {
+        kzc.import(name, "orders,0,1");
+        let consume = format!("consume --topic orders --exit-at-end --group {name}");
+        assert_eq!(kzc.run(&consume, "", 0).0, "b\n");
+        assert_eq!(kzc.offsets(name), ["2"]);
+        kzc.groups(&format!("delete {name} --execute"));
+    }
+    assert_eq!(kzc.groups("list --names"), "");
+}
+
+#[test]
 fn unknown_members_count_as_running() {
     let cluster = brokers_with_orders();
     let kzc = Operator::of_brokers(&cluster.servers());

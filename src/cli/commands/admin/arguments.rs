@@ -11,6 +11,7 @@ use kafka_zk_consumer::{ConsumerConfig, GroupAdmin, OffsetsStorage, TopicSelecti
 use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::consume_arguments::CommonArguments;
 use crate::cli::exit_error::ExitError;
+use crate::cli::listed_names::exact_names;
 use crate::cli::settings::Settings;
 use crate::cli::value_parsers::{duration_ago, property, reset_time, within};
 
@@ -265,7 +266,10 @@ impl GroupArguments {
     /// Returns the configuration and the sorted groups, which may be none.
     pub(super) fn resolve(&self) -> Result<(ConsumerConfig, Vec<String>), ExitError> {
         let settings = self.cluster.settings()?;
-        let mut names = [&self.positional[..], &self.group].concat();
+        let mut names = exact_names(
+            &settings.config,
+            [&self.positional[..], &self.group].concat(),
+        )?;
         if names.is_empty() && !settings.is_temporary && !self.all_groups {
             names.push(settings.config.group_id().to_owned());
         }
