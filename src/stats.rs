@@ -53,6 +53,7 @@ macro_rules! counters {
             /// Whether the [state](crate::ConnectorState) is `Consuming` or `Disconnected`, and no stream is blocked.
             ///
             /// A stream is blocked by `ack.max.pending` [abandoned](PartitionStats::abandoned) messages.
+            /// Also `false` while the brokers deny this member one of its topics.
             pub is_consuming: bool,
             /// Time of the last metadata request.
             pub last_metadata_try: Option<Instant>,

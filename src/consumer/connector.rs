@@ -522,7 +522,8 @@ impl ConsumerConnector {
         stats.is_consuming = matches!(
             self.state(),
             ConnectorState::Consuming { .. } | ConnectorState::Disconnected
-        ) && !queues.all().any(|it| it.in_flight().is_blocked());
+        ) && !self.core.delivery.has_denial()
+            && !queues.all().any(|it| it.in_flight().is_blocked());
         stats.remaining = self.core.delivery.job().and_then(|job| job.remaining());
         stats.last_metadata_try = self.core.metadata.last_try();
         stats.last_metadata_success = self.core.metadata.last_success();

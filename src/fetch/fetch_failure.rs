@@ -17,6 +17,8 @@ pub(crate) struct FetchFailure {
     pub(crate) reason: String,
     /// How long the partition must have failed before this is reported.
     pub(crate) report_delay: Duration,
+    /// Whether a right on the topic is missing.
+    pub(crate) is_denial: bool,
 }
 
 impl<T: Into<String>> From<T> for FetchFailure {
@@ -24,6 +26,7 @@ impl<T: Into<String>> From<T> for FetchFailure {
         Self {
             reason: reason.into(),
             report_delay: Duration::ZERO,
+            is_denial: false,
         }
     }
 }

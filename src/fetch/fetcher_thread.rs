@@ -230,6 +230,9 @@ impl Fetcher {
         let mut by_reason: BTreeMap<&str, Vec<TopicPartition>> = BTreeMap::new();
         for (info, failure) in &failed {
             let (of, reason) = (info.topic_partition(), failure.reason.as_str());
+            if failure.is_denial {
+                leaderless.record_denial(of);
+            }
             if leaderless.record_failure(of, reason, failure.report_delay) {
                 by_reason.entry(reason).or_default().push(of.clone());
             }

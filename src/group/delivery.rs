@@ -6,6 +6,7 @@
 //! there. A member commits at intervals, and before it releases a partition.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -58,6 +59,8 @@ pub(crate) struct Delivery {
     /// See [`StartingPositions::last_ids`].
     last_ids: Mutex<BTreeMap<String, TopicId>>,
     fetchers: Arc<dyn Fetchers>,
+    /// Whether an ACL hid a subscribed topic in the last rebalance. Only the leader of a group knows that.
+    pub(super) has_hidden_topic: AtomicBool,
     /// Empty until the application creates streams.
     queues: Mutex<Arc<StreamQueues>>,
     job: Mutex<Option<Arc<Job>>>,
@@ -192,6 +195,7 @@ impl Delivery {
             first_topics: OnceLock::new(),
             last_ids: Mutex::default(),
             fetchers,
+            has_hidden_topic: AtomicBool::new(false),
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
             job: Mutex::default(),
             drain: Drain::new(),
@@ -351,6 +355,11 @@ impl Delivery {
             return Err(Error::SessionExpired);
         }
         Ok(())
+    }
+
+    /// Returns whether the member waits for a right on one of its topics.
+    pub(crate) fn has_denial(&self) -> bool {
+        self.has_hidden_topic.load(Ordering::Relaxed) || self.fetchers.has_denial()
     }
 
     /// Stops the fetchers and drops queued messages, after `stop` was called for each partition.

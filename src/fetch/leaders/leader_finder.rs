@@ -92,6 +92,10 @@ impl LeaderFinder {
             let of = info.topic_partition();
             let Some(leader) = view.leader(of) else {
                 self.forget_if_deleted(info, &view);
+                let error = view.topic(of.topic()).and_then(|it| it.error);
+                if error == Some(ErrorCode::TopicAuthorizationFailed) {
+                    leaderless.record_denial(of);
+                }
                 let reason = why_leaderless(&self.context, &view, of);
                 if leaderless.record_failure(of, &reason, ELECTION_TIME) {
                     missing.entry(reason).or_default().push(of.clone());

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -239,8 +240,13 @@ impl BrokerMember {
         let Ok(existing) = self.partitions(&topics, &end) else {
             return;
         };
+        topics.retain(|it| is_missing(&existing, it));
+        let Ok(denied) = self.session.metadata.denied(&topics, &end.stop) else {
+            return;
+        };
+        topics.retain(|it| !denied.contains(it));
         for info in owned.infos() {
-            if is_missing(&existing, info.topic_partition().topic()) {
+            if topics.iter().any(|it| it == info.topic_partition().topic()) {
                 info.update(|state| state.commits.end_topic(Successor::Missing));
             }
         }
@@ -311,6 +317,12 @@ impl BrokerMember {
             let regex = regex.to_owned();
             found.push(Event::NoTopics { regex });
         }
+        let is_hidden = found
+            .iter()
+            .any(|it| matches!(it, Event::TopicDenied { .. }));
+        self.delivery
+            .has_hidden_topic
+            .store(is_hidden, Ordering::Relaxed);
         self.problems.update(found, &self.delivery.context);
     }
 }

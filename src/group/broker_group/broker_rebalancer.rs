@@ -116,7 +116,7 @@ impl BrokerRebalancer {
                             >= config.rebalance_backoff()
                         {
                             self.member.mark_deleted_topics();
-                            return Some("a topic was deleted");
+                            return Some("a topic was deleted or denied");
                         }
                     }
                     Ok(None) | Err(_) => deleted_since = None,

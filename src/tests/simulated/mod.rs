@@ -3,6 +3,7 @@
 //! - `harness`: the clusters and members that the tests share
 //! - `connections`: how many connections and round trips a client needs
 //! - `cut_off_leaders`: old leaders that do not know of their successors
+//! - `denied_members`: members that lack a right on a topic or on their group
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
 //! - `idle_members`: members whose fetchers send long polls
 //! - `lost_connections`: connections that are closed, or dropped in silence
@@ -12,6 +13,7 @@
 
 mod connections;
 mod cut_off_leaders;
+mod denied_members;
 mod group_admins;
 mod harness;
 mod idle_members;

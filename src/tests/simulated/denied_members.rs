@@ -1,0 +1,70 @@
+//! Members that lack a right on a topic or on their group.
+
+use super::harness::*;
+use crate::embedded::AccessRight::{DescribeGroup, DescribeTopic, ReadGroup, ReadTopic};
+
+#[test]
+fn a_denied_topic_shows_in_the_health_until_it_is_granted() {
+    for (right, is_denied_first) in [
+        (ReadTopic, true),
+        (ReadTopic, false),
+        (DescribeTopic, true),
+        (DescribeTopic, false),
+    ] {
+        simulate(move || {
+            let cluster = start(modern().topic("secret", 1, 1), 1);
+            cluster.set_denied(right, "secret", is_denied_first);
+            let connector = connect(config(&cluster));
+            let mut stream = connector.create_message_stream([TOPIC, "secret"]).unwrap();
+            sleep(seconds(5));
+            cluster.set_denied(right, "secret", true);
+            cluster.produce("secret", 0, ["s"]).unwrap();
+            sleep(seconds(60));
+            assert_eq!(take(&mut stream, 2), ["0", "1"]);
+            assert!(!connector.stats().is_consuming, "{right:?}");
+            let texts = Vec::from_iter(events(&connector).iter().map(Event::to_string));
+            let cures = texts
+                .iter()
+                .filter(|it| it.contains("topic secret") && it.contains("grant READ"));
+            assert!((1..=3).contains(&cures.count()), "{texts:#?}");
+            cluster.set_denied(right, "secret", false);
+            assert_eq!(take(&mut stream, 1), ["s"]);
+            sleep(seconds(1));
+            assert!(connector.stats().is_consuming, "{right:?}");
+        });
+    }
+}
+
+#[test]
+fn a_denied_group_fails_the_join_with_its_right() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        for right in [ReadGroup, DescribeGroup] {
+            cluster.set_denied(right, GROUP, true);
+            let refused = connect(config(&cluster)).create_message_stream(TOPIC);
+            let text = refused.unwrap_err().to_string();
+            assert!(text.contains("grant READ on the group"), "{text}");
+        }
+    });
+}
+
+#[test]
+fn a_member_that_loses_its_group_retries() {
+    for right in [ReadGroup, DescribeGroup] {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let (connector, mut stream) = join(config(&cluster));
+            cluster.set_denied(right, GROUP, true);
+            sleep(seconds(60));
+            assert!(!connector.stats().is_consuming);
+            let found = events(&connector);
+            let mut warnings = found.iter().filter(|it| it.level() <= log::Level::Warn);
+            assert!(
+                warnings.any(|it| it.to_string().contains("grant READ on the group")),
+                "{found:#?}"
+            );
+            cluster.set_denied(right, GROUP, false);
+            assert_eq!(take(&mut stream, 2), ["0", "1"]);
+        });
+    }
+}
