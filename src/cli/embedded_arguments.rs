@@ -59,8 +59,8 @@ pub(crate) struct DevClusterArguments {
 
     /// Kafka version of the brokers
     ///
-    /// One of 0.8.2, 0.9.0, 0.10.0, 0.10.2, 0.11.0, 1.1, 2.3, 4.4, or a release of one, such as 0.8.2.2. Version 4.4
-    /// has no ZooKeeper.
+    /// One of 0.8.2, 0.9.0, 0.10.0, 0.10.2, 0.11.0, 1.1, 2.3, 4.4, a release of one, such as 0.8.2.2, or a unique
+    /// beginning, such as 0.9. Version 4.4 has no ZooKeeper.
     #[arg(long, value_name = "VERSION", default_value = "0.8.2", value_parser = kafka_version)]
     #[cfg_attr(
         feature = "security",
@@ -140,20 +140,22 @@ impl FromStr for TopicArgument {
     }
 }
 
-/// Parses a supported version of Kafka, or a release of it, such as 0.8.2.2.
+/// Parses a supported version of Kafka, a release of it such as 0.8.2.2, or a unique beginning such as 0.9.
 pub(crate) fn kafka_version(text: &str) -> Result<BrokerVersion, String> {
     let known = BrokerVersion::VARIANTS;
-    let found = known.iter().find(|version| {
-        let rest = text.strip_prefix(&version.to_string());
-        rest.is_some_and(|rest| rest.is_empty() || is_last_number(rest))
-    });
-    found.copied().ok_or_else(|| {
-        let names: Vec<String> = known.iter().map(ToString::to_string).collect();
-        format!(
-            "the brokers do not emulate it; choose one of {}",
-            names.join(", ")
-        )
-    })
+    let found = Vec::from_iter(known.iter().copied().filter(|version| {
+        format!("{version}.").starts_with(&format!("{text}."))
+            || text
+                .strip_prefix(&version.to_string())
+                .is_some_and(is_last_number)
+    }));
+    let (reason, choices) = match found.as_slice() {
+        [version] => return Ok(*version),
+        [] => ("the brokers do not emulate it", known),
+        several => ("several versions begin with it", several),
+    };
+    let names = Vec::from_iter(choices.iter().map(ToString::to_string));
+    Err(format!("{reason}; choose one of {}", names.join(", ")))
 }
 
 fn is_last_number(text: &str) -> bool {
@@ -213,8 +215,8 @@ mod tests {
             assert_eq!(kafka_version(release), Ok(version));
         }
         for text in [
-            "", "0.9", "0.9.1", "0.10.1.1", "0.8.2.", "0.8.2.x", "0.8.22", "1.0.1", "2.3.1.1",
-            "2.4", "2.31",
+            "", "0.1", "0.9.", "0.9.1", "0.10.1.1", "0.8.2.", "0.8.2.x", "0.8.22", "1.0.1",
+            "2.3.1.1", "2.4", "2.31",
         ] {
             let error = kafka_version(text).unwrap_err();
             assert!(
@@ -223,6 +225,20 @@ mod tests {
                 "{text}: {error}"
             );
         }
+    }
+
+    #[test]
+    fn parses_a_beginning_that_only_one_version_has() {
+        for (text, version) in [
+            ("0.8", "0.8.2"),
+            ("0.9", "0.9.0"),
+            ("0.11", "0.11.0"),
+            ("4", "4.4"),
+        ] {
+            assert_eq!(kafka_version(text).unwrap().to_string(), version);
+        }
+        let error = "several versions begin with it; choose one of 0.10.0, 0.10.2";
+        assert_eq!(kafka_version("0.10").unwrap_err(), error);
     }
 
     #[test]
