@@ -50,7 +50,7 @@ pub enum BrokerVersion {
     V2_3,
     /// 4.4: coordinates groups, has no ZooKeeper, and rejects the oldest versions of requests (KIP-896).
     ///
-    /// - Members need JoinGroup 5. They survive a restart or move of the coordinator, but not of the whole cluster.
+    /// - Members survive a restart or move of the coordinator, but not of the whole cluster.
     /// - The shortest session is 1 second, and a group uses the leader's first strategy that all members support.
     /// - The brokers list, describe and delete groups, but report no hosts of members.
     /// - Followers serve Fetch 11, and topics have ids, except those from a data folder.
@@ -359,11 +359,9 @@ impl Behaviour {
             Api::OffsetForLeaderEpoch => [None, None, None, UpTo(3), Between(2, 3)],
             Api::ListGroups | Api::DescribeGroups => [None, None, None, None, UpTo(4)],
             Api::OffsetDelete | Api::ConsumerGroupDescribe => [None, None, None, None, UpTo(0)],
-            Api::DeleteGroups => [None, None, None, None, Between(1, 1)],
-            Api::JoinGroup => [None, None, None, None, Between(5, 5)],
-            Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup => {
-                [None, None, None, None, Between(3, 3)]
-            }
+            Api::DeleteGroups => [None, None, None, None, UpTo(1)],
+            Api::JoinGroup => [None, None, None, None, UpTo(5)],
+            Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup => [None, None, None, None, UpTo(3)],
         };
         let uncapped = match self.version {
             BrokerVersion::V0_8_2 => v0_8_2,

@@ -21,6 +21,8 @@ pub(crate) trait Request: Field + 'static {
     const KEY: i16;
     /// The supported versions.
     const VERSIONS: RangeInclusive<i16>;
+    /// The first version whose layout is known. Only embedded brokers use those below `VERSIONS`.
+    const FIRST_KNOWN: i16 = *Self::VERSIONS.start();
     /// The first version with compact lengths and tagged fields (KIP-482).
     const FIRST_FLEXIBLE: i16 = i16::MAX;
     /// The response to this request.
@@ -62,7 +64,7 @@ fn begin_reading<Q: Request, R: Read>(
 
 /// Selects the layout of `version`, and ends the header. The client id before it is never compact.
 fn begin_writing<Q: Request>(version: i16, frame: &mut Writer) -> Result<(), EncodeError> {
-    if !Q::VERSIONS.contains(&version) {
+    if !is_known::<Q>(version) {
         let api = Q::API;
         return Err(EncodeError::Version { api, version });
     }
@@ -71,10 +73,14 @@ fn begin_writing<Q: Request>(version: i16, frame: &mut Writer) -> Result<(), Enc
     Ok(())
 }
 
+fn is_known<Q: Request>(version: i16) -> bool {
+    (Q::FIRST_KNOWN..=*Q::VERSIONS.end()).contains(&version)
+}
+
 /// Fails for an unsupported version.
 pub(super) fn check_decoded<Q: Request>(version: i16) -> Result<(), DecodeError> {
     let api = Q::API;
-    if Q::VERSIONS.contains(&version) {
+    if is_known::<Q>(version) {
         Ok(())
     } else {
         Err(DecodeError::Version { api, version })

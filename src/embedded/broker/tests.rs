@@ -16,6 +16,7 @@ use crate::support::wait_until;
 
 mod harness;
 mod later_versions;
+mod other_clients;
 
 use harness::*;
 

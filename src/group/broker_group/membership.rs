@@ -244,6 +244,7 @@ impl Membership {
         }
         let request = LeaveGroupRequest {
             group: self.context.config.group_id().to_owned(),
+            member: String::new(),
             members: vec![LeavingMember {
                 member,
                 instance: None,

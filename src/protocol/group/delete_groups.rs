@@ -31,6 +31,7 @@ impl Request for DeleteGroupsRequest {
     const API: &'static str = "DeleteGroups";
     const KEY: i16 = 42;
     const VERSIONS: RangeInclusive<i16> = 1..=1;
+    const FIRST_KNOWN: i16 = 0;
     type Response = DeleteGroupsResponse;
 }
 

@@ -14,12 +14,12 @@ fields! {
         pub(crate) group: String,
         pub(crate) generation: i32,
         pub(crate) member: String,
-        pub(crate) instance: Option<String>,
+        pub(crate) instance: Option<String> where version >= 3,
     }
 
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct HeartbeatResponse {
-        pub(crate) throttle_time: Duration,
+        pub(crate) throttle_time: Duration where version >= 1,
         pub(crate) error: Option<ErrorCode>,
     }
 }
@@ -29,6 +29,7 @@ impl Request for HeartbeatRequest {
     const IS_PROMPT: bool = true;
     const KEY: i16 = 12;
     const VERSIONS: RangeInclusive<i16> = 3..=3;
+    const FIRST_KNOWN: i16 = 0;
     type Response = HeartbeatResponse;
 }
 

@@ -15,11 +15,11 @@ fields! {
     pub(crate) struct JoinGroupRequest {
         pub(crate) group: String,
         pub(crate) session_timeout: Duration,
-        pub(crate) rebalance_timeout: Duration,
+        pub(crate) rebalance_timeout: Duration where version >= 1,
         /// Empty in the first request.
         pub(crate) member: String,
         /// The id of a static member (KIP-345).
-        pub(crate) instance: Option<String>,
+        pub(crate) instance: Option<String> where version >= 5,
         pub(crate) protocol_type: String,
         /// In order of preference.
         pub(crate) protocols: Vec<GroupProtocol>,
@@ -34,7 +34,7 @@ fields! {
 
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct JoinGroupResponse {
-        pub(crate) throttle_time: Duration,
+        pub(crate) throttle_time: Duration where version >= 2,
         pub(crate) error: Option<ErrorCode>,
         pub(crate) generation: i32,
         pub(crate) protocol: String,
@@ -49,7 +49,7 @@ fields! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct JoinedMember {
         pub(crate) member: String,
-        pub(crate) instance: Option<String>,
+        pub(crate) instance: Option<String> where version >= 5,
         pub(crate) subscription: Bytes,
     }
 }
@@ -58,6 +58,7 @@ impl Request for JoinGroupRequest {
     const API: &'static str = "JoinGroup";
     const KEY: i16 = 11;
     const VERSIONS: RangeInclusive<i16> = 5..=5;
+    const FIRST_KNOWN: i16 = 0;
     type Response = JoinGroupResponse;
 }
 

@@ -12,7 +12,8 @@ fields! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct LeaveGroupRequest {
         pub(crate) group: String,
-        pub(crate) members: Vec<LeavingMember>,
+        pub(crate) member: String where version < 3,
+        pub(crate) members: Vec<LeavingMember> where version >= 3,
     }
 
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,9 +24,9 @@ fields! {
 
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct LeaveGroupResponse {
-        pub(crate) throttle_time: Duration,
+        pub(crate) throttle_time: Duration where version >= 1,
         pub(crate) error: Option<ErrorCode>,
-        pub(crate) members: Vec<LeftMember>,
+        pub(crate) members: Vec<LeftMember> where version >= 3,
     }
 
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,6 +42,7 @@ impl Request for LeaveGroupRequest {
     const IS_PROMPT: bool = true;
     const KEY: i16 = 13;
     const VERSIONS: RangeInclusive<i16> = 3..=3;
+    const FIRST_KNOWN: i16 = 0;
     type Response = LeaveGroupResponse;
 }
 

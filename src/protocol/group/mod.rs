@@ -1,4 +1,4 @@
-//! The requests of groups that a broker coordinates, in the versions of Kafka 2.4 and later.
+//! The requests of groups that a broker coordinates. Our members send the versions of Kafka 2.4 and later.
 //!
 //! ```text
 //!  JoinGroup (subscription) ---> SyncGroup (assignment) ---> Heartbeat ... ---> LeaveGroup

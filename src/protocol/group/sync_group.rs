@@ -16,7 +16,7 @@ fields! {
         pub(crate) group: String,
         pub(crate) generation: i32,
         pub(crate) member: String,
-        pub(crate) instance: Option<String>,
+        pub(crate) instance: Option<String> where version >= 3,
         /// Empty except in the request of the leader.
         pub(crate) assignments: Vec<MemberAssignment>,
     }
@@ -29,7 +29,7 @@ fields! {
 
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct SyncGroupResponse {
-        pub(crate) throttle_time: Duration,
+        pub(crate) throttle_time: Duration where version >= 1,
         pub(crate) error: Option<ErrorCode>,
         pub(crate) assignment: Bytes,
     }
@@ -39,6 +39,7 @@ impl Request for SyncGroupRequest {
     const API: &'static str = "SyncGroup";
     const KEY: i16 = 14;
     const VERSIONS: RangeInclusive<i16> = 3..=3;
+    const FIRST_KNOWN: i16 = 0;
     type Response = SyncGroupResponse;
 }
 

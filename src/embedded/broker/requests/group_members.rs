@@ -42,9 +42,17 @@ impl RequestHandler {
                 let id = Uuid::from_u64_pair(sync::random(), sync::random());
                 member = format!("{}-{id}", context.client_id);
                 group.reserve_id(member.clone(), now + request.session_timeout);
-                return Err(ErrorCode::MemberIdRequired);
+                // Older clients do not know this error (KIP-394).
+                if context.version >= 4 {
+                    return Err(ErrorCode::MemberIdRequired);
+                }
             }
-            group.join(request, delay, now)
+            let mut request = request.clone();
+            request.member.clone_from(&member);
+            if context.version == 0 {
+                request.rebalance_timeout = request.session_timeout;
+            }
+            group.join(&request, delay, now)
         });
         joined
             .and_then(|()| self.await_group(&request.group, context, |it| it.joined(&member)))
@@ -95,6 +103,9 @@ impl RequestHandler {
         context: &RequestContext<'_>,
     ) -> LeaveGroupResponse {
         let members = self.change_group(&request.group, context, |group, now| {
+            if context.version < 3 {
+                group.leave(&request.member, now)?;
+            }
             let members = request.members.iter().map(|it| LeftMember {
                 member: it.member.clone(),
                 instance: it.instance.clone(),
