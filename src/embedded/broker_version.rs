@@ -12,6 +12,7 @@ use crate::protocol::group::offset_delete::OffsetDeleteRequest;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
+use crate::protocol::init_producer_id::InitProducerIdRequest;
 #[cfg(feature = "security")]
 use crate::protocol::sasl::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use crate::protocol::{
@@ -51,6 +52,7 @@ pub enum BrokerVersion {
     /// 4.4: coordinates groups, has no ZooKeeper, and rejects the oldest versions of requests (KIP-896).
     ///
     /// - Members survive a restart or move of the coordinator, but not of the whole cluster.
+    /// - Idempotent producers get an id, but the logs do not drop a repeated batch.
     /// - The shortest session is 1 second, and a group uses the leader's first strategy that all members support.
     /// - The brokers list, describe and delete groups, but report no hosts of members.
     /// - Followers serve Fetch 11, and topics have ids, except those from a data folder.
@@ -318,6 +320,7 @@ impl Behaviour {
             #[cfg(feature = "security")]
             (SaslHandshakeRequest::KEY, Api::SaslHandshake),
             (ApiVersionsRequest::KEY, Api::ApiVersions),
+            (InitProducerIdRequest::KEY, Api::InitProducerId),
             (OffsetForLeaderEpochRequest::KEY, Api::OffsetForLeaderEpoch),
             #[cfg(feature = "security")]
             (SaslAuthenticateRequest::KEY, Api::SaslAuthenticate),
@@ -359,7 +362,7 @@ impl Behaviour {
             Api::OffsetForLeaderEpoch => [None, None, None, UpTo(3), Between(2, 3)],
             Api::ListGroups | Api::DescribeGroups => [None, None, None, None, UpTo(4)],
             Api::OffsetDelete | Api::ConsumerGroupDescribe => [None, None, None, None, UpTo(0)],
-            Api::DeleteGroups => [None, None, None, None, UpTo(1)],
+            Api::DeleteGroups | Api::InitProducerId => [None, None, None, None, UpTo(1)],
             Api::JoinGroup => [None, None, None, None, UpTo(5)],
             Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup => [None, None, None, None, UpTo(3)],
         };

@@ -54,6 +54,8 @@ pub enum Api {
     OffsetDelete,
     /// Returns the members of groups with `group.protocol=consumer`.
     ConsumerGroupDescribe,
+    /// Returns an id for an idempotent producer.
+    InitProducerId,
 }
 
 /// A fault of one response.

@@ -43,8 +43,8 @@
 // - `reader`, `writer`: the fields of a frame, with a check of each length
 // - `decode_error`, `encode_error`: the field that failed, and why
 // - `fetch`, `fetch_metadata`, `fetch_stream`: Fetch, its sessions, and its response while it arrives
-// - `api_versions`, `find_coordinator`, `list_offsets`, `metadata`, `offset_commit`, `offset_fetch`,
-//   `offset_for_leader_epoch`, `produce`: the request of that name and its response
+// - `api_versions`, `find_coordinator`, `init_producer_id`, `list_offsets`, `metadata`, `offset_commit`,
+//   `offset_fetch`, `offset_for_leader_epoch`, `produce`: the request of that name and its response
 // - `group`: the requests of groups that a broker coordinates
 // - `sasl`: the requests of a login
 // - `replica`: the kind of client that requests data
@@ -66,6 +66,8 @@ mod fetch;
 mod fetch_metadata;
 mod fetch_stream;
 mod find_coordinator;
+#[cfg(feature = "embedded")]
+pub(crate) mod init_producer_id;
 mod list_offsets;
 mod metadata;
 mod offset_commit;

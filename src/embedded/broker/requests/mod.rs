@@ -3,6 +3,7 @@
 //! - `request_handler`: decodes a request, calls the method of its API, and encodes the response
 //! - `authenticator`: handles the requests before a login
 //! - `produce`, `fetch`, `list_offsets`, `leader_epochs`: read and write the logs
+//! - `producer_ids`: gives ids to idempotent producers
 //! - `quota`: throttles `produce` and `fetch`
 //! - `fetch_sessions`: remembers the partitions of incremental fetch requests
 //! - `metadata`: describes topics, and creates missing ones
@@ -27,5 +28,6 @@ mod metadata;
 pub(crate) mod offset_expiry;
 pub(crate) mod offset_record;
 pub(crate) mod produce;
+mod producer_ids;
 mod quota;
 pub(crate) mod request_handler;

@@ -14,6 +14,7 @@ use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
 use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
+use crate::embedded::broker::requests::producer_ids::init_producer_id;
 use crate::embedded::broker_version::{Behaviour, Unreadable};
 use crate::embedded::faults::{Api, BrokerFaults, ResponseFault};
 use crate::error::ErrorCode;
@@ -25,6 +26,7 @@ use crate::protocol::group::offset_delete::OffsetDeleteRequest;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
+use crate::protocol::init_producer_id::InitProducerIdRequest;
 #[cfg(feature = "security")]
 use crate::protocol::sasl::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::protocol::{
@@ -151,6 +153,9 @@ impl RequestHandler {
             }
             OffsetDeleteRequest::KEY => {
                 self.respond(Api::OffsetDelete, request, Self::offset_delete)
+            }
+            InitProducerIdRequest::KEY => {
+                self.respond(Api::InitProducerId, request, init_producer_id)
             }
             ApiVersionsRequest::KEY => self.handle_api_versions(request),
             OffsetForLeaderEpochRequest::KEY => {

@@ -35,6 +35,20 @@ fn a_member_with_old_versions_joins_and_leaves() {
     }
 }
 
+#[test]
+fn only_producers_without_transactions_get_an_id() {
+    let cluster = start(BrokerVersion::V4_4);
+    let mut client = Client::of(&cluster, 0);
+    let ids = [0, 1].map(|version| {
+        let response = exchange(&mut client, 22, version, "ffff ffffffff");
+        assert_eq!((&response[..12], &response[28..]), ("000000000000", "0000"));
+        i64::from_str_radix(&response[12..28], 16).unwrap()
+    });
+    assert_ne!(ids[0], ids[1]);
+    let refused = exchange(&mut client, 22, 1, "000174 0000ea60");
+    assert_eq!(refused, "00000000002affffffffffffffff0000");
+}
+
 fn start(version: BrokerVersion) -> EmbeddedCluster {
     let builder = EmbeddedCluster::builder().version(version);
     builder.brokers(1).offsets_topic(1, 1).start().unwrap()
