@@ -188,6 +188,13 @@ impl EmbeddedCluster {
         self.shared.take_requests()
     }
 
+    /// Names the requests that the brokers have rejected as unsupported, such as `JoinGroup v5`.
+    ///
+    /// Keeps only the first 20 different ones.
+    pub fn unsupported_requests(&self) -> Vec<String> {
+        self.shared.unsupported_requests()
+    }
+
     /// Appends messages without keys, and returns the offset of the first.
     ///
     /// Waits until all replicas in sync have the messages. Their timestamp is the current time.

@@ -74,6 +74,18 @@ fn an_early_exit_fails_with_the_end_of_standard_error() {
 }
 
 #[test]
+fn a_modern_client_on_old_brokers_learns_the_version() {
+    // Sends the header of ApiVersions 3, and exits when the broker closes the connection.
+    let script = r#"bash -c 'exec 3<>/dev/tcp/127.0.0.1/${BROKERS##*:}
+        printf "\0\0\0\12\0\22\0\3\0\0\0\1\0\0" >&3; cat <&3'"#;
+    let note = "note: the embedded Kafka 0.8.2 does not serve ApiVersions v3\n";
+    assert_has(
+        &drill("read", script, 3),
+        &[note, "needs `--kafka-version 4.4`"],
+    );
+}
+
+#[test]
 fn a_command_that_cannot_start_has_status_1() {
     for command in [&["no-such-program"][..], &["sh", "-c", "no-such-program"]] {
         let (status, stdout, stderr) = kzc(&[&["drill", "--"], command].concat(), "");

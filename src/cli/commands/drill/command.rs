@@ -77,19 +77,29 @@ fn judge(
     };
     let seconds = began.elapsed().as_secs_f32();
     let has_passed = result.is_ok();
-    let text = match result {
-        Ok(()) => format!("passed in {seconds:.1} s: {}", run.history.summary()),
+    let is_mute = run.printed(1) == 0;
+    let notes = run.cluster.version_notes(is_mute);
+    let notes = Vec::from_iter(notes.iter().map(|note| format!("note: {note}")));
+    let lines = match result {
+        Ok(()) => {
+            let title = format!("passed in {seconds:.1} s: {}", run.history.summary());
+            [vec![title], notes].concat()
+        }
         Err(DrillEnd::Aborted(error)) => return Err(error),
         Err(DrillEnd::Failed(story)) => {
             let title = format!("FAILED after {seconds:.1} s");
-            let section = format!("see docs/tour.md#{}", script.section);
-            [vec![title, story, section], errors].concat().join("\n  ")
+            let section = if is_mute {
+                String::from("see docs/drills.md#the-contract")
+            } else {
+                format!("see docs/tour.md#{}", script.section)
+            };
+            [vec![title, story], notes, vec![section], errors].concat()
         }
     };
     Ok(DrillVerdict {
         has_passed,
-        is_mute: run.printed(1) == 0,
-        text,
+        is_mute,
+        text: lines.join("\n  "),
     })
 }
 

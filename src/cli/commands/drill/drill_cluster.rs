@@ -1,5 +1,6 @@
 //! The cluster of one drill, and the environment in which a program finds it.
 
+use std::collections::HashSet;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::Write;
@@ -9,7 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKeeperOptions};
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, EmbeddedZooKeeperOptions};
 use kafka_zk_consumer::protocol::{Codec, MessageSetBuilder, RequiredAcks};
 
 use crate::cli::commands::demo::message_set;
@@ -44,6 +45,9 @@ heartbeat.interval.ms=500
 
 pub(super) struct DrillCluster {
     pub(super) embedded: EmbeddedCluster,
+    /// The types of the requests that the brokers have served.
+    pub(super) served: HashSet<Api>,
+    version: BrokerVersion,
     /// `None` if the brokers coordinate the group.
     zookeeper: Option<String>,
     brokers: String,
@@ -72,6 +76,8 @@ impl DrillCluster {
             brokers: Vec::from_iter(embedded.bootstrap().iter().map(ToString::to_string)).join(","),
             // `$TMPDIR` can be relative, and the program can change its directory.
             properties: path::absolute(&file).unwrap_or(file),
+            served: HashSet::new(),
+            version,
             embedded,
         };
         let keys = match &cluster.zookeeper {
@@ -123,6 +129,40 @@ impl DrillCluster {
             self.embedded.produce_set(&log, &set, RequiredAcks::All)?;
         }
         Ok(())
+    }
+
+    /// Adds the latest requests to `served`.
+    pub(super) fn record_requests(&mut self) {
+        let requests = self.embedded.take_requests().into_iter();
+        self.served.extend(requests.map(|(api, _)| api));
+    }
+
+    /// Returns whether the program has contacted the brokers, but has not fetched.
+    pub(super) fn is_before_fetch(&self) -> bool {
+        let has_contact =
+            !self.served.is_empty() || !self.embedded.unsupported_requests().is_empty();
+        has_contact && !self.served.contains(&Api::Fetch)
+    }
+
+    /// Returns the notes for a client that may not fit the brokers. A mute one has printed no message.
+    pub(super) fn version_notes(&self, is_mute: bool) -> Vec<String> {
+        let (version, requests) = (
+            self.version,
+            self.embedded.unsupported_requests().join(", "),
+        );
+        let mut notes = Vec::new();
+        if !requests.is_empty() {
+            notes.push(format!(
+                "the embedded Kafka {version} does not serve {requests}"
+            ));
+        }
+        // A client can also give up after ApiVersions, or over a key in the property file.
+        if is_mute && self.zookeeper.is_some() && !self.served.contains(&Api::Fetch) {
+            notes.push(String::from(
+                "a client that does not use ZooKeeper needs `--kafka-version 4.4`",
+            ));
+        }
+        notes
     }
 
     /// Returns whether all partitions have a leader, and no longer wait for the victim.

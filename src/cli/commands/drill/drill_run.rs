@@ -117,6 +117,9 @@ impl<'a> DrillRun<'a> {
             return Ok(());
         }
         let advice = match copy {
+            1 if self.cluster.is_before_fetch() => {
+                "it has contacted the brokers, but fetched nothing"
+            }
             1 => "print each value in a line on standard output, and flush",
             _ => "it must take over partitions of copy 1",
         };
@@ -280,6 +283,7 @@ impl<'a> DrillRun<'a> {
     }
 
     fn check_rules(&mut self) -> Result<(), DrillEnd> {
+        self.cluster.record_requests();
         for commit in self.commits.take(&self.cluster.embedded)? {
             self.history.on_commit(commit);
         }

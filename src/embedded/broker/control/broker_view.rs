@@ -50,6 +50,10 @@ impl BrokerView {
         self.shared.log_request(api, client_id);
     }
 
+    pub(crate) fn log_unsupported(&self, request: &str) {
+        self.shared.log_unsupported(request);
+    }
+
     pub(crate) fn wake(&self) {
         self.shared.wake();
     }

@@ -1,6 +1,6 @@
 //! The state that all brokers of a cluster share.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
@@ -23,6 +23,8 @@ use crate::thread::StopSignal;
 const OFFSETS_SEGMENT_BYTES: usize = 100 << 20;
 
 const MAX_LOGGED_REQUESTS: usize = 10_000;
+
+const MAX_UNSUPPORTED_REQUESTS: usize = 20;
 
 /// Brokers, topics, and the logs of all replicas.
 #[derive(Debug)]
@@ -292,6 +294,7 @@ pub(crate) struct SharedState {
     state: Mutex<ClusterState>,
     changed: Condvar,
     requests: Mutex<VecDeque<(Api, String)>>,
+    unsupported: Mutex<BTreeSet<String>>,
 }
 
 impl SharedState {
@@ -300,6 +303,7 @@ impl SharedState {
             state: Mutex::new(ClusterState::new(settings)),
             changed: Condvar::new(),
             requests: Mutex::default(),
+            unsupported: Mutex::default(),
         }
     }
 
@@ -331,6 +335,17 @@ impl SharedState {
 
     pub(crate) fn take_requests(&self) -> Vec<(Api, String)> {
         self.requests.lock().drain(..).collect()
+    }
+
+    pub(crate) fn log_unsupported(&self, request: &str) {
+        let mut unsupported = self.unsupported.lock();
+        if unsupported.len() < MAX_UNSUPPORTED_REQUESTS {
+            unsupported.insert(request.to_owned());
+        }
+    }
+
+    pub(crate) fn unsupported_requests(&self) -> Vec<String> {
+        self.unsupported.lock().iter().cloned().collect()
     }
 
     /// Wakes all waiting threads, which then check their stop signals.

@@ -12,6 +12,7 @@ use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::broker_view::BrokerView;
 use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
+use crate::embedded::broker::requests::api_name::api_name;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
 use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
 use crate::embedded::broker::requests::producer_ids::init_producer_id;
@@ -30,7 +31,7 @@ use crate::protocol::init_producer_id::InitProducerIdRequest;
 #[cfg(feature = "security")]
 use crate::protocol::sasl::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::protocol::{
-    ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FindCoordinatorRequest,
+    ApiVersionsRequest, ApiVersionsResponse, DecodeError, FetchRequest, FindCoordinatorRequest,
     ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
     OffsetForLeaderEpochRequest, ProduceRequest, Reader, Request, RequestHeader, response_frame,
 };
@@ -162,7 +163,7 @@ impl RequestHandler {
                 let execute = Self::offset_for_leader_epoch;
                 self.respond(Api::OffsetForLeaderEpoch, request, execute)
             }
-            unknown => self.reject(&format!("unknown api key {unknown}")),
+            unknown => self.reject_unsupported(&api_name(unknown), &header),
         }
     }
 
@@ -220,7 +221,7 @@ impl RequestHandler {
         execute: impl FnOnce(&Self, &Q, &RequestContext<'_>) -> Q::Response,
     ) -> Reaction {
         let Some(version) = self.behaviour().layout(api, header.api_version) else {
-            return self.reject(&format!("{} v{}", Q::API, header.api_version));
+            return self.reject_unsupported(Q::API, header);
         };
         let decoded = Q::decode(version, body).and_then(|request| {
             body.skip_rest()?;
@@ -228,6 +229,12 @@ impl RequestHandler {
         });
         let request = match decoded {
             Ok(request) => request,
+            Err(DecodeError::Value { field, value }) => {
+                return self.reject_unsupported(&format!("{field} {value} in {}", Q::API), header);
+            }
+            Err(_) if version != header.api_version => {
+                return self.reject_unsupported(Q::API, header);
+            }
             Err(error) => return self.reject(&error),
         };
         log::debug!("broker {} handles {} v{version}", self.id, Q::API);
@@ -264,6 +271,12 @@ impl RequestHandler {
                 Reaction::Close
             }
         }
+    }
+
+    fn reject_unsupported(&self, name: &str, header: &RequestHeader) -> Reaction {
+        let request = format!("{name} v{}", header.api_version);
+        self.shared.log_unsupported(&request);
+        self.reject(&request)
     }
 
     /// Returns the reaction to an unknown or unreadable request.

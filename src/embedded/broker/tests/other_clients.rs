@@ -49,6 +49,22 @@ fn only_producers_without_transactions_get_an_id() {
     assert_eq!(refused, "00000000002affffffffffffffff0000");
 }
 
+#[test]
+fn the_cluster_names_each_unsupported_request_once() {
+    let cluster = start(BrokerVersion::V4_4);
+    for (key, version) in [(11, 9), (68, 1), (68, 1), (999, 0), (10, 1), (18, 3)] {
+        exchange(&mut Client::of(&cluster, 0), key, version, "000174 01");
+    }
+    // A high version of ApiVersions is a normal part of the negotiation.
+    let names = [
+        "API key 999 v0",
+        "ConsumerGroupHeartbeat v1",
+        "JoinGroup v9",
+        "key_type 1 in FindCoordinator v1",
+    ];
+    assert_eq!(cluster.unsupported_requests(), names);
+}
+
 fn start(version: BrokerVersion) -> EmbeddedCluster {
     let builder = EmbeddedCluster::builder().version(version);
     builder.brokers(1).offsets_topic(1, 1).start().unwrap()
