@@ -56,6 +56,7 @@ fn crash_fails_if_committed_lines_are_still_in_a_buffer() {
     let stdout = drill("crash", &script, 3);
     let parts = [", committed ", "and was killed; copy 2 began at ", " lost"];
     assert_has(&stdout, &parts);
+    assert_has(&stdout, &["buffered output is lost too"]);
 }
 
 #[test]

@@ -1,8 +1,9 @@
-//! The mistakes of labs 1 and 4. Each test runs itself under a drill, and is then the consumer.
+//! The mistakes of the labs. Each test runs itself under a drill, and is then the consumer.
 
 use std::collections::BTreeMap;
 use std::env;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::Duration;
 
 use kafka_zk_consumer::net::{BrokerAddress, SimpleConsumer, SimpleConsumerOptions};
@@ -26,6 +27,18 @@ fn one_thread_fails_slow_broker() {
         "slow-broker",
         &as_consumer("one_thread_fails_slow_broker"),
         "stalled",
+    );
+}
+
+#[test]
+fn counting_before_printing_fails_crash() {
+    if env::var_os(IS_CONSUMER).is_some() {
+        return count_and_print();
+    }
+    assert_fails(
+        "crash",
+        &as_consumer("counting_before_printing_fails_crash"),
+        "; 1 lost\n",
     );
 }
 
@@ -77,6 +90,19 @@ fn fetch_in_one_thread() {
                 }
             }
         }
+    }
+}
+
+/// Lets the periodic commit cover the message that it has yet to print.
+fn count_and_print() {
+    let config = ConsumerConfig::from_properties_file(env::var("CONSUMER_PROPERTIES").unwrap());
+    let connector = ConsumerConnector::connect(config.unwrap()).unwrap();
+    let stream = connector.create_message_stream(env::var("TOPIC").unwrap().as_str());
+    let (sender, lines) = mpsc::sync_channel::<String>(0);
+    thread::spawn(|| lines.into_iter().for_each(|line| println!("{line}")));
+    for message in stream.unwrap().flatten() {
+        let line = String::from_utf8_lossy(message.value().unwrap());
+        sender.send(line.into_owned()).unwrap();
     }
 }
 

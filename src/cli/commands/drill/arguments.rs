@@ -14,7 +14,8 @@ Examples:
 
 The program gets $ZOOKEEPER, $BROKERS, $TOPIC, $GROUP, and the path of a
 property file in $CONSUMER_PROPERTIES. When it has processed a message, it must
-print a line with the value, and flush. Other output is ignored.
+print a line with the value, and flush: buffered output counts as lost in a
+crash. Other output is ignored.
 
 The exit status is 3 if a drill fails, and 1 if the command cannot be started.";
 

@@ -78,7 +78,7 @@ fn judge(
     let seconds = began.elapsed().as_secs_f32();
     let has_passed = result.is_ok();
     let is_mute = run.printed(1) == 0;
-    let notes = run.cluster.version_notes(is_mute);
+    let notes = [run.cluster.version_notes(is_mute), run.notes].concat();
     let notes = Vec::from_iter(notes.iter().map(|note| format!("note: {note}")));
     let lines = match result {
         Ok(()) => {

@@ -166,6 +166,11 @@ impl DrillHistory {
         logs.all(|log| log.committed() >= Some(offset))
     }
 
+    /// Counts the commits, once for each of their partitions.
+    pub(super) fn commits(&self) -> u64 {
+        self.commits
+    }
+
     pub(super) fn highest_commit(&self) -> Option<usize> {
         let logs = self.partitions.iter();
         logs.filter_map(PartitionHistory::committed).max()

@@ -12,7 +12,7 @@ use crate::cli::commands::drill::arguments::DrillArguments;
 use crate::cli::commands::drill::commit_reader::CommitReader;
 use crate::cli::commands::drill::drill_cluster::DrillCluster;
 use crate::cli::commands::drill::drill_history::{DrillHistory, DrillRule};
-use crate::cli::commands::drill::program_copy::ProgramCopy;
+use crate::cli::commands::drill::program_copy::{ProgramCopy, ReadSpeed};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 
@@ -35,6 +35,10 @@ const TRICKLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Silence after which a wait writes anyway, because only a later message shows that the last ones were skipped.
 const SILENCE: Duration = Duration::from_secs(1);
+
+/// The drill cannot distinguish the two causes of a loss after a signal.
+const BUFFERED_OUTPUT: &str = "commit a message only after its line is written; \
+    buffered output is lost too, as with Node's console.log, which queues on a full pipe";
 
 /// The reason why a drill ends early.
 #[derive(Debug)]
@@ -60,6 +64,8 @@ pub(super) struct DrillRun<'a> {
     commits: CommitReader,
     pub(super) cluster: DrillCluster,
     pub(super) history: DrillHistory,
+    /// Advice for the report, with any verdict.
+    pub(super) notes: Vec<String>,
     /// Time limit without progress. A copy gets four times as much for its first message, because a JVM starts slowly.
     pub(super) patience: Duration,
     /// Whether waits write messages.
@@ -88,6 +94,7 @@ impl<'a> DrillRun<'a> {
             commits: CommitReader::new(&cluster.embedded)?,
             cluster,
             history: DrillHistory::new(rules),
+            notes: Vec::new(),
             patience,
             trickles: true,
             codec: None,
@@ -133,9 +140,13 @@ impl<'a> DrillRun<'a> {
         self.history.printed(&[copy], usize::MAX)
     }
 
-    pub(super) fn set_slow(&mut self, copy: usize, is_slow: bool) {
+    pub(super) fn copy(&self, copy: usize) -> Option<&ProgramCopy> {
+        self.copies.get(copy - 1)
+    }
+
+    pub(super) fn set_speed(&mut self, copy: usize, speed: ReadSpeed) {
         if let Some(copy) = self.copies.get_mut(copy - 1) {
-            copy.set_slow(is_slow);
+            copy.speed = speed;
         }
     }
 
@@ -143,15 +154,14 @@ impl<'a> DrillRun<'a> {
     pub(super) fn signal(&mut self, copy: usize, signal: Signal, words: &'static str) {
         self.history.on_fault(copy, words);
         self.may_exit = Some(copy);
-        if let Some(copy) = self.copies.get(copy - 1) {
+        if let Some(copy) = self.copy(copy) {
             copy.signal(signal);
         }
     }
 
     /// Returns whether a copy has ended, and all its lines are in the history.
     pub(super) fn has_ended(&self, copy: usize) -> bool {
-        let copy = self.copies.get(copy - 1);
-        copy.is_none_or(ProgramCopy::is_drained)
+        self.copy(copy).is_none_or(ProgramCopy::is_drained)
     }
 
     /// Runs until `is_done`, or returns `false` after `limit`. Fails if the program breaks a rule or exits.
@@ -195,7 +205,11 @@ impl<'a> DrillRun<'a> {
         let end = self.write(TRICKLE)?;
         self.reach(ALL_PARTITIONS, end, "")?;
         // A pool of threads can fill a gap a little later.
-        self.follow(end, self.patience / 5, |history| history.loss(end))
+        let result = self.follow(end, self.patience / 5, |history| history.loss(end));
+        if self.may_exit.is_some() && self.history.loss(end).is_some() {
+            self.notes.push(String::from(BUFFERED_OUTPUT));
+        }
+        result
     }
 
     /// Ends all copies, and checks their last lines and commits.
@@ -203,7 +217,7 @@ impl<'a> DrillRun<'a> {
         let grace = self.patience / 10;
         for (signal, limit) in [(Signal::TERM, grace), (Signal::KILL, EXIT_TIME)] {
             for copy in &mut self.copies {
-                copy.set_slow(false);
+                copy.speed = ReadSpeed::Full;
                 copy.signal(signal);
                 copy.signal(Signal::CONT);
             }

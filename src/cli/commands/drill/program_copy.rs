@@ -5,7 +5,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::io::ioctl_fionbio;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::{ioctl_fionbio, ioctl_fionread};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::cli::commands::drill::drill_message::DrillMessage;
@@ -26,6 +27,14 @@ const TAIL_COLUMNS: usize = 200;
 /// Kills its process group when its input ends, which happens even if `kzc` is killed.
 const GUARD: &str = "trap '' HUP INT TERM; read line; kill -s KILL 0";
 
+/// How fast the drill reads standard output. A full pipe makes the program block in its work.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ReadSpeed {
+    Full,
+    Slow,
+    Stopped,
+}
+
 /// The processes of one copy. Dropping it kills them.
 pub(super) struct ProgramCopy {
     /// The leader of the process group.
@@ -35,8 +44,8 @@ pub(super) struct ProgramCopy {
     /// The beginning of the incomplete line.
     line: Vec<u8>,
     errors: Vec<u8>,
-    /// The time of the next slow read. `None` reads at full speed.
-    slow_read: Option<Instant>,
+    pub(super) speed: ReadSpeed,
+    next_slow_read: Instant,
 }
 
 impl ProgramCopy {
@@ -48,7 +57,8 @@ impl ProgramCopy {
             guard: None,
             line: Vec::new(),
             errors: Vec::new(),
-            slow_read: None,
+            speed: ReadSpeed::Full,
+            next_slow_read: Instant::now(),
         };
         let guard = Command::new("/bin/sh")
             .args(["-c", GUARD])
@@ -74,9 +84,19 @@ impl ProgramCopy {
         }
     }
 
-    /// Reads the output slowly, or at full speed again. A slow pipe makes the program block in its work.
-    pub(super) fn set_slow(&mut self, is_slow: bool) {
-        self.slow_read = is_slow.then(Instant::now);
+    /// Returns the number of bytes in the pipe of standard output.
+    pub(super) fn unread(&self) -> u64 {
+        let pipe = self.program.stdout.as_ref();
+        pipe.and_then(|pipe| ioctl_fionread(pipe).ok()).unwrap_or(0)
+    }
+
+    /// Returns whether all processes have closed standard output, without reading it.
+    pub(super) fn has_closed_output(&self) -> bool {
+        self.program.stdout.as_ref().is_none_or(|pipe| {
+            let mut pipes = [PollFd::new(pipe, PollFlags::IN)];
+            poll(&mut pipes, Some(&Timespec::default())).is_ok()
+                && pipes.iter().all(|it| it.revents().contains(PollFlags::HUP))
+        })
     }
 
     /// Passes the messages in new complete lines to `printed`. Returns whether there was output. Does not block.
@@ -85,13 +105,13 @@ impl ProgramCopy {
         self.errors.extend(&errors);
         self.errors
             .drain(..self.errors.len().saturating_sub(TAIL_BYTES));
-        let size = match &mut self.slow_read {
-            None => PIECE,
-            Some(due) if Instant::now() < *due => return !errors.is_empty(),
-            Some(due) => {
-                *due = Instant::now() + SLOW_PAUSE;
+        let size = match self.speed {
+            ReadSpeed::Full => PIECE,
+            ReadSpeed::Slow if self.next_slow_read <= Instant::now() => {
+                self.next_slow_read = Instant::now() + SLOW_PAUSE;
                 SLOW_PIECE
             }
+            ReadSpeed::Slow | ReadSpeed::Stopped => return !errors.is_empty(),
         };
         let output = read_piece(&mut self.program.stdout, size);
         for part in output.split_inclusive(|byte| *byte == b'\n') {

@@ -1,6 +1,6 @@
 //! The steps and rules of each drill.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::ConnectionFault;
 use kafka_zk_consumer::protocol::Codec;
@@ -12,6 +12,7 @@ use crate::cli::commands::drill::drill_history::DrillRule::{
     self, CommitsAdvance, InOrder, Once, Resumes,
 };
 use crate::cli::commands::drill::drill_run::{ALL_PARTITIONS, DrillEnd, DrillRun, EXIT_TIME};
+use crate::cli::commands::drill::program_copy::{ProgramCopy, ReadSpeed};
 
 /// Messages for each partition in a batch.
 const BATCH: usize = 10;
@@ -21,6 +22,9 @@ const BACKLOG: usize = 5;
 
 /// Time for a commit that is due: four times `auto.commit.interval.ms`.
 const COMMIT_TIME: Duration = Duration::from_secs(2);
+
+/// Time for a commit of a client that keeps the usual default interval of 5 s.
+const DEFAULT_COMMIT_TIME: Duration = Duration::from_secs(6);
 
 type DrillSteps = fn(&mut DrillRun<'_>) -> Result<(), DrillEnd>;
 
@@ -90,12 +94,7 @@ fn leader(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
 fn crash(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     // Without a commit the drill continues, because the program can store its offsets elsewhere.
     run.wait(run.patience, |run| run.history.has_committed(1))?;
-    let start = run.history.written();
-    enter_backlog(run, 60)?;
-    // A commit within the backlog shows which offset the program stores.
-    run.wait(COMMIT_TIME / 2, |run| {
-        run.history.highest_commit() > Some(start)
-    })?;
+    block_until_commit(run)?;
     kill(run, 1, "was killed")?;
     run.start_copy()
 }
@@ -116,7 +115,10 @@ fn join(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
 }
 
 fn zombie(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
-    enter_backlog(run, 20)?;
+    let goal = run.printed(1) + 2 * BATCH;
+    write_backlog(run, ReadSpeed::Slow)?;
+    // A program with much other output does not reach the goal, but it is in the middle of its work too.
+    run.wait(run.patience / 3, |run| run.printed(1) >= goal)?;
     run.signal(1, Signal::STOP, "was stopped");
     run.start_copy()?;
     let end = run.write(BATCH)?;
@@ -125,7 +127,7 @@ fn zombie(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     run.signal(1, Signal::CONT, "was stopped beyond its session");
     // The slow pipe keeps copy 1 within the backlog, so each commit of its position goes back.
     run.wait(COMMIT_TIME, |run| run.has_ended(1))?;
-    run.set_slow(1, false);
+    run.set_speed(1, ReadSpeed::Full);
     // Copy 1 can also commit in its next rebalance. It need not join again, so a timeout is no failure.
     let has_settled = |run: &DrillRun<'_>| run.has_ended(1) || run.history.unshared().is_none();
     run.wait(run.patience, has_settled).map(drop)
@@ -145,22 +147,47 @@ fn rounds(
     Ok(())
 }
 
-/// Writes a backlog, and slowly reads `lines` of it, so that copy 1 has fetched more than it can print.
-fn enter_backlog(run: &mut DrillRun<'_>, lines: usize) -> Result<(), DrillEnd> {
-    run.set_slow(1, true);
-    let goal = run.printed(1) + lines;
-    for _ in 0..BACKLOG {
-        run.write(BATCH)?;
+/// Writes a backlog, so that copy 1 fetches more than it can print at `speed`.
+fn write_backlog(run: &mut DrillRun<'_>, speed: ReadSpeed) -> Result<(), DrillEnd> {
+    run.set_speed(1, speed);
+    (0..BACKLOG).try_for_each(|_| run.write(BATCH).map(drop))
+}
+
+/// Lets copy 1 fill its pipe, and waits for a commit after its last line, which shows the offset that it stores.
+fn block_until_commit(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    let (start, began) = (run.history.written(), Instant::now());
+    write_backlog(run, ReadSpeed::Stopped)?;
+    let unread = |run: &DrillRun<'_>| run.copy(1).map(ProgramCopy::unread);
+    loop {
+        let (bytes, commits) = (unread(run), run.history.commits());
+        let has_printed = |run: &DrillRun<'_>| unread(run) != bytes;
+        let has_committed = |run: &DrillRun<'_>| {
+            run.history.commits() > commits && run.history.highest_commit() > Some(start)
+        };
+        if began.elapsed() >= run.patience {
+            // A program that is too slow to fill the pipe is in the middle of a message at any commit.
+            return run.wait(DEFAULT_COMMIT_TIME, has_committed).map(drop);
+        }
+        if run.wait(DEFAULT_COMMIT_TIME, |run| {
+            has_printed(run) || has_committed(run)
+        })? {
+            // The commit can lack some partitions, or have begun before the last line.
+            run.wait(COMMIT_TIME / 2, has_printed)?;
+        }
+        if !has_printed(run) {
+            return Ok(());
+        }
     }
-    // A program with much other output does not reach the goal, but it is in the middle of its work too.
-    run.wait(run.patience / 3, |run| run.printed(1) >= goal)
-        .map(drop)
 }
 
 /// Kills a copy, and reads the lines that are still in its pipe. They count as processed.
 fn kill(run: &mut DrillRun<'_>, copy: usize, words: &'static str) -> Result<(), DrillEnd> {
     run.signal(copy, Signal::KILL, words);
-    run.set_slow(copy, false);
+    // Linux completes a blocked write if the pipe gets room before the killed process runs again.
+    run.wait(EXIT_TIME, |run| {
+        run.copy(copy).is_none_or(ProgramCopy::has_closed_output)
+    })?;
+    run.set_speed(copy, ReadSpeed::Full);
     run.wait(EXIT_TIME, |run| run.has_ended(copy)).map(drop)
 }
 
