@@ -6,12 +6,14 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use futures_lite::future::block_on;
 use kafka_zk_consumer::net::{BrokerAddress, SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{FetchRequest, OffsetCommitPartition, OffsetCommitRequest};
 use kafka_zk_consumer::{
     ConsumerConfig, ConsumerConnector, OffsetsStorage, RebalanceListener, TopicPartition,
 };
 use parking_lot::Mutex;
+use zookeeper_client::{Acls, Client, CreateMode};
 
 use super::programs::assert_fails;
 
@@ -21,7 +23,7 @@ const IS_CONSUMER: &str = "KZC_WRONG_CONSUMER";
 #[test]
 fn one_thread_fails_slow_broker() {
     if env::var_os(IS_CONSUMER).is_some() {
-        return fetch_in_one_thread();
+        return fetch_in_one_thread(|_| true);
     }
     assert_fails(
         "slow-broker",
@@ -39,6 +41,18 @@ fn counting_before_printing_fails_crash() {
         "crash",
         &as_consumer("counting_before_printing_fails_crash"),
         "; 1 lost\n",
+    );
+}
+
+#[test]
+fn a_group_without_owner_nodes_fails_join() {
+    if env::var_os(IS_CONSUMER).is_some() {
+        return share_without_owners();
+    }
+    assert_fails(
+        "join",
+        &as_consumer("a_group_without_owner_nodes_fails_join"),
+        "without the ephemeral owner node /consumers/drill/owners/orders/0",
     );
 }
 
@@ -66,8 +80,8 @@ fn as_consumer(test: &str) -> [String; 6] {
     ]
 }
 
-/// Fetches from each leader in turn.
-fn fetch_in_one_thread() {
+/// Fetches from each leader in turn, for the partitions that `is_mine` selects.
+fn fetch_in_one_thread(is_mine: impl Fn(i32) -> bool) {
     let topic = env::var("TOPIC").unwrap();
     let metadata = any_broker().topic_metadata(&[&topic]).unwrap();
     let mut partitions = Vec::new();
@@ -78,7 +92,8 @@ fn fetch_in_one_thread() {
         partitions.push((connect(leader.address.clone()), name, 0));
     }
     loop {
-        for (leader, name, fetched) in &mut partitions {
+        for (leader, name, fetched) in partitions.iter_mut().filter(|it| is_mine(it.1.partition()))
+        {
             let mut request = FetchRequest::default().fetch(name.clone(), *fetched, 1 << 20);
             (request.min_bytes, request.max_wait) = (1, Duration::from_millis(10));
             let response = leader.fetch(&request).unwrap();
@@ -104,6 +119,28 @@ fn count_and_print() {
         let line = String::from_utf8_lossy(message.value().unwrap());
         sender.send(line.into_owned()).unwrap();
     }
+}
+
+/// Registers and reads its range of the six partitions, but claims none.
+fn share_without_owners() {
+    struct Threads;
+    impl spawns_core::Spawn for Threads {
+        fn spawn(&self, task: spawns_core::Task) {
+            thread::spawn(|| block_on(Box::into_pin(task.future)));
+        }
+    }
+    let _spawner = spawns_core::enter(&Threads);
+    let connector = Client::connector().with_server_version(3, 4, 6);
+    let zk = block_on(connector.connect(&env::var("ZOOKEEPER").unwrap())).unwrap();
+    let (ids, id) = ("/consumers/drill/ids", zk.session_id().to_string());
+    let options = |mode: CreateMode| mode.with_acls(Acls::anyone_all());
+    block_on(zk.mkdir(ids, &options(CreateMode::Persistent))).unwrap();
+    block_on(zk.create(&format!("{ids}/{id}"), b"", &options(CreateMode::Ephemeral))).unwrap();
+    fetch_in_one_thread(|partition| {
+        let (mut members, _) = block_on(zk.get_children(ids)).unwrap();
+        members.sort();
+        members[usize::try_from(partition).unwrap() * members.len() / 6] == id
+    });
 }
 
 /// Is a correct member, except for its listener.

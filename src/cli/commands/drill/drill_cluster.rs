@@ -165,6 +165,27 @@ impl DrillCluster {
         notes
     }
 
+    /// Returns the paths of the ephemeral nodes, for each ZooKeeper session of the copies that has any.
+    pub(super) fn ephemerals(&self) -> Vec<Vec<String>> {
+        let sessions = self.embedded.zookeeper().sessions().into_iter();
+        let of_copies = sessions.filter(|it| it.timeout.is_some() && !it.ephemerals.is_empty());
+        of_copies.map(|it| it.ephemerals).collect()
+    }
+
+    /// Describes a partition without an owner node. `None` if the copies do not form a classic group.
+    pub(super) fn unowned(&self) -> Option<String> {
+        let (nodes, group) = (self.ephemerals().concat(), format!("/consumers/{GROUP}"));
+        nodes
+            .iter()
+            .find(|it| it.starts_with(&format!("{group}/ids/")))?;
+        let mut names = (0..PARTITIONS).map(|partition| format!("{TOPIC}/{partition}"));
+        let name = names.find(|name| !nodes.contains(&format!("{group}/owners/{name}")))?;
+        Some(format!(
+            "{name}: a copy reads it without the ephemeral owner node {group}/owners/{name}, \
+             so the next one can start before it has stopped and committed"
+        ))
+    }
+
     /// Returns whether all partitions have a leader, and no longer wait for the victim.
     pub(super) fn has_replaced_victim(&self) -> bool {
         let mut partitions = self.embedded.describe().partitions.into_iter();

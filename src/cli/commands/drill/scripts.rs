@@ -107,6 +107,12 @@ fn join(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     if let Some(story) = run.history.unshared() {
         return Err(DrillEnd::Failed(story));
     }
+    // The output cannot show a missing lock, because a correct member can also repeat messages in a rebalance.
+    if !run.wait(run.patience / 3, |run| run.cluster.unowned().is_none())?
+        && let Some(story) = run.cluster.unowned()
+    {
+        return Err(DrillEnd::Failed(story));
+    }
     run.write(BATCH)?;
     run.signal(2, Signal::TERM, "got SIGTERM");
     run.wait(EXIT_TIME, |run| run.has_ended(2))?;
