@@ -32,6 +32,7 @@ fn a_group_without_zookeeper_passes_with_its_commits() {
     let script = format!(r#"[ -z "$ZOOKEEPER" ] && {CONSUME} --print partition,offset,value"#);
     let stdout = drill("join --kafka-version 4.4", &script, 0);
     assert!(!stdout.contains(" 0 commits"), "{stdout}");
+    assert!(!stdout.contains("note: "), "{stdout}");
 }
 
 #[test]
@@ -64,6 +65,18 @@ fn join_fails_if_each_copy_has_its_own_group() {
     let script = r#""$0" consume --topic "$TOPIC" --from-beginning"#;
     let stdout = drill("join", script, 3);
     assert_has(&stdout, &["copies 1 and 2 both print its messages"]);
+}
+
+#[test]
+fn join_waits_for_the_session_of_a_copy_that_does_not_leave() {
+    // The shell turns SIGTERM into SIGKILL. The session is longer than the limit without progress.
+    let consume = format!("env --block-signal=TERM {CONSUME} --property session.timeout.ms=17000");
+    let script = format!("trap 'kill -9 $!' TERM; {consume} & wait");
+    let stdout = drill("join --kafka-version 4.4", &script, 0);
+    assert_has(
+        &stdout,
+        &["the end of its session", "close the consumer on SIGTERM"],
+    );
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::standard_output;
 
-/// Time limit without progress. It is longer than a session, and shorter than a socket timeout.
+/// Time limit without progress. It is between the session and the socket timeout of the property file.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]

@@ -66,7 +66,7 @@ pub(super) struct DrillRun<'a> {
     pub(super) history: DrillHistory,
     /// Advice for the report, with any verdict.
     pub(super) notes: Vec<String>,
-    /// Time limit without progress. A copy gets four times as much for its first message, because a JVM starts slowly.
+    /// Time limit without progress.
     pub(super) patience: Duration,
     /// Whether waits write messages.
     pub(super) trickles: bool,
@@ -114,12 +114,17 @@ impl<'a> DrillRun<'a> {
         Ok(offsets.end)
     }
 
+    /// Returns the time for a copy to start on its partitions. It covers a slow JVM, and a default session of 45 s.
+    pub(super) fn start_limit(&self) -> Duration {
+        self.patience * 4
+    }
+
     /// Starts the next copy, and waits for its first message.
     pub(super) fn start_copy(&mut self) -> Result<(), DrillEnd> {
         let copy = ProgramCopy::start(self.cluster.command(self.command));
         let copy = copy.map_err(|error| self.cannot_start(&error.to_string()))?;
         self.copies.push(copy);
-        let (copy, limit) = (self.copies.len(), self.patience * 4);
+        let (copy, limit) = (self.copies.len(), self.start_limit());
         if self.wait(limit, |run| run.printed(copy) > 0)? {
             return Ok(());
         }
@@ -128,6 +133,9 @@ impl<'a> DrillRun<'a> {
                 "it has contacted the brokers, but fetched nothing"
             }
             1 => "print each value in a line on standard output, and flush",
+            _ if self.may_exit.is_some() => {
+                "the session of copy 1 must expire sooner, and copy 2 must then take over its partitions"
+            }
             _ => "it must take over partitions of copy 1",
         };
         Err(DrillEnd::Failed(format!(

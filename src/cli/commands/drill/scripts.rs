@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::embedded::ConnectionFault;
+use kafka_zk_consumer::embedded::{Api, ConnectionFault};
 use kafka_zk_consumer::protocol::Codec;
 use rustix::process::Signal;
 
@@ -25,6 +25,9 @@ const COMMIT_TIME: Duration = Duration::from_secs(2);
 
 /// Time for a commit of a client that keeps the usual default interval of 5 s.
 const DEFAULT_COMMIT_TIME: Duration = Duration::from_secs(6);
+
+/// Time for a server to remove a member that has closed its consumer.
+const LEAVE_TIME: Duration = Duration::from_secs(1);
 
 type DrillSteps = fn(&mut DrillRun<'_>) -> Result<(), DrillEnd>;
 
@@ -114,10 +117,10 @@ fn join(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
         return Err(DrillEnd::Failed(story));
     }
     run.write(BATCH)?;
-    run.signal(2, Signal::TERM, "got SIGTERM");
-    run.wait(EXIT_TIME, |run| run.has_ended(2))?;
-    kill(run, 2, "got SIGTERM")?;
-    rounds(run, ALL_PARTITIONS, 1, " after copy 2 had left")
+    if !terminate(run)? {
+        await_session(run)?;
+    }
+    rounds(run, ALL_PARTITIONS, 1, " after copy 2 had ended")
 }
 
 fn zombie(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
@@ -184,6 +187,38 @@ fn block_until_commit(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
             return Ok(());
         }
     }
+}
+
+/// Ends copy 2 with SIGTERM, and returns `false` if its session remains in the group.
+fn terminate(run: &mut DrillRun<'_>) -> Result<bool, DrillEnd> {
+    let sessions = run.cluster.ephemerals().len();
+    run.cluster.served.remove(&Api::LeaveGroup);
+    run.signal(2, Signal::TERM, "got SIGTERM");
+    run.wait(EXIT_TIME, |run| run.has_ended(2))?;
+    kill(run, 2, "got SIGTERM")?;
+    // A client can exit before the server has handled its last request.
+    run.wait(LEAVE_TIME, |run| {
+        if run.cluster.served.contains(&Api::JoinGroup) {
+            run.cluster.served.contains(&Api::LeaveGroup)
+        } else {
+            sessions == 0 || run.cluster.ephemerals().len() < sessions
+        }
+    })
+}
+
+/// Waits until copy 1 prints all partitions, which it cannot before the session of copy 2 has expired.
+fn await_session(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    let (end, began) = (run.write(BATCH)?, Instant::now());
+    let has_taken_over = run.wait(run.start_limit(), |run| {
+        run.history.stall(ALL_PARTITIONS, end).is_none()
+    })?;
+    let seconds = (began.elapsed() + LEAVE_TIME).as_secs();
+    let result = if has_taken_over { "had" } else { "had not" };
+    run.notes.push(format!(
+        "copy 2 did not leave the group, so its partitions had to wait for the end of its session, \
+         and copy 1 {result} caught up after {seconds} s; close the consumer on SIGTERM, or shorten the session timeout"
+    ));
+    Ok(())
 }
 
 /// Kills a copy, and reads the lines that are still in its pipe. They count as processed.
