@@ -2,8 +2,8 @@
 # Installs the packages and jars for the tests on real servers. Verifies what is already installed.
 #
 # With --build, installs only the packages that a build with all features needs. With --lints, also shellcheck.
-# With --all-brokers, also installs musl and Kafka 0.10 to 4.0. Versions after 0.9 that Maven cannot fetch are
-# reported and listed in the file brokers-not-there beside the jars.
+# With --all-brokers, also installs musl, Python clients and Kafka 0.10 to 4.0. Versions after 0.9 that Maven cannot
+# fetch are reported and listed in the file brokers-not-there beside the jars.
 #
 # The jars are stored in $KZC_COMPONENTS, by default target/real-components.
 set -euo pipefail
@@ -66,6 +66,7 @@ main() {
 later_brokers() {
     promtool
     musl
+    python_clients
     # Kafka 0.10 and 0.11 need classes that Java 11 removed. ZooKeeper 3.4.14 of Kafka 2.3 cannot connect on Java 14
     # and later (ZOOKEEPER-3779).
     kafka 0.10.2.2 kafka_2.11 \
@@ -171,6 +172,19 @@ duckdb() {
         rm -r "$work"
     fi
     echo "duckdb: $target"
+}
+
+# Installs the versions of the table in docs/drills.md.
+python_clients() {
+    local target=$components/python-clients
+    if [ ! -d "$target" ]; then
+        debian_package "$(python3 -m pip --version 2>/dev/null)" python3-pip
+        work=$(mktemp -d "$components/unpacking.XXXXXX")
+        quietly python3 -m pip install --only-binary :all: --target "$work" \
+            aiokafka==0.15.0 confluent-kafka==2.16.2 kafka-python==3.0.13
+        mv "$work" "$target"
+    fi
+    echo "python-clients: $target"
 }
 
 # kafka VERSION ARTIFACT (SHA256 JAR)...: installs a Maven artifact and its dependencies.

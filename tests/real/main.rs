@@ -23,6 +23,7 @@ mod every_broker;
 mod jvm_members;
 mod manual_queries;
 mod moved_topics;
+mod python_clients;
 mod readme;
 mod security;
 mod servers;

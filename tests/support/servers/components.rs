@@ -28,6 +28,13 @@ impl Components {
         path
     }
 
+    /// The folder with Kafka clients for Python, for `PYTHONPATH`.
+    pub fn python_clients() -> PathBuf {
+        let path = root().join("python-clients");
+        assert_present(&path);
+        path
+    }
+
     /// The folder with the programs of the KDC, and libfaketime.
     pub fn kdc() -> PathBuf {
         let path = root().join("kdc");
