@@ -6,13 +6,18 @@ use std::fmt;
 use crate::cluster::topic_partition::TopicPartition;
 
 /// The id that a cluster gives each new topic, from Kafka 2.8 on (KIP-516). Never zero.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct TopicId([u8; 16]);
 
 impl TopicId {
     /// Returns `None` for zero, which means unknown.
     pub(crate) fn new(number: u128) -> Option<Self> {
         (number != 0).then_some(Self(number.to_be_bytes()))
+    }
+
+    /// Reads the 32 hexadecimal digits that `Display` writes.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        Self::new(u128::from_str_radix(text, 16).ok()?).filter(|_| text.len() == 32)
     }
 
     pub(crate) fn number(self) -> u128 {
@@ -59,10 +64,10 @@ impl LogOrigin {
         let value = |name| words().find_map(|word| word.strip_prefix(name));
         let ids = value("cluster=").zip(cluster);
         let is_local = ids.is_none_or(|(stored, ours)| stored == as_word(ours));
-        let topic_id = value("topic=").filter(|it| is_local && it.len() == 32);
+        let topic_id = value("topic=").filter(|_| is_local);
         Self {
             leader_epoch: leader_epoch.filter(|_| is_local),
-            topic_id: topic_id.and_then(|it| TopicId::new(u128::from_str_radix(it, 16).ok()?)),
+            topic_id: topic_id.and_then(TopicId::parse),
             partitions: value("partitions=")
                 .and_then(|it| it.parse().ok())
                 .filter(|it| *it > 0),

@@ -34,7 +34,7 @@ use crate::protocol::{
 /// | 0.11.0 | 2 | 0 to 3 | 0 to 5 | 0 to 2 | 0 to 2 | 0 to 3 | 0 to 3 | 0 |
 /// | 1.1 | 2 | 0 to 5 | 0 to 7 | 0 to 2 | 0 to 2 | 0 to 3 | 0 to 3 | 0 |
 /// | 2.3 | 2, with zstd | 0 to 7 | 0 to 11 | 0 to 2 | 0 to 2 | 0 to 6 | 0 to 5 | 0 to 3 |
-/// | 4.4 | 2, with zstd | 3 to 7 | 4 to 11 | 1 to 8 | 0 to 10 | 2 to 6 | 1 to 7 | 2 to 3 |
+/// | 4.4 | 2, with zstd | 3 to 7 | 4 to 13 | 1 to 8 | 0 to 10 | 2 to 6 | 1 to 7 | 2 to 3 |
 ///
 /// An unknown request closes the connection, except that 0.9.0 ignores it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -55,7 +55,7 @@ pub enum BrokerVersion {
     /// - Idempotent producers get an id, but the logs do not drop a repeated batch.
     /// - The shortest session is 1 second, and a group uses the leader's first strategy that all members support.
     /// - The brokers list, describe and delete groups, but report no hosts of members.
-    /// - Followers serve Fetch 11, and topics have ids, except those from a data folder.
+    /// - Followers serve Fetch 11 and later. A topic has an id, unless version 0.3.0 or earlier has stored it.
     V4_4,
     // New variants go last, because programs can cast a version to an integer.
     /// 0.10.0: like 0.10.2, but without limits of whole responses and offsets by message time.
@@ -350,7 +350,7 @@ impl Behaviour {
         use Versions::{AnyAs, Between, None, UpTo};
         let [v0_8_2, v0_9_0, v0_10_2, v2_3, v4_4] = match api {
             Api::Produce => [AnyAs(0), AnyAs(1), UpTo(2), UpTo(7), Between(3, 7)],
-            Api::Fetch => [AnyAs(0), AnyAs(1), UpTo(3), UpTo(11), Between(4, 11)],
+            Api::Fetch => [AnyAs(0), AnyAs(1), UpTo(3), UpTo(11), Between(4, 13)],
             Api::ListOffsets => [AnyAs(0), AnyAs(0), UpTo(1), UpTo(2), Between(1, 8)],
             Api::Metadata => [AnyAs(0), AnyAs(0), UpTo(2), UpTo(2), UpTo(10)],
             Api::OffsetCommit => [UpTo(1), UpTo(2), UpTo(2), UpTo(6), Between(2, 6)],
@@ -381,7 +381,9 @@ impl Behaviour {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::{FullCommitRequest, FullMetadataRequest, FullOffsetFetchRequest};
+    use crate::protocol::{
+        FullCommitRequest, FullFetchRequest, FullMetadataRequest, FullOffsetFetchRequest,
+    };
 
     #[test]
     fn later_versions_support_all_earlier_requests() {
@@ -409,7 +411,7 @@ mod tests {
     fn all_supported_versions_can_be_decoded() {
         let known = [
             ProduceRequest::VERSIONS,
-            FetchRequest::VERSIONS,
+            FullFetchRequest::VERSIONS,
             ListOffsetsRequest::VERSIONS,
             FullMetadataRequest::VERSIONS,
             FullCommitRequest::VERSIONS,

@@ -86,7 +86,7 @@ impl Fetcher {
         idle_pause: Option<Duration>,
         stop: &StopSignal,
     ) -> Pause {
-        let is_long = self.begin_long_poll(&mut request);
+        self.begin_long_poll(&mut request);
         log::trace!("{}", self.describe(&request));
         let mut sink = ResponseSink::new(&self.round, &self.context);
         let result = self
@@ -94,9 +94,6 @@ impl Fetcher {
             .fetch_into(&mut self.session, &request, &mut sink);
         let absence = result.as_ref().ok().copied();
         let response = sink.finish(absence);
-        if is_long {
-            self.end_long_poll(absence, response.took);
-        }
         match result {
             Ok(_) => self.report_recovered(),
             Err(error) => return self.release_all(&error, stop),
@@ -117,29 +114,23 @@ impl Fetcher {
         } else if response.has_data || has_failed {
             Pause::None
         } else {
+            // Any other response can have arrived early, while this process was suspended.
+            if idle_pause.is_none() && absence != Some(Absence::Throttled) {
+                let waited = response.took.min(request.max_wait);
+                self.round.lock().record_wait(waited);
+            }
             // An early empty response must not start a busy loop.
             let wait = request.max_wait.min(self.context.config().fetch_wait_max());
             Pause::Idle(idle_pause.unwrap_or(wait.saturating_sub(response.took)))
         }
     }
 
-    /// Makes `request` a long poll if all partitions have been idle for a while. Returns whether it is one.
-    fn begin_long_poll(&mut self, request: &mut FetchRequest) -> bool {
+    /// Makes `request` a long poll if all partitions have been idle for a while.
+    fn begin_long_poll(&mut self, request: &mut FetchRequest) {
         // Brokers that are too old for sessions may not end the wait when a partition gets another leader.
         let is_idle = self.session.is_incremental() && self.round.lock().is_idle();
-        if !self.long_polls.on_request(is_idle, sync::now()) {
-            return false;
-        }
-        request.max_wait = LONG_POLL;
-        true
-    }
-
-    fn end_long_poll(&self, absence: Option<Absence>, took: Duration) {
-        let mut round = self.round.lock();
-        // Any other response can have arrived early, while this process was suspended.
-        if absence == Some(Absence::Unchanged) && round.is_idle() {
-            let usual = self.context.config().fetch_wait_max();
-            round.record_long_poll(took.min(LONG_POLL).saturating_sub(usual));
+        if self.long_polls.on_request(is_idle, sync::now()) {
+            request.max_wait = LONG_POLL;
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::cluster::TopicId;
 use crate::partition::fetch_size::FetchSize;
 use crate::partition::state::{Next, PartitionState};
 use crate::partition::ticket::Ticket;
@@ -18,6 +19,7 @@ pub(crate) struct FetchNeeds {
     /// The wait that reads of tiered storage need.
     pub(crate) least_wait: Duration,
     pub(crate) leader_epoch: Option<i32>,
+    pub(crate) topic_id: Option<TopicId>,
 }
 
 impl FetchNeeds {
@@ -38,6 +40,7 @@ impl FetchNeeds {
                 .is_none_or(|end| end > ticket.offset),
             least_wait: state.gap.least_wait(ticket),
             leader_epoch: state.leaders.epoch(),
+            topic_id: state.identity.id(),
         })
     }
 }

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
-use crate::protocol::fetch::{FetchRequest, PartitionHeader};
-use crate::protocol::field::Field;
+use crate::protocol::fetch::PartitionHeader;
+use crate::protocol::field::{Field, read_topic};
 use crate::protocol::known_range::known_range;
 use crate::protocol::message_set::{Arrival, FRAMING, is_one_entry};
 use crate::protocol::reader::{Reader, THROTTLE_TIME};
-use crate::protocol::request::check_decoded;
 
 /// The first version whose responses may contain one message above all limits (KIP-74).
 pub(crate) const FIRST_WITH_ONE_MESSAGE: i16 = 3;
@@ -119,14 +118,12 @@ pub(crate) struct FetchResponseHeader {
 ///
 /// No message set may have more than `most` bytes, except one with a single message. After an error, the partitions
 /// that the sink has received are valid.
-pub(crate) fn read_fetch_response<R: Read>(
-    version: i16,
+pub(super) fn read_fields<R: Read>(
     most: usize,
     body: &mut Reader<R>,
     sink: &mut dyn FetchSink,
 ) -> Result<FetchResponseHeader, DecodeError> {
-    check_decoded::<FetchRequest>(version)?;
-    body.version = version;
+    let version = body.version;
     let mut header = FetchResponseHeader {
         throttle_time: None,
         error: None,
@@ -144,11 +141,13 @@ pub(crate) fn read_fetch_response<R: Read>(
         allows_one_message: version >= FIRST_WITH_ONE_MESSAGE,
     };
     for _ in 0..body.length("topics")? {
-        let topic = body.string("topic")?;
+        let topic = read_topic(body)?;
         for _ in 0..body.length("partitions")? {
             read_partition(&topic, &mut limit, body, sink)?;
         }
+        body.tags()?;
     }
+    body.tags()?;
     Ok(header)
 }
 
@@ -202,5 +201,5 @@ fn read_partition<R: Read>(
     }
     set.read(body, left)?;
     sink.partition(topic, partition, header, set);
-    Ok(())
+    body.tags()
 }

@@ -326,10 +326,18 @@ pub(super) fn write_groups<T>(
     body: &mut Writer,
     write: impl Fn(&T, &mut Writer) -> Result<(), EncodeError>,
 ) -> Result<(), EncodeError> {
-    let groups = || items.chunk_by(|left, right| of(left).topic() == of(right).topic());
+    let table = body.topics.clone();
+    let id = |item: &T| table.as_ref()?.id(of(item));
+    let is_same =
+        |left: &T, right: &T| of(left).topic() == of(right).topic() && id(left) == id(right);
+    let groups = || items.chunk_by(is_same);
     body.count("topics", groups().count())?;
     for group in groups() {
-        body.string("topic", group.first().map_or("", |item| of(item).topic()))?;
+        if table.is_some() {
+            group.first().and_then(id).write("topic_id", body)?;
+        } else {
+            body.string("topic", group.first().map_or("", |item| of(item).topic()))?;
+        }
         body.array("partitions", group, |body, item| {
             body.i32(of(item).partition());
             write(item, body)
@@ -346,7 +354,7 @@ pub(super) fn read_groups<R: Read, T>(
 ) -> Result<Option<Vec<T>>, DecodeError> {
     let mut items = Vec::new();
     let groups = body.array("topics", |body| {
-        let topic: Arc<str> = body.string("topic")?.into();
+        let topic = read_topic(body)?;
         for _ in 0..body.length("partitions")? {
             let partition = body.i32("partition")?;
             items.push(read(
@@ -357,4 +365,12 @@ pub(super) fn read_groups<R: Read, T>(
         body.tags()
     })?;
     Ok(groups.map(|_| items))
+}
+
+/// Reads the name or the id before the partitions of a topic, and returns the name.
+pub(super) fn read_topic<R: Read>(body: &mut Reader<R>) -> Result<Arc<str>, DecodeError> {
+    Ok(match body.topics.clone() {
+        Some(table) => table.name(Field::read("topic_id", body)?),
+        None => body.string("topic")?.into(),
+    })
 }

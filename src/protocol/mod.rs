@@ -43,6 +43,7 @@
 // - `reader`, `writer`: the fields of a frame, with a check of each length
 // - `decode_error`, `encode_error`: the field that failed, and why
 // - `fetch`, `fetch_metadata`, `fetch_stream`: Fetch, its sessions, and its response while it arrives
+// - `full_fetch`, `topic_table`: Fetch with topic ids, and their names
 // - `api_versions`, `find_coordinator`, `init_producer_id`, `list_offsets`, `metadata`, `offset_commit`,
 //   `offset_fetch`, `offset_for_leader_epoch`, `produce`: the request of that name and its response
 // - `group`: the requests of groups that a broker coordinates
@@ -56,6 +57,7 @@ mod decode_error;
 mod encode_error;
 mod known_range;
 mod reader;
+mod topic_table;
 mod writer;
 
 mod field;
@@ -66,6 +68,7 @@ mod fetch;
 mod fetch_metadata;
 mod fetch_stream;
 mod find_coordinator;
+mod full_fetch;
 #[cfg(feature = "embedded")]
 pub(crate) mod init_producer_id;
 mod list_offsets;
@@ -87,6 +90,7 @@ pub(crate) mod tests;
 pub(crate) use decode_error::DecodeError;
 pub(crate) use known_range::known_range;
 pub(crate) use reader::Reader;
+pub(crate) use topic_table::TopicTable;
 #[cfg(feature = "embedded")]
 pub(crate) use writer::Writer;
 
@@ -101,9 +105,12 @@ pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 pub use fetch::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition, PartitionHeader};
 pub use fetch_metadata::FetchMetadata;
 pub(crate) use fetch_stream::{
-    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchResponseHeader, FetchSink, read_fetch_response,
+    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchResponseHeader, FetchSink,
 };
 pub use find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+#[cfg(any(test, feature = "embedded"))]
+pub(crate) use full_fetch::FullFetchResponse;
+pub(crate) use full_fetch::{FETCH_BY_ID, FullFetchRequest, read_fetch_response};
 pub use list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, OffsetTime, PartitionOffsets,
 };

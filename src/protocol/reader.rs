@@ -2,11 +2,13 @@
 
 use std::io;
 use std::io::Read;
+use std::sync::Arc;
 use std::time::Duration;
 
 use byteorder::{BigEndian, ReadBytesExt};
 
 use crate::protocol::decode_error::DecodeError;
+use crate::protocol::topic_table::TopicTable;
 
 /// The size of an empty buffer before the first byte arrives.
 const LEAST_GROWTH: usize = 8 * 1024;
@@ -33,6 +35,8 @@ pub(crate) struct Reader<R> {
     pub(super) version: i16,
     /// Whether the version has compact lengths and tagged fields (KIP-482).
     pub(super) is_flexible: bool,
+    /// `None` unless the version groups partitions by topic id.
+    pub(super) topics: Option<Arc<TopicTable>>,
     /// The value of the field [`THROTTLE_TIME`]. Zero until it is read.
     throttle_time: Duration,
 }
@@ -52,6 +56,7 @@ impl<R: Read> Reader<R> {
             remaining,
             version: 0,
             is_flexible: false,
+            topics: None,
             throttle_time: Duration::ZERO,
         }
     }

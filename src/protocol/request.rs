@@ -53,7 +53,7 @@ pub(crate) trait Response: Field + 'static {
 }
 
 /// Selects the layout of `version`, and skips the tagged fields that end a flexible header.
-fn begin_reading<Q: Request, R: Read>(
+pub(super) fn begin_reading<Q: Request, R: Read>(
     version: i16,
     body: &mut Reader<R>,
 ) -> Result<(), DecodeError> {
@@ -78,7 +78,7 @@ fn is_known<Q: Request>(version: i16) -> bool {
 }
 
 /// Fails for an unsupported version.
-pub(super) fn check_decoded<Q: Request>(version: i16) -> Result<(), DecodeError> {
+fn check_decoded<Q: Request>(version: i16) -> Result<(), DecodeError> {
     let api = Q::API;
     if is_known::<Q>(version) {
         Ok(())

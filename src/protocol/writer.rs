@@ -1,11 +1,13 @@
 //! Writes the fields of a frame.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use byteorder::{BigEndian, ByteOrder, WriteBytesExt};
 
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::message_set::varint;
+use crate::protocol::topic_table::TopicTable;
 
 /// Writes the big-endian fields of one frame.
 pub(crate) struct Writer {
@@ -14,6 +16,8 @@ pub(crate) struct Writer {
     pub(super) version: i16,
     /// Whether the version has compact lengths and tagged fields (KIP-482).
     pub(super) is_flexible: bool,
+    /// `None` unless the version groups partitions by topic id.
+    pub(super) topics: Option<Arc<TopicTable>>,
 }
 
 impl Writer {
@@ -25,6 +29,7 @@ impl Writer {
             frame: buffer,
             version: 0,
             is_flexible: false,
+            topics: None,
         }
     }
 

@@ -56,8 +56,8 @@ struct Draft<'a> {
     starts: Wanted<LookupTicket>,
     unverified: Wanted<UnverifiedPosition>,
     needs_ids: bool,
-    /// `fetch.wait.max.ms`.
-    wait: Duration,
+    /// Whether a partition was not requested for so long that its topic can be another one.
+    has_paused: bool,
 }
 
 impl FetchRound {
@@ -84,7 +84,7 @@ impl FetchRound {
             starts: Vec::new(),
             unverified: Vec::new(),
             needs_ids: false,
-            wait: config.fetch_wait_max(),
+            has_paused: false,
         };
         self.number += 1;
         self.line_up(&mut draft);
@@ -98,9 +98,10 @@ impl FetchRound {
         };
         let now = draft.request.now;
         let fetch = draft.request.build(idle);
-        if fetch.is_some() && self.id_timer.on_request(now, draft.wait) {
-            draft.needs_ids |= self.slots.all_idle().any(|slot| slot.seen.has_id());
+        if fetch.is_some() && self.id_timer.on_request(now) {
+            draft.has_paused |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
+        draft.needs_ids |= draft.has_paused && !draft.session.checks_ids();
         let ids = draft.needs_ids.then(|| Lookup::Ids(self.positions()));
         let Some(lookup) = ids.or_else(|| Lookup::first_of(draft.starts, draft.unverified)) else {
             return fetch.map_or(Plan::Wait, |(request, pause)| Plan::Fetch(request, pause));
@@ -165,7 +166,8 @@ impl FetchRound {
             return false;
         };
         let (timer, now) = (&self.id_timer, draft.request.now);
-        draft.needs_ids |= timer.on_partition(&mut slot.seen, now, draft.wait);
+        draft.has_paused |= timer.on_partition(&mut slot.seen, now);
+        draft.session.identify(partition, needs.topic_id);
         if mem::take(&mut slot.is_new) {
             draft.session.restart_for(partition);
         }
@@ -235,9 +237,11 @@ impl FetchRound {
         self.id_timer.on_check(all, took, sync::now());
     }
 
-    /// Records that the broker has held the last request for this much longer than `fetch.wait.max.ms`.
-    pub(crate) fn record_long_poll(&mut self, longer: Duration) {
-        self.id_timer.on_long_poll(longer);
+    /// Records that the broker has held the last request for this `time`.
+    pub(crate) fn record_wait(&mut self, time: Duration) {
+        self.id_timer.on_wait(time);
+        self.slots
+            .for_each_requested(|slot| slot.seen.on_wait(time));
     }
 
     // During the response.

@@ -1,6 +1,7 @@
 //! Decides when a fetcher must check the ids of its topics.
 //!
-//! A fetch names no topic id. A topic that is deleted and created again between two requests causes no error.
+//! Before version 13, a fetch names no topic id. So a topic that is deleted and created again between two requests
+//! causes no error.
 
 use std::mem;
 use std::time::{Duration, Instant};
@@ -33,21 +34,21 @@ impl IdTimer {
         }
     }
 
-    /// Records a request. Returns whether idle partitions need a check first. `wait` is `fetch.wait.max.ms`.
-    pub(super) fn on_request(&mut self, now: Instant, wait: Duration) -> bool {
+    /// Records a request. Returns whether idle partitions need a check first.
+    pub(super) fn on_request(&mut self, now: Instant) -> bool {
         let last = mem::replace(&mut self.last_request, now);
-        self.is_too_long(now.duration_since(last), wait)
+        self.is_too_long(now.duration_since(last))
     }
 
-    /// Records that the last request has waited `longer` at the broker, where a deletion would have ended it.
-    pub(super) fn on_long_poll(&mut self, longer: Duration) {
-        self.last_request += longer;
+    /// Records that the last request has waited this `time` at the broker, where a deletion would have ended it.
+    pub(super) fn on_wait(&mut self, time: Duration) {
+        self.last_request += time;
     }
 
     /// Records that a request includes a partition. Returns whether that needs a check first.
-    pub(super) fn on_partition(&self, seen: &mut LastSeen, now: Instant, wait: Duration) -> bool {
+    pub(super) fn on_partition(&self, seen: &mut LastSeen, now: Instant) -> bool {
         let last = seen.replace(now);
-        last.is_some_and(|last| self.is_too_long(now.duration_since(last), wait))
+        last.is_some_and(|last| self.is_too_long(now.duration_since(last)))
     }
 
     /// Records that a partition has been idle until now.
@@ -66,8 +67,8 @@ impl IdTimer {
         all.for_each(|seen| _ = seen.replace(now));
     }
 
-    fn is_too_long(&self, pause: Duration, wait: Duration) -> bool {
-        pause > wait + UNSEEN.max(self.check_time * UNSEEN_PER_CHECK)
+    fn is_too_long(&self, pause: Duration) -> bool {
+        pause > UNSEEN.max(self.check_time * UNSEEN_PER_CHECK)
     }
 }
 
@@ -78,6 +79,11 @@ impl LastSeen {
 
     pub(super) fn has_id(&self) -> bool {
         self.0.is_some()
+    }
+
+    /// As [`IdTimer::on_wait`], for a partition of that request.
+    pub(super) fn on_wait(&mut self, time: Duration) {
+        self.0 = self.0.map(|it| it + time);
     }
 
     fn replace(&mut self, time: Instant) -> Option<Instant> {
@@ -95,12 +101,12 @@ mod tests {
     fn only_a_partition_with_an_id_needs_a_check_after_a_pause() {
         let start = Instant::now();
         let timer = IdTimer::new(start);
-        for (has_id, pause, is_due) in [(true, 300, false), (true, 301, true), (false, 301, false)]
+        for (has_id, pause, is_due) in [(true, 200, false), (true, 201, true), (false, 201, false)]
         {
             let mut seen = LastSeen::new(has_id, start);
             let now = start + Duration::from_millis(pause);
-            assert_eq!(timer.on_partition(&mut seen, now, WAIT), is_due);
-            assert!(!timer.on_partition(&mut seen, now + WAIT, WAIT));
+            assert_eq!(timer.on_partition(&mut seen, now), is_due);
+            assert!(!timer.on_partition(&mut seen, now + WAIT));
         }
     }
 
@@ -108,19 +114,19 @@ mod tests {
     fn requests_count_for_an_idle_partition() {
         let start = Instant::now();
         let (mut timer, mut seen) = (IdTimer::new(start), LastSeen::new(true, start));
-        assert!((1..10).all(|round| !timer.on_request(start + WAIT * round, WAIT)));
+        assert!((1..10).all(|round| !timer.on_request(start + WAIT * round)));
         timer.on_idle_end(&mut seen);
-        assert!(!timer.on_partition(&mut seen, start + WAIT * 10, WAIT));
-        assert!(timer.on_request(start + WAIT * 13, WAIT));
+        assert!(!timer.on_partition(&mut seen, start + WAIT * 10));
+        assert!(timer.on_request(start + WAIT * 13));
     }
 
     #[test]
-    fn only_the_wait_of_a_long_poll_is_no_pause() {
+    fn only_the_wait_at_the_broker_is_no_pause() {
         let start = Instant::now();
-        for (pause, is_due) in [(11, false), (12, true)] {
+        for (pause, is_due) in [(10, false), (11, true)] {
             let mut timer = IdTimer::new(start);
-            timer.on_long_poll(8 * WAIT);
-            assert_eq!(timer.on_request(start + pause * WAIT, WAIT), is_due);
+            timer.on_wait(8 * WAIT);
+            assert_eq!(timer.on_request(start + pause * WAIT), is_due);
         }
     }
 
@@ -131,7 +137,7 @@ mod tests {
             let mut timer = IdTimer::new(start);
             timer.on_check(std::iter::empty(), Duration::from_secs(5), start);
             let now = start + Duration::from_secs(pause);
-            assert_eq!(timer.on_request(now, WAIT), is_due);
+            assert_eq!(timer.on_request(now), is_due);
         }
     }
 }

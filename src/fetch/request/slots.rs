@@ -116,6 +116,16 @@ impl Slots {
         }
     }
 
+    /// Visits the partitions of the last request, except for idle and failed ones.
+    pub(super) fn for_each_requested(&mut self, visit: impl Fn(&mut Slot)) {
+        for partition in &self.due {
+            let slot = self.slots.get_mut(partition);
+            if let Some(slot) = slot.filter(|it| it.place.result().is_some()) {
+                visit(slot);
+            }
+        }
+    }
+
     /// Returns the due partitions. The caller must move or remove each one.
     pub(super) fn take_due(&mut self) -> IndexSet<TopicPartition> {
         mem::take(&mut self.due)

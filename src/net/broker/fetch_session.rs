@@ -1,14 +1,19 @@
 //! Incremental fetch sessions (KIP-227).
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
+use std::mem;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use indexmap::{IndexMap, IndexSet};
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicId, TopicPartition};
 use crate::error::ErrorCode;
-use crate::protocol::{FetchMetadata, FetchPartition, FetchRequest, FetchResponseHeader, Request};
+use crate::protocol::{
+    FETCH_BY_ID, FetchMetadata, FetchPartition, FetchRequest, FetchResponseHeader,
+    FullFetchRequest, Request,
+};
 
 /// The first version of Fetch with sessions.
 const FIRST_VERSION: i16 = 7;
@@ -32,8 +37,12 @@ pub(crate) struct FetchSession {
     kept_sizes: RequestedSizes,
     /// The partitions that the last request wanted, and those kept or released since. No other one can have changed.
     unsettled: IndexSet<TopicPartition>,
-    /// The last request.
-    request: FetchRequest,
+    /// The last request, and the topic ids of all partitions so far.
+    request: FullFetchRequest,
+    /// The partitions without a topic id. A request has ids for all its partitions or for none.
+    without_id: HashSet<TopicPartition>,
+    /// Whether the last request had topic ids.
+    is_by_id: bool,
     /// Counts the requests, to find partitions that are no longer wanted.
     round: u64,
     /// The connection on which the session started.
@@ -56,7 +65,9 @@ impl FetchSession {
             kept: IndexMap::new(),
             kept_sizes: RequestedSizes::default(),
             unsettled: IndexSet::new(),
-            request: FetchRequest::default(),
+            request: FullFetchRequest::default(),
+            without_id: HashSet::new(),
+            is_by_id: false,
             round: 0,
             connection: 0,
             versions: FetchRequest::VERSIONS,
@@ -89,7 +100,39 @@ impl FetchSession {
         self.kept_sizes.with(wanted)
     }
 
-    /// The versions of Fetch to use.
+    /// Sets the topic id with which the next requests name a partition. Call it for all partitions or for none.
+    pub(crate) fn identify(&mut self, of: &TopicPartition, id: Option<TopicId>) {
+        match id {
+            Some(_) if self.request.topics.id(of) == id => {}
+            Some(id) if Arc::make_mut(&mut self.request.topics).insert(of, id) => {
+                self.without_id.remove(of);
+                // The broker would keep the partition under its old id, too.
+                self.restart_for(of);
+            }
+            _ => _ = self.without_id.insert(of.clone()),
+        }
+    }
+
+    /// Whether the next request can have topic ids, if the broker supports them.
+    pub(super) fn allows_ids(&self) -> bool {
+        self.without_id.is_empty()
+            && !self.request.topics.is_empty()
+            && self.versions != FROM_LEADERS
+    }
+
+    /// Whether the broker will reject the next request for a topic that was created again.
+    pub(crate) fn checks_ids(&self) -> bool {
+        self.is_by_id && self.allows_ids()
+    }
+
+    /// Starts a new session if `version` changes between names and ids, which one session cannot mix.
+    pub(super) fn use_version(&mut self, version: i16) {
+        if mem::replace(&mut self.is_by_id, version >= FETCH_BY_ID) != self.is_by_id {
+            self.restart();
+        }
+    }
+
+    /// The versions of Fetch to use with the names of topics.
     pub(super) fn versions(&self) -> RangeInclusive<i16> {
         self.versions.clone()
     }
@@ -115,10 +158,13 @@ impl FetchSession {
     /// watermark.
     pub(crate) fn restart_for(&mut self, topic_partition: &TopicPartition) {
         if self.is_incremental() && self.sent.contains_key(topic_partition) {
-            self.next = FetchMetadata::Full {
-                closing: self.next.session_id(),
-            };
+            self.restart();
         }
+    }
+
+    fn restart(&mut self) {
+        let closing = self.next.session_id();
+        self.next = FetchMetadata::Full { closing };
     }
 
     /// Whether the next request and its response contain only changes.
@@ -127,8 +173,8 @@ impl FetchSession {
     }
 
     /// Returns the request to send in `version`. Ignores the session fields of `wanted`.
-    pub(crate) fn request(&mut self, version: i16, wanted: &FetchRequest) -> &FetchRequest {
-        let request = &mut self.request;
+    pub(crate) fn request(&mut self, version: i16, wanted: &FetchRequest) -> &FullFetchRequest {
+        let request = &mut self.request.basic;
         request.replica = wanted.replica;
         request.max_wait = wanted.max_wait;
         request.min_bytes = wanted.min_bytes;
@@ -160,13 +206,13 @@ impl FetchSession {
         let kept = self.unsettled.iter().filter_map(|of| self.kept.get(of));
         for partition in wanted.iter().chain(kept) {
             if update(&mut self.sent, partition, self.round) {
-                self.request.partitions.push(partition.clone());
+                self.request.basic.partitions.push(partition.clone());
             }
         }
         for of in &self.unsettled {
             if self.sent.get(of).is_some_and(|it| it.round != self.round) {
                 self.sent.remove(of);
-                self.request.forgotten.push(of.clone());
+                self.request.basic.forgotten.push(of.clone());
             }
         }
     }
@@ -176,14 +222,17 @@ impl FetchSession {
         let sent = self.next;
         self.next = match (response.error, response.session_id) {
             (None, Some(session_id)) => next_metadata(sent, session_id),
-            (Some(ErrorCode::InvalidFetchSessionEpoch), _) => FetchMetadata::Full {
+            (
+                Some(ErrorCode::InvalidFetchSessionEpoch | ErrorCode::FetchSessionTopicIdError),
+                _,
+            ) => FetchMetadata::Full {
                 closing: sent.session_id(),
             },
             (_, _) => FetchMetadata::Full { closing: None },
         };
         if self.next.is_incremental() && !sent.is_incremental() {
             self.sent.clear();
-            for partition in &self.request.partitions {
+            for partition in &self.request.basic.partitions {
                 update(&mut self.sent, partition, self.round);
             }
         }
@@ -230,7 +279,9 @@ impl RequestedSizes {
 pub(super) fn ends_session(code: ErrorCode) -> bool {
     matches!(
         code,
-        ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch
+        ErrorCode::FetchSessionIdNotFound
+            | ErrorCode::InvalidFetchSessionEpoch
+            | ErrorCode::FetchSessionTopicIdError
     )
 }
 

@@ -19,9 +19,9 @@ use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::group::describe_groups::DescribeGroupsRequest;
 use crate::protocol::group::list_groups::{ListGroupsRequest, ListedGroup};
 use crate::protocol::{
-    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FIRST_WITH_TOPIC_IDS, FetchRequest, FetchResponse,
-    FetchResponseHeader, FetchSink, FindCoordinatorRequest, FindCoordinatorResponse, FullMetadata,
-    FullMetadataRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
+    ArrivingSet, FETCH_BY_ID, FIRST_WITH_ONE_MESSAGE, FIRST_WITH_TOPIC_IDS, FetchRequest,
+    FetchResponse, FetchResponseHeader, FetchSink, FindCoordinatorRequest, FindCoordinatorResponse,
+    FullMetadata, FullMetadataRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
     MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
     OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime,
     PartitionHeader, Request, read_fetch_response,
@@ -211,7 +211,8 @@ impl SimpleConsumer {
         self.with_retry(
             wanted.max_wait,
             |channel| {
-                let version = channel.common_version::<FetchRequest>(session.versions())?;
+                let version = fetch_version(channel, session)?;
+                session.use_version(version);
                 session.use_connection(channel.connections);
                 let is_incremental = session.is_incremental();
                 match fetch_once(channel, version, session, wanted, &mut sink) {
@@ -435,6 +436,17 @@ fn is_repeatable(error: &Error) -> bool {
     matches!(error, Error::Broker { .. } | Error::Response { .. })
 }
 
+/// Returns the version for the next request of a session. Never 12, which adds nothing for a consumer.
+fn fetch_version(channel: &mut RequestChannel, session: &FetchSession) -> Result<i16, Error> {
+    if session.allows_ids() {
+        match channel.common_version::<FetchRequest>(FETCH_BY_ID..=FETCH_BY_ID) {
+            Err(Error::UnsupportedVersion { .. }) => {}
+            result => return result,
+        }
+    }
+    channel.common_version::<FetchRequest>(session.versions())
+}
+
 /// Sends one request of a session and reads its response.
 fn fetch_once(
     channel: &mut RequestChannel,
@@ -449,6 +461,7 @@ fn fetch_once(
     let is_incremental = session.is_incremental();
     let request = session.request(version, wanted);
     let header = channel.exchange(request, version, max_response_bytes, |body| {
+        request.name_topics(version, body);
         read_fetch_response(version, most, body, sink)
     })?;
     session.handle_response(&header);

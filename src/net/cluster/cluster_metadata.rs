@@ -100,6 +100,8 @@ pub(crate) fn means_stale(code: ErrorCode) -> bool {
             | ErrorCode::ListenerNotFound
             | ErrorCode::FencedLeaderEpoch
             | ErrorCode::UnknownLeaderEpoch
+            | ErrorCode::UnknownTopicId
+            | ErrorCode::InconsistentTopicId
             | ErrorCode::Other(_)
     )
 }

@@ -7,10 +7,12 @@
 //! - `indexed_set`: compares message sets with the index
 //! - `layouts`: versions without recorded frames
 //! - `groups`: the requests of broker-coordinated groups
+//! - `fetch_by_id`: Fetch 13
 //! - `log_identity`: the versions that add topic ids and leader epochs
 //! - `hostile`: invalid bytes
 //! - `written_samples`: valid bytes for the decoders without recorded frames
 
+mod fetch_by_id;
 mod groups;
 pub(crate) mod hostile;
 mod indexed_request;

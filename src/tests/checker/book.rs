@@ -107,7 +107,7 @@ impl Book {
         };
         match (missed, line.duty) {
             _ if !line.is_visible() => return Err(format!("hidden: {offset} was delivered")),
-            // A fetch names no topic id, so it can return messages of the new topic at an old offset.
+            // The model's Fetch names no topic id, so it can return messages of the new topic at an old offset.
             _ if is_stale => line.spare += 1,
             (Some(missed), _) => return Err(format!("gap: {offset} came before {missed}")),
             (_, Duty::Owed) => {}

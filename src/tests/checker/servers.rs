@@ -341,7 +341,9 @@ impl LeaderConnection for ModelBroker {
     ) -> Result<Absence, Error> {
         let reply = self.servers.faults.lock().reply;
         let has_session = self.servers.setup.format == MessageFormat::V2;
-        let request = session.request(if has_session { 7 } else { 4 }, wanted);
+        let request = &session
+            .request(if has_session { 7 } else { 4 }, wanted)
+            .basic;
         let (body, has_data) = self.response(request, &mut self.session.lock(), reply);
         let absence = if request.metadata.is_incremental() {
             Absence::Unchanged

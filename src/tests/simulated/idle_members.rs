@@ -74,9 +74,8 @@ fn a_long_poll_ends_when_its_topic_is_created_again() {
     idle(|cluster, _, stream| {
         cluster.delete_topic(TOPIC).unwrap();
         cluster.create_topic(TOPIC, 2, 1).unwrap();
-        // The new log is shorter than the position, so a fetch fails even if none saw the deletion.
-        cluster.produce(TOPIC, 0, ["new"]).unwrap();
-        assert_eq!(take(stream, 1), ["new"]);
+        cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
+        assert_eq!(take(stream, 3), ["a", "b", "c"]);
     });
 }
 

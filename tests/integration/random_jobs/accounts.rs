@@ -144,7 +144,7 @@ impl<'a> Accounts<'a> {
 
 /// Returns the deleted log in which a run has continued when it has printed a message of the next one.
 ///
-/// Fetch has no topic id, so the worker cannot notice this in time. It can notice an offset outside the new log.
+/// Kafka 2.3 has no topic ids, so the worker cannot notice this in time. It can notice an offset outside the new log.
 pub(super) fn mistaken_log<'a>(
     logs: &'a [Log],
     run: &Run,

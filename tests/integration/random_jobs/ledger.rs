@@ -89,7 +89,8 @@ impl<'a> Ledger<'a> {
                 return Err(format!("has printed a line that is no message: {line:?}"));
             };
             let is_committed = message.is_decided_at(*tick) && !message.is_aborted;
-            let is_mistaken = mistaken_log(&self.history.logs, run, log, message).is_some();
+            let is_mistaken = self.setup.has_zookeeper
+                && mistaken_log(&self.history.logs, run, log, message).is_some();
             let fault = if is_mistaken && !run.claims_success() {
                 continue;
             } else if log.created > run.ready {

@@ -1,9 +1,12 @@
 //! Responses to fetch requests.
 
+use std::borrow::Cow;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::cluster::TopicPartition;
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Partition;
@@ -13,9 +16,9 @@ use crate::embedded::broker::requests::request_handler::{RequestContext, Request
 use crate::embedded::broker_version::BrokerVersion;
 use crate::error::ErrorCode;
 use crate::protocol::{
-    AbortedTransaction, ConversionError, FetchPartition, FetchRequest, FetchResponse,
+    AbortedTransaction, ConversionError, FETCH_BY_ID, FetchPartition, FetchRequest, FetchResponse,
     FetchedPartition, IsolationLevel, MessageFormat, MessageSet, OuterEntries, PartitionHeader,
-    Replica, down_convert,
+    Replica, TopicTable, down_convert,
 };
 
 struct LogRead {
@@ -48,7 +51,8 @@ impl RequestHandler {
             let broker = state.brokers.get(&self.id);
             broker.map_or(0, |broker| broker.incarnation)
         });
-        let fetch = match self.sessions.lock().begin(request, incarnation) {
+        let is_by_id = context.version >= FETCH_BY_ID;
+        let fetch = match self.sessions.lock().begin(request, is_by_id, incarnation) {
             Ok(fetch) => fetch,
             Err(code) => {
                 return FetchResponse {
@@ -83,7 +87,7 @@ impl RequestHandler {
         let mut first: Option<Vec<i64>> = None;
         let mut max_wait = request.max_wait;
         // As in Kafka 3.6 and 3.7: the end of a remote read completes the response, and `max_wait` limits the read.
-        if let Some(time) = self.slowest_remote_read(&fetch.wanted) {
+        if let Some(time) = self.slowest_remote_read(context.version, &fetch.wanted) {
             context.stop.pause(time.min(max_wait));
             max_wait = Duration::ZERO;
         }
@@ -105,12 +109,14 @@ impl RequestHandler {
         })
     }
 
-    fn slowest_remote_read(&self, wanted: &[FetchPartition]) -> Option<Duration> {
+    fn slowest_remote_read(&self, version: i16, wanted: &[FetchPartition]) -> Option<Duration> {
         self.shared.read(|state| {
-            let times = wanted.iter().filter_map(|wanted| {
-                let partition = state.partition(&wanted.topic_partition)?;
-                partition.remote_read_time(wanted.fetch_offset)
-            });
+            let times = named(state, version, wanted)
+                .flatten()
+                .filter_map(|wanted| {
+                    let partition = state.partition(&wanted.topic_partition)?;
+                    partition.remote_read_time(wanted.fetch_offset)
+                });
             times.max()
         })
     }
@@ -132,7 +138,7 @@ impl RequestHandler {
         } else {
             (i32::MAX, Oversize::Cut)
         };
-        let read_one = |wanted: &FetchPartition| {
+        let mut read_one = |wanted: &FetchPartition| {
             let max_bytes = wanted.max_bytes.min(left.max(0));
             let found = self.read(state, (request, version), wanted, max_bytes, oversize)?;
             if is_bounded && !found.set.is_empty() {
@@ -142,7 +148,9 @@ impl RequestHandler {
             }
             Ok(found)
         };
-        wanted.iter().map(read_one).collect()
+        named(state, version, wanted)
+            .map(|it| read_one(&*it?))
+            .collect()
     }
 
     fn read(
@@ -241,6 +249,31 @@ impl LogRead {
             ..self
         })
     }
+}
+
+/// Returns the partitions with the present names of their topics, if `version` has ids.
+///
+/// Unlike Kafka, a session keeps no names, so the error for a deleted topic is never `InconsistentTopicId`.
+fn named<'a>(
+    state: &'a ClusterState,
+    version: i16,
+    wanted: &'a [FetchPartition],
+) -> impl Iterator<Item = Result<Cow<'a, FetchPartition>, ErrorCode>> {
+    let topics = state.topics.iter();
+    let ids = topics.filter_map(|(name, it)| Some((it.first()?.topic_id?, name.as_str())));
+    let names: Option<HashMap<_, _>> = (version >= FETCH_BY_ID).then(|| ids.collect());
+    wanted.iter().map(move |wanted| {
+        let Some(names) = &names else {
+            return Ok(Cow::Borrowed(wanted));
+        };
+        let of = &wanted.topic_partition;
+        let name = TopicTable::id_of_alias(of.topic()).and_then(|id| names.get(&id));
+        let name = *name.ok_or(ErrorCode::UnknownTopicId)?;
+        Ok(Cow::Owned(FetchPartition {
+            topic_partition: TopicPartition::new(name, of.partition()),
+            ..*wanted
+        }))
+    })
 }
 
 /// Returns the high watermark of a partition, or the highest offset after an error.

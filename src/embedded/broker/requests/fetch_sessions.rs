@@ -21,6 +21,8 @@ pub(crate) struct FetchSessions {
 struct IncrementalSession {
     /// The expected epoch of the next request.
     epoch: i32,
+    /// Whether the requests have topic ids.
+    is_by_id: bool,
     /// The partitions in the order of reading.
     partitions: Vec<SessionPartition>,
 }
@@ -46,6 +48,7 @@ impl FetchSessions {
     pub(crate) fn begin(
         &mut self,
         request: &FetchRequest,
+        is_by_id: bool,
         incarnation: u64,
     ) -> Result<SessionFetch, ErrorCode> {
         if self.incarnation != incarnation {
@@ -59,12 +62,15 @@ impl FetchSessions {
         let wanted = last_of_each(&request.partitions);
         let session_id = match request.metadata {
             FetchMetadata::Sessionless { .. } => None,
-            FetchMetadata::Full { .. } => self.open(&wanted),
+            FetchMetadata::Full { .. } => self.open(&wanted, is_by_id),
             FetchMetadata::Incremental { session_id, epoch } => {
                 let session = self.open.get_mut(&session_id);
                 let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
                 if session.epoch != epoch {
                     return Err(ErrorCode::InvalidFetchSessionEpoch);
+                }
+                if session.is_by_id != is_by_id {
+                    return Err(ErrorCode::FetchSessionTopicIdError);
                 }
                 session.update(wanted, request);
                 let partitions = session.partitions.iter();
@@ -107,7 +113,7 @@ impl FetchSessions {
             .sort_by_key(|partition| with_messages.contains(&partition.wanted.topic_partition));
     }
 
-    fn open(&mut self, wanted: &[FetchPartition]) -> Option<i32> {
+    fn open(&mut self, wanted: &[FetchPartition], is_by_id: bool) -> Option<i32> {
         if self.open.len() >= MAX_SESSIONS {
             return None;
         }
@@ -116,6 +122,7 @@ impl FetchSessions {
         self.last_id = self.last_id.checked_add(1).unwrap_or(1);
         let session = IncrementalSession {
             epoch: 1,
+            is_by_id,
             partitions,
         };
         self.open.insert(self.last_id, session);

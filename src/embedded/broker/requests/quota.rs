@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::protocol::{
-    FetchRequest, FetchResponse, MessageSet, ProduceRequest, ProduceResponse, Request,
+    FullFetchRequest, FullFetchResponse, MessageSet, ProduceRequest, ProduceResponse, Request,
 };
 
 /// The longest time that a response can contain.
@@ -13,13 +13,16 @@ const LONGEST: Duration = Duration::from_millis(i32::MAX.unsigned_abs() as u64);
 impl RequestHandler {
     pub(super) fn fetch_within_quota(
         &self,
-        request: &FetchRequest,
+        request: &FullFetchRequest,
         context: &RequestContext<'_>,
-    ) -> FetchResponse {
-        let mut response = self.fetch(request, context);
+    ) -> FullFetchResponse {
+        let mut response = self.fetch(&request.basic, context);
         let sets = response.partitions.iter().map(|it| &it.message_set);
         response.throttle_time = self.throttle(sets, request, context);
-        response
+        FullFetchResponse {
+            basic: response,
+            ..FullFetchResponse::default()
+        }
     }
 
     pub(super) fn produce_within_quota(

@@ -251,3 +251,42 @@ fn epoch_wraps_to_one() {
     assert_eq!(after(i32::MAX - 1), incremental(i32::MAX));
     assert_eq!(after(i32::MAX), incremental(1));
 }
+
+#[test]
+fn topic_ids_need_version_13() {
+    for (most, is_by_id) in [(11, false), (12, false), (13, true), (18, true)] {
+        let mut harness = SessionHarness::new(most);
+        harness.session.identify(&orders(0), TopicId::new(1));
+        harness.fetch(&[(0, 10)]).unwrap();
+        assert_eq!(harness.session.checks_ids(), is_by_id);
+        let sent = harness.requests.lock().remove(0).partitions.remove(0);
+        assert_eq!(sent.topic_partition != orders(0), is_by_id);
+    }
+}
+
+#[test]
+fn another_id_or_a_return_to_names_starts_a_new_session() {
+    type Change = fn(&mut SessionHarness);
+    let changes: [(Change, bool); 4] = [
+        (|it| it.session.identify(&orders(0), TopicId::new(2)), true),
+        (|it| it.session.identify(&orders(1), None), false),
+        (|it| it.session.require_leader(), false),
+        (
+            |it| it.add_responses([refusal(ErrorCode::FetchSessionTopicIdError)]),
+            true,
+        ),
+    ];
+    for (change, is_by_id) in changes {
+        let mut harness = SessionHarness::new(13);
+        for absence in [Absence::Failed, Absence::Unchanged] {
+            harness.session.identify(&orders(0), TopicId::new(1));
+            assert_eq!(harness.absence(&[(0, 10)]), absence);
+        }
+        change(&mut harness);
+        assert_eq!(harness.session.checks_ids(), is_by_id);
+        assert_eq!(harness.absence(&[(0, 10)]), Absence::Failed);
+        let closing = Some(SESSION);
+        let expected = (FetchMetadata::Full { closing }, vec![(0, 10)], vec![]);
+        assert_eq!(harness.take_requests().pop(), Some(expected));
+    }
+}

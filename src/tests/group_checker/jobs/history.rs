@@ -206,10 +206,14 @@ impl History {
 
     /// Returns the shortest time in which a topic is deleted, created again and written to.
     ///
-    /// A fetch names no topic id. So a worker can miss a replacement between two fetches, or within the lease of a
-    /// broken connection to ZooKeeper.
+    /// Kafka 2.3 has no topic ids. So a worker can miss a replacement within the lease of a broken connection to
+    /// ZooKeeper.
     pub(super) fn replacement_time(&self) -> Duration {
-        self.layout.time(if self.has_zookeeper { 600 } else { 350 })
+        if self.has_zookeeper {
+            self.layout.time(600)
+        } else {
+            Duration::ZERO
+        }
     }
 
     fn add_wait(&mut self, random: &mut Random) {

@@ -30,7 +30,7 @@
 //! emulates Kafka 2.3 with ZooKeeper and 4.4 without.
 //! The application, the sockets and the supervisor of a ZooKeeper session are models, and ZooKeeper has no distance.
 //! There are no transactions, and `auto.offset.reset` is `smallest`.
-//! No topic is replaced faster than `History::replacement_time`, because `limit` and `success` do not hold then.
+//! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.
 //!
 //! - `rules`: what the workers have received and stored, and the rules
 //! - `history`: the steps of a history, and their random choice

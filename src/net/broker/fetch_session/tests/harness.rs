@@ -1,7 +1,7 @@
 //! The setup that these tests share.
 
 use super::*;
-use crate::protocol::ArrivingSet;
+use crate::protocol::{ArrivingSet, FullFetchResponse};
 
 pub(super) const SESSION: i32 = 77;
 
@@ -37,13 +37,17 @@ impl SessionHarness {
         let (received, script) = (Arc::clone(&requests), Arc::clone(&responses));
         let broker = FakeBrokerBuilder::default()
             .respond(move |_: ApiVersionsRequest| serving_fetch(most))
-            .respond(move |request: FetchRequest| {
-                received.lock().push(request);
+            .respond(move |request: FullFetchRequest| {
+                received.lock().push(request.basic);
                 let mut script = script.lock();
-                if script.is_empty() {
+                let basic = if script.is_empty() {
                     of_session(Some(SESSION))
                 } else {
                     script.remove(0)
+                };
+                FullFetchResponse {
+                    basic,
+                    ..FullFetchResponse::default()
                 }
             })
             .start();

@@ -1,0 +1,77 @@
+//! Fetch in all versions, including those whose topic ids the public types cannot hold.
+
+use std::io::Read;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use crate::protocol::decode_error::DecodeError;
+use crate::protocol::encode_error::EncodeError;
+use crate::protocol::fetch::{FetchRequest, FetchResponse};
+use crate::protocol::fetch_stream::{FetchResponseHeader, FetchSink, read_fields};
+use crate::protocol::field::Field;
+use crate::protocol::reader::Reader;
+use crate::protocol::request::{Request, Response, begin_reading};
+use crate::protocol::topic_table::TopicTable;
+use crate::protocol::writer::Writer;
+
+/// The first version that has the ids of topics in place of their names, from Kafka 3.1 on.
+pub(crate) const FETCH_BY_ID: i16 = 13;
+
+/// A request or a response, with the ids of its topics.
+#[derive(Debug, Default)]
+pub(crate) struct FullFetch<T> {
+    pub(crate) basic: T,
+    pub(crate) topics: Arc<TopicTable>,
+}
+
+pub(crate) type FullFetchRequest = FullFetch<FetchRequest>;
+pub(crate) type FullFetchResponse = FullFetch<FetchResponse>;
+
+impl<T> FullFetch<T> {
+    /// Makes `body` translate the ids of these topics, if `version` has ids.
+    pub(crate) fn name_topics<R>(&self, version: i16, body: &mut Reader<R>) {
+        body.topics = self.table_in(version);
+    }
+
+    fn table_in(&self, version: i16) -> Option<Arc<TopicTable>> {
+        (version >= FETCH_BY_ID).then(|| Arc::clone(&self.topics))
+    }
+}
+
+impl Request for FullFetchRequest {
+    const API: &'static str = FetchRequest::API;
+    const KEY: i16 = FetchRequest::KEY;
+    const VERSIONS: RangeInclusive<i16> = 0..=FETCH_BY_ID;
+    const FIRST_FLEXIBLE: i16 = 12;
+    type Response = FullFetchResponse;
+}
+
+impl Response for FullFetchResponse {
+    type Request = FullFetchRequest;
+}
+
+impl<T: Field + Default> Field for FullFetch<T> {
+    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        body.topics = self.table_in(body.version);
+        self.basic.write(name, body)
+    }
+
+    /// The table is empty, so each id becomes an alias.
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        let mut full = Self::default();
+        full.name_topics(body.version, body);
+        full.basic = T::read(name, body)?;
+        Ok(full)
+    }
+}
+
+/// Decodes a response in the layout of `version`, as [`read_fields`] describes.
+pub(crate) fn read_fetch_response<R: Read>(
+    version: i16,
+    most: usize,
+    body: &mut Reader<R>,
+    sink: &mut dyn FetchSink,
+) -> Result<FetchResponseHeader, DecodeError> {
+    begin_reading::<FullFetchRequest, R>(version, body)?;
+    read_fields(most, body, sink)
+}

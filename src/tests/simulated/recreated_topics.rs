@@ -1,0 +1,100 @@
+//! Topics that are replaced in an instant, by a log that has the member's position.
+
+use crate::embedded::ResponseFault;
+use crate::error::ErrorCode;
+use crate::tests::simulated::harness::*;
+
+const NEW: [&str; 3] = ["a", "b", "c"];
+
+#[test]
+fn a_long_fetch_wait_does_not_hide_a_new_topic() {
+    for (is_chosen, by_name) in [(false, false), (true, false), (false, true)] {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let (connector, mut stream) = member(&cluster, is_chosen, by_name);
+            connector.pause(&[orders(0), other()]).unwrap();
+            // This ends the fetch long before `fetch.wait.max.ms`.
+            cluster.produce(TOPIC, 0, ["old"]).unwrap();
+            sleep(if by_name { seconds(1) } else { millis(1) });
+            recreate(&cluster);
+            connector.resume(&[orders(0)]).unwrap();
+            assert_eq!(take(&mut stream, 3), NEW);
+        });
+    }
+}
+
+#[test]
+fn a_fetch_that_waits_at_the_broker_needs_no_check_of_ids() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let _member = member(&cluster, true, true);
+        cluster.take_requests();
+        sleep(seconds(35));
+        assert_eq!(requests(&cluster, Api::Metadata), 0);
+    });
+}
+
+#[test]
+fn a_fetch_by_id_needs_no_check_after_a_pause() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = member(&cluster, true, false);
+        connector.pause(&[orders(0), other()]).unwrap();
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        sleep(seconds(15));
+        cluster.take_requests();
+        connector.resume(&[orders(0)]).unwrap();
+        assert_eq!(take(&mut stream, 1), ["2"]);
+        assert_eq!(requests(&cluster, Api::Metadata), 0);
+    });
+}
+
+#[test]
+fn a_brief_rejection_of_the_id_causes_no_warning() {
+    for code in [ErrorCode::UnknownTopicId, ErrorCode::InconsistentTopicId] {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            cluster
+                .spoil_response(0, Api::Fetch, ResponseFault::Error(code))
+                .unwrap();
+            let (connector, mut stream) = join(config(&cluster));
+            assert_eq!(take(&mut stream, 2), ["0", "1"]);
+            assert_no_warning(&connector);
+        });
+    }
+}
+
+fn other() -> TopicPartition {
+    TopicPartition::new("other", 0)
+}
+
+/// Starts a member whose fetches wait 10 s. With `by_name`, its second topic has no id, which excludes Fetch 13.
+fn member(
+    cluster: &EmbeddedCluster,
+    is_chosen: bool,
+    by_name: bool,
+) -> (ConsumerConnector, MessageStream) {
+    cluster.create_topic("other", 1, 1).unwrap();
+    if by_name {
+        let view = cluster.handler(0).shared;
+        view.change(|state| state.topics.get_mut("other").unwrap()[0].topic_id = None);
+    }
+    let connector = connect(config(cluster).fetch_wait_max(seconds(10)));
+    let mut stream = if is_chosen {
+        connector
+            .create_message_streams_for([orders(0), other()], 1)
+            .unwrap()
+            .remove(0)
+    } else {
+        connector.create_message_stream([TOPIC, "other"]).unwrap()
+    };
+    assert_eq!(take(&mut stream, 2), ["0", "1"]);
+    sleep(millis(100));
+    (connector, stream)
+}
+
+fn recreate(cluster: &EmbeddedCluster) {
+    cluster.delete_topic(TOPIC).unwrap();
+    cluster.create_topic(TOPIC, 1, 1).unwrap();
+    cluster.produce(TOPIC, 0, NEW).unwrap();
+}
