@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
 use crate::members::*;
 
@@ -57,6 +57,25 @@ fn keeps_topics_and_messages_after_a_restart() {
     reading.until_numbers(2, 60);
     connector.shutdown();
     reading.assert_once_in_order(2, 60);
+}
+
+#[test]
+fn keeps_topic_ids_and_invents_none_after_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let id = || {
+        let builder = quick_cluster().version(BrokerVersion::V4_4);
+        let cluster = builder
+            .data_dir(folder.path())
+            .topic("orders", 2, 1)
+            .start()
+            .unwrap();
+        let topics = connect(cluster.consumer_config("g")).describe_topics("orders");
+        topics.unwrap()["orders"].id
+    };
+    let first = id().unwrap();
+    assert_eq!(id(), Some(first));
+    fs::remove_file(folder.path().join("logs/orders/id")).unwrap();
+    assert_eq!(id(), None);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::embedded::broker::control::cluster_state::{BrokerState, ClusterState, SharedState};
 use crate::embedded::broker::control::registry::Registry;
 use crate::embedded::broker::control::replica_assignment::{new_partitions, spread};
-use crate::embedded::broker::control::stored_topic::stored_topics;
+use crate::embedded::broker::control::stored_topic::{store_id, stored_topics};
 use crate::embedded::broker::control::topic_name;
 use crate::embedded::broker::control::zookeeper_updates::ZooKeeperUpdates;
 use crate::error::Error;
@@ -51,6 +51,9 @@ impl Controller {
             let mut partitions = new_partitions(state, topic, 0, assign(state)?)?;
             if let Some(first) = partitions.first_mut() {
                 first.topic_id = TopicId::new(sync::random().into());
+                if let Some((folder, id)) = state.settings.log_dir.as_ref().zip(first.topic_id) {
+                    store_id(&folder.join(topic), id)?;
+                }
             }
             let count = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
             state.topics.insert(topic.to_owned(), partitions);

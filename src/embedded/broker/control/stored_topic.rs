@@ -1,14 +1,20 @@
 //! The topics that an earlier cluster stored in ZooKeeper and in the log folder.
 
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::Value;
 
+use crate::cluster::TopicId;
 use crate::embedded::broker::control::registry::Registry;
 use crate::embedded::broker::control::topic_name;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::partition_store::PartitionStore;
 use crate::error::Error;
+
+/// The file with the id of a topic, beside the folders of its partitions.
+const ID_FILE: &str = "id";
 
 #[derive(Debug)]
 pub(crate) struct StoredTopic {
@@ -25,6 +31,7 @@ impl StoredTopic {
         segment_bytes: usize,
         will_start: impl Fn(i32) -> bool,
     ) -> Result<Vec<Partition>, Error> {
+        let mut id = stored_id(&folder.join(&self.name))?;
         let numbered = (0..).zip(&self.partitions);
         let restored = numbered.map(|(number, (replicas, epoch)): (usize, _)| {
             let folder = folder.join(&self.name).join(number.to_string());
@@ -35,10 +42,34 @@ impl StoredTopic {
             })?;
             let mut partition = Partition::with_log(replicas.clone(), log, &will_start);
             partition.leader_epoch = epoch.saturating_add(1);
+            partition.topic_id = id.take();
             partition.store = Some(store);
             Ok(partition)
         });
         restored.collect()
+    }
+}
+
+/// Writes the id of a new topic to its `folder`.
+pub(crate) fn store_id(folder: &Path, id: TopicId) -> Result<(), Error> {
+    let path = folder.join(ID_FILE);
+    let written = File::create(&path).and_then(|mut file| {
+        writeln!(file, "{id}")?;
+        file.sync_all()
+    });
+    written.map_err(|source| Error::DataFolder { path, source })
+}
+
+/// Returns `None` for a topic of version 0.3.0 or earlier.
+///
+/// Such a topic gets no new id: commits and archives have its first one, so it would seem to be another topic.
+fn stored_id(folder: &Path) -> Result<Option<TopicId>, Error> {
+    let path = folder.join(ID_FILE);
+    let invalid = || io::Error::other("invalid topic id; delete this file to continue without one");
+    match fs::read_to_string(&path).and_then(|it| TopicId::parse(it.trim()).ok_or_else(invalid)) {
+        Ok(id) => Ok(Some(id)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(Error::DataFolder { path, source }),
     }
 }
 
