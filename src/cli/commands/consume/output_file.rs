@@ -1,7 +1,7 @@
 //! Standard output, if it is a regular file.
 
 use std::fs::File;
-use std::io::{self, Seek, Write};
+use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 
@@ -18,12 +18,13 @@ impl OutputFile {
         is_file.then(|| output.try_clone().map(Self)).transpose()
     }
 
-    /// Adds `line_end` if the next write would continue an incomplete last line.
+    /// Adds `line_end` to an incomplete last line, if the file is open for appending.
+    ///
+    /// In any other file, the caller has just written that text, for example as a label.
     pub(super) fn end_last_line(&self, line_end: &[u8]) -> io::Result<()> {
         let mut file = &self.0;
         let length = file.metadata()?.len();
-        let appends =
-            fcntl_getfl(file)?.contains(OFlags::APPEND) || file.stream_position()? == length;
+        let appends = fcntl_getfl(file)?.contains(OFlags::APPEND);
         if length == 0 || !appends || line_end.is_empty() {
             return Ok(());
         }
@@ -72,11 +73,12 @@ impl OutputFile {
 #[cfg(target_os = "linux")]
 mod tests {
     use std::fs;
+    use std::io::{Seek, SeekFrom};
 
     use super::*;
 
     #[test]
-    fn ends_only_an_incomplete_line_that_a_write_would_continue() {
+    fn ends_an_incomplete_line_only_in_append_mode() {
         let path = tempfile::NamedTempFile::new().unwrap();
         for (before, line_end, appends, after) in [
             ("a\nb", "\n", true, "a\nb\n"),
@@ -91,6 +93,7 @@ mod tests {
             fs::write(&path, before).unwrap();
             let file = File::options().write(true).append(appends).open(&path);
             let file = OutputFile(file.unwrap());
+            (&file.0).seek(SeekFrom::End(0)).unwrap();
             file.end_last_line(line_end.as_bytes()).unwrap();
             assert_eq!(fs::read_to_string(&path).unwrap(), after);
         }
