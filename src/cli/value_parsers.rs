@@ -35,7 +35,7 @@ impl FromStr for OffsetArgument {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text {
+        match text.to_ascii_lowercase().as_str() {
             "earliest" => Ok(Self::Earliest),
             "latest" => Ok(Self::Latest),
             number => match number.parse() {
@@ -236,6 +236,8 @@ mod tests {
 
     #[test]
     fn parses_offsets_by_name_and_by_number() {
+        assert_eq!("EARLIEST".parse(), Ok(OffsetArgument::Earliest));
+        assert_eq!("Latest".parse(), Ok(OffsetArgument::Latest));
         assert_eq!("earliest".parse(), Ok(OffsetArgument::Earliest));
         assert_eq!("latest".parse(), Ok(OffsetArgument::Latest));
         assert_eq!("0".parse(), Ok(OffsetArgument::Number(0)));
