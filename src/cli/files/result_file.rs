@@ -1,4 +1,4 @@
-//! Replaces a file with the results of a run, in one step.
+//! Replaces a file with the results of a run, in one step where that is possible.
 
 use std::fs::File;
 use std::io::Write;
@@ -63,11 +63,13 @@ impl ResultFile {
         }
     }
 
-    /// Writes the text. A regular file has either all of it or its earlier content.
+    /// Writes the text. A regular file has either all of it or its earlier content, unless it cannot be replaced.
     pub(crate) fn write(&self, text: &str) -> Result<(), String> {
         let written = match &self.destination {
             Destination::Open(file) => (&*file).write_all(text.as_bytes()),
-            Destination::Regular(path) => replace(path, text),
+            Destination::Regular(path) => {
+                replace(path, text).or_else(|error| overwrite(path, text, error))
+            }
         };
         written.map_err(|error| format!("cannot write {}: {error}", self.name))
     }
@@ -123,6 +125,21 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
+/// Writes in place, if the `error` of a replacement means a mount point, or another user's file in a sticky folder.
+fn overwrite(path: &Path, text: &str, error: io::Error) -> io::Result<()> {
+    use io::ErrorKind::{CrossesDevices, PermissionDenied, ResourceBusy};
+    if !matches!(
+        error.kind(),
+        ResourceBusy | CrossesDevices | PermissionDenied
+    ) || !path.exists()
+    {
+        return Err(error);
+    }
+    let mut file = File::options().write(true).truncate(true).open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
+}
+
 /// Returns the path without symbolic links, which a write must keep. The file need not exist.
 fn resolve(path: &Path) -> io::Result<PathBuf> {
     let mut path = std::path::absolute(path)?;
@@ -159,6 +176,18 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     use super::*;
+
+    #[test]
+    fn a_mount_point_is_overwritten_but_not_a_full_disk() {
+        use io::ErrorKind::{ResourceBusy, StorageFull};
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (kind, after) in [(ResourceBusy, "new"), (StorageFull, "earlier")] {
+            fs::write(&file, "earlier").unwrap();
+            let result = overwrite(file.path(), "new", kind.into());
+            assert_eq!(result.is_ok(), kind == ResourceBusy);
+            assert_eq!(fs::read_to_string(&file).unwrap(), after);
+        }
+    }
 
     #[test]
     fn a_check_leaves_nothing_in_the_folder() {
