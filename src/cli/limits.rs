@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+/// Bytes that make a batch full. Its messages keep their buffers, which `queued.max.bytes` does not count.
+pub(crate) const BATCH_BYTES: usize = 1024 * 1024;
+
 /// Number of messages that all streams together can still deliver.
 #[derive(Debug)]
 pub(crate) struct MessageLimit {

@@ -19,13 +19,14 @@ use crate::cli::commands::archive::source::Fetching;
 use crate::cli::commands::archive::stage::{FileRules, Stage};
 use crate::cli::commands::consume::record::Record;
 use crate::cli::ending::Ending;
+use crate::cli::limits::BATCH_BYTES;
 use crate::cli::message_progress::MessageProgress;
 
 pub(super) const BATCH: BatchLimits = BatchLimits {
     wait: Duration::from_millis(100),
     fill: false,
     messages: Some(2_000),
-    bytes: usize::MAX,
+    bytes: BATCH_BYTES,
 };
 
 /// What a partition lacks.

@@ -20,7 +20,7 @@ use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::limits::{IdleTimeout, MessageLimit};
+use crate::cli::limits::{BATCH_BYTES, IdleTimeout, MessageLimit};
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::settings::Settings;
 use crate::cli::standard_output;
@@ -166,6 +166,7 @@ impl<'a> Consumption<'a> {
         BatchLimits {
             wait: self.idle.poll_interval(),
             messages: Some(self.message_limit.at_most(BATCH)),
+            bytes: BATCH_BYTES,
             ..BatchLimits::default()
         }
     }
