@@ -8,6 +8,8 @@ use kafka_zk_consumer::{ErrorCode, StreamError};
 use crate::cli::printable::printable;
 
 /// A failure that ends the tool. Its text is printed on standard error.
+///
+/// The text keeps its line breaks, so a path or a value in it must be [`printable`].
 #[derive(Debug)]
 pub(crate) enum ExitError {
     /// The command line or the configuration is invalid.
@@ -78,13 +80,13 @@ impl ExitError {
             NoOffset {
                 topic_partition, ..
             } => format!("stopped, because {topic_partition} has no start offset"),
-            _ => error.to_string(),
+            _ => printable(&error.to_string()),
         })
     }
 
     /// Wraps an error that occurred while `doing` something.
     pub(crate) fn runtime(doing: &str, error: &dyn Error) -> Self {
-        Self::Runtime(format!("{doing}: {}", chain(error)))
+        Self::Runtime(format!("{}: {}", printable(doing), chain(error)))
     }
 
     /// Returns the failure of a last step, after that of the run if there is one.
@@ -146,7 +148,7 @@ fn chain(error: &dyn Error) -> String {
         text.push_str(&error.to_string());
         source = error.source();
     }
-    text
+    printable(&text)
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
 //! Runs a command line and returns its exit status.
 
+use std::error::Error;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use clap::error::ContextValue;
 use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
 
@@ -21,6 +23,7 @@ use crate::cli::commands::perf::perf;
 use crate::cli::commands::produce::produce;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 use crate::cli::status_line::print_status;
 use crate::cli::terminal_log::start_log;
 use crate::cli::time_tip::with_time_tip;
@@ -35,8 +38,7 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
     let arguments = match with_subcommand(words.collect()).and_then(parse) {
         Ok(arguments) => arguments,
         Err(error) => {
-            // The output can be closed.
-            let _ = error.print();
+            print_refusal(&error);
             return u8::try_from(error.exit_code()).map_or(ExitCode::FAILURE, ExitCode::from);
         }
     };
@@ -48,6 +50,27 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
             print_status(&format!("kzc: {}", failure.text()));
             ExitCode::from(failure.status())
         }
+    }
+}
+
+/// Prints the help, or the error of a command line, which clap quotes without any encoding.
+fn print_refusal(error: &clap::Error) {
+    let words = error.context().filter_map(|(_, value)| match value {
+        ContextValue::String(word) => Some(format!("{word}'")),
+        _ => None,
+    });
+    let quoted = error
+        .source()
+        .map(ToString::to_string)
+        .into_iter()
+        .chain(words);
+    let raw = error.render().to_string();
+    let text = quoted.fold(raw.clone(), |text, it| text.replace(&it, &printable(&it)));
+    if text == raw {
+        // The output can be closed.
+        let _ = error.print();
+    } else {
+        print_status(text.trim_end());
     }
 }
 

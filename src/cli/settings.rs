@@ -14,6 +14,7 @@ use crate::cli::broker_wait::BrokerWait;
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::exit_error::ExitError;
 use crate::cli::listed_names::exact_names;
+use crate::cli::printable::printable;
 use crate::cli::restart::build_or_restart;
 use crate::cli::value_parsers::OffsetArgument;
 
@@ -274,7 +275,12 @@ fn common(
             .load(path)
             .map_err(|error| ExitError::usage(&error))?;
         let id = builder.get(GROUP).map(str::to_owned);
-        groups.extend(id.map(|id| (format!("{GROUP} in {}", path.display()), id)));
+        groups.extend(id.map(|id| {
+            (
+                format!("{GROUP} in {}", printable(&path.to_string_lossy())),
+                id,
+            )
+        }));
     }
     for (key, value) in &arguments.properties {
         if ConsumerConfigBuilder::is_secret(key) {
@@ -326,7 +332,7 @@ fn address(
         return Ok(builder);
     }
     let place = match &arguments.config {
-        Some(path) => format!("in {}", path.display()),
+        Some(path) => format!("in {}", printable(&path.to_string_lossy())),
         None => String::from("by --config or --property"),
     };
     // The library's error ends with a hint about a mistyped key.
@@ -358,7 +364,9 @@ fn configured_group(
         let (id, other) = (id(text)?, id(other)?);
         if id != other {
             return Err(ExitError::Usage(format!(
-                "{place} is `{id}`, but {other_place} is `{other}`"
+                "{place} is `{}`, but {other_place} is `{}`",
+                printable(&id),
+                printable(&other)
             )));
         }
     }
@@ -380,9 +388,12 @@ fn reset(
         });
     };
     match value(&builder, RESET)? {
-        Some(configured) if configured.parse().ok() != Some(choice) => Err(ExitError::Usage(
-            format!("{RESET} is `{configured}`, but {flag} needs `{choice}`"),
-        )),
+        Some(configured) if configured.parse().ok() != Some(choice) => {
+            Err(ExitError::Usage(format!(
+                "{RESET} is `{}`, but {flag} needs `{choice}`",
+                printable(&configured)
+            )))
+        }
         _ => Ok(builder.auto_offset_reset(choice)),
     }
 }

@@ -11,6 +11,7 @@ use kafka_zk_consumer::quoting::shell_option;
 use crate::cli::embedded_arguments::DevClusterArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 use crate::cli::standard_output;
 use crate::cli::status_line::print_status;
 
@@ -39,7 +40,7 @@ pub(crate) fn dev_cluster(
         .map_or("TOPIC", |topic| &topic.name);
     let topic = shell_option("--topic", topic);
     let kept = match &arguments.data_dir {
-        Some(folder) => format!("all data is in {}", folder.display()),
+        Some(folder) => format!("all data is in {}", printable(&folder.to_string_lossy())),
         None => String::from("all data is in memory"),
     };
     print_status(&format!(

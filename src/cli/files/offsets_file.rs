@@ -9,6 +9,7 @@ use kafka_zk_consumer::{Error, ResetTarget, TopicPartition, TopicSelection};
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::table_line::{SEPARATORS, excerpt, is_title};
 use crate::cli::files::text_table::{TextTable, whole_number};
+use crate::cli::printable::printable;
 
 const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
 
@@ -89,7 +90,8 @@ impl OffsetsFile {
             (None, _, Some(missing)) if found.len() > 1 => {
                 let (name, missing) = (self.table.name(), excerpt(missing));
                 return Err(ExitError::Usage(format!(
-                    "{name}: the file has no offsets of `{missing}`"
+                    "{name}: the file has no offsets of `{}`",
+                    printable(&missing)
                 )));
             }
             (Some((other, _)), Some(_), None) => log::warn!(

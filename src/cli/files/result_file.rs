@@ -10,6 +10,7 @@ use rustix::fs::fstat;
 use uuid::Uuid;
 
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 
 /// The most symbolic links in a row, as in Linux.
 const MAX_LINKS: usize = 40;
@@ -33,7 +34,7 @@ enum Destination {
 impl ResultFile {
     /// Fails unless the file of `option` can be written. Does not create or change it.
     pub(crate) fn check(option: &str, path: &Path) -> Result<Self, ExitError> {
-        let name = format!("{option} {}", path.display());
+        let name = printable(&format!("{option} {}", path.display()));
         match find_destination(path) {
             Ok(destination) => Ok(Self { name, destination }),
             Err(error) => Err(ExitError::Usage(format!("cannot write {name}: {error}"))),

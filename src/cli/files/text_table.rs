@@ -15,6 +15,7 @@ use crate::cli::files::table_line::{
     CELL_BREAK, SEPARATORS, excerpt, has_date, is_number, is_title, join_quoted_lines,
     separator_of, spreadsheet_error, unquote, without_comment,
 };
+use crate::cli::printable::printable;
 
 /// Maximum size of a file, in MiB.
 const LARGEST: usize = 16;
@@ -52,7 +53,7 @@ impl TextTable {
         let (name, bytes) = match path.to_str() {
             Some("-") => ("standard input".into(), read_limited(io::stdin())),
             _ => (
-                path.to_string_lossy(),
+                printable(&path.to_string_lossy()),
                 File::open(path).and_then(read_limited),
             ),
         };

@@ -25,6 +25,21 @@ fn refused(words: &[&str], more: &[&str]) -> String {
 }
 
 #[test]
+fn errors_encode_a_line_break_in_a_path_or_value() {
+    let options = "--config --ranges-out --summary-json --group --offset --property --from-time";
+    let consume = options
+        .split(' ')
+        .map(|it| [&CONSUME[..], &["--exit-at-end", it]].concat());
+    for words in consume.chain([vec!["archive", "--verify"], vec![]]) {
+        let (_, _, stderr) = kzc(&words, &["missing/a\nsecond"]);
+        assert!(
+            stderr.contains("a%0Asecond") && !stderr.contains("\nsecond"),
+            "{stderr}"
+        );
+    }
+}
+
+#[test]
 fn help_and_version_go_to_standard_output() {
     let (status, stdout, _) = kzc(&["--version"], &[]);
     assert_eq!(status, 0);

@@ -26,6 +26,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
+use crate::cli::printable::printable;
 
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;
@@ -193,5 +194,5 @@ fn check_files(root: &Path, backlogs: &[Backlog], logs: &LogRanges) -> io::Resul
 }
 
 fn failure(error: io::Error) -> ExitError {
-    ExitError::Runtime(error.to_string())
+    ExitError::Runtime(printable(&error.to_string()))
 }

@@ -11,6 +11,7 @@ use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::commands::consume::output_format::{FieldFormat, OutputField, OutputFormat};
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::{ClassProperties, class_name};
+use crate::cli::printable::printable;
 use crate::cli::value_parsers::property;
 
 /// The keys that select fields, in the order of Kafka's output.
@@ -161,7 +162,7 @@ impl ConsoleConsumerOptions {
                     log::warn!("printing raw bytes: {reason}");
                     Ok(Deserializer::default())
                 }
-                Some(found) => found.map_err(ExitError::Usage),
+                Some(found) => found.map_err(|text| ExitError::Usage(printable(&text))),
             }
         };
         let (of_key, of_value) = (&self.key_deserializer, &self.value_deserializer);

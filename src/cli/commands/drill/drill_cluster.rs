@@ -17,6 +17,7 @@ use crate::cli::commands::demo::message_set;
 use crate::cli::commands::drill::commit_reader::GROUP;
 use crate::cli::commands::drill::drill_message::{DrillMessage, PARTITIONS, TOPIC};
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 
 /// Partition `n` starts on broker `n % BROKERS`.
 pub(super) const BROKERS: u8 = 3;
@@ -90,7 +91,7 @@ impl DrillCluster {
             .map_err(|error| {
                 ExitError::Runtime(format!(
                     "cannot write {}: {error}; set $TMPDIR to a writable folder",
-                    path.display()
+                    printable(&path.to_string_lossy())
                 ))
             })?;
         Ok(cluster)

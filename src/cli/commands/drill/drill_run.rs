@@ -15,6 +15,7 @@ use crate::cli::commands::drill::drill_history::{DrillHistory, DrillRule};
 use crate::cli::commands::drill::program_copy::{ProgramCopy, ReadSpeed};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 
 pub(super) const ALL_PARTITIONS: &[usize] = &[0, 1, 2, 3, 4, 5];
 
@@ -331,7 +332,10 @@ impl<'a> DrillRun<'a> {
 
     fn cannot_start(&self, reason: &str) -> ExitError {
         let words = Vec::from_iter(self.command.iter().map(|word| word.to_string_lossy()));
-        ExitError::Runtime(format!("cannot start `{}`: {reason}", words.join(" ")))
+        ExitError::Runtime(format!(
+            "cannot start `{}`: {reason}",
+            printable(&words.join(" "))
+        ))
     }
 
     /// Writes as fast as the program reads, for programs that rebalance or commit only between messages.

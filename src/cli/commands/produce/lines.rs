@@ -11,6 +11,7 @@ use crate::cli::commands::produce::line_batch::LineBatch;
 use crate::cli::commands::produce::line_format::LineFormat;
 use crate::cli::commands::produce::standard_input::Piece;
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 
 /// Parses the lines that another thread reads, and adds their messages to batches.
 #[derive(Debug)]
@@ -182,8 +183,9 @@ impl LineReader {
 
     fn failed(&self, reason: &str) -> NoLine {
         NoLine::Failed(ExitError::Runtime(format!(
-            "line {}: {reason}",
-            self.number
+            "line {}: {}",
+            self.number,
+            printable(reason)
         )))
     }
 }

@@ -8,6 +8,7 @@ use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, GroupCoordination
 use crate::cli::commands::produce::partitioner::Partitioner;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::class_name;
+use crate::cli::printable::printable;
 use crate::cli::produce_arguments::{Compression, ProduceArguments};
 use crate::cli::restart::build_or_restart;
 use crate::cli::settings::{value, zookeeper_variable};
@@ -164,7 +165,10 @@ fn remove(builder: &mut ConsumerConfigBuilder, keys: &[&str]) {
 }
 
 fn invalid(key: &str, text: &str) -> ExitError {
-    ExitError::Usage(format!("property {key} has the invalid value `{text}`"))
+    ExitError::Usage(format!(
+        "property {key} has the invalid value `{}`",
+        printable(text)
+    ))
 }
 
 fn codec(
@@ -196,7 +200,7 @@ fn partitioner(
     let class = class?.map(|(_, class)| class);
     let refused = |setting: &str| {
         let text = format!("{setting} is not supported; pass --partitioner or --partition");
-        Err(ExitError::Usage(text))
+        Err(ExitError::Usage(printable(&text)))
     };
     if ignores_keys?.is_some_and(|(_, it)| it.eq_ignore_ascii_case("true")) {
         return refused("partitioner.ignore.keys=true");

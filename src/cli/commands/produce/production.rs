@@ -16,6 +16,7 @@ use crate::cli::commands::produce::standard_input::{has_unread_bytes, read_ahead
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
+use crate::cli::printable::printable;
 use crate::cli::produce_arguments::ProduceArguments;
 use crate::cli::status_line::print_status;
 
@@ -162,6 +163,7 @@ fn no_such(topic: &str) -> ExitError {
     } else {
         String::new()
     };
+    let topic = printable(topic);
     ExitError::Runtime(format!(
         "topic {topic} does not exist: correct --topic, create the topic{in_dev_cluster}, or set \
          auto.create.topics.enable=true on the brokers"
@@ -185,6 +187,7 @@ fn await_partitions(
     topic: &str,
     ending: &Ending,
 ) -> Result<(), ExitError> {
+    let name = printable(topic);
     for attempt in 1..=ATTEMPTS {
         match request_leaders(producer, ending)? {
             None if !producer.partitions().is_empty() => return Ok(()),
@@ -193,17 +196,17 @@ fn await_partitions(
             Some(ErrorCode::UnknownTopicOrPartition) => return Err(no_such(topic)),
             Some(code @ ErrorCode::TopicAuthorizationFailed) => {
                 return Err(ExitError::Runtime(format!(
-                    "topic {topic}: {code}; {GRANT_WRITE}"
+                    "topic {name}: {code}; {GRANT_WRITE}"
                 )));
             }
-            Some(code) => return Err(ExitError::Runtime(format!("topic {topic}: {code}"))),
+            Some(code) => return Err(ExitError::Runtime(format!("topic {name}: {code}"))),
         }
         if !ending.pause(BACKOFF) {
             break;
         }
     }
     Err(ExitError::Runtime(format!(
-        "topic {topic} has no partitions"
+        "topic {name} has no partitions"
     )))
 }
 
@@ -239,7 +242,7 @@ fn request_leaders(
         };
         let reason = format!("cannot find the leaders: {}", chain(&error));
         if !is_refused(&error) || Instant::now() > deadline {
-            return Err(ExitError::Runtime(reason));
+            return Err(ExitError::Runtime(printable(&reason)));
         }
         if !std::mem::replace(&mut is_reported, true) {
             log::warn!("{reason}; retrying");
