@@ -285,6 +285,17 @@ events! {
     } = Warn, "offset {from} of {topic_partition} is outside the log; continuing at {to}, which {}",
         reset_effect(*from, *to);
 
+    /// The member has given up partitions before their first commit, in a rebalance or at the shutdown.
+    ///
+    /// Reported only with `auto.offset.reset=largest`, and not if the application seeks before the first message.
+    #[non_exhaustive]
+    StartNotStored {
+        /// The offset at which this member has started each partition.
+        offsets: Vec<(TopicPartition, i64)>,
+    } = Warn, "partitions were given up without a stored offset, so their next owner skips to the end of the log; \
+               commit in on_revoke, or set auto.offset.reset=smallest; to resume, reset the offsets: {}",
+        positions(offsets).join(", ");
+
     /// A topic was deleted and created again. The member reads it from its first message.
     ///
     /// `auto.offset.reset` and the offsets of the earlier topic have no effect.
@@ -473,6 +484,14 @@ events! {
         /// The step and its failure.
         reason: String,
     } = Warn, "shutdown incomplete: {reason}";
+}
+
+fn positions(offsets: &[(TopicPartition, i64)]) -> Vec<String> {
+    Vec::from_iter(
+        offsets
+            .iter()
+            .map(|(of, offset)| format!("{of} at {offset}")),
+    )
 }
 
 fn reset_effect(from: i64, to: i64) -> String {

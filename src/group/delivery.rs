@@ -23,7 +23,7 @@ use crate::job::Job;
 use crate::net::PATIENCE;
 use crate::offsets::offset_store::{OffsetStore, StoredOffsets};
 use crate::offsets::{
-    Committer, GroupSession, KnownTopics, OwnedPartitions, Share, StartingPositions,
+    Committer, GroupSession, KnownTopics, OwnedPartitions, Share, StartingPositions, UnstoredStarts,
 };
 use crate::queue::PartitionTopicInfo;
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
@@ -171,6 +171,10 @@ impl Delivery {
             && !owned.partitions.is_empty()
         {
             self.committer.report(&owned, Err(error));
+        }
+        // Outside the group, a partition has no next owner.
+        if self.first_topics.get().is_some() {
+            UnstoredStarts::of(&self.owned(), &self.context).report(&self.context);
         }
         self.close();
     }

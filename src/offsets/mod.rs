@@ -18,6 +18,7 @@
 //! - `group_session`: the session under which they are owned
 //! - `starting_positions`: where newly assigned partitions start
 //! - `stored_offsets`: what a store knows of them
+//! - `unstored_starts`: where they have started before, if no commit has stored that
 //! - `offset_store`: the trait of the stores, and `built_in_store`, which chooses one
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`, `memory_offsets`: the stores
 //! - `zookeeper_directory`: the brokers that are registered in ZooKeeper
@@ -34,6 +35,7 @@ pub(crate) mod offset_store;
 pub(crate) mod owned_partitions;
 mod starting_positions;
 mod stored_offsets;
+mod unstored_starts;
 mod zookeeper_directory;
 mod zookeeper_offsets;
 
@@ -48,6 +50,7 @@ pub(crate) use kafka_offsets::{ListedTopic, start_offsets};
 pub(crate) use memory_offsets::MemoryOffsets;
 pub(crate) use owned_partitions::OwnedPartitions;
 pub(crate) use starting_positions::{KnownTopics, Share, StartingPositions};
+pub(crate) use unstored_starts::UnstoredStarts;
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;
 #[cfg(all(test, feature = "embedded"))]
 pub(crate) use zookeeper_offsets::ZooKeeperOffsets;

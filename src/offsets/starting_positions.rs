@@ -10,6 +10,7 @@ use crate::coordination::ConsumerThreadId;
 use crate::events::Event;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
+use crate::offsets::unstored_starts::UnstoredStarts;
 use crate::partition::PartitionState;
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
@@ -48,6 +49,7 @@ impl StartingPositions<'_> {
             ..OwnedPartitions::default()
         };
         let mut renewed = Vec::new();
+        let mut unstored = UnstoredStarts::of(self.before, self.context);
         for (partition, thread, queue) in shares {
             // With a current offset, another member has already read a part of the new topic.
             let is_renewed = self.renewed_topics.contains(partition.topic())
@@ -63,12 +65,17 @@ impl StartingPositions<'_> {
                 None => (None, self.rule_without_offset(&partition, stored)),
             };
             let origin = stored.origins.get(&partition).copied().unwrap_or_default();
-            let state = PartitionState::new(offset).with_origin(origin, rule);
+            let mut state = PartitionState::new(offset).with_origin(origin, rule);
+            let earlier = unstored.take(&partition).filter(|_| !is_renewed);
+            if start.is_none() && !stored.added.contains(&partition) {
+                state.first_start = Some(earlier.unwrap_or_default());
+            }
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             owned
                 .partitions
                 .insert(partition, OwnedPartition { info, thread });
         }
+        unstored.report(self.context);
         if !renewed.is_empty() {
             let partitions = renewed;
             self.context

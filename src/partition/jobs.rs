@@ -13,7 +13,10 @@ use crate::partition::ticket::LookupTicket;
 /// Begins a job, which reads only `ranges` if there are any. `resume` replaces the stored offset.
 pub(crate) fn begin(state: &mut PartitionState, ranges: OffsetRanges, resume: Option<i64>) {
     if let Some(start) = resume.or(ranges.span().map(|it| it.start)) {
+        // This seek is no choice of the application.
+        let first_start = state.first_start.take();
         state.seek(start);
+        state.first_start = first_start;
     }
     state.end = ReadingEnd::new(ranges, state.stream_view().consumed);
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!  fetcher --- Ticket and response --->  PartitionState  <--- stream, application, rebalance
 //!                                             |
-//!          acks, commits, damage, end, fetch_size, gap, identity, leaders, reset, stop
+//!          acks, commits, damage, end, fetch_size, first_start, gap, identity, leaders, reset, stop
 //! ```
 //!
 //! - `state`: the offsets, and everything that moves them
@@ -20,6 +20,7 @@
 //! - `end`: the ranges that a job must read and has read
 //! - `offset_ranges`: sets of offset ranges
 //! - `fetch_size`: the size of the next response
+//! - `first_start`: the start of a partition without a stored offset
 //! - `gap`: the end of the log, and empty responses before it
 //! - `identity`: the id of the topic, which may be created again
 //! - `leaders`: new leaders, which may have lost messages
@@ -40,6 +41,7 @@ mod damage;
 mod end;
 mod fetch_size;
 mod fetcher_view;
+mod first_start;
 mod gap;
 mod identity;
 pub(crate) mod jobs;
@@ -61,6 +63,7 @@ pub(crate) use commits::Successor;
 pub(crate) use damage::SetStart;
 pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
 pub(crate) use fetcher_view::{FetchNeeds, fetcher_view};
+pub(crate) use first_start::FirstStart;
 pub(crate) use gap::{EmptyResponse, Finding, GapStep};
 pub(crate) use leaders::UnverifiedPosition;
 pub(crate) use offset_ranges::OffsetRanges;

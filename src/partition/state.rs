@@ -18,6 +18,7 @@ use crate::partition::commits::{CommitHistory, Successor};
 use crate::partition::damage::{Damage, SetStart};
 use crate::partition::end::ReadingEnd;
 use crate::partition::fetch_size::FetchSize;
+use crate::partition::first_start::FirstStart;
 use crate::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
 use crate::partition::identity::TopicIdentity;
 use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
@@ -51,6 +52,8 @@ pub(crate) struct PartitionState {
     pub(crate) commits: CommitHistory,
     pub(crate) damage: Damage,
     pub(crate) end: ReadingEnd,
+    /// `None` if the next assignment finds the same start without it.
+    pub(crate) first_start: Option<FirstStart>,
     pub(crate) gap: Gap,
     pub(crate) identity: TopicIdentity,
     pub(crate) leaders: LeaderHistory,
@@ -234,9 +237,13 @@ impl PartitionState {
     }
 
     /// Continues at `offset`, which `auto.offset.reset` chose. Returns whether the fetch offset has moved.
-    pub(crate) fn on_start(&mut self, ticket: LookupTicket, offset: i64) -> bool {
+    pub(crate) fn on_start(&mut self, ticket: LookupTicket, mut offset: i64) -> bool {
         if !self.awaits(ticket) || self.fetched == Some(offset) {
             return false;
+        }
+        if let (None, Some(first)) = (self.fetched, &mut self.first_start) {
+            let is_end = self.reset.rule_at(None) == Some(AutoOffsetReset::Largest);
+            offset = first.choose(offset, is_end);
         }
         if self.fetched > Some(offset) {
             self.go_back_to(offset);
@@ -343,6 +350,9 @@ impl PartitionState {
     pub(crate) fn seek(&mut self, offset: i64) -> bool {
         if self.ownership == Ownership::Revoked {
             return false;
+        }
+        if let Some(first) = &mut self.first_start {
+            first.on_seek(self.returned, offset);
         }
         self.move_to(offset);
         self.seek_epoch = self.epoch;
@@ -478,6 +488,9 @@ impl PartitionState {
         let offset = self.end.on_move(offset, self.returned, self.committable());
         if self.fetched > Some(offset) {
             self.commits.follow(offset);
+        }
+        if let Some(first) = &mut self.first_start {
+            first.on_move(offset);
         }
         (self.fetched, self.consumed) = (Some(offset), Some(offset));
         self.leaders.forget_batch();

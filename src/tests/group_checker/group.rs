@@ -121,7 +121,9 @@ impl Group {
         }
         self.processes.iter().for_each(|it| it.join());
         let mut ledger = std::mem::take(&mut *self.ledger.lock());
-        ledger.check_last_commits(&positions);
+        if !self.history.is_manual {
+            ledger.check_last_commits(&positions);
+        }
         ledger
     }
 
@@ -185,6 +187,11 @@ impl Group {
 
     fn set_partitions(&self, count: usize) {
         self.ledger.lock().partitions = count;
+        for number in (0..count).filter(|_| self.history.is_manual) {
+            // Without its node, a partition counts as added, and starts at its first message.
+            let path = format!("/brokers/topics/{TOPIC}/partitions/{number}");
+            self.zookeeper.with(|server| server.put(&path, ""));
+        }
         let partitions = Vec::from_iter((0..count).map(|number| format!(r#""{number}":[0]"#)));
         let node = format!(r#"{{"partitions":{{{}}}}}"#, partitions.join(","));
         self.zookeeper

@@ -18,6 +18,8 @@ pub(super) struct History {
     /// Whether the first rebalance gives up after a few attempts.
     pub(super) gives_up: bool,
     pub(super) is_round_robin: bool,
+    /// Whether the members start at the ends of the logs, and commit only in [`Step::Commit`].
+    pub(super) is_manual: bool,
     /// `rebalance.backoff.ms`.
     pub(super) backoff: u64,
     pub(super) steps: Vec<Step>,
@@ -57,8 +59,16 @@ impl History {
             partitions,
             gives_up: false,
             is_round_robin: false,
+            is_manual: false,
             backoff: BACKOFF,
             steps: steps.to_vec(),
+        }
+    }
+
+    pub(super) fn manual(random: &mut Random) -> Self {
+        Self {
+            is_manual: true,
+            ..Self::random(random)
         }
     }
 

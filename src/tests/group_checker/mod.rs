@@ -4,6 +4,7 @@
 //! 2. A stored offset never goes back.
 //! 3. A stored offset is never ahead of the messages that the members have processed.
 //! 4. When the faults end, every partition gets an owner, and a shutdown stores the owner's position.
+//! 5. Before its first commit, a kept partition returns to its first start, and a lost one is reported with it.
 //!
 //! ```text
 //!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Committer, ZkClient
@@ -13,6 +14,7 @@
 //!
 //! - `search`: the tests of random histories, which shrink a failure
 //! - `rules`: what the members have delivered and stored, and the rules
+//! - `first_starts`: the last rule
 //! - `history`: the steps of a history, and their random choice
 //! - `group`: runs the steps
 //! - `process`: one member, with a model of its fetchers and its application
@@ -22,6 +24,7 @@
 //! The fetchers, the sockets, the restoration of watches and the supervisor of a session are models.
 
 mod examples;
+mod first_starts;
 mod group;
 mod history;
 mod jobs;

@@ -1,17 +1,21 @@
 //! One member, with a model of its fetchers and its application.
 
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::{GroupRegistry, TopicCount};
 use crate::error::Error;
+use crate::events::Events;
 use crate::fetch::Fetchers;
 use crate::group::{ConnectorState, Delivery, Member, Rebalancer, ZooKeeperRebalancer};
 use crate::offsets::ZooKeeperOffsets;
 use crate::queue::PartitionTopicInfo;
 use crate::stream::StreamQueues;
+use crate::tests::group_checker::first_starts::StartLedger;
 use crate::tests::group_checker::history::History;
 use crate::tests::group_checker::rules::{Ledger, Reader, TOPIC, number};
 use crate::tests::simulation::{JoinHandle, spawn};
@@ -26,6 +30,7 @@ pub(super) struct Process {
     ledger: Arc<Mutex<Ledger>>,
     zk: Arc<ZkClient>,
     delivery: OnceLock<Arc<Delivery>>,
+    events: OnceLock<Events>,
     /// Never held across a point where the thread can change.
     state: Mutex<ProcessState>,
 }
@@ -36,6 +41,7 @@ struct ProcessState {
     has_started: bool,
     is_leaving: bool,
     has_crashed: bool,
+    starts: StartLedger,
     /// The number of running threads.
     running: usize,
     threads: Vec<JoinHandle<()>>,
@@ -57,6 +63,7 @@ impl Process {
             ledger: Arc::clone(ledger),
             zk,
             delivery: OnceLock::new(),
+            events: OnceLock::new(),
             state: Mutex::default(),
         });
         let (member, queues) = process.create_member(history);
@@ -68,8 +75,15 @@ impl Process {
     /// Creates the real parts, as a connector does.
     fn create_member(self: &Arc<Self>, history: &History) -> (Member, StreamQueues) {
         let either = |condition, yes, no| if condition { yes } else { no };
-        let (context, _events) = Context::with(&[
-            ("auto.offset.reset", "smallest"),
+        let (context, events) = Context::with(&[
+            (
+                "auto.offset.reset",
+                either(history.is_manual, "largest", "smallest"),
+            ),
+            (
+                "auto.commit.enable",
+                either(history.is_manual, "false", "true"),
+            ),
             ("queued.max.message.chunks", "10"),
             ("zookeeper.session.timeout.ms", "600"),
             (
@@ -84,6 +98,7 @@ impl Process {
             ("offsets.channel.backoff.ms", "50"),
             ("offsets.commit.max.retries", "2"),
         ]);
+        let _ = self.events.set(events);
         // With two streams, a partition can move within a member.
         let streams = if self.member == 1 && !history.is_round_robin {
             2
@@ -118,6 +133,7 @@ impl Process {
             }
         }
         delivery.shut_down();
+        self.check_given_up(&[]);
         self.zookeeper.with(|server| server.close(self.number));
     }
 
@@ -208,6 +224,30 @@ impl Process {
         self.delivery.get().unwrap()
     }
 
+    fn check_given_up(&self, kept: &[Arc<PartitionTopicInfo>]) {
+        let kept = Vec::from_iter(kept.iter().map(|it| number(it.topic_partition())));
+        let next = || self.events.get().unwrap().next_timeout(Duration::ZERO);
+        let events = std::iter::from_fn(next).collect();
+        let starts = &mut self.state.lock().starts;
+        starts.on_assignment(&kept, events, &mut self.ledger.lock());
+    }
+
+    /// Returns the position of a new partition. Each lookup of `largest` finds a longer log.
+    fn find_start(&self, info: &Arc<PartitionTopicInfo>) -> i64 {
+        let partition = number(info.topic_partition());
+        let end = self.ledger.lock().processed[partition] + 3;
+        let (is_lookup, start) = info.update(|state| {
+            let is_largest = state.rule(AutoOffsetReset::None) == AutoOffsetReset::Largest;
+            let is_lookup = is_largest && state.on_start(state.ticket(), end);
+            (is_lookup, state.committable().unwrap_or(0))
+        });
+        if is_lookup {
+            let starts = &mut self.state.lock().starts;
+            starts.on_start(partition, start, &mut self.ledger.lock());
+        }
+        start
+    }
+
     fn forget_readers(&self) {
         self.ledger
             .lock()
@@ -223,13 +263,14 @@ impl Fetchers for ModelFetchers {
     fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
         let process = self.0.upgrade().unwrap();
         let session = process.delivery().owned().session.unwrap();
+        process.check_given_up(&infos);
         for info in infos {
             let reader = Reader {
                 member: process.id(),
                 process: process.number,
                 session,
                 partition: number(info.topic_partition()),
-                position: info.consumed().unwrap_or(0),
+                position: process.find_start(&info),
                 info,
             };
             if !process.state.lock().has_crashed {

@@ -18,6 +18,12 @@ fn random_histories_keep_the_rules() {
 }
 
 #[test]
+fn random_manual_commits_keep_the_rules() {
+    let run = |history: &History, seed| group::run(history, seed).err();
+    search(300, History::manual, |it| &mut it.steps, run);
+}
+
+#[test]
 fn random_jobs_keep_the_rules() {
     let run = |history: &jobs::History, seed| jobs::run(history, seed).err();
     search(350, jobs::History::near, |it| &mut it.steps, run);

@@ -114,9 +114,15 @@ pub(super) fn events(connector: &ConsumerConnector) -> Vec<Event> {
     std::iter::from_fn(|| connector.events().next_timeout(Duration::ZERO)).collect()
 }
 
-#[track_caller]
-pub(super) fn assert_no_warning(connector: &ConsumerConnector) {
+/// Takes the events so far, and returns the warnings and errors.
+pub(super) fn warnings(connector: &ConsumerConnector) -> Vec<Event> {
     let mut warnings = events(connector);
     warnings.retain(|it| it.level() <= log::Level::Warn);
+    warnings
+}
+
+#[track_caller]
+pub(super) fn assert_no_warning(connector: &ConsumerConnector) {
+    let warnings = warnings(connector);
     assert!(warnings.is_empty(), "{warnings:?}");
 }

@@ -10,6 +10,7 @@
 //! - `recreated_topics`: topics that are replaced in an instant
 //! - `refused_joins`: members that cannot join their group
 //! - `slow_networks`: distant brokers with a login
+//! - `starts`: partitions without a stored offset
 //! - `timeouts`: tests that wait for a timeout or assert an elapsed time
 
 mod connections;
@@ -23,4 +24,5 @@ mod recreated_topics;
 mod refused_joins;
 #[cfg(feature = "security")]
 mod slow_networks;
+mod starts;
 mod timeouts;

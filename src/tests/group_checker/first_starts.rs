@@ -1,0 +1,46 @@
+//! The rule for partitions that start at the end of their logs.
+
+use std::collections::BTreeMap;
+
+use crate::events::Event;
+use crate::tests::group_checker::rules::{Ledger, number};
+
+/// The starts that one process has chosen, and has not reported as given up.
+#[derive(Default)]
+pub(super) struct StartLedger(BTreeMap<usize, i64>);
+
+impl StartLedger {
+    /// Checks that the `events` since the last assignment report each partition that is not `kept`.
+    pub(super) fn on_assignment(
+        &mut self,
+        kept: &[usize],
+        events: Vec<Event>,
+        ledger: &mut Ledger,
+    ) {
+        for event in events {
+            let Event::StartNotStored { offsets } = event else {
+                continue;
+            };
+            for (of, offset) in offsets {
+                if self.0.remove(&number(&of)).is_some_and(|it| it != offset) {
+                    ledger.fail(format!("{of} is reported with the wrong start {offset}"));
+                }
+            }
+        }
+        self.0.retain(|partition, _| ledger.stored[*partition] == 0);
+        if let Some(lost) = self.0.keys().find(|it| !kept.contains(it)) {
+            ledger.fail(format!("partition {lost} is given up in silence"));
+        }
+    }
+
+    /// Checks the `start` that `largest` has led to. Only the first one may skip messages.
+    pub(super) fn on_start(&mut self, partition: usize, start: i64, ledger: &mut Ledger) {
+        let first = *self.0.entry(partition).or_insert(start);
+        if start != first {
+            ledger.fail(format!(
+                "partition {partition} starts at {start} instead of {first}"
+            ));
+        }
+        ledger.processed[partition] = ledger.processed[partition].max(start);
+    }
+}
