@@ -311,7 +311,8 @@ keys! {
         /// Makes a job fail if messages have expired before the group has read them.
         ///
         /// The job first reads and commits all that exists, so the next run succeeds. Without this key, it only warns.
-        /// The key also applies to a seek to a time before the log.
+        /// The key also applies to a seek to a time before the log. If the offsets of the group are only in the other
+        /// `offsets.storage`, the job fails before it reads.
         fail_on_data_loss("fail.on.data.loss"): bool = "false";
 
         /// Time without progress of the group after which a waiting stream of a job fails.

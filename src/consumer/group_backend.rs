@@ -14,7 +14,7 @@ use crate::group::{
 use crate::net::{BootstrapDirectory, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions};
 use crate::offsets::offset_store::OffsetStore;
 use crate::offsets::{
-    GroupSession, KafkaOffsets, MemoryOffsets, ZooKeeperDirectory, built_in_store,
+    GroupSession, KafkaOffsets, MemoryOffsets, OtherStorage, ZooKeeperDirectory, built_in_store,
 };
 use crate::zk::{ZkClient, ZkConfig, ZkEvent};
 
@@ -107,7 +107,8 @@ impl GroupBackend {
         let metadata = metadata(context, directory.clone());
         let session = BrokerSession::start(context, directory.clone(), Arc::clone(&metadata))
             .map(Arc::new)?;
-        let store = Arc::new(KafkaOffsets::new(context, directory, session.clone()));
+        let store = KafkaOffsets::new(context, directory, session.clone());
+        let store = OtherStorage::ZooKeeper(None).beside(store, context);
         Ok((Self::Kafka(session), store, metadata))
     }
 }

@@ -13,6 +13,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
+use crate::config::OffsetsStorage;
 use crate::error::{GRANT_TOPIC, Truncated, did_you_mean};
 use crate::events::no_offset_text::NoOffsetText;
 
@@ -295,6 +296,19 @@ events! {
     } = Warn, "partitions were given up without a stored offset, so their next owner skips to the end of the log; \
                commit in on_revoke, or set auto.offset.reset=smallest; to resume, reset the offsets: {}",
         positions(offsets).join(", ");
+
+    /// Partitions have an offset only in the storage that this member does not use, so `auto.offset.reset` applies.
+    ///
+    /// With `fail.on.data.loss`, the rebalance fails instead.
+    #[non_exhaustive]
+    OffsetsInOtherStorage {
+        /// The storage that has the offsets.
+        storage: OffsetsStorage,
+        /// The ignored offsets.
+        offsets: Vec<(TopicPartition, i64)>,
+    } = Warn, "the group has committed with offsets.storage={storage}, and this consumer ignores those offsets: {}; \
+               to continue there, stop the group, and copy them with kzc groups reset-offsets --from-storage {storage}",
+        Truncated(&positions(offsets));
 
     /// A topic was deleted and created again. The member reads it from its first message.
     ///

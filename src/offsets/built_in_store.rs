@@ -8,6 +8,7 @@ use crate::coordination::GroupRegistry;
 use crate::offsets::dual_offsets::DualOffsets;
 use crate::offsets::kafka_offsets::KafkaOffsets;
 use crate::offsets::offset_store::OffsetStore;
+use crate::offsets::other_storage::OtherStorage;
 use crate::offsets::zookeeper_directory::ZooKeeperDirectory;
 use crate::offsets::zookeeper_offsets::ZooKeeperOffsets;
 use crate::zk::ZkClient;
@@ -21,10 +22,12 @@ pub(crate) fn built_in_store(
     let config = &context.config;
     let zookeeper = zookeeper_offsets(context, zk);
     let directory = Arc::new(directory.within_lease());
-    let kafka = || KafkaOffsets::new(context, directory, zk.within_lease());
+    let kafka = || KafkaOffsets::new(context, directory.clone(), zk.within_lease());
     match (config.offsets_storage(), config.dual_commit_enabled()) {
-        (OffsetsStorage::ZooKeeper, _) => Arc::new(zookeeper),
-        (OffsetsStorage::Kafka, false) => Arc::new(kafka()),
+        (OffsetsStorage::ZooKeeper, _) => OtherStorage::Kafka(directory).beside(zookeeper, context),
+        (OffsetsStorage::Kafka, false) => {
+            OtherStorage::ZooKeeper(Some(zk.within_lease())).beside(kafka(), context)
+        }
         (OffsetsStorage::Kafka, true) => Arc::new(DualOffsets {
             kafka: kafka(),
             zookeeper,

@@ -21,6 +21,7 @@
 //! - `unstored_starts`: where they have started before, if no commit has stored that
 //! - `offset_store`: the trait of the stores, and `built_in_store`, which chooses one
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`, `memory_offsets`: the stores
+//! - `other_storage`: reports offsets in the store that the member does not use
 //! - `zookeeper_directory`: the brokers that are registered in ZooKeeper
 
 mod auto_commit;
@@ -32,6 +33,7 @@ mod group_session;
 mod kafka_offsets;
 mod memory_offsets;
 pub(crate) mod offset_store;
+mod other_storage;
 pub(crate) mod owned_partitions;
 mod starting_positions;
 mod stored_offsets;
@@ -48,6 +50,7 @@ pub(crate) use kafka_offsets::KafkaOffsets;
 #[cfg(test)]
 pub(crate) use kafka_offsets::{ListedTopic, start_offsets};
 pub(crate) use memory_offsets::MemoryOffsets;
+pub(crate) use other_storage::OtherStorage;
 pub(crate) use owned_partitions::OwnedPartitions;
 pub(crate) use starting_positions::{KnownTopics, Share, StartingPositions};
 pub(crate) use unstored_starts::UnstoredStarts;

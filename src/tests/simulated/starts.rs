@@ -1,7 +1,7 @@
 //! Partitions without a stored offset.
 
 use super::harness::*;
-use crate::AutoOffsetReset;
+use crate::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
 
 #[test]
 fn a_kept_partition_returns_to_its_first_start() {
@@ -32,6 +32,46 @@ fn a_shutdown_reports_the_starts_that_no_seek_has_chosen() {
         let offsets = vec![(orders(1), 2)];
         assert_eq!(warnings(&connector), [Event::StartNotStored { offsets }]);
     });
+}
+
+#[test]
+fn offsets_in_the_other_storage_fail_a_job_or_warn() {
+    use OffsetsStorage::{Kafka, ZooKeeper};
+    for (storage, used, coordination) in [
+        (Kafka, ZooKeeper, GroupCoordination::ZooKeeper),
+        (ZooKeeper, Kafka, GroupCoordination::ZooKeeper),
+        (ZooKeeper, Kafka, GroupCoordination::Kafka),
+    ] {
+        simulate(move || {
+            let version = match coordination {
+                GroupCoordination::Kafka => BrokerVersion::V4_4,
+                _ => BrokerVersion::V0_8_2,
+            };
+            let cluster = start(modern().version(version), 1);
+            let single = || {
+                largest(&cluster)
+                    .zookeeper_connect(cluster.connect_string())
+                    .dual_commit_enabled(false)
+            };
+            let offsets = vec![(orders(0), 1)];
+            let earlier = connect(single().offsets_storage(storage));
+            earlier.commit_offsets_for(offsets.clone()).unwrap();
+            let wrong = single()
+                .offsets_storage(used)
+                .bootstrap_servers(cluster.bootstrap()[0].to_string())
+                .group_coordination(coordination);
+            let job = connect(wrong.clone().stop_at_end(true).fail_on_data_loss(true));
+            let error = job.create_message_stream(TOPIC).err().unwrap().to_string();
+            assert!(error.contains("orders/0 at 1"), "{error}");
+            job.shutdown();
+            // After a commit of the job, the member would not search.
+            let (member, _stream) = join(wrong);
+            assert_eq!(
+                warnings(&member),
+                [Event::OffsetsInOtherStorage { storage, offsets }]
+            );
+        });
+    }
 }
 
 fn with_and_without_zookeeper(test: fn(&SimulatedCluster)) {

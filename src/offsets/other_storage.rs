@@ -1,0 +1,201 @@
+//! Finds offsets that a group has in the storage that the member does not use.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
+use crate::config::{AutoOffsetReset, OffsetsStorage};
+use crate::context::Context;
+use crate::coordination::GroupRegistry;
+use crate::error::{Error, ErrorCode};
+use crate::events::Event;
+use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel};
+use crate::offsets::committer::Offsets;
+use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
+use crate::thread::StopSignal;
+use crate::zk::{ZkClient, ZkConfig};
+
+/// The longest wait for one response of a coordinator, which the group does not need otherwise.
+const COORDINATOR_WAIT: Duration = Duration::from_secs(3);
+
+/// The storage that a member does not use.
+pub(crate) enum OtherStorage {
+    Kafka(Arc<dyn BrokerDirectory>),
+    /// With the session of the member, unless a broker coordinates the group.
+    ZooKeeper(Option<Arc<ZkClient>>),
+}
+
+impl OtherStorage {
+    /// Returns a store that searches this storage for the offsets that `store` lacks, and reports them.
+    pub(crate) fn beside(
+        self,
+        store: impl OffsetStore + 'static,
+        context: &Context,
+    ) -> Arc<dyn OffsetStore> {
+        Arc::new(ComparedOffsets {
+            store,
+            other: self,
+            context: context.clone(),
+            searched: Mutex::default(),
+        })
+    }
+
+    fn name(&self) -> OffsetsStorage {
+        match self {
+            Self::Kafka(_) => OffsetsStorage::Kafka,
+            Self::ZooKeeper(_) => OffsetsStorage::ZooKeeper,
+        }
+    }
+
+    fn read(
+        &self,
+        partitions: &[TopicPartition],
+        context: &Context,
+        stop: &StopSignal,
+    ) -> Result<Offsets, Error> {
+        let config = &context.config;
+        let zk = match self {
+            Self::Kafka(directory) => return read_kafka(directory, partitions, context, stop),
+            Self::ZooKeeper(Some(zk)) => Arc::clone(zk),
+            Self::ZooKeeper(None) if config.zookeeper_connect().is_none() => {
+                return Ok(Offsets::new());
+            }
+            Self::ZooKeeper(None) => ZkClient::connect(ZkConfig::of(config))?.0,
+        };
+        let group = GroupRegistry::new(zk.observing(stop), config.group_id());
+        let mut nodes = group.offsets.read(partitions)?;
+        let found = partitions.iter().filter_map(|of| {
+            let node = nodes.remove(of).filter(|it| !it.is_of_earlier_topic)?;
+            Some((of.clone(), node.stored.ok()?.filter(|it| *it >= 0)?))
+        });
+        Ok(found.collect())
+    }
+}
+
+fn read_kafka(
+    directory: &Arc<dyn BrokerDirectory>,
+    partitions: &[TopicPartition],
+    context: &Context,
+    stop: &StopSignal,
+) -> Result<Offsets, Error> {
+    let mut found = Offsets::new();
+    // The search for a coordinator would create the topic, possibly with too few replicas.
+    if directory
+        .existing_topics(&[OFFSETS_TOPIC.into()], stop)?
+        .is_empty()
+    {
+        return Ok(found);
+    }
+    let mut options = CoordinatorOptions::of(&context.config);
+    options.socket_timeout = options.socket_timeout.min(COORDINATOR_WAIT);
+    options.rounds = 1;
+    let channel = OffsetChannel::new(Arc::clone(directory), options);
+    for (of, result) in partitions
+        .iter()
+        .zip(channel.fetch(partitions, &CallEnd::at(stop))?)
+    {
+        match result {
+            Ok(Some(offset @ 0..)) => found.push((of.clone(), offset)),
+            Ok(_)
+            | Err(Error::Partition {
+                code: ErrorCode::UnknownTopicOrPartition,
+                ..
+            }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(found)
+}
+
+struct ComparedOffsets<S> {
+    store: S,
+    other: OtherStorage,
+    context: Context,
+    /// The partitions of the last assignment that had no offset. They need no second search or report.
+    searched: Mutex<BTreeSet<TopicPartition>>,
+}
+
+impl<S> ComparedOffsets<S> {
+    /// Reports the other offsets of `partitions`. With `fail.on.data.loss`, fails instead.
+    fn search(&self, partitions: &[TopicPartition], call: &OffsetCall) -> Result<(), Error> {
+        let (config, storage) = (&self.context.config, self.other.name());
+        let skips = config.auto_offset_reset() == AutoOffsetReset::Largest;
+        let offsets = match self.other.read(partitions, &self.context, call.stop()) {
+            Ok(offsets) if offsets.is_empty() => return Ok(()),
+            Ok(offsets) => offsets,
+            Err(_) if call.is_cancelled() => return Err(Error::Closed),
+            Err(error) => {
+                // An ACL usually denies a storage because the group has never used it.
+                let may_lose = skips && error.is_retriable();
+                if may_lose && config.fail_on_data_loss() {
+                    return Err(error);
+                }
+                let level = if may_lose {
+                    log::Level::Warn
+                } else {
+                    log::Level::Debug
+                };
+                log::log!(
+                    level,
+                    "cannot check whether the group needs offsets.storage={storage}: {}",
+                    error.chain()
+                );
+                return Ok(());
+            }
+        };
+        let event = Event::OffsetsInOtherStorage { storage, offsets };
+        if config.fail_on_data_loss() {
+            return Err(Error::InvalidConfig {
+                key: "offsets.storage".into(),
+                reason: event.to_string(),
+            });
+        }
+        self.context.events.send(event);
+        Ok(())
+    }
+}
+
+impl<S: OffsetStore> OffsetStore for ComparedOffsets<S> {
+    fn fetch(
+        &self,
+        partitions: &[TopicPartition],
+        call: &OffsetCall,
+    ) -> Result<StoredOffsets, Error> {
+        let stored = self.store.fetch(partitions, call)?;
+        let is_missing = |of: &&TopicPartition| stored.offsets.get(of) < Some(&StartOffset::At(0));
+        let missing = BTreeSet::from_iter(partitions.iter().filter(is_missing).cloned());
+        let new = Vec::from_iter(missing.difference(&self.searched.lock()).cloned());
+        if !new.is_empty() {
+            self.search(&new, call)?;
+        }
+        *self.searched.lock() = missing;
+        Ok(stored)
+    }
+
+    fn commit(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        call: &OffsetCall,
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        self.store.commit(offsets, call)
+    }
+
+    fn may_expire(&self) -> bool {
+        self.store.may_expire()
+    }
+
+    fn peek(
+        &self,
+        partitions: &[TopicPartition],
+        call: &OffsetCall,
+    ) -> Result<StoredOffsets, Error> {
+        self.store.peek(partitions, call)
+    }
+
+    fn disconnect(&self) {
+        self.store.disconnect();
+    }
+}
