@@ -7,8 +7,7 @@ use std::{io, thread};
 
 use kafka_zk_consumer::{
     AutoOffsetReset, BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event,
-    GroupAdmin, GroupCoordination, MessageStream, PartitionStats, StreamError, TopicFilter,
-    TopicPartition, Topics,
+    GroupAdmin, MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition, Topics,
 };
 
 use crate::cli::ending::Ending;
@@ -243,7 +242,6 @@ impl ConnectorRun<'_> {
         let began = Instant::now();
         let mut uncommitted = None;
         let mut wait_report = WaitReport::new(self.settings);
-        let mut rebalance_report = RebalanceReport::default();
         loop {
             let closed = self.connector.state() == ConnectorState::ShutDown;
             let is_idle = self.joined.load(Ordering::SeqCst)
@@ -265,9 +263,6 @@ impl ConnectorRun<'_> {
                 None => {}
             }
             wait_report.update(&self.connector, self.settings);
-            if self.settings.config.group_coordination() == GroupCoordination::Kafka {
-                rebalance_report.update(self.connector.state());
-            }
             if self.progress.is_shown() {
                 self.progress.set_left(self.unread());
             }
@@ -307,38 +302,6 @@ fn delete(settings: &Settings) {
     match GroupAdmin::connect(&settings.config).and_then(|admin| admin.delete(group, None)) {
         Ok(()) => log::info!("temporary group {group} deleted"),
         Err(error) => log::warn!("temporary group {group} stays: {}", error.chain()),
-    }
-}
-
-/// Duration of a slow rebalance. By default, a usual one takes about 3 seconds.
-const SLOW_REBALANCE: Duration = Duration::from_secs(5);
-
-/// Reports a slow rebalance in a group that a broker coordinates.
-#[derive(Default)]
-struct RebalanceReport {
-    state: Option<ConnectorState>,
-    /// `None` outside a rebalance, and after its report.
-    due: Option<Instant>,
-}
-
-impl RebalanceReport {
-    fn update(&mut self, state: ConnectorState) {
-        if self.state.as_ref() != Some(&state) {
-            let is_rebalancing = matches!(
-                state,
-                ConnectorState::Rebalancing {
-                    failed_attempts: 0,
-                    ..
-                }
-            );
-            self.due = is_rebalancing.then(|| Instant::now() + SLOW_REBALANCE);
-            self.state = Some(state);
-        } else if self.due.take_if(|due| *due <= Instant::now()).is_some() {
-            log::warn!(
-                "still rebalancing: the coordinator may be waiting for all members to rejoin, \
-                 and for a crashed one until its session.timeout.ms has passed"
-            );
-        }
     }
 }
 

@@ -152,6 +152,16 @@ events! {
         reason: String,
     } = Warn, "rebalance failed {attempts} times, retrying: {reason}";
 
+    /// A join waits for another member, which has usually crashed.
+    ///
+    /// Reported after 10 s in ZooKeeper. Otherwise after `heartbeat.interval.ms` plus 4 s, and at least 7 s.
+    #[non_exhaustive]
+    SlowJoin {
+        /// The thread that still owns a partition in ZooKeeper. `None` if a broker coordinates the group.
+        owner: Option<String>,
+    } = Warn, "still rebalancing: {}; to prevent this wait, shut members down instead of killing them",
+        awaited(owner.as_deref());
+
     /// An open transaction has committed an offset of the group. The member reads nothing until it has ended.
     ///
     /// Reported once for each rebalance. Creating the streams fails after `stop.wait.ms` in a job. It also fails after
@@ -498,6 +508,19 @@ events! {
         /// The step and its failure.
         reason: String,
     } = Warn, "shutdown incomplete: {reason}";
+}
+
+fn awaited(owner: Option<&str>) -> String {
+    match owner {
+        Some(owner) => format!(
+            "{owner} has not released its partition, which a crashed member keeps for its \
+             zookeeper.session.timeout.ms"
+        ),
+        None => String::from(
+            "the coordinator may be waiting for all members to rejoin, and for a crashed one until its \
+             session.timeout.ms has passed",
+        ),
+    }
 }
 
 fn positions(offsets: &[(TopicPartition, i64)]) -> Vec<String> {

@@ -28,6 +28,9 @@ const TOPICS_PAUSE: Duration = Duration::from_millis(200);
 /// Otherwise a member with thousands of partitions would rebalance all the time while topics change.
 const TOPICS_REST: (u32, Duration) = (4, Duration::from_secs(2));
 
+/// The duration of a slow join. With the default session timeout, the join has succeeded or failed before.
+const SLOW_JOIN: Duration = Duration::from_secs(10);
+
 /// Turns ZooKeeper events into rebalances. Events that arrive together cause one rebalance.
 pub(crate) struct ZooKeeperRebalancer {
     member: Member,
@@ -49,6 +52,7 @@ impl Rebalancer for ZooKeeperRebalancer {
     /// the group. If an owner node blocks it, it also waits until the nodes of a crashed member would be deleted.
     fn first(&mut self) -> Result<(), Error> {
         let mut at_least = Duration::ZERO;
+        let mut report_at = Some(sync::now() + SLOW_JOIN);
         self.trigger("streams were created");
         loop {
             self.wait();
@@ -59,12 +63,17 @@ impl Rebalancer for ZooKeeperRebalancer {
             if self.stop.is_stopped() {
                 return Err(Error::Closed);
             }
-            if matches!(outcome, Err(Error::OwnershipConflict { .. })) {
+            let mut owner = None;
+            if let Err(Error::OwnershipConflict { owner: thread, .. }) = &outcome {
                 at_least = at_least.max(self.member.group.crashed_member_lasts());
+                owner = Some(thread.clone());
             }
             if let Some(error) = self.final_error(outcome, at_least) {
                 self.leave();
                 return Err(error);
+            }
+            if owner.is_some() && report_at.take_if(|it| *it <= sync::now()).is_some() {
+                self.context.events.send(Event::SlowJoin { owner });
             }
         }
     }

@@ -25,9 +25,16 @@ use crate::net::{CallEnd, Confirmation};
 use crate::offsets::{GroupSession, KnownTopics};
 use crate::partition::Successor;
 use crate::sync;
+use crate::thread::ShutdownableThread;
 
 /// After a longer join, the leaders from before it are requested again.
 const LONG_JOIN: Duration = Duration::from_secs(1);
+
+/// The duration of a slow join. By default, a coordinator delays members that start together for 6 s.
+const SLOW_JOIN: Duration = Duration::from_secs(7);
+
+/// The time that a live member may take to rejoin after its heartbeat, without a warning.
+const REJOIN_TIME: Duration = Duration::from_secs(4);
 
 /// A member with everything that a rebalance needs.
 pub(super) struct BrokerMember {
@@ -111,6 +118,8 @@ impl BrokerMember {
         self.subscribed = self.resolve_filter(&end)?;
         let topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
         self.record_first_topics(&topics, &end)?;
+        membership.prepare_join(&end.stop)?;
+        let timer = self.start_join_timer();
         let joined = membership.join(&topics, &end.stop)?;
         if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {
             // The coordinator has removed this member, so others may have had its partitions.
@@ -126,6 +135,7 @@ impl BrokerMember {
         self.assigned = self.partitions(&subscriptions.topics(), &end)?;
         let assignments = subscriptions.assign(&*self.assignor, &self.assigned)?;
         let (session_id, partitions) = membership.sync(joined, assignments, &end.stop)?;
+        drop(timer);
         // Other members get the other partitions even if this attempt fails.
         self.delivery.pauses.keep_only(&partitions);
         if !matches!(membership.status(), MemberStatus::Stable(_)) {
@@ -134,6 +144,18 @@ impl BrokerMember {
         let assignment = self.assign_to_streams(&partitions)?;
         self.report_problems(&assignment);
         Ok((session_id, assignment.of_member(&self.id)))
+    }
+
+    /// Starts a thread that reports a slow join, unless it is dropped before. The join also works without it.
+    fn start_join_timer(&self) -> Option<ShutdownableThread> {
+        let context = self.delivery.context.clone();
+        let usual = SLOW_JOIN.max(context.config.heartbeat_interval() + REJOIN_TIME);
+        let timer = ShutdownableThread::start("join-timer", move |stop| {
+            if stop.pause(usual) {
+                context.events.send(Event::SlowJoin { owner: None });
+            }
+        });
+        timer.ok()
     }
 
     /// Returns whether a job has finished topics that other members may need.

@@ -115,16 +115,20 @@ impl Membership {
         })
     }
 
-    /// Ends the current generation, and waits until all members have joined the next one.
+    /// Ends the current generation, and finds the coordinator for the next one.
+    pub(super) fn prepare_join(&self, stop: &StopSignal) -> Result<(), Error> {
+        self.state.lock().end_generation(false);
+        // Without a confirmation, the member would take partitions from the others and could not read them.
+        self.channel.locate(&CallEnd::at(stop))?;
+        self.ensure_confirmed(stop)
+    }
+
+    /// Waits until all members have joined the next generation, after [`prepare_join`](Self::prepare_join).
     pub(super) fn join(
         &self,
         topics: &[String],
         stop: &StopSignal,
     ) -> Result<JoinGroupResponse, Error> {
-        self.state.lock().end_generation(false);
-        // Without a confirmation, the member would take partitions from the others and could not read them.
-        self.channel.locate(&CallEnd::at(stop))?;
-        self.ensure_confirmed(stop)?;
         // A new member gets only its id in the first response (KIP-394).
         for _ in 0..2 {
             let request = self.join_request(topics)?;

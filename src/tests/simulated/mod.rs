@@ -7,6 +7,7 @@
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
 //! - `idle_members`: members whose fetchers send long polls
 //! - `lost_connections`: connections that are closed, or dropped in silence
+//! - `other_members`: members that delay or disturb their group
 //! - `recreated_topics`: topics that are replaced in an instant
 //! - `refused_joins`: members that cannot join their group
 //! - `slow_networks`: distant brokers with a login
@@ -20,6 +21,7 @@ mod group_admins;
 mod harness;
 mod idle_members;
 mod lost_connections;
+mod other_members;
 mod recreated_topics;
 mod refused_joins;
 #[cfg(feature = "security")]
