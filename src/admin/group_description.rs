@@ -20,6 +20,8 @@ pub struct GroupDescription {
     pub members: Vec<GroupMember>,
     /// Ids whose znode is persistent. They are assigned partitions, but read none.
     pub persistent_members: Vec<String>,
+    /// Ids of members whose client cannot share the group with the others. The [notes](Self::notes) name the effect.
+    pub incompatible_members: Vec<String>,
     /// Whether members may run but are unknown, as in groups of Streams and share consumers.
     pub hides_members: bool,
     /// The partitions of subscribed topics, and all others with an offset or owner.

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 use crate::admin::brokers::Brokers;
 use crate::admin::group_description::{GroupDescription, GroupMember};
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
-use crate::coordination::{GroupRegistry, TopicCount, TopicRegistry, check_topic, parse_offset};
+use crate::coordination::{
+    ForeignClient, GroupRegistry, TopicCount, TopicRegistry, check_topic, parse_offset,
+};
 use crate::error::{Error, ErrorCode};
 use crate::quoting::encode_name;
 use crate::zk::{ZkClient, Znode};
@@ -95,6 +97,7 @@ impl ZooKeeperGroups {
         let registry = self.registry(name)?;
         let ids = registry.member_ids()?;
         let paths: Vec<String> = ids.iter().map(|id| registry.member_path(id)).collect();
+        let mut clients = Vec::new();
         for (id, node) in ids.into_iter().zip(self.zk.get_all(&paths)) {
             let Some(node) = node? else { continue };
             if node.ephemeral_owner.is_none() {
@@ -112,6 +115,7 @@ impl ZooKeeperGroups {
                 .extend(invalid.map(|it| format!("{path}: {it}")));
             let short = id.strip_prefix(&format!("{name}_")).unwrap_or(&id);
             let host = host_of(short);
+            clients.push(ForeignClient::of(&node.data));
             group.members.push(GroupMember {
                 name: host.unwrap_or(short).to_owned(),
                 host: host.map(str::to_owned),
@@ -119,6 +123,7 @@ impl ZooKeeperGroups {
                 id,
             });
         }
+        add_incompatible(&mut group, &clients);
         Ok(group)
     }
 
@@ -191,6 +196,20 @@ impl ZooKeeperGroups {
             nodes.extend(node?.map(|node| (partition, node)));
         }
         Ok((topics, nodes))
+    }
+}
+
+/// Records the members that disturb those of other clients. `clients` has the order of the members.
+fn add_incompatible(group: &mut GroupDescription, clients: &[Option<ForeignClient>]) {
+    let all = || group.members.iter().zip(clients);
+    for (member, client) in all().filter_map(|(it, client)| Some((it, client.as_ref()?))) {
+        let mut others = all().filter(|(_, client)| client.is_none());
+        if others.any(|(other, _)| client.disturbs(|topic| other.may_read(topic))) {
+            group
+                .problems
+                .push(format!("ids/{}: {client}", encode_name(&member.id)));
+            group.incompatible_members.push(member.id.clone());
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::coordination::consumer_id::utf16_order;
+use crate::coordination::foreign_client::ForeignClient;
 use crate::coordination::offset_registry::OffsetRegistry;
 use crate::coordination::owner_registry::OwnerRegistry;
 use crate::coordination::redo::redo;
@@ -44,7 +45,7 @@ pub(crate) struct RegisteredMember {
     pub(crate) id: String,
     /// Its subscriptions; empty if the registration is unusable.
     pub(crate) topic_count: TopicCount,
-    /// Why the registration is unusable. Deserves a warning.
+    /// Why the registration is unusable, or its client disturbs the group. Deserves a warning.
     pub(crate) problem: Option<String>,
 }
 
@@ -169,7 +170,10 @@ impl GroupRegistry {
         let mut members = Vec::with_capacity(ids.len());
         for (id, node) in ids.into_iter().zip(nodes) {
             if let Some(node) = node? {
-                members.push(RegisteredMember::new(id, TopicCount::parse(&node.data)));
+                let mut member = RegisteredMember::new(id, TopicCount::parse(&node.data));
+                let client = ForeignClient::of(&node.data);
+                member.problem = client.map(|it| it.to_string()).or(member.problem);
+                members.push(member);
             }
         }
         Ok(members)
@@ -289,7 +293,9 @@ impl RegisteredMember {
         let resolved = self
             .topic_count
             .resolve_filter(topics, exclude_internal, is_over);
-        Self::new(self.id, resolved)
+        let mut member = Self::new(self.id, resolved);
+        member.problem = member.problem.or(self.problem);
+        member
     }
 
     /// Unlike Kafka: an unusable registration affects only its own member.

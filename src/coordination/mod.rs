@@ -18,6 +18,7 @@
 //! - `topic_count`, `topic_filter`, `java_regex`: the subscriptions of a member, by name or by regular expression
 //! - `assignment`, `range_assignor`, `round_robin_assignor`: which thread gets which partition
 //! - `consumer_id`: ids of members and their threads, and their order
+//! - `foreign_client`: members that follow other rules
 //! - `redo`: second attempts for some of many nodes
 //!
 //! An operation takes a few round trips for any number of nodes.
@@ -28,6 +29,7 @@
 mod java_regex;
 
 mod consumer_id;
+mod foreign_client;
 mod topic_count;
 mod topic_filter;
 
@@ -52,6 +54,7 @@ pub(crate) use broker_registration::ListenerChoice;
 pub(crate) use broker_registry::BrokerRegistry;
 pub use broker_registry::registered_brokers;
 pub(crate) use consumer_id::{ConsumerThreadId, member_id, unix_millis, utf16_order};
+pub(crate) use foreign_client::ForeignClient;
 pub(crate) use group_registry::{GroupRegistry, RegisteredMember};
 pub(crate) use offset_registry::{
     OffsetRegistry, OwnedOffset, SeenNode, SeenOffset, parse as parse_offset,

@@ -211,6 +211,7 @@ events! {
     /// The content of a znode is unusable.
     ///
     /// Such a broker or member is ignored, a topic has no partitions, and an offset stops its partition.
+    /// Also reported for a member of pykafka or kafka-node that assigns partitions by other rules.
     UnusableZnode {
         /// Path of the znode.
         path: String,

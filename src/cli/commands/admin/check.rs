@@ -68,6 +68,12 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
 }
 
 fn problem((group, rows): &CheckedGroup, arguments: &CheckArguments) -> Option<String> {
+    if let Some(member) = group.incompatible_members.first() {
+        let member = encode_name(member);
+        return Some(format!(
+            "member {member} cannot share the group with the others"
+        ));
+    }
     let bad = rows
         .iter()
         .filter(|it| it.status <= PartitionStatus::Stall)
