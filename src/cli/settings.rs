@@ -19,8 +19,10 @@ use crate::cli::restart::build_or_restart;
 use crate::cli::value_parsers::OffsetArgument;
 
 const ZOOKEEPER: &str = "zookeeper.connect";
+const AUTO_COMMIT: &str = "auto.commit.enable";
 const BOOTSTRAP: &str = "bootstrap.servers";
 const BROKER_LIST: &str = "metadata.broker.list";
+const COMMIT_INTERVAL: &str = "auto.commit.interval.ms";
 const CONSUMED_ON: &str = "consumed.on";
 const GROUP: &str = "group.id";
 const RESET: &str = "auto.offset.reset";
@@ -179,9 +181,8 @@ impl Settings {
             // The file can belong to an application that acknowledges messages. This tool does not.
             builder = builder.consumed_on(ConsumedOn::Next);
         }
-        if is_temporary && builder.get("enable.auto.commit").is_some() {
-            // The key is for the application's group. Without offsets, a rebalance would repeat or skip messages.
-            builder = builder.set("enable.auto.commit", "true");
+        if is_temporary {
+            builder = with_commits(builder);
         }
         let broker_wait = BrokerWait::of(&builder);
         let build = |builder| build_or_restart(builder, arguments.config.as_deref());
@@ -200,6 +201,21 @@ impl Settings {
             broker_wait,
         })
     }
+}
+
+/// Overrides the keys that switch commits off, which are meant for the application's group.
+///
+/// Without offsets, a rebalance of a temporary group would repeat or skip messages.
+fn with_commits(mut builder: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
+    builder.remove("enable.auto.commit");
+    if matches!(choice(&builder, AUTO_COMMIT), Ok(Some(false))) {
+        builder.remove(AUTO_COMMIT);
+        // Without commits, even 0 is valid.
+        if matches!(choice(&builder, COMMIT_INTERVAL), Ok(Some(0))) {
+            builder.remove(COMMIT_INTERVAL);
+        }
+    }
+    builder
 }
 
 /// Applies `--fail-on-data-loss`. Fails for a run without an end.
@@ -227,7 +243,7 @@ pub(crate) fn value(
 
 /// Returns `None` for an invalid value too, which `build` reports.
 fn choice<T: FromStr>(builder: &ConsumerConfigBuilder, key: &str) -> Result<Option<T>, ExitError> {
-    Ok(value(builder, key)?.and_then(|it| it.parse().ok()))
+    Ok(value(builder, key)?.and_then(|it| it.to_ascii_lowercase().parse().ok()))
 }
 
 /// Fails for an `--offset` that only makes sense in one partition, without `--partition`.
@@ -615,6 +631,16 @@ mod tests {
         for (more, commits) in [("", true), (" --group g", false)] {
             let line = format!("{line}{more}");
             let settings = parsed(&Vec::from_iter(line.split(' '))).unwrap();
+            assert_eq!(settings.config.auto_commit_enable(), commits);
+        }
+    }
+
+    #[test]
+    fn auto_commit_enable_applies_only_to_a_named_group() {
+        let line = "--property auto.commit.enable=False --property auto.commit.interval.ms=0";
+        for (more, commits) in [("", true), (" --group g", false)] {
+            let line = format!("{line}{more}");
+            let settings = settings("consume", &Vec::from_iter(line.split(' '))).unwrap();
             assert_eq!(settings.config.auto_commit_enable(), commits);
         }
     }
