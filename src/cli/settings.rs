@@ -65,14 +65,16 @@ impl Settings {
         if arguments.until_time.is_some() {
             builder = builder.stop_at_time(arguments.until_time);
         }
-        if is_temporary && builder.get(STOP_AT_TIME).is_some() {
+        let has_end_time = has_end_time(&builder)?;
+        if is_temporary && has_end_time {
             // No later run continues at an open transaction.
             builder = builder.stop_await_transactions(true);
         }
         // A run that starts after the newest message would have nothing before its end.
-        let default = match builder.get(STOP_AT_TIME) {
-            Some(_) => AutoOffsetReset::Smallest,
-            None => AutoOffsetReset::Largest,
+        let default = if has_end_time {
+            AutoOffsetReset::Smallest
+        } else {
+            AutoOffsetReset::Largest
         };
         builder = reset(builder, wanted, default)?;
         if arguments.from_time.is_some()
@@ -220,11 +222,7 @@ fn with_commits(mut builder: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
 
 /// Applies `--fail-on-data-loss`. Fails for a run without an end.
 fn fail_on_data_loss(builder: ConsumerConfigBuilder) -> Result<ConsumerConfigBuilder, ExitError> {
-    if builder
-        .get("stop.at.end")
-        .or(builder.get(STOP_AT_TIME))
-        .is_none()
-    {
+    if is_default(&builder, "stop.at.end", false)? && !has_end_time(&builder)? {
         return Err(ExitError::Usage(String::from(
             "--fail-on-data-loss requires a run with an end; pass --exit-at-end or --until-time",
         )));
@@ -232,13 +230,26 @@ fn fail_on_data_loss(builder: ConsumerConfigBuilder) -> Result<ConsumerConfigBui
     Ok(builder.fail_on_data_loss(true))
 }
 
-/// Returns the value of `key` without blanks and variables. Only its presence may be read with `get`.
+/// Returns the value of `key` without blanks and variables. A key that `get` finds can still have its default.
 pub(crate) fn value(
     builder: &ConsumerConfigBuilder,
     key: &str,
 ) -> Result<Option<String>, ExitError> {
     let text = builder.resolve(key).map_err(|it| ExitError::usage(&it))?;
     Ok(text.map(|it| it.trim().to_owned()))
+}
+
+fn has_end_time(builder: &ConsumerConfigBuilder) -> Result<bool, ExitError> {
+    Ok(!is_default(builder, STOP_AT_TIME, -1_i64)?)
+}
+
+/// Returns whether `key` is missing, or set to its `default`.
+fn is_default<T: FromStr + PartialEq>(
+    builder: &ConsumerConfigBuilder,
+    key: &str,
+    default: T,
+) -> Result<bool, ExitError> {
+    Ok(builder.get(key).is_none() || choice(builder, key)? == Some(default))
 }
 
 /// Returns `None` for an invalid value too, which `build` reports.
@@ -642,6 +653,19 @@ mod tests {
             let line = format!("{line}{more}");
             let settings = settings("consume", &Vec::from_iter(line.split(' '))).unwrap();
             assert_eq!(settings.config.auto_commit_enable(), commits);
+        }
+    }
+
+    #[test]
+    fn a_key_with_its_default_changes_nothing() {
+        for property in ["stop.at.time=-1", "stop.at.time=-01 ", "stop.at.end=FALSE"] {
+            let config = settings("consume", &["--property", property])
+                .unwrap()
+                .config;
+            assert_eq!(config.auto_offset_reset(), AutoOffsetReset::Largest);
+            assert!(!config.stop_await_transactions());
+            let text = refused("consume", &["--property", property, "--fail-on-data-loss"]);
+            assert_eq!(text, refused("consume", &["--fail-on-data-loss"]));
         }
     }
 
