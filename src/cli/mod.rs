@@ -20,6 +20,7 @@
 //! - `settings`, `start_position`: the configuration of `consume` and `perf`
 //! - `restart`: replaces the process if Kerberos needs other environment variables
 //! - `broker_wait`: retries the first connection to the brokers
+//! - `wait_report`: why a run prints nothing
 //! - `session`: joins the group, and leaves it at the end
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `standard_output`: writes results, and reports every failure
@@ -62,6 +63,7 @@ mod terminal_log;
 mod tests;
 mod time_tip;
 mod value_parsers;
+mod wait_report;
 mod warnings;
 
 pub(crate) use run::run;

@@ -1,13 +1,12 @@
 //! One membership in a group, from the connection to ZooKeeper to the last commit.
 
-use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use kafka_zk_consumer::{
-    AutoOffsetReset, BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event,
-    GroupAdmin, MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition, Topics,
+    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, GroupAdmin,
+    MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition, Topics,
 };
 
 use crate::cli::ending::Ending;
@@ -16,7 +15,7 @@ use crate::cli::files::ranges_file::RangesFile;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
 use crate::cli::settings::Settings;
-use crate::cli::status_line::print_status;
+use crate::cli::wait_report::WaitReport;
 
 /// Longest wait for an event before the watching thread checks everything else.
 const SLICE: Duration = Duration::from_millis(50);
@@ -244,9 +243,10 @@ impl ConnectorRun<'_> {
         let mut wait_report = WaitReport::new(self.settings);
         loop {
             let closed = self.connector.state() == ConnectorState::ShutDown;
+            wait_report.update(&self.connector);
             let is_idle = self.joined.load(Ordering::SeqCst)
                 && !self.progress.is_shown()
-                && !wait_report.is_due;
+                && !wait_report.is_awaited();
             match events.next_timeout(if is_idle { IDLE_SLICE } else { SLICE }) {
                 Some(event) => {
                     let last = self.closing.load(Ordering::SeqCst);
@@ -262,7 +262,6 @@ impl ConnectorRun<'_> {
                 None if closed => return uncommitted,
                 None => {}
             }
-            wait_report.update(&self.connector, self.settings);
             if self.progress.is_shown() {
                 self.progress.set_left(self.unread());
             }
@@ -302,63 +301,5 @@ fn delete(settings: &Settings) {
     match GroupAdmin::connect(&settings.config).and_then(|admin| admin.delete(group, None)) {
         Ok(()) => log::info!("temporary group {group} deleted"),
         Err(error) => log::warn!("temporary group {group} stays: {}", error.chain()),
-    }
-}
-
-/// Time without a message before the report.
-const REPORT_DELAY: Duration = Duration::from_secs(1);
-
-/// Reports once that all partitions were read to the end before the first message arrived.
-#[derive(Debug)]
-pub(crate) struct WaitReport {
-    is_due: bool,
-    /// Start of the wait. `None` while there is something to read.
-    since: Option<Instant>,
-}
-
-impl WaitReport {
-    /// Reports only runs without an end, and only on a terminal.
-    pub(crate) fn new(settings: &Settings) -> Self {
-        Self {
-            is_due: !settings.config.stop_at_end() && io::stderr().is_terminal(),
-            since: None,
-        }
-    }
-
-    pub(crate) fn update(&mut self, connector: &ConsumerConnector, settings: &Settings) {
-        if !self.is_due {
-            return;
-        }
-        let stats = connector.stats();
-        let is_at_end =
-            |it: &PartitionStats| it.high_watermark.is_some() && it.consumed == it.high_watermark;
-        if stats.messages > 0 {
-            self.is_due = false;
-        } else if stats.partitions.is_empty() || !stats.partitions.iter().all(is_at_end) {
-            self.since = None;
-        } else if self.since.get_or_insert_with(Instant::now).elapsed() >= REPORT_DELAY {
-            self.is_due = false;
-            let reason = reason(settings, &stats.partitions);
-            print_status(&format!("kzc: waiting for new messages{reason}"));
-        }
-    }
-}
-
-fn reason(settings: &Settings, partitions: &[PartitionStats]) -> String {
-    let config = &settings.config;
-    let has_offsets =
-        config.auto_commit_enable() || partitions.iter().any(|it| it.committed.is_some());
-    if partitions.iter().all(|it| it.consumed == Some(0)) {
-        String::from("; there are none yet")
-    } else if has_offsets && !settings.is_temporary {
-        format!(
-            "; group {} has offsets, where it continues\n\
-             kzc: to read old messages, use --from-beginning with another --group",
-            config.group_id()
-        )
-    } else if config.auto_offset_reset() == AutoOffsetReset::Largest {
-        String::from("; --from-beginning also reads old ones")
-    } else {
-        String::new()
     }
 }

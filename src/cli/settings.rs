@@ -38,6 +38,8 @@ pub(crate) struct Settings {
     pub(crate) is_temporary: bool,
     /// `false` for a run that reads chosen partitions, and stores nothing.
     pub(crate) joins_group: bool,
+    /// The run has `--from-beginning`, but the offsets of its group take precedence.
+    pub(crate) may_ignore_start: bool,
     pub(crate) broker_wait: BrokerWait,
 }
 
@@ -105,6 +107,7 @@ impl Settings {
         let is_window = has_start && settings.config.stop_at_end();
         let needs_rights = settings.config.group_coordination() == GroupCoordination::Kafka;
         settings.joins_group = !(arguments.chooses_partitions() || (is_window && needs_rights));
+        settings.may_ignore_start = arguments.from_beginning && !is_temporary;
         settings.check_end(arguments)?;
         Ok(settings)
     }
@@ -200,6 +203,7 @@ impl Settings {
             config,
             is_temporary,
             joins_group: true,
+            may_ignore_start: false,
             broker_wait,
         })
     }

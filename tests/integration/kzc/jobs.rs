@@ -359,6 +359,16 @@ fn a_limit_does_not_hide_expired_messages() {
 }
 
 #[test]
+fn from_beginning_at_the_end_is_explained_except_in_a_job() {
+    let cluster = cluster_with_orders(1, 3);
+    for _ in 0..2 {
+        let (status, _, text) = run(&cluster, "consume", &JOB);
+        assert!(status == 0 && !text.contains("reset-offsets"), "{text}");
+    }
+    Running::on(&cluster, "consume", &JOB[..3]).wait_for_error("reset-offsets");
+}
+
+#[test]
 fn warns_once_of_the_messages_that_a_first_run_passes_over() {
     let cluster = three_days(BrokerVersion::V2_3);
     let run = || run_words(&cluster, "--whitelist .* --group g --exit-at-end");
