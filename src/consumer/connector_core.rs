@@ -178,7 +178,7 @@ impl ConnectorCore {
                     let logs = self.logs(selection);
                     let ranges = ranges.check(&logs, self.config(), stop)?;
                     chosen.partitions.retain(|it| ranges.contains_key(it));
-                    let job = Job::of_ranges(ranges, queues, self.config());
+                    let job = Job::of_ranges(ranges, queues, &self.delivery.context);
                     let mut job = NewJob::new(self.job_client(job, logs), None);
                     job.watcher.watch_topics(stop)?;
                     Some(job)
@@ -306,7 +306,8 @@ impl ConnectorCore {
         };
         let logs = self.logs(selection);
         let (partitions, stamps) = logs.list(stop)?;
-        let client = self.job_client(Job::new(proof, partitions, queues, config), logs);
+        let job = Job::new(proof, partitions, queues, &self.delivery.context);
+        let client = self.job_client(job, logs);
         let mut finder = EndFinder::new(client.clone(), &stamps);
         finder.attempt(stop)?;
         Ok(Some(NewJob::new(client, Some(finder))))

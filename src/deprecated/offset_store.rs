@@ -109,6 +109,10 @@ impl ConsumerConnector {
 struct CustomOffsets<S>(S);
 
 impl<S: OffsetStore> present::OffsetStore for CustomOffsets<S> {
+    fn is_custom(&self) -> bool {
+        true
+    }
+
     fn fetch(
         &self,
         partitions: &[TopicPartition],

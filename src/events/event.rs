@@ -297,6 +297,18 @@ events! {
     } = Warn, "offset {from} of {topic_partition} is outside the log; continuing at {to}, which {}",
         reset_effect(*from, *to);
 
+    /// Partitions without an offset start after their messages, because `auto.offset.reset` is `largest`.
+    ///
+    /// Reported in a job, and if the group has offsets for other partitions of the topic.
+    #[non_exhaustive]
+    BacklogSkipped {
+        /// The number of skipped offsets of each partition.
+        counts: Vec<(TopicPartition, u64)>,
+    } = Warn, "the consumer passes over {} messages, because its group has no offset for {}; to read them, use a new \
+               group or reset the offsets, and set auto.offset.reset=smallest or pass --from-beginning",
+        counts.iter().map(|it| it.1).fold(0, u64::saturating_add),
+        Truncated(&Vec::from_iter(counts.iter().map(|(of, count)| format!("{of} ({count})"))));
+
     /// The member has given up partitions before their first commit, in a rebalance or at the shutdown.
     ///
     /// Reported only with `auto.offset.reset=largest`, and not if the application seeks before the first message.

@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::cluster::{TopicId, TopicPartition};
+use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
@@ -25,7 +26,7 @@ use crate::offsets::offset_store::{OffsetStore, StoredOffsets};
 use crate::offsets::{
     Committer, GroupSession, KnownTopics, OwnedPartitions, Share, StartingPositions, UnstoredStarts,
 };
-use crate::queue::PartitionTopicInfo;
+use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
 use crate::thread::{StopSignal, Stopper};
@@ -56,6 +57,8 @@ pub(crate) struct Delivery {
     pub(super) pauses: Pauses,
     /// Set before the first assignment in the group. Other partitions are new.
     pub(crate) first_topics: OnceLock<KnownTopics>,
+    /// See [`StartingPositions::begun_topics`].
+    begun_topics: OnceLock<Option<BTreeSet<String>>>,
     /// See [`StartingPositions::last_ids`].
     last_ids: Mutex<BTreeMap<String, TopicId>>,
     fetchers: Arc<dyn Fetchers>,
@@ -197,6 +200,7 @@ impl Delivery {
             stop: closing.signal(),
             pauses: Pauses::default(),
             first_topics: OnceLock::new(),
+            begun_topics: OnceLock::new(),
             last_ids: Mutex::default(),
             fetchers,
             has_hidden_topic: AtomicBool::new(false),
@@ -225,6 +229,22 @@ impl Delivery {
         if let Some(job) = self.job() {
             call(&job);
         }
+    }
+
+    /// Finds the topics in which the group has offsets, before the first join. `list` returns their partitions.
+    ///
+    /// Only a warning depends on the result, so a failure is not retried.
+    pub(super) fn find_begun_topics(
+        &self,
+        list: impl FnOnce() -> Result<BTreeMap<String, Vec<i32>>, Error>,
+    ) {
+        let is_largest = self.context.config.auto_offset_reset() == AutoOffsetReset::Largest;
+        if !is_largest || self.begun_topics.get().is_some() || self.job().is_some() {
+            return;
+        }
+        let found = list().and_then(|topics| self.committer.begun_topics(&topics, &self.stop));
+        let found = found.inspect_err(|it| log::debug!("offsets not read: {}", it.chain()));
+        self.begun_topics.get_or_init(|| found.ok());
     }
 
     /// Returns whether the member commits by itself. Ranges are usually a repetition, which must not move the group.
@@ -328,6 +348,8 @@ impl Delivery {
             session,
             renewed_topics: renewed_topics.clone(),
             first_topics: self.first_topics.get(),
+            begun_topics: self.begun_topics.get().and_then(Option::as_ref),
+            is_job: self.job().is_some(),
             last_ids: &mut self.last_ids.lock(),
         };
         (
@@ -370,6 +392,7 @@ impl Delivery {
     fn stop_fetching(&self, stop: impl Fn(&Arc<PartitionTopicInfo>)) {
         self.owned().infos().for_each(stop);
         self.fetchers.stop();
+        report_skipped(self.owned().infos(), SkipOccasion::End, &self.context);
         self.queues().all().for_each(|queue| queue.clear());
     }
 

@@ -74,6 +74,7 @@ impl Member {
 
         // 1. Register, and set the watches.
         self.drop_finished_topics()?;
+        self.find_begun_topics();
         self.ensure_registered()?;
         let members = self.group.watch_members()?;
         self.release.has_peers = members.len() > 1;
@@ -134,6 +135,16 @@ impl Member {
             self.view.reduce_topics(rest);
         }
         Ok(())
+    }
+
+    fn find_begun_topics(&self) {
+        self.delivery.find_begun_topics(|| {
+            // The search for a coordinator would delay the report that there is no broker.
+            if self.delivery.context.config.stores_offsets_in_kafka() && self.brokers.is_empty()? {
+                return Err(Error::GroupChanged);
+            }
+            self.view.own_partitions()
+        });
     }
 
     /// Registers the member, unless its node exists and is unchanged.

@@ -8,18 +8,17 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::cluster::TopicPartition;
-use crate::config::ConsumerConfig;
+use crate::context::Context;
 use crate::error::{Error, Shortfall, StreamError, Truncated};
 use crate::job::fate::Fate;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
 use crate::job::job_topics::TopicStamp;
 use crate::job::log_ends::LogEnds;
-use crate::job::passed_over;
 use crate::job::shared_job::SharedJob;
 use crate::offsets::{Offsets, OwnedPartitions};
 use crate::partition::{OffsetRanges, Progress, jobs};
-use crate::queue::{ChunkQueue, PartitionTopicInfo};
+use crate::queue::{ChunkQueue, PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::stream::{StreamEnd, StreamQueues, Verdict};
 use crate::sync::{self, Mutex};
 use crate::thread::StopSignal;
@@ -30,6 +29,7 @@ const COMMIT_PAUSE: Duration = Duration::from_millis(20);
 /// The [`JobState`] of a worker under a lock, with the partitions that the worker owns.
 pub(crate) struct Job {
     shared: Mutex<SharedJob>,
+    context: Context,
     /// By the number of the stream.
     queues: Vec<Arc<ChunkQueue>>,
     /// The number of each stream, by the address of its queue.
@@ -83,9 +83,10 @@ impl StreamEnd for Job {
         let verdict = shared.state.decide(stream, has_all, now);
         let has_ended = matches!(verdict, Verdict::End(_));
         self.wake_streams_after(&shared, has_ended);
+        let is_last = has_ended && !shared.state.has_open_stream();
         drop(shared);
-        if has_ended {
-            self.warn_of_passed_over();
+        if is_last {
+            self.report_unread();
         }
         verdict
     }
@@ -104,8 +105,6 @@ impl StreamEnd for Job {
         }
         let errors = shared.state.end(stream, EndCause::Blocked);
         self.wake_streams_after(&shared, true);
-        drop(shared);
-        self.warn_of_passed_over();
         Some(errors)
     }
 
@@ -125,8 +124,6 @@ impl StreamEnd for Job {
         shared.state.close(stream);
         self.wake_streams_after(&shared, shared.state.is_bounded);
         shared.refresh();
-        drop(shared);
-        self.warn_of_passed_over();
     }
 
     fn commit(
@@ -168,8 +165,9 @@ impl Job {
         proof: Proof,
         partitions: Vec<TopicPartition>,
         queues: &StreamQueues,
-        config: &ConsumerConfig,
+        context: &Context,
     ) -> Self {
+        let config = &context.config;
         let timer = StallTimer {
             wait: config.stop_wait(),
             limits_application: config.is_explicit("stop.wait.ms"),
@@ -180,6 +178,7 @@ impl Job {
             shared: Mutex::new(SharedJob::new(state)),
             numbers: queues.all().map(address).zip(0..).collect(),
             queues: queues.all().cloned().collect(),
+            context: context.clone(),
             ranges: None,
             bell: bounded(1),
         }
@@ -189,9 +188,9 @@ impl Job {
     pub(crate) fn of_ranges(
         ranges: BTreeMap<TopicPartition, OffsetRanges>,
         queues: &StreamQueues,
-        config: &ConsumerConfig,
+        context: &Context,
     ) -> Self {
-        let mut job = Self::new(Proof::OwnConsumed, Vec::new(), queues, config);
+        let mut job = Self::new(Proof::OwnConsumed, Vec::new(), queues, context);
         let ends = ranges
             .iter()
             .filter_map(|(of, ranges)| Some((of.clone(), LogEnds::of(ranges.span()?))));
@@ -468,11 +467,10 @@ impl Job {
         shared.state.remaining()
     }
 
-    pub(super) fn warn_of_passed_over(&self) {
-        let warning = passed_over::take_warning(&mut self.shared.lock().state);
-        if let Some(warning) = warning {
-            log::warn!("{warning}");
-        }
+    /// Reports the messages that the worker has not read, when its last stream ends. The program can exit next.
+    fn report_unread(&self) {
+        let owned = Arc::clone(&self.shared.lock().owned);
+        report_skipped(owned.infos(), SkipOccasion::End, &self.context);
     }
 
     /// Makes `owned` the last assignment.

@@ -23,10 +23,6 @@ pub(super) struct JobPartition {
     pub(super) is_reported: bool,
     /// The stream that had consumed uncommitted messages when the worker released the partition.
     pub(super) lost_by: Option<usize>,
-    /// The offsets that `largest` has skipped in earlier assignments.
-    passed_over: u64,
-    /// Whether a warning has counted them.
-    is_passing_reported: bool,
     /// The offset from which a message was last found before the goal.
     searched: Option<i64>,
     /// Whether a failed commit may have lowered the group's offset since it was last known.
@@ -126,7 +122,6 @@ impl JobPartition {
         } = self.progress;
         self.read.extend(read.iter());
         self.losses.on_release(&self.progress);
-        self.passed_over = self.passed_over.max(self.progress.passed_over);
         if self.progress.is_deleted {
             self.fate.on_deleted();
         }
@@ -170,14 +165,6 @@ impl JobPartition {
                 .map(|it| if is_own { it.limit } else { it.goal }),
             reason: shortfall.to_string(),
         }
-    }
-
-    /// Returns the number of offsets that `largest` has skipped, once.
-    pub(super) fn take_passed_over(&mut self) -> Option<u64> {
-        let count = self.passed_over.max(self.progress.passed_over);
-        let is_new = count > 0 && !self.is_passing_reported;
-        self.is_passing_reported |= is_new;
-        is_new.then_some(count)
     }
 
     /// Returns the obstacle that no wait removes.

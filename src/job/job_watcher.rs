@@ -52,7 +52,6 @@ impl JobWatcher {
                 break;
             }
         }
-        self.client.job.warn_of_passed_over();
         self.client
             .job
             .update(|job| self.client.job.wake_streams_after(job, true));

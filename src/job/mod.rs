@@ -19,7 +19,6 @@
 //! - `watch_round`, `job_watcher`: the next request, and the thread that sends it
 //! - `log_ends`, `end_finder`: the requests for the goals and limits, and their retries
 //! - `job_client`: the requests that both threads send
-//! - `passed_over`: warns of a start at the end of a log
 //! - `poll_schedule`: when to read the offsets of other members
 //! - `shared_job`: copies between the rules and the owned partitions
 
@@ -33,7 +32,6 @@ mod job_topics;
 mod job_watcher;
 mod log_ends;
 mod losses;
-mod passed_over;
 mod poll_schedule;
 mod shared_job;
 mod watch_round;

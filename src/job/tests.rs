@@ -123,9 +123,9 @@ fn a_failed_commit_ahead_of_the_position_is_no_seek_back() {
 
 #[test]
 fn ranges_cover_an_assignment_that_is_being_started() {
-    let config = Context::with(&[]).0.config;
-    let queues = StreamQueues::of_all_topics(1, &config);
-    let job = Job::new(Proof::GroupCommitted, vec![orders()], &queues, &config);
+    let (context, _) = Context::with(&[]);
+    let queues = StreamQueues::of_all_topics(1, &context.config);
+    let job = Job::new(Proof::GroupCommitted, vec![orders()], &queues, &context);
     let queue = Arc::clone(queues.all().next().unwrap());
     let info = PartitionTopicInfo::at(orders(), queue, Some(3));
     let owned = OwnedPartition {

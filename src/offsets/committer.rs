@@ -1,6 +1,6 @@
 //! Commits offsets of the member, one commit at a time.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
@@ -11,7 +11,7 @@ use crate::offsets::commit_hook::CommitHook;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::Progress;
-use crate::queue::ChunkQueue;
+use crate::queue::{ChunkQueue, SkipOccasion, report_skipped};
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
 
@@ -87,6 +87,24 @@ impl Committer {
             .offsets
             .retain(|_, offset| *offset >= StartOffset::At(0));
         Ok(offsets)
+    }
+
+    /// Returns those of `topics` in which any of the listed partitions has an offset.
+    pub(crate) fn begun_topics(
+        &self,
+        topics: &BTreeMap<String, Vec<i32>>,
+        stop: &StopSignal,
+    ) -> Result<BTreeSet<String>, Error> {
+        let partitions = Vec::from_iter(topics.iter().flat_map(|(name, numbers)| {
+            numbers
+                .iter()
+                .map(|it| TopicPartition::new(name.as_str(), *it))
+        }));
+        if partitions.is_empty() || self.store.is_custom() {
+            return Ok(BTreeSet::new());
+        }
+        let stored = self.peek(&partitions, stop)?.offsets;
+        Ok(stored.keys().map(|it| it.topic().to_owned()).collect())
     }
 
     /// As [`commit_owned`](Self::commit_owned), but leaves revoked partitions to the commit after `on_revoke`.
@@ -336,6 +354,7 @@ impl Committer {
         mut call: OffsetCall,
     ) -> Result<Offsets, Error> {
         let owned = self.owned();
+        report_skipped(owned.infos(), SkipOccasion::Commit, &self.context);
         if self.context.config.stores_offsets_in_kafka() {
             let origin = |(of, offset): &(TopicPartition, i64)| {
                 Some((of.clone(), owned.info(of)?.update(|it| it.origin(*offset))))

@@ -11,7 +11,7 @@ use crate::events::Event;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 use crate::offsets::unstored_starts::UnstoredStarts;
-use crate::partition::PartitionState;
+use crate::partition::{PartitionState, SkipReport};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
 /// A partition, the thread that it is for, and that thread's queue.
@@ -31,6 +31,9 @@ pub(crate) struct StartingPositions<'a> {
     pub(crate) renewed_topics: BTreeSet<String>,
     /// `None` outside the group.
     pub(crate) first_topics: Option<&'a KnownTopics>,
+    /// The topics in which the group had offsets before the member joined. `None` if they are unknown.
+    pub(crate) begun_topics: Option<&'a BTreeSet<String>>,
+    pub(crate) is_job: bool,
     /// The ids of the topics that the member has released.
     pub(crate) last_ids: &'a mut BTreeMap<String, TopicId>,
 }
@@ -50,6 +53,7 @@ impl StartingPositions<'_> {
         };
         let mut renewed = Vec::new();
         let mut unstored = UnstoredStarts::of(self.before, self.context);
+        let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
         for (partition, thread, queue) in shares {
             // With a current offset, another member has already read a part of the new topic.
             let is_renewed = self.renewed_topics.contains(partition.topic())
@@ -68,7 +72,9 @@ impl StartingPositions<'_> {
             let mut state = PartitionState::new(offset).with_origin(origin, rule);
             let earlier = unstored.take(&partition).filter(|_| !is_renewed);
             if start.is_none() && !stored.added.contains(&partition) {
-                state.first_start = Some(earlier.unwrap_or_default());
+                let report = self.skip_report(partition.topic(), &with_offsets);
+                let first = state.first_start.insert(earlier.unwrap_or_default());
+                first.report = report.filter(|_| rule == Some(AutoOffsetReset::Largest));
             }
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             owned
@@ -83,6 +89,25 @@ impl StartingPositions<'_> {
                 .send(Event::TopicRecreated { partitions });
         }
         owned
+    }
+
+    /// Returns when to report a start at the end of a log. `with_offsets` are the topics of the stored offsets.
+    fn skip_report(&self, topic: &str, with_offsets: &BTreeSet<&str>) -> Option<SkipReport> {
+        let config = &self.context.config;
+        if config.reset_duration().is_some() {
+            return None;
+        }
+        let stores_starts = config.auto_commit_enable() && self.session.is_some();
+        if self.is_job && !stores_starts {
+            return Some(SkipReport::AtEnd);
+        }
+        let has_begun = match self.begun_topics {
+            Some(begun) if begun.contains(topic) => true,
+            // In a new group, one member stores its starts before another has found its own.
+            Some(_) if stores_starts => false,
+            _ => with_offsets.contains(topic),
+        };
+        (self.is_job || has_begun).then_some(SkipReport::Soon)
     }
 
     /// Adds the topics whose id has changed since the member last read them.

@@ -21,8 +21,6 @@ pub(crate) struct ReadingEnd {
     since: Option<i64>,
     /// The offsets that a reset has skipped while earlier messages were queued.
     passed: Option<Range<i64>>,
-    /// The number of offsets before a start that `largest` has chosen, unless a seek has replaced that start.
-    passed_over: u64,
     /// The first offset from which a reset has moved to the start of the log.
     pub(super) expired_from: Option<i64>,
     /// Why fetching has ended although the fetch offset is not the end.
@@ -50,7 +48,7 @@ impl ReadingEnd {
     }
 
     /// Returns the offsets that the log had when the job started, up to the end.
-    pub(super) fn span(&self) -> Option<Range<i64>> {
+    pub(crate) fn span(&self) -> Option<Range<i64>> {
         Some(self.log_start?..self.offset?)
     }
 
@@ -99,7 +97,6 @@ impl ReadingEnd {
         };
         let offset = self.next_wanted(offset);
         self.restart(until, offset);
-        self.passed_over = 0;
         if self.log_start.is_none() {
             self.offset = self.offset.min(Some(offset));
         }
@@ -122,18 +119,6 @@ impl ReadingEnd {
             }
             None => self.restart(position, offset),
         }
-    }
-
-    /// Records that a partition without an offset starts at `offset`, the end of its log.
-    pub(crate) fn pass_over(&mut self, offset: i64) {
-        let count = self
-            .log_start
-            .map_or(0, |start| offset.saturating_sub(start));
-        self.passed_over = count.try_into().unwrap_or(0);
-    }
-
-    pub(super) fn passed_over(&self) -> u64 {
-        self.passed_over
     }
 
     /// Returns the offsets that were consumed up to `position`.

@@ -1,18 +1,45 @@
 //! Remembers where a partition without a stored offset has started.
 
+use std::ops::Range;
+use std::time::Instant;
+
 /// The start of a partition whose next owner would choose a later one, by `auto.offset.reset=largest`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FirstStart {
     /// The lowest position so far, also in earlier assignments.
     offset: Option<i64>,
-    /// Whether the application has chosen the start, as one with its own offset store does.
+    /// Whether the application has chosen the start, for example from its own offset store.
     is_explicit: bool,
+    /// `None` if the application expects to skip old messages, as a member of a new group does.
+    pub(crate) report: Option<SkipReport>,
+    /// The number of offsets before the start, and the time of that lookup, until they are reported.
+    pub(crate) skipped: Option<(u64, Instant)>,
+}
+
+/// When the messages before a first start are reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SkipReport {
+    Soon,
+    /// At the end of a job, because its application usually seeks first.
+    AtEnd,
 }
 
 impl FirstStart {
     /// Returns the offset that the next owner needs. `None` if the application chooses the starts.
     pub(crate) fn unstored(&self) -> Option<i64> {
         self.offset.filter(|_| !self.is_explicit)
+    }
+
+    /// Returns whether the lookup of the start must count the messages before it.
+    pub(crate) fn needs_count(&self) -> bool {
+        self.report.is_some() && self.offset.is_none()
+    }
+
+    /// Records the offsets of the `log` at whose end the partition will start.
+    pub(crate) fn count(&mut self, log: Range<i64>, now: Instant) {
+        if self.needs_count() && !log.is_empty() {
+            self.skipped = Some((log.end.abs_diff(log.start), now));
+        }
     }
 
     /// Returns where to start after a lookup has `found` an offset. An earlier start replaces the end of the log.
@@ -25,6 +52,9 @@ impl FirstStart {
     pub(super) fn on_seek(&mut self, returned: Option<i64>, offset: i64) {
         if returned <= self.offset {
             (self.offset, self.is_explicit) = (Some(offset), true);
+        }
+        if Some(offset) < self.offset || self.is_explicit {
+            self.skipped = None;
         }
     }
 

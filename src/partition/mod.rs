@@ -63,7 +63,7 @@ pub(crate) use commits::Successor;
 pub(crate) use damage::SetStart;
 pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
 pub(crate) use fetcher_view::{FetchNeeds, fetcher_view};
-pub(crate) use first_start::FirstStart;
+pub(crate) use first_start::{FirstStart, SkipReport};
 pub(crate) use gap::{EmptyResponse, Finding, GapStep};
 pub(crate) use leaders::UnverifiedPosition;
 pub(crate) use offset_ranges::OffsetRanges;

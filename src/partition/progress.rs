@@ -17,8 +17,6 @@ pub(crate) struct Progress {
     pub(crate) is_in_doubt: bool,
     /// The number of offsets between the position and the end.
     pub(crate) remaining: Option<u64>,
-    /// The number of offsets that `auto.offset.reset=largest` has skipped.
-    pub(crate) passed_over: u64,
     /// The position from which a reset has skipped to the start of the log.
     pub(crate) expired_from: Option<i64>,
     /// Whether everything up to the end is consumed.
@@ -47,7 +45,6 @@ impl Progress {
             stored: state.commits.stored(),
             is_in_doubt: state.commits.is_in_doubt(),
             remaining: state.end.remaining(position),
-            passed_over: state.end.passed_over(),
             expired_from: state.end.expired_from,
             is_read,
             is_unconfirmed,

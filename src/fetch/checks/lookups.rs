@@ -150,27 +150,38 @@ impl Lookups<'_> {
     /// Continues at the ends of the logs. A job does not pass its limit, and skips no message after an expired offset.
     fn find_largest(&self, wanted: &Wanted<LookupTicket>) -> Failures {
         let limit_of = |info: &Arc<PartitionTopicInfo>| info.update(|state| state.end.offset());
-        let may_have_expired =
-            |(info, ticket): &(_, LookupTicket)| ticket.offset.and(limit_of(info)).is_some();
+        let needs_start =
+            |(info, ticket): &(Arc<PartitionTopicInfo>, LookupTicket)| match limit_of(info) {
+                // The offset may have expired. Without one, the job knows the start.
+                Some(_) => ticket.offset.is_some(),
+                None => info.update(|state| state.first_start.is_some_and(|it| it.needs_count())),
+            };
         let time = self.largest_time();
         let found = self.list_offsets(wanted, time).and_then(|ends| {
             let mut starts = Vec::new();
-            if wanted.iter().any(may_have_expired) {
+            if wanted.iter().any(needs_start) {
                 starts = self.list_offsets(wanted, OffsetTime::Earliest)?;
             }
             let mut starts = starts.into_iter();
             Ok(ends.into_iter().map(|end| (starts.next(), end)).collect())
         });
         self.apply(wanted, found, |info, ticket, (start, end)| {
-            if let (Some(offset), Some(start)) = (ticket.offset, start.transpose()?)
+            let (start, limit) = (start.transpose()?, limit_of(info));
+            if let (Some(offset), Some(start), Some(_)) = (ticket.offset, start, limit)
                 && offset < start
             {
                 return self.reset_to_start(info, ticket, start);
             }
-            let to = end?.min(limit_of(info).unwrap_or(i64::MAX));
-            if ticket.offset.is_none() && time == OffsetTime::Latest {
-                info.update(|state| state.awaits(ticket).then(|| state.end.pass_over(to)));
-            }
+            let to = end?.min(limit.unwrap_or(i64::MAX));
+            let now = sync::now();
+            info.update(|state| {
+                let start = state.end.span().map(|it| it.start).or(start);
+                if state.awaits(ticket)
+                    && let Some(first) = &mut state.first_start
+                {
+                    first.count(start.unwrap_or(to)..to, now);
+                }
+            });
             self.reset(info, ticket, to)
         })
     }

@@ -21,7 +21,7 @@ use crate::fetch::leaders::reminders::due_reminders;
 use crate::fetch::leaders::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
 use crate::net::Confirmation;
 use crate::net::cluster::cluster_view::ClusterView;
-use crate::queue::PartitionTopicInfo;
+use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::sync;
 use crate::thread::StopSignal;
 
@@ -193,6 +193,11 @@ impl LeaderFinder {
         }
         let count = u32::try_from(self.infos.len()).unwrap_or(u32::MAX);
         self.next_reminders = now + PAUSE_PER_PARTITION * count.min(MOST_COUNTED_PARTITIONS);
+        report_skipped(
+            &self.infos,
+            SkipOccasion::Timer(now),
+            &self.context.connector,
+        );
         for event in due_reminders(&self.infos, now) {
             self.context.report(event);
         }

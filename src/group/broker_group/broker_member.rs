@@ -119,6 +119,8 @@ impl BrokerMember {
         let topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
         self.record_first_topics(&topics, &end)?;
         membership.prepare_join(&end.stop)?;
+        self.delivery
+            .find_begun_topics(|| self.partitions(&topics, &end));
         let timer = self.start_join_timer();
         let joined = membership.join(&topics, &end.stop)?;
         if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {

@@ -127,6 +127,17 @@ impl GroupView {
         Ok(assignment)
     }
 
+    /// Returns the partitions of this member's topics. Sets no watch.
+    pub(super) fn own_partitions(&self) -> Result<BTreeMap<String, Vec<i32>>, Error> {
+        let all_topics = if self.has_filter() {
+            self.topics.topics()?
+        } else {
+            Vec::new()
+        };
+        let topics = names(&self.own_topics(&all_topics)?);
+        Ok(self.topics.partitions(&topics)?.partitions)
+    }
+
     pub(super) fn topic_count(&self) -> &TopicCount {
         &self.topic_count
     }

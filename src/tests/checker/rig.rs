@@ -180,10 +180,10 @@ fn set_streams(
     let job = servers.setup.settings.stops_at_end.then(|| {
         let partitions = logs.partitions(&delivery.stop).unwrap();
         Arc::new(match servers.setup.offset_ranges() {
-            None => Job::new(Proof::GroupCommitted, partitions, queues, &context.config),
+            None => Job::new(Proof::GroupCommitted, partitions, queues, context),
             Some(ranges) => {
                 let ranges = partitions.into_iter().map(|it| (it, ranges.clone()));
-                Job::of_ranges(ranges.collect(), queues, &context.config)
+                Job::of_ranges(ranges.collect(), queues, context)
             }
         })
     });

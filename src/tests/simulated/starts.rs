@@ -1,6 +1,7 @@
 //! Partitions without a stored offset.
 
 use super::harness::*;
+use crate::tests::simulation::spawn;
 use crate::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
 
 #[test]
@@ -72,6 +73,38 @@ fn offsets_in_the_other_storage_fail_a_job_or_warn() {
             );
         });
     }
+}
+
+#[test]
+fn a_group_with_some_offsets_warns_of_the_other_partitions() {
+    with_and_without_zookeeper(|cluster| {
+        cluster.produce(TOPIC, 1, ["2", "3"]).unwrap();
+        cluster.set_log_start(TOPIC, 1, 1).unwrap();
+        for (group, commits) in [("automatic", true), ("manual", false)] {
+            let config = largest(cluster).group_id(group).auto_commit_enable(commits);
+            connect(config.clone())
+                .commit_offsets_for([(orders(0), 1)])
+                .unwrap();
+            let (connector, _stream) = join(config);
+            sleep(seconds(3));
+            let counts = vec![(orders(1), 3)];
+            assert_eq!(warnings(&connector), [Event::BacklogSkipped { counts }]);
+        }
+    });
+}
+
+#[test]
+fn members_of_a_new_group_do_not_warn() {
+    with_and_without_zookeeper(|cluster| {
+        network(|it| it.round_trip = millis(20));
+        let joins = [largest(cluster), largest(cluster)].map(|it| spawn(move || join(it)));
+        let members = joins.map(|it| it.join().unwrap());
+        sleep(seconds(10));
+        for (connector, _stream) in &members {
+            connector.shutdown();
+            assert_no_warning(connector);
+        }
+    });
 }
 
 fn with_and_without_zookeeper(test: fn(&SimulatedCluster)) {

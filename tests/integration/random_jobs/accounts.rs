@@ -68,7 +68,7 @@ impl<'a> Accounts<'a> {
             && commits.next().is_none_or(|it| Some(message.offset) < it.1)
             && [&log.name(), " more;"]
                 .iter()
-                .any(|it| run.reports(&["the job passes over", it]))
+                .any(|it| run.reports(&["the consumer passes over", it]))
     }
 
     /// Returns the start of the log when the group got its offset. Without one, no worker can notice a loss.

@@ -65,7 +65,7 @@ impl StreamHarness {
             Arc::new(Job::of_ranges(
                 ranges,
                 &StreamQueues::of_queue(&queue),
-                &context.config,
+                &context,
             ))
         });
         let state = PartitionState::new(Some(fetched)).with_limit(end);

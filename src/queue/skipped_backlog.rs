@@ -1,0 +1,59 @@
+//! Reports the messages that `auto.offset.reset=largest` has skipped, in one event for all leaders.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::config::AutoOffsetReset;
+use crate::context::Context;
+use crate::events::Event;
+use crate::partition::SkipReport;
+use crate::queue::partition_topic_info::PartitionTopicInfo;
+
+/// The time for the lookups of other leaders, and for a seek that replaces the start.
+const DELAY: Duration = Duration::from_secs(1);
+
+/// A moment at which the skipped messages can be reported.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SkipOccasion {
+    /// A commit makes the starts final, and the process can be killed after it.
+    Commit,
+    /// A regular check at this time.
+    Timer(Instant),
+    /// The assignment or the job ends.
+    End,
+}
+
+/// Reports the partitions that are not reported yet, if that is due.
+pub(crate) fn report_skipped<'a>(
+    infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
+    occasion: SkipOccasion,
+    context: &Context,
+) {
+    if context.config.auto_offset_reset() != AutoOffsetReset::Largest {
+        return;
+    }
+    let (mut unreported, mut times, mut is_complete) = (Vec::new(), Vec::new(), true);
+    for info in infos {
+        let start = info.update(|state| state.first_start).unwrap_or_default();
+        is_complete &= !start.needs_count();
+        if let Some((_, time)) = start.skipped {
+            unreported.push(info);
+            times.extend((start.report == Some(SkipReport::Soon)).then_some(time));
+        }
+    }
+    let is_due = match occasion {
+        SkipOccasion::Commit => is_complete && !times.is_empty(),
+        SkipOccasion::Timer(now) => times.iter().any(|it| *it + DELAY <= now),
+        SkipOccasion::End => true,
+    };
+    if !is_due {
+        return;
+    }
+    let counts = Vec::from_iter(unreported.into_iter().filter_map(|info| {
+        let (count, _) = info.update(|state| state.first_start.as_mut()?.skipped.take())?;
+        Some((info.topic_partition().clone(), count))
+    }));
+    if !counts.is_empty() {
+        context.events.send(Event::BacklogSkipped { counts });
+    }
+}
