@@ -137,6 +137,7 @@ fn run_connector(
     ending: &Ending,
     progress: &MessageProgress,
     read: impl Fn(usize, &mut MessageStream) -> bool + Sync,
+    on_event: impl Fn(&Event) + Sync,
 ) -> Result<Vec<StreamError>, ExitError> {
     let connector = settings.broker_wait.retry(ending, || {
         if joins_group {
@@ -165,7 +166,7 @@ fn run_connector(
         made => made,
     };
     let (has_ended, errors, uncommitted) = thread::scope(|scope| {
-        let watch = scope.spawn(|| session.watch());
+        let watch = scope.spawn(|| session.watch(&on_event));
         let streams = session.join_and_read(join, &read);
         session.closing.store(true, Ordering::SeqCst);
         session.connector.shutdown();
@@ -236,7 +237,7 @@ impl ConnectorRun<'_> {
     }
 
     /// Reads events until the connector is closed. Returns the failure of the last commit.
-    fn watch(&self) -> Option<Event> {
+    fn watch(&self, on_event: &impl Fn(&Event)) -> Option<Event> {
         let events = self.connector.events();
         let began = Instant::now();
         let mut uncommitted = None;
@@ -249,6 +250,7 @@ impl ConnectorRun<'_> {
                 && !wait_report.is_awaited();
             match events.next_timeout(if is_idle { IDLE_SLICE } else { SLICE }) {
                 Some(event) => {
+                    on_event(&event);
                     let last = self.closing.load(Ordering::SeqCst);
                     // Both events mean that the last offsets may not be committed.
                     let failed = matches!(

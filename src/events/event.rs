@@ -382,6 +382,14 @@ events! {
     } = Warn, "the job ends at offset {offset} of {topic_partition} instead of {high_watermark}, because a \
                transaction is open; kafka-transactions.sh find-hanging shows whether it hangs";
 
+    /// A job without automatic commits has ended, and other members own some of its partitions.
+    #[non_exhaustive]
+    OnlyShareRead {
+        /// The partitions that this worker has not read to their ends.
+        partitions: Vec<TopicPartition>,
+    } = Warn, "the job has read only its share, because other members of its group own {}; use another group to read \
+               all partitions, or set auto.commit.enable=true to wait for those members", Truncated(partitions);
+
     /// A lookup by time has found a message whose timestamp is probably wrong.
     ///
     /// The timestamp is over a minute in the future, or over an hour after the time while older messages follow. All

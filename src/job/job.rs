@@ -10,6 +10,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::error::{Error, Shortfall, StreamError, Truncated};
+use crate::events::Event;
 use crate::job::fate::Fate;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
@@ -469,8 +470,14 @@ impl Job {
 
     /// Reports the messages that the worker has not read, when its last stream ends. The program can exit next.
     fn report_unread(&self) {
-        let owned = Arc::clone(&self.shared.lock().owned);
+        let (owned, partitions) =
+            self.update(|it| (Arc::clone(&it.owned), it.state.left_to_others()));
         report_skipped(owned.infos(), SkipOccasion::End, &self.context);
+        if !partitions.is_empty() {
+            self.context
+                .events
+                .send(Event::OnlyShareRead { partitions });
+        }
     }
 
     /// Makes `owned` the last assignment.

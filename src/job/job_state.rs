@@ -334,6 +334,17 @@ impl JobState {
         self.select(|it| it.stream.is_some_and(has_ended) && !it.progress.is_read)
     }
 
+    /// Returns the partitions of other members for which the worker has no proof, and will not wait.
+    pub(super) fn left_to_others(&self) -> Vec<TopicPartition> {
+        if self.is_shared() || self.is_bounded {
+            return Vec::new();
+        }
+        self.select(|it| {
+            let is_settled = it.progress.is_read || it.has_reached_goal() || it.is_reported;
+            it.stream.is_none() && !is_settled
+        })
+    }
+
     /// Returns the topics that have their own streams, all of which have ended.
     pub(super) fn ended_topics(&self) -> BTreeSet<String> {
         let topics = |is_open| {

@@ -76,7 +76,8 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
         Ok(streams)
     };
     let read = |number, stream: &mut MessageStream| measurement.read(number, stream);
-    let result = session::run(&settings, join, ending, &measurement.progress, read).map(drop);
+    let result =
+        session::run(&settings, join, ending, &measurement.progress, read, |_| ()).map(drop);
     let summary = measurement.counters().summary();
     if result.is_err() && summary.volume == Volume::default() {
         return result;

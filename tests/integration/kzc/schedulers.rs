@@ -5,6 +5,7 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use super::connecting::member;
 use super::jobs::{JOB, ranges_file};
 use super::running::{Running, cluster, run, words};
 use crate::members::*;
@@ -133,6 +134,22 @@ fn an_unusable_summary_file_fails_before_anything_is_read() {
     }
     assert_eq!(fs::read_to_string(&file).unwrap(), "earlier");
     assert_eq!(stored(&cluster, 0), None);
+}
+
+#[test]
+fn a_job_without_commits_reports_that_it_has_read_a_share() {
+    let cluster = cluster_with_orders(2, 3);
+    let (_folder, file) = ranges_file("");
+    let job = [&JOB[..], &["--no-commit", "--summary-json", &file]].concat();
+    run(&cluster, "consume", &job);
+    assert_eq!(fields(&file, "ended_by warnings"), json!(["end", []]));
+    let _other = member(&cluster, "auto.commit.enable=false");
+    let (_, _, text) = run(&cluster, "consume", &job);
+    assert_eq!(
+        fields(&file, "status ended_by messages"),
+        json!([0, "share", 3])
+    );
+    assert_eq!(text.matches("only its share").count(), 1, "{text}");
 }
 
 fn summary(file: &str) -> Value {

@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io;
 use std::io::IsTerminal;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_zk_consumer::{
-    BatchLimits, ConsumerConnector, IncompleteReason, Message, MessageStream, OnBadMessage,
+    BatchLimits, ConsumerConnector, Event, IncompleteReason, Message, MessageStream, OnBadMessage,
     StreamError,
 };
 use parking_lot::Mutex;
@@ -40,6 +40,8 @@ pub(super) struct Consumption<'a> {
     incomplete: Mutex<Vec<StreamError>>,
     /// Number of streams that have not ended. Not 0 before they exist.
     open_streams: AtomicUsize,
+    /// Whether the job has left partitions to other members.
+    is_share: AtomicBool,
     /// The first reason, except the limit, for which a stream has ended the run.
     early_end: OnceLock<RunEnd>,
     ending: &'a Ending,
@@ -66,6 +68,7 @@ impl<'a> Consumption<'a> {
             stop_at_end: config.stop_at_end(),
             incomplete: Mutex::default(),
             open_streams: AtomicUsize::new(1),
+            is_share: AtomicBool::new(false),
             early_end: OnceLock::new(),
             ending,
             progress: MessageProgress::new(shows_progress && !arguments.quiet, limit),
@@ -77,6 +80,12 @@ impl<'a> Consumption<'a> {
         self.open_streams.store(count, Ordering::Relaxed);
     }
 
+    pub(super) fn on_event(&self, event: &Event) {
+        if matches!(event, Event::OnlyShareRead { .. }) {
+            self.is_share.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Fails if a partition was not read to its end. `unread` are the errors after an early end of the run.
     pub(super) fn check_complete(&self, mut unread: Vec<StreamError>) -> Result<(), ExitError> {
         // The next run continues after these, but cannot find a loss that a commit has passed.
@@ -86,7 +95,9 @@ impl<'a> Consumption<'a> {
         let cause = match self.ended_by() {
             RunEnd::Signal => Some("interrupted by a signal"),
             RunEnd::Timeout => Some("timed out; raise --timeout-ms or consumer.timeout.ms"),
-            RunEnd::End | RunEnd::Limit | RunEnd::ClosedOutput | RunEnd::Error => None,
+            RunEnd::End | RunEnd::Share | RunEnd::Limit | RunEnd::ClosedOutput | RunEnd::Error => {
+                None
+            }
         };
         let cause = cause.filter(|_| self.stop_at_end);
         incomplete.extend(cause.map(|cause| format!("stopped before the end: {cause}")));
@@ -114,6 +125,7 @@ impl<'a> Consumption<'a> {
     fn ended_by(&self) -> RunEnd {
         match self.early_end.get() {
             Some(end) => *end,
+            None if self.is_share.load(Ordering::Relaxed) => RunEnd::Share,
             None if self.open_streams.load(Ordering::Relaxed) == 0 => RunEnd::End,
             None if self.message_limit.is_spent() => RunEnd::Limit,
             None if self.ending.is_interrupted() => RunEnd::Signal,

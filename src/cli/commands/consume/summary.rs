@@ -28,6 +28,8 @@ pub(super) struct RunSummary {
 pub(super) enum RunEnd {
     /// All streams have ended, with or without incomplete partitions.
     End,
+    /// All streams have ended, but other members own partitions that may be unread.
+    Share,
     Limit,
     Timeout,
     Signal,
@@ -106,6 +108,7 @@ impl RunEnd {
     fn name(self) -> &'static str {
         match self {
             Self::End => "end",
+            Self::Share => "share",
             Self::Limit => "limit",
             Self::Timeout => "timeout",
             Self::Signal => "signal",
