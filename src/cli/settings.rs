@@ -56,14 +56,6 @@ impl Settings {
             ..arguments.common.clone()
         };
         let (mut builder, is_temporary) = for_reading(&common, "console-consumer", uses_group)?;
-        let wanted = match arguments.offset() {
-            Some(OffsetArgument::Earliest) => {
-                Some((AutoOffsetReset::Smallest, "--offset earliest"))
-            }
-            Some(OffsetArgument::Latest) => Some((AutoOffsetReset::Largest, "--offset latest")),
-            _ if arguments.from_beginning => Some((AutoOffsetReset::Smallest, "--from-beginning")),
-            _ => None,
-        };
         if arguments.until_time.is_some() {
             builder = builder.stop_at_time(arguments.until_time);
         }
@@ -78,7 +70,7 @@ impl Settings {
         } else {
             AutoOffsetReset::Largest
         };
-        builder = reset(builder, wanted, default)?;
+        builder = reset(builder, start_flag(arguments), default)?;
         if arguments.from_time.is_some()
             || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
         {
@@ -402,6 +394,16 @@ fn configured_group(
         }
     }
     Ok(Some(text.trim().to_owned()))
+}
+
+/// Returns the `auto.offset.reset` that a flag requires, and that flag.
+fn start_flag(arguments: &ConsumeArguments) -> Option<(AutoOffsetReset, &'static str)> {
+    match arguments.offset() {
+        Some(OffsetArgument::Earliest) => Some((AutoOffsetReset::Smallest, "--offset earliest")),
+        Some(OffsetArgument::Latest) => Some((AutoOffsetReset::Largest, "--offset latest")),
+        _ if arguments.from_beginning => Some((AutoOffsetReset::Smallest, "--from-beginning")),
+        _ => None,
+    }
 }
 
 /// Sets `auto.offset.reset` unless it is configured.
