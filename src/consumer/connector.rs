@@ -163,7 +163,7 @@ impl ConsumerConnector {
     /// [`Error::MessageStreamsExist`] at the second call. [`Error::InvalidArgument`] for a topic without streams, with
     /// an illegal name, or named twice. [`Error::RebalanceFailed`] after `rebalance.max.retries` failed attempts.
     /// [`Error::MemberIdTaken`] if another live member has the same `consumer.id`. [`Error::UnknownTopic`] if a topic
-    /// does not exist and [`Error::TopicDenied`] if a broker denies access to it, both with `stop.at.end`.
+    /// does not exist and [`Error::TopicDenied`] if an ACL hides all topics, both with `stop.at.end`.
     /// After an error the member is not in the group, and the call may be repeated.
     pub fn create_message_streams<T: Into<String>>(
         &self,

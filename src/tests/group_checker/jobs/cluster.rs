@@ -115,6 +115,7 @@ impl Cluster {
                 self.servers.fail(broker, outage);
             }
             Step::Recover => self.servers.recover(),
+            Step::Deny(right, name) => self.servers.deny(right, name),
             Step::Forget => self.forget(),
             Step::CloseNext => {
                 self.on_lost_connections();
@@ -144,6 +145,7 @@ impl Cluster {
         let is_armed = self.in_zookeeper(Server::disarm) == Some(true);
         self.ledger.lock().has_unused_faults = has_traps || is_armed;
         network(|it| it.heal(Route::All));
+        self.servers.grant();
         let is_needed = |of: &TopicPartition| self.history.is_job || of.topic() == OFFSETS_TOPIC;
         if self.servers.by_reach().1.iter().any(is_needed) {
             self.servers.recover();
@@ -159,6 +161,9 @@ impl Cluster {
             self.settle();
         }
         self.live().for_each(Worker::leave);
+        if let Some(fault) = self.history.bad_part {
+            self.run_beside(fault);
+        }
         if !self.wait_until(|it| it.state.lock().running == 0) {
             self.ledger
                 .lock()
@@ -170,6 +175,36 @@ impl Cluster {
         // Each step of a thread has drawn a number.
         self.ledger.lock().fingerprint = crate::sync::random();
         std::mem::replace(&mut self.ledger.lock(), Ledger::new(&self.history))
+    }
+
+    /// Writes to all partitions, and runs one worker while `fault` keeps it from some of them.
+    fn run_beside(&mut self, fault: Step) {
+        self.wait_until(|it| it.state.lock().running == 0);
+        self.requests.faults.lock().writes = 0;
+        self.servers.recover();
+        for name in self.history.names() {
+            self.create(name, 1, 0);
+        }
+        let (mut all, _) = self.servers.by_reach();
+        all.retain(|of| of.topic() != OFFSETS_TOPIC);
+        all.iter()
+            .for_each(|of| self.servers.append(of.topic(), number(of)));
+        self.apply(fault);
+        let (_, mut bad) = self.servers.by_reach();
+        let mut cause = "broker kafka:";
+        if let Step::Deny(_, name) = fault {
+            bad.extend(all.iter().filter(|it| it.topic() == name).cloned());
+            cause = "grant READ";
+        }
+        if bad.iter().any(|of| of.topic() == OFFSETS_TOPIC) || bad.len() == all.len() {
+            return;
+        }
+        self.ledger.lock().calm_since = None;
+        self.join(2 * MEMBERS);
+        self.apply(Step::Consume(2 * MEMBERS, usize::MAX));
+        self.wait_until(|it| it.state.lock().has_ended);
+        self.ledger.lock().check_parts(&all, &bad, cause);
+        self.live().for_each(Worker::leave);
     }
 
     /// Lets all workers read to the end.

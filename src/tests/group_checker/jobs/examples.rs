@@ -1,6 +1,6 @@
 //! Histories of jobs with a name. Each runs in several orders of threads, and must keep all rules.
 
-use crate::embedded::Api;
+use crate::embedded::{AccessRight, Api};
 use crate::tests::group_checker::jobs::cluster::run;
 use crate::tests::group_checker::jobs::history::Step::{self, *};
 use crate::tests::group_checker::jobs::history::{BrokerFault, History, Outage, Streams};
@@ -26,6 +26,86 @@ fn job_reads_the_share_of_a_crashed_member() {
     for steps in [before, during] {
         expect_in_both_modes(History::new(2, &steps), &[]);
     }
+}
+
+#[test]
+fn a_bad_part_stops_only_itself() {
+    for (fault, expected) in [
+        (
+            Fail(1, Outage::Unreachable),
+            &[("t/1", "broker kafka:")][..],
+        ),
+        (Deny(AccessRight::ReadTopic, "t"), &[("t/0", "grant READ")]),
+        (
+            Deny(AccessRight::DescribeTopic, "t"),
+            &[("t/0", "grant READ")],
+        ),
+    ] {
+        let topics = 1 + usize::from(matches!(fault, Deny(..)));
+        let history = History {
+            topics,
+            bad_part: Some(fault),
+            ..History::new(3 - topics, &[])
+        };
+        expect_in_both_modes(history, expected);
+    }
+}
+
+#[test]
+fn a_topic_that_gets_hidden_is_not_called_deleted() {
+    let hide = Deny(AccessRight::DescribeTopic, "t");
+    let steps = |time| [Join(0), Wait(800), hide, Consume(0, ALL), Wait(time)];
+    let history = |time| History {
+        has_zookeeper: false,
+        ..History::new(1, &steps(time))
+    };
+    expect(history(7500), &[("t/0", "grant READ")]);
+    expect(history(2000), &[]);
+}
+
+#[test]
+fn a_late_goal_does_not_make_workers_wait_for_each_other() {
+    // Worker 0 gets an early limit for its own partition, and a late goal for that of worker 2.
+    let first = [
+        Fail(1, Outage::Unreachable),
+        Join(0),
+        Wait(3500),
+        Append("t", 0),
+    ];
+    let late = Break(0, Api::ListOffsets, BrokerFault::Delay(900));
+    let second = [
+        late,
+        Recover,
+        Join(2),
+        Wait(400),
+        Append("t", 1),
+        Wait(2500),
+    ];
+    expect_in_both_modes(History::new(2, &[&first[..], &second].concat()), &[]);
+}
+
+#[test]
+fn a_filter_reports_each_deletion_of_a_topic_once() {
+    let run = |member| [Join(member), Consume(member, ALL), Wait(1500)];
+    let (delete, create) = ([Delete("u")], [Create("u", 1, 3)]);
+    let steps = [
+        &run(0)[..],
+        &delete,
+        &run(2),
+        &run(0),
+        &create,
+        &run(2),
+        &delete,
+    ]
+    .concat();
+    let history = History {
+        streams: Streams::Filter,
+        topics: 2,
+        fails_on_loss: true,
+        later_runs: 1,
+        ..History::new(1, &steps)
+    };
+    expect(history, &[("u/0", DELETED), ("u/0", DELETED)]);
 }
 
 #[test]

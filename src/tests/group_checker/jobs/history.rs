@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::cluster::OFFSETS_TOPIC;
-use crate::embedded::Api;
+use crate::embedded::{AccessRight, Api};
 use crate::support::Random;
 use crate::tests::group_checker::history::{MEMBERS, interruption, pick, trap};
 use crate::tests::group_checker::jobs::layout::Layout;
@@ -39,6 +39,8 @@ pub(crate) struct History {
     pub(super) layout: Layout,
     /// How many single workers follow at the end, each four days after the last run.
     pub(super) later_runs: usize,
+    /// A fault that lasts for a whole further run, after all others.
+    pub(super) bad_part: Option<Step>,
     pub(crate) steps: Vec<Step>,
 }
 
@@ -92,6 +94,8 @@ pub(crate) enum Step {
     /// This broker fails, and the previous one recovers.
     Fail(i32, Outage),
     Recover,
+    /// The brokers deny a right on this topic, and grant the previous one again.
+    Deny(AccessRight, &'static str),
     /// All open connections to brokers are dropped in silence.
     Forget,
     /// The next new connection is closed before its first byte.
@@ -142,6 +146,7 @@ impl History {
             layout: Layout::NEAR,
             is_job: true,
             later_runs: 0,
+            bad_part: None,
             steps: steps.to_vec(),
         }
     }
@@ -173,6 +178,7 @@ impl History {
             layout,
             is_job: !random.is_one_in(if layout.is_far() { 2 } else { 8 }),
             later_runs: pick(random, &[0, 0, 0, 1, 2]),
+            bad_part: None,
             steps: vec![Step::WriteDuringLookups(pick(random, &[0, 0, 4, 12]))],
         };
         if !history.is_job {
@@ -190,6 +196,7 @@ impl History {
             match random.below(3) {
                 _ if layout.is_far() && random.is_one_in(2) => history.add_network_fault(random),
                 _ if random.is_one_in(8) => history.add_election(random),
+                _ if random.is_one_in(12) => history.steps.push(history.denial(random)),
                 0 => history.add_change(random),
                 1 => history.add_work(random),
                 _ if random.is_one_in(3) => history.add_change(random),
@@ -197,7 +204,19 @@ impl History {
             }
             history.add_wait(random);
         }
+        if history.is_job && history.auto_commits && random.is_one_in(6) {
+            let outage = Step::Fail(pick(random, &[0, 1, 2]), Outage::Unreachable);
+            let faults = [outage, history.denial(random)];
+            history.bad_part = Some(pick(random, &faults));
+        }
         history
+    }
+
+    fn denial(&self, random: &mut Random) -> Step {
+        // Without ZooKeeper, nothing shows a hidden topic to a filter.
+        let hides = (self.has_zookeeper || self.streams != Streams::Filter) && random.is_one_in(2);
+        let right = [AccessRight::ReadTopic, AccessRight::DescribeTopic][usize::from(hides)];
+        Step::Deny(right, pick(random, self.names()))
     }
 
     pub(super) fn names(&self) -> &'static [&'static str] {

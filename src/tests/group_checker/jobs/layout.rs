@@ -82,6 +82,6 @@ impl Layout {
 
     /// `stop.wait.ms`.
     pub(super) fn stop_wait(&self) -> Duration {
-        self.recovery() * 6 / 5
+        Duration::from_millis((self.recovery().as_millis() * 6 / 5).try_into().unwrap())
     }
 }

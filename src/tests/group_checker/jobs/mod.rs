@@ -9,7 +9,8 @@
 //! | back | no stored offset goes back |
 //! | repeat | no message comes twice without a fault; without automatic commits, only after a lost session or a slow message |
 //! | commit | in a job, a commit of the application covers what it has consumed and will not receive again, or names the partition |
-//! | cause | each error has its cause: a shutdown, a deleted topic, lost messages, or the end of `stop.wait.ms` |
+//! | cause | each error has its cause: a shutdown, a deleted topic, lost messages, a denied right, or the end of `stop.wait.ms` |
+//! | parts | beside an unreachable leader or a denied topic, a job commits all other partitions, and its errors name that cause |
 //! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, also after a deletion or beside an ended stream |
 //! | flow | within `Layout::recovery` after the last fault, members read each partition whose leader they can reach |
 //! | lease | distance, a limit on connections, a new leader or one loss of connections costs no lease, and fails no start |

@@ -22,6 +22,8 @@ pub(crate) struct Ledger {
     pub(super) is_disturbed: bool,
     /// Whether a fault can have ended a lease, or failed a start.
     pub(super) had_outage: bool,
+    /// The topics on which a right has ever been denied.
+    pub(super) denied: Vec<&'static str>,
     /// Since when nothing keeps the workers from their goals. `None` until the faults end.
     pub(super) calm_since: Option<Instant>,
     /// The errors of the starts, of the streams, and of the application's commits.
@@ -55,6 +57,7 @@ impl Ledger {
             workers: Vec::new(),
             is_disturbed: false,
             had_outage: false,
+            denied: Vec::new(),
             calm_since: None,
             errors: Vec::new(),
             has_unused_faults: false,
@@ -76,6 +79,42 @@ impl Ledger {
 
     pub(super) fn on_outage(&mut self) {
         (self.is_disturbed, self.had_outage) = (true, true);
+    }
+
+    pub(super) fn on_denial(&mut self, topic: &'static str) {
+        self.on_outage();
+        self.denied.push(topic);
+    }
+
+    /// Checks that the last worker has finished `all` partitions except the `bad` ones, and names their `cause`.
+    pub(super) fn check_parts(
+        &mut self,
+        all: &[TopicPartition],
+        bad: &[TopicPartition],
+        cause: &str,
+    ) {
+        let process = self.workers.len() - 1;
+        let mut errors = self.workers[process].errors.clone();
+        errors.retain(|it| !self.is_data_lost(process, it));
+        let error = |of: &TopicPartition| errors.iter().find(|it| partition_of(it) == Some(of));
+        for of in all {
+            let log = self.topics.log(of).unwrap();
+            let is_right = if bad.contains(of) {
+                // The worker cannot list the partitions of a hidden topic.
+                let of_topic = error(&TopicPartition::new(of.topic(), 0));
+                let of_topic = of_topic.filter(|_| self.denied.contains(&of.topic()));
+                error(of)
+                    .or(of_topic)
+                    .is_some_and(|it| it.to_string().contains(cause))
+            } else {
+                error(of).is_none() && !log.has_backlog() && log.stored == Some(log.end)
+            };
+            if !is_right {
+                self.fail(format!(
+                    "parts: {of} has {log:?} beside {bad:?}, with {errors:?}"
+                ));
+            }
+        }
     }
 
     /// Records that a worker has lost its partitions, or may have.
@@ -251,6 +290,9 @@ impl Ledger {
                 Some(IncompleteReason::ShutDown) => is_leaving,
                 Some(IncompleteReason::TopicDeleted | IncompleteReason::MissingMessages) => {
                     self.is_data_lost(process, error)
+                }
+                Some(IncompleteReason::Denied) => {
+                    partition_of(error).is_some_and(|it| self.denied.contains(&it.topic()))
                 }
                 Some(_) => is_leaving || has_failed || has_waited,
                 None => false,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicId, TopicPartition};
-use crate::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster};
+use crate::embedded::{AccessRight, BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use crate::tests::group_checker::jobs::history::{History, Outage};
 use crate::tests::group_checker::jobs::rules::Ledger;
 use crate::tests::group_checker::jobs::topics::{FOREIGN, Log, NAMES, number};
@@ -166,6 +166,21 @@ impl Servers {
             Outage::Stopped | Outage::Foreign => self.cluster.restart(broker).unwrap(),
             Outage::CutOff | Outage::Dead => self.cluster.set_isolated(broker, false).unwrap(),
             Outage::Unreachable => {}
+        }
+    }
+
+    pub(super) fn deny(&self, right: AccessRight, name: &'static str) {
+        self.grant();
+        self.ledger.lock().on_denial(name);
+        self.cluster.set_denied(right, name, true);
+    }
+
+    pub(super) fn grant(&self) {
+        let denied = self.ledger.lock().denied.clone();
+        for name in denied {
+            for right in [AccessRight::ReadTopic, AccessRight::DescribeTopic] {
+                self.cluster.set_denied(right, name, false);
+            }
         }
     }
 
