@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::error::Shortfall;
 use crate::queue::PartitionTopicInfo;
 
 /// How long an election or a new topic may prevent fetching before it is reported.
@@ -19,6 +20,16 @@ pub(crate) struct FetchFailure {
     pub(crate) report_delay: Duration,
     /// Whether a right on the topic is missing.
     pub(crate) is_denial: bool,
+}
+
+/// Leaves the cause with the partition, for the health of its member and the error of its job.
+pub(super) fn record_cause(info: &Arc<PartitionTopicInfo>, reason: &str, is_denial: bool) {
+    let cause = if is_denial {
+        Shortfall::Denied(info.topic_partition().topic().to_owned())
+    } else {
+        Shortfall::Unfetched(reason.to_owned())
+    };
+    info.update(|state| state.failure = Some(Box::new(cause)));
 }
 
 impl<T: Into<String>> From<T> for FetchFailure {

@@ -19,11 +19,6 @@ pub(crate) trait Fetchers: Send + Sync {
     /// Stops all fetching. Afterwards no messages reach a queue.
     fn stop(&self);
 
-    /// Returns whether a partition waits for a right on its topic.
-    fn has_denial(&self) -> bool {
-        false
-    }
-
     /// Returns where streams offer batches to decompress. By default, no fetcher takes them.
     fn offers(&self) -> Arc<Offers> {
         Offers::new()
@@ -62,10 +57,6 @@ impl Fetchers for FetcherManager {
         // Joins the leader finder, which stops its fetchers last. So it starts none afterwards (KAFKA-914).
         drop(finder);
         self.context.leaderless.clear();
-    }
-
-    fn has_denial(&self) -> bool {
-        self.context.leaderless.has_denial()
     }
 
     fn offers(&self) -> Arc<Offers> {

@@ -15,6 +15,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::checks::{GapChecks, Lookup, Lookups};
 use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::fetch_failure::record_cause;
 use crate::fetch::leader_connection::LeaderConnection;
 use crate::fetch::long_polls::{LONG_POLL, LongPolls};
 use crate::fetch::request::{FetchRound, Plan};
@@ -221,9 +222,7 @@ impl Fetcher {
         let mut by_reason: BTreeMap<&str, Vec<TopicPartition>> = BTreeMap::new();
         for (info, failure) in &failed {
             let (of, reason) = (info.topic_partition(), failure.reason.as_str());
-            if failure.is_denial {
-                leaderless.record_denial(of);
-            }
+            record_cause(info, reason, failure.is_denial);
             if leaderless.record_failure(of, reason, failure.report_delay) {
                 by_reason.entry(reason).or_default().push(of.clone());
             }

@@ -14,7 +14,7 @@ use crate::cluster::{TopicId, TopicPartition};
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
-use crate::error::Error;
+use crate::error::{Error, Shortfall};
 use crate::events::Event;
 use crate::fetch::Fetchers;
 use crate::group::connector_state::{ConnectorState, StateCell};
@@ -385,7 +385,10 @@ impl Delivery {
 
     /// Returns whether the member waits for a right on one of its topics.
     pub(crate) fn has_denial(&self) -> bool {
-        self.has_hidden_topic.load(Ordering::Relaxed) || self.fetchers.has_denial()
+        let is_denied = |info: &Arc<PartitionTopicInfo>| {
+            info.update(|state| matches!(state.failure.as_deref(), Some(Shortfall::Denied(_))))
+        };
+        self.has_hidden_topic.load(Ordering::Relaxed) || self.owned().infos().any(is_denied)
     }
 
     /// Stops the fetchers and drops queued messages, after `stop` was called for each partition.

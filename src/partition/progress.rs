@@ -77,6 +77,7 @@ fn obstacle(state: &PartitionState) -> Option<Shortfall> {
         None if abandoned.is_some() => Shortfall::Abandoned(abandoned?),
         None if state.is_paused => Shortfall::Paused,
         None if state.acks.len() > 0 => Shortfall::Unacknowledged,
+        None if state.failure.is_some() => return state.failure.as_deref().cloned(),
         None if state.gap.is_withheld(state.ticket()) => Shortfall::Withheld,
         None if state.gap.is_truncated(state.end.limit()) => Shortfall::Truncated,
         None => return state.end.shortfall(),

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use crate::cluster::{LogOrigin, TopicId, TopicPartition};
 use crate::config::AutoOffsetReset;
-use crate::error::StreamError;
+use crate::error::{Shortfall, StreamError};
 use crate::partition::acks::{MessageId, Unacknowledged};
 use crate::partition::commits::{CommitHistory, Successor};
 use crate::partition::damage::{Damage, SetStart};
@@ -47,6 +47,9 @@ pub(crate) struct PartitionState {
     marker: Option<Marker>,
     /// The epoch that the last seek began.
     seek_epoch: u64,
+
+    /// Why the last request has failed, or there is no leader. `None` after a response without an error.
+    pub(crate) failure: Option<Box<Shortfall>>,
 
     pub(crate) acks: Unacknowledged,
     pub(crate) commits: CommitHistory,
@@ -167,6 +170,7 @@ impl PartitionState {
     /// Applies even after a seek, because a fetch session does not repeat these offsets.
     pub(crate) fn on_log_end(&mut self, ticket: Ticket, end: Option<i64>, readable: Option<i64>) {
         if ticket.leader == self.leaders.current() {
+            self.failure = None;
             self.gap.on_high_watermark(end);
             self.gap.set_readable(readable);
         }

@@ -15,7 +15,7 @@ use crate::error::{Error, ErrorCode};
 use crate::events::{Event, ReportedReasons};
 use crate::fetch::checks::{has_moved, is_confirmable, known_epochs, topics_of};
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::fetch_failure::ELECTION_TIME;
+use crate::fetch::fetch_failure::{ELECTION_TIME, record_cause};
 use crate::fetch::fetcher_thread::FetcherThread;
 use crate::fetch::leaders::reminders::due_reminders;
 use crate::fetch::leaders::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
@@ -93,10 +93,12 @@ impl LeaderFinder {
             let Some(leader) = view.leader(of) else {
                 self.forget_if_deleted(info, &view);
                 let error = view.topic(of.topic()).and_then(|it| it.error);
-                if error == Some(ErrorCode::TopicAuthorizationFailed) {
-                    leaderless.record_denial(of);
-                }
                 let reason = why_leaderless(&self.context, &view, of);
+                record_cause(
+                    info,
+                    &reason,
+                    error == Some(ErrorCode::TopicAuthorizationFailed),
+                );
                 if leaderless.record_failure(of, &reason, ELECTION_TIME) {
                     missing.entry(reason).or_default().push(of.clone());
                 }

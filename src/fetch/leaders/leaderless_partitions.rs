@@ -34,17 +34,6 @@ struct LeaderlessState {
 struct Outage {
     since: Instant,
     reported: ReportedReasons,
-    is_denied: bool,
-}
-
-impl Outage {
-    fn begin() -> Self {
-        Self {
-            since: sync::now(),
-            reported: ReportedReasons::default(),
-            is_denied: false,
-        }
-    }
 }
 
 impl LeaderlessPartitions {
@@ -102,21 +91,11 @@ impl LeaderlessPartitions {
         report_delay: Duration,
     ) -> bool {
         let failures = &mut self.state.lock().failures;
-        let failure = failures.entry(of.clone()).or_insert_with(Outage::begin);
+        let failure = failures.entry(of.clone()).or_insert_with(|| Outage {
+            since: sync::now(),
+            reported: ReportedReasons::default(),
+        });
         sync::now() - failure.since >= report_delay && failure.reported.is_new(reason)
-    }
-
-    /// Records that a right on the partition's topic is missing, until the partition is fetched again.
-    pub(crate) fn record_denial(&self, of: &TopicPartition) {
-        let failures = &mut self.state.lock().failures;
-        failures
-            .entry(of.clone())
-            .or_insert_with(Outage::begin)
-            .is_denied = true;
-    }
-
-    pub(crate) fn has_denial(&self) -> bool {
-        self.state.lock().failures.values().any(|it| it.is_denied)
     }
 
     /// Whether a partition has not been fetched since it failed.

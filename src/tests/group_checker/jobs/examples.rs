@@ -52,6 +52,21 @@ fn a_bad_part_stops_only_itself() {
 }
 
 #[test]
+fn the_error_names_a_leader_that_fails_during_the_job() {
+    let late = Break(0, Api::Fetch, BrokerFault::Delay(900));
+    let outage = Fail(0, Outage::Unreachable);
+    let steps = [
+        Join(0),
+        late,
+        Wait(400),
+        outage,
+        Consume(0, ALL),
+        Wait(9000),
+    ];
+    expect(History::new(1, &steps), &[("t/0", "broker kafka:")]);
+}
+
+#[test]
 fn a_topic_that_gets_hidden_is_not_called_deleted() {
     let hide = Deny(AccessRight::DescribeTopic, "t");
     let steps = |time| [Join(0), Wait(800), hide, Consume(0, ALL), Wait(time)];
