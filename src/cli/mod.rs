@@ -16,6 +16,7 @@
 //! - `value_parsers`: numbers, times, offsets and properties in options
 //! - `exit_error`, `ending`: why a run ends, with its exit status
 //! - `missing_topics`, `time_tip`: add further topics, and the form of a time, to errors
+//! - `left_out`: the partitions that a job without a group cannot start
 //! - `listed_names`: accepts the names of groups as tables print them
 //! - `settings`, `start_position`: the configuration of `consume` and `perf`
 //! - `restart`: replaces the process if Kerberos needs other environment variables
@@ -44,6 +45,7 @@ mod files;
 mod held_lines;
 mod key_decoder;
 mod keyboard;
+mod left_out;
 mod limits;
 mod listed_names;
 mod message_progress;

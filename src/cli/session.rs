@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{
     BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, GroupAdmin,
-    MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition, Topics,
+    MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition,
 };
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
+use crate::cli::left_out::LeftOut;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
 use crate::cli::settings::Settings;
@@ -53,17 +54,23 @@ impl Subscription {
         connector: &ConsumerConnector,
         config: &ConsumerConfig,
         joins_group: bool,
+        left_out: &mut LeftOut,
     ) -> Result<Vec<MessageStream>, ExitError> {
-        let assign = |topics: Topics, streams| {
-            let found = connector.describe_topics(topics)?.into_values();
-            connector.create_message_streams_for(found.flat_map(|it| it.partitions), streams)
-        };
         Ok(match self {
             Self::Topics(topics, streams) if !joins_group => {
-                assign(topics.clone().into(), streams.saturating_mul(topics.len()))
-                    .map_err(|error| with_missing_topics(&error, topics, config))?
+                let visible = left_out.visible(connector, topics.clone());
+                let visible =
+                    visible.map_err(|error| with_missing_topics(&error, topics, config))?;
+                let streams = streams.saturating_mul(topics.len());
+                connector
+                    .create_message_streams_for(left_out.reachable(connector, visible)?, streams)?
             }
-            Self::Filter(filter, streams) if !joins_group => assign(filter.into(), *streams)?,
+            Self::Filter(filter, streams) if !joins_group => {
+                let found = connector.describe_topics(filter)?.into_values();
+                let all = found.flat_map(|it| it.partitions).collect();
+                connector
+                    .create_message_streams_for(left_out.reachable(connector, all)?, *streams)?
+            }
             Self::Topics(topics, streams) => {
                 let counts = topics.iter().map(|topic| (topic.as_str(), *streams));
                 let made = connector.create_message_streams(counts);

@@ -97,8 +97,7 @@ impl Settings {
         let mut settings = Self::build(builder, &arguments.common, is_temporary)?;
         // A temporary group only finds later partitions, which a window with an end does not read.
         let is_window = has_start && settings.config.stop_at_end();
-        let needs_rights = settings.config.group_coordination() == GroupCoordination::Kafka;
-        settings.joins_group = !(arguments.chooses_partitions() || (is_window && needs_rights));
+        settings.joins_group = !(arguments.chooses_partitions() || is_window);
         settings.may_ignore_start = arguments.from_beginning && !is_temporary;
         settings.check_end(arguments)?;
         Ok(settings)

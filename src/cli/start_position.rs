@@ -47,6 +47,11 @@ pub(crate) fn seek(
     Ok(())
 }
 
+/// Returns whether [`seek`] needs the leaders of all partitions.
+pub(crate) fn seeks(arguments: &ConsumeArguments) -> bool {
+    arguments.from_time.is_some() || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
+}
+
 fn offsets_at(connector: &ConsumerConnector, time: OffsetTime) -> Result<Offsets, ExitError> {
     let times = partitions(connector)?.into_iter().map(|it| (it, time));
     Ok(connector.offsets_for_times(times)?)

@@ -68,12 +68,20 @@ impl ChosenPartitions {
     }
 
     /// Fails if a partition does not exist, because that is usually a typing error.
+    ///
+    /// `on_missing` gets the error of each missing topic, and whether any other one exists.
     pub(super) fn check_existence(
         &self,
         session: &dyn GroupSession,
         stop: &StopSignal,
+        on_missing: impl Fn(Error, bool) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let existing = session.partitions(&topic_names(&self.partitions), stop)?;
+        let topics = topic_names(&self.partitions);
+        let existing = session.partitions(&topics, stop)?;
+        for topic in &existing.missing {
+            let error = unknown_topic(topic, &session.topics(stop)?);
+            on_missing(error, existing.missing.len() < topics.len())?;
+        }
         for partition in &self.partitions {
             let topic = partition.topic();
             let of_topic = existing.partitions.get(topic);
@@ -81,7 +89,7 @@ impl ChosenPartitions {
                 continue;
             }
             if existing.missing.iter().any(|name| name == topic) {
-                return Err(unknown_topic(topic, &session.topics(stop)?));
+                continue;
             }
             let unusable = existing.unusable.iter().find(|(name, _)| name == topic);
             let reason = match unusable {

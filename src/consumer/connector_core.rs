@@ -168,9 +168,14 @@ impl ConnectorCore {
     ) -> Result<(), Error> {
         self.start(queues, |backend| {
             let Delivery { session, stop, .. } = &*self.delivery;
-            chosen
-                .check_existence(&**session, stop)
-                .map_err(|error| self.metadata.or_denied(error, stop))?;
+            // A job reports a hidden topic at its end. The group's offsets of such a topic could not be read.
+            let goes_without = ranges.is_some() || (self.config().stop_at_end() && !self.has_group);
+            chosen.check_existence(&**session, stop, |error, has_others| {
+                match self.metadata.or_denied(error, stop) {
+                    Error::TopicDenied { .. } if goes_without && has_others => Ok(()),
+                    error => Err(error),
+                }
+            })?;
             let selection = JobSelection::Partitions(chosen.partitions.clone());
             let job = match ranges {
                 None => self.job(selection, Proof::OwnCommitted, queues, ending)?,

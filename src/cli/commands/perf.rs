@@ -14,6 +14,7 @@ use crate::cli::commands::perf_report::{
 use crate::cli::consume_arguments::PerfArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::left_out::LeftOut;
 use crate::cli::limits::IdleTimeout;
 use crate::cli::message_progress::{MessageProgress, suspend_bar};
 use crate::cli::session::Subscription;
@@ -69,7 +70,12 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
     let subscription =
         Subscription::Topics(vec![arguments.topic.clone()], arguments.common.streams);
     let join = |connector: &ConsumerConnector, joins_group| {
-        let streams = subscription.join(connector, &settings.config, joins_group)?;
+        let streams = subscription.join(
+            connector,
+            &settings.config,
+            joins_group,
+            &mut LeftOut::default(),
+        )?;
         if arguments.show_detailed_stats && !arguments.hide_header {
             print(DETAILED_HEADER, ending);
         }

@@ -1,6 +1,8 @@
 //! Runs of `kzc consume` without `--group`, with only the address of a broker.
 
-use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::embedded::{
+    AccessRight, Api, BrokerVersion, EmbeddedCluster, ResponseFault,
+};
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, ErrorCode};
 
 use super::kzc;
@@ -124,5 +126,45 @@ fn reads_without_a_temporary_group_that_is_denied() {
             status == 1 && stderr.contains("grant READ on the group"),
             "{stderr}"
         );
+    }
+}
+
+#[test]
+fn a_job_reads_its_topic_beside_a_hidden_one() {
+    let (cluster, broker) = cluster(BrokerVersion::V4_4);
+    cluster.create_topic("hidden", 1, 1).unwrap();
+    cluster.set_denied(AccessRight::DescribeTopic, "hidden", true);
+    for start in [
+        "--from-time 1h",
+        "--from-beginning --group g",
+        "--from-beginning --partition 0 --property stop.wait.ms=3000",
+    ] {
+        let (status, stdout, stderr) =
+            consume(&broker, &format!("--topic hidden --topic orders {start}"));
+        assert_eq!(
+            (status, stdout.as_str()),
+            (1, "a\nb\n"),
+            "{start}: {stderr}"
+        );
+        let last = stderr.lines().last().unwrap();
+        assert!(last.contains("to topic hidden; grant READ"), "{stderr}");
+    }
+}
+
+#[test]
+fn a_window_reads_the_partitions_that_have_a_leader() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4).brokers(3);
+    let cluster = cluster.topic("orders", 3, 1).start().unwrap();
+    (0..3).for_each(|it| _ = cluster.produce("orders", it, ["a"]).unwrap());
+    cluster.stop(2).unwrap();
+    let broker = cluster.bootstrap()[0].to_string();
+    for start in ["--from-time 1h", "--offset -1"] {
+        let (status, stdout, stderr) = consume(&broker, &format!("--topic orders {start}"));
+        assert_eq!(
+            (status, stdout.as_str()),
+            (1, "a\na\n"),
+            "{start}: {stderr}"
+        );
+        assert!(stderr.contains("no leader of orders/2"), "{stderr}");
     }
 }

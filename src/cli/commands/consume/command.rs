@@ -17,6 +17,7 @@ use crate::cli::commands::consume::summary::{RunSummary, SummaryFile};
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::left_out::LeftOut;
 use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
 use crate::cli::{session, standard_output, start_position};
@@ -70,7 +71,16 @@ fn run(
         if moves_group {
             checkpoint.precede_commits_of(connector);
         }
-        let streams = subscription.join(connector, config, joins_group)?;
+        let mut left_out = LeftOut {
+            is_job: config.stop_at_end(),
+            seeks: start_position::seeks(arguments),
+            errors: Vec::new(),
+        };
+        let streams = subscription.join(connector, config, joins_group, &mut left_out)?;
+        left_out
+            .errors
+            .into_iter()
+            .for_each(|it| consumption.report(it));
         start_position::seek(connector, arguments, config.stop_at_time())?;
         reader = Some(connector.clone());
         consumption.set_streams(streams.len());

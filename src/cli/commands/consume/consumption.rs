@@ -112,11 +112,13 @@ impl<'a> Consumption<'a> {
     pub(super) fn summary(&self, connector: Option<&ConsumerConnector>) -> RunSummary {
         let stats = connector.map(ConsumerConnector::stats).unwrap_or_default();
         let skips = self.on_bad_message != OnBadMessage::Fail;
+        let lacks_end = |it: &StreamError| matches!(it, StreamError::Incomplete { end: None, .. });
+        let has_ends = !self.incomplete.lock().iter().any(lacks_end);
         RunSummary {
             ended_by: self.ended_by(),
             messages: self.output.written() - self.output.skipped(),
             skipped: self.output.skipped() + if skips { stats.bad_messages } else { 0 },
-            remaining: stats.remaining,
+            remaining: stats.remaining.filter(|_| has_ends),
             ranges: connector.map(|it| it.ranges_read()).unwrap_or_default(),
             incomplete: self.incomplete.lock().clone(),
         }
@@ -225,7 +227,7 @@ impl<'a> Consumption<'a> {
         self.end(RunEnd::Error);
     }
 
-    fn report(&self, error: StreamError) {
+    pub(super) fn report(&self, error: StreamError) {
         match error {
             StreamError::Incomplete { .. } => {
                 log::info!("{error}");
