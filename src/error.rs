@@ -14,16 +14,13 @@ use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::error::cure::{cure, partition_cure};
 use crate::quoting::{encode_name, shell_group, shell_word};
 
-pub(crate) use cure::{SAME_STRATEGY, coordinator_cure};
+pub(crate) use cure::{GRANT_TOPIC, SAME_STRATEGY, coordinator_cure};
 pub use error_code::ErrorCode;
 pub use incomplete_reason::IncompleteReason;
 pub(crate) use incomplete_reason::Shortfall;
 pub(crate) use stream_error::LEAST_UNPACKED_LIMIT;
 pub use stream_error::StreamError;
 pub(crate) use truncated::Truncated;
-
-/// The cure for a topic that an ACL hides.
-pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
 
 /// The error of a lower layer. Its type is private.
 type Source = Box<dyn std::error::Error + Send + Sync>;

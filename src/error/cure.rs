@@ -6,6 +6,9 @@ use crate::error::error_code::ErrorCode;
 pub(crate) const SAME_STRATEGY: &str =
     "all members of a group need the same partition.assignment.strategy";
 
+/// The cure for a topic that an ACL hides.
+pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
+
 /// Returns the end of the text for a rejected request. Empty if there is no advice.
 pub(super) fn cure(api: &str, code: ErrorCode) -> String {
     match code {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use crate::error::GRANT_TOPIC;
+use crate::error::cure::GRANT_TOPIC;
 
 /// The cause of a [`StreamError::Incomplete`](crate::StreamError::Incomplete).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
