@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::error::Shortfall;
 use crate::job::log_ends::LogEnds;
 
-/// The state of a log, whichever member owns its partition.
+/// The state of a log, also if another member owns its partition.
 ///
 /// ```text
 ///  Pending ---> Open <---> Hidden
@@ -25,7 +25,7 @@ pub(super) enum Fate {
     Open(LogEnds),
     /// An ACL has hidden the topic since its ends were found. The job continues if it gets the right back.
     Hidden(LogEnds),
-    /// The topic was hidden or deleted before the job, which only reports that. Partition 0 stands for all.
+    /// The topic was hidden or deleted before the job, which only reports that. The error names partition 0.
     Omitted,
     /// The topic was deleted. Later offsets belong to another topic.
     Deleted(Option<LogEnds>),

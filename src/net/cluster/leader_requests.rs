@@ -37,7 +37,7 @@ impl<'a> LeaderRequests<'a> {
     ///
     /// # Errors
     ///
-    /// Only those that concern all partitions: no metadata, invalid options, or a stop.
+    /// Only errors that concern all partitions: no metadata, invalid options, or a stop.
     pub(crate) fn send<T>(
         &self,
         partitions: &[TopicPartition],
