@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use crate::cluster::TopicPartition;
 use crate::error::incomplete_reason::IncompleteReason;
+use crate::error::truncated::Truncated;
 use crate::events::NoOffsetText;
 
 /// The size to which a compressed message may unpack with any `queued.max.bytes`.
@@ -100,6 +101,20 @@ pub enum StreamError {
         /// The cause as a text. [`incomplete_reason`](Self::incomplete_reason) returns it as a value.
         reason: String,
     },
+
+    /// All `ack.max.pending` messages of the stream are abandoned, and no seek has followed within 10 seconds.
+    ///
+    /// Returned once. The stream continues after a [`seek`](crate::ConsumerConnector::seek) or a rebalance. A job ends
+    /// with [`Incomplete`](Self::Incomplete) instead.
+    #[error(
+        "the stream has stopped, because ack.max.pending messages were dropped without an acknowledgement; restart, or seek to {}",
+        places(offsets)
+    )]
+    #[non_exhaustive]
+    Blocked {
+        /// The offset of the first [abandoned](crate::Event::MessageAbandoned) message of each partition.
+        offsets: Vec<(TopicPartition, i64)>,
+    },
 }
 
 impl StreamError {
@@ -141,6 +156,13 @@ fn excess(limit: i32, needed: Option<u64>) -> String {
     format!(
         "is larger than the fetch size of {limit} bytes; set fetch.message.max.bytes to {value}"
     )
+}
+
+fn places(offsets: &[(TopicPartition, i64)]) -> String {
+    let places = offsets
+        .iter()
+        .map(|(of, at)| format!("offset {at} of {of}"));
+    Truncated(&Vec::from_iter(places)).to_string()
 }
 
 fn progress(position: Option<i64>, end: Option<i64>) -> String {

@@ -484,6 +484,18 @@ events! {
     } = Warn, "message {offset} of {topic_partition} has not been acknowledged for {} s, and no commit passes it; \
         acknowledge it, or seek to repeat it", age.as_secs();
 
+    /// With `consumed.on=ack`, a stream has waited 8 seconds for any acknowledgement. Reported once for each stream.
+    ///
+    /// The stream continues to wait, so a slow handler succeeds. A loop that collects messages would wait forever.
+    #[non_exhaustive]
+    WaitingForAcks {
+        /// Number of messages that the application holds.
+        messages: usize,
+        /// Whether the stream is at `ack.max.pending`. If not, it is at the end of its job.
+        is_at_limit: bool,
+    } = Warn, "a stream waits for acknowledgements ({messages} missing) {}; unless a handler is only slow, \
+        read batches with next_batch; set stop.wait.ms to limit the wait at the end of a job", ack_wait_cause(*is_at_limit);
+
     /// With `consumed.on=ack`, the application dropped a message, its clones and its `Acker`s without an acknowledgement.
     ///
     /// No commit covers it or any later message of its partition, and it counts towards `ack.max.pending`. A seek, a
@@ -550,6 +562,14 @@ fn positions(offsets: &[(TopicPartition, i64)]) -> Vec<String> {
             .iter()
             .map(|(of, offset)| format!("{of} at {offset}")),
     )
+}
+
+fn ack_wait_cause(is_at_limit: bool) -> &'static str {
+    if is_at_limit {
+        "at ack.max.pending, so a larger batch never becomes full"
+    } else {
+        "before it ends, so a last batch that is stored after the loop waits forever"
+    }
 }
 
 fn reset_effect(from: i64, to: i64) -> String {

@@ -55,7 +55,7 @@ impl StreamEnd for Job {
     fn check(&self, stream: usize, has_read: bool) -> Verdict {
         let mut shared = self.shared.lock();
         let now = sync::now();
-        let is_busy = |queue: &Arc<ChunkQueue>| queue.in_flight().is_any(&[]);
+        let is_busy = |queue: &Arc<ChunkQueue>| queue.in_flight().delays_end();
         let interruptions = || self.queues.get(stream).map(|it| it.interruptions());
         let before = interruptions();
         let has_all = self.has_taken_all(&mut shared, stream)

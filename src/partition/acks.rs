@@ -30,7 +30,7 @@ impl MessageId {
 }
 
 /// The numbers of unacknowledged messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AckCounts {
     /// Messages that the application can still acknowledge.
     pub(crate) held: usize,
@@ -169,7 +169,7 @@ impl Unacknowledged {
     }
 
     /// Returns the offset of the first abandoned message.
-    pub(super) fn first_abandoned(&self) -> Option<i64> {
+    pub(crate) fn first_abandoned(&self) -> Option<i64> {
         let entries = (self.abandoned > 0).then_some(&self.ring)?;
         let is_abandoned = |it: &&Returned| it.at.is_some() && it.holders == 0;
         entries.iter().find(is_abandoned).map(|it| it.id.offset)

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use crossbeam_channel::Sender;
 
 use crate::events::{Event, EventSender};
+use crate::partition::AckCounts;
 use crate::sync::{AtomicBool, AtomicUsize, Mutex, ThreadId};
 use crate::thread::StopSignal;
 
@@ -32,6 +33,8 @@ struct InFlightState {
     waiter: Option<Sender<()>>,
     /// The application acknowledged a message, but `consumed.on` is not `ack`.
     is_misused: bool,
+    /// The stream has waited in vain for a seek to its abandoned messages.
+    has_given_up: bool,
     /// Receives the reports of abandoned messages, until the signal is stopped.
     reports: Option<(EventSender, StopSignal)>,
 }
@@ -113,6 +116,28 @@ impl InFlight {
             .reader
             .is_some_and(|reader| !ignored.contains(&reader));
         is_read || self.unacknowledged.load(Ordering::SeqCst) > 0
+    }
+
+    /// Whether the stream of a job must not end: a message is in flight, or a seek may repeat an abandoned one.
+    pub(crate) fn delays_end(&self) -> bool {
+        // In this order, because a message counts as abandoned before it stops being in flight.
+        self.is_any(&[]) || (self.abandoned() > 0 && !self.state.lock().has_given_up)
+    }
+
+    /// Sets whether abandoned messages end the job.
+    pub(crate) fn set_given_up(&self, has_given_up: bool) {
+        self.state.lock().has_given_up = has_given_up;
+    }
+
+    /// Returns the numbers of unacknowledged messages. One that is being dropped can be in both.
+    pub(crate) fn counts(&self) -> AckCounts {
+        if self.max_unacknowledged.is_none() {
+            return AckCounts::default();
+        }
+        AckCounts {
+            held: self.unacknowledged.load(Ordering::SeqCst),
+            abandoned: self.abandoned(),
+        }
     }
 
     /// Whether the stream has reached `ack.max.pending`.

@@ -19,8 +19,8 @@ pub(super) enum Deferred {
     Again,
     /// The fetcher has stopped.
     Halt(Halt),
-    /// A message was acknowledged although `consumed.on` is not `ack`.
-    AckDisabled,
+    /// The application has made a mistake with acknowledgements.
+    Misuse(Box<StreamError>),
 }
 
 impl Deferred {
@@ -39,7 +39,7 @@ impl Deferred {
     ) -> Option<StreamError> {
         let ended = ended.map(|it| (Arc::clone(it.info()), it.position(), it.epoch()));
         match (self, ended) {
-            (Self::AckDisabled, _) => Some(StreamError::AckDisabled),
+            (Self::Misuse(error), _) => Some(*error),
             (Self::Halt(Halt { info, epoch, error }), _) => {
                 report_stop(&info, *error, context, |state| {
                     bad_messages::on_halt(state, epoch)

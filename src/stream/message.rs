@@ -179,7 +179,8 @@ impl Message {
     /// a `seek` or once the partition was released, because the message is delivered again.
     ///
     /// If the message, its clones and its [`Acker`]s are all dropped before this call, no commit can pass it.
-    /// [`Event::MessageAbandoned`](crate::Event::MessageAbandoned) reports that at once, and a job fails.
+    /// [`Event::MessageAbandoned`](crate::Event::MessageAbandoned) reports that at once. A job fails unless a seek
+    /// repeats the message.
     ///
     /// ```no_run
     /// # use std::sync::mpsc::Sender;

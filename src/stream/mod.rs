@@ -15,6 +15,7 @@
 //! - `later_ranges`: the next ranges of a job within a message set
 //! - `message`: a message, and the handle that acknowledges it
 //! - `cheap_clock`: the times at which unacknowledged messages were returned
+//! - `ack_wait`: reports and limits the waits for acknowledgements
 //! - `batch_limits`: limits of a batch
 //! - `demand`: how much a call still takes, and how long it waits
 //! - `deferred`: reports bad messages, after the messages before them
@@ -24,6 +25,7 @@
 //! - `stream_parts`: the parts of a connector that a stream uses
 //! - `stream_queues`: the queues of all streams of a member
 
+mod ack_wait;
 mod batch_limits;
 mod cheap_clock;
 mod chunk_reader;

@@ -69,7 +69,7 @@ impl PolledStream {
         Poll::Ready(next)
     }
 
-    /// Returns when `consumer.timeout.ms` or the timer of a job ends the wait after a pending poll.
+    /// Returns when `consumer.timeout.ms` or another timer of the stream ends the wait after a pending poll.
     pub(crate) fn due(&mut self) -> Option<Instant> {
         let timeout = self.timeout.and_then(Wait::deadline);
         timeout

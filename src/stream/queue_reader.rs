@@ -10,6 +10,7 @@ use crate::config::ConsumedOn;
 use crate::error::{LEAST_UNPACKED_LIMIT, StreamError};
 use crate::protocol::RawMessage;
 use crate::queue::{ChunkQueue, Gate, InFlight, NoEntry, QueueEntry};
+use crate::stream::ack_wait::AckWait;
 use crate::stream::cheap_clock::CheapClock;
 use crate::stream::chunk_reader::{ChunkReader, Rest};
 use crate::stream::deferred::Deferred;
@@ -33,11 +34,12 @@ pub(super) struct QueueReader {
     handed_out: HandedOut,
     deferred: Option<Deferred>,
     clock: CheapClock,
+    ack_wait: AckWait,
     /// The thread that has passed the gate last.
     thread: ThreadId,
     /// Whether the stream has taken an entry since it last checked for its end.
     has_read: bool,
-    /// When the job must check again whether the stream ends, if the last wait has ended earlier.
+    /// When the stream must check its job or its acknowledgements again, if the last wait has ended earlier.
     #[cfg_attr(not(feature = "async"), allow(dead_code))]
     pub(super) next_check: Option<Instant>,
     /// Errors for the partitions that were not read to their end. `None` until the stream ends.
@@ -52,6 +54,7 @@ impl QueueReader {
             queue,
             number,
             consumed_on: parts.context.config.consumed_on(),
+            ack_wait: AckWait::new(&parts),
             parts,
             current: None,
             handed_out: HandedOut::default(),
@@ -202,7 +205,7 @@ impl QueueReader {
         count
     }
 
-    /// Waits until the stream may return messages, or must report that acknowledgements are disabled.
+    /// Waits until the stream may return messages, or must report a mistake with acknowledgements.
     fn pass_gate(&mut self, wait: Wait) -> Result<(), NoEntry> {
         self.clock.expire();
         let is_closed = |it: &InFlight| it.is_gated() || it.is_full();
@@ -211,27 +214,54 @@ impl QueueReader {
             let reader = (self.consumed_on != ConsumedOn::Return).then_some(self.thread);
             match self.queue.in_flight().enter(reader) {
                 Gate::Open => {}
-                Gate::AckDisabled => self.deferred = Some(Deferred::AckDisabled),
+                Gate::AckDisabled => {
+                    self.deferred = Some(Deferred::Misuse(StreamError::AckDisabled.into()))
+                }
                 Gate::Full => self.await_acknowledgement(wait)?,
             }
         }
         Ok(())
     }
 
-    /// Waits at `ack.max.pending`. Ends the stream of a job if all these messages are abandoned.
+    /// Waits at `ack.max.pending`. Fails if all these messages are abandoned, and no seek follows.
     fn await_acknowledgement(&mut self, wait: Wait) -> Result<(), NoEntry> {
-        if let Some(end) = self.parts.end.as_ref().filter(|_| !self.has_ended())
-            && self.queue.in_flight().is_blocked()
-            && let Some(errors) = end.end_if_blocked(self.number)
-        {
-            self.unread = Some(errors.into_iter());
-            // Otherwise its messages could follow the end, after a seek.
-            self.leave_chunk();
-        }
         if self.has_ended() {
             return Err(NoEntry::Closed);
         }
-        self.queue.await_nudge(wait.deadline())
+        let Some(acks) = self.ack_wait.check(&self.queue, self.number, &self.parts) else {
+            return Ok(());
+        };
+        if acks.gives_up && self.queue.in_flight().is_blocked() {
+            if let Some(end) = &self.parts.end {
+                if let Some(errors) = end.end_if_blocked(self.number) {
+                    self.unread = Some(errors.into_iter());
+                    // Otherwise its messages could follow the end, after a seek.
+                    self.leave_chunk();
+                    return Err(NoEntry::Closed);
+                }
+            } else if let Some(error) = self.ack_wait.take_error(&self.queue, &self.parts) {
+                self.deferred = Some(Deferred::Misuse(error.into()));
+                return Ok(());
+            }
+        }
+        self.wait_until(acks.next, wait, |it, end| it.queue.await_nudge(end))
+    }
+
+    /// Calls `block` with the end of `wait`, or with an earlier `check`, whose timeout is no error.
+    fn wait_until(
+        &mut self,
+        check: Instant,
+        wait: Wait,
+        block: fn(&mut Self, Option<Instant>) -> Result<(), NoEntry>,
+    ) -> Result<(), NoEntry> {
+        if let Some(deadline) = wait.deadline().filter(|it| *it < check) {
+            self.next_check = Some(check);
+            return block(self, Some(deadline));
+        }
+        match block(self, Some(check)) {
+            Err(NoEntry::TimedOut) => Ok(()),
+            waited => waited,
+        }
     }
 
     /// Passes messages of the current chunk to `visit`. Returns how many it took, as `Break` if it has stopped.
@@ -264,6 +294,7 @@ impl QueueReader {
             self.handed_out.note(reader.position());
             if self.consumed_on != ConsumedOn::Next {
                 self.mark_consumed();
+                self.ack_wait.restart();
             }
         }
         match rest {
@@ -287,19 +318,22 @@ impl QueueReader {
         if self.has_ended() {
             return Err(NoEntry::Closed);
         }
-        match end.check(self.number, mem::take(&mut self.has_read)) {
+        let acks = self.ack_wait.check(&self.queue, self.number, &self.parts);
+        if let Some(acks) = acks {
+            self.queue.in_flight().set_given_up(acks.gives_up);
+        }
+        // The timer of the job starts after the wait for a seek, because a fetch or a commit must follow that.
+        let awaits_seek = acks.is_some_and(|it| it.awaits_seek);
+        let has_read = mem::replace(&mut self.has_read, awaits_seek) || awaits_seek;
+        match end.check(self.number, has_read) {
             Verdict::End(errors) => {
                 self.unread = Some(errors.into_iter());
                 Err(NoEntry::Closed)
             }
-            Verdict::Wait(check) if wait.deadline().is_some_and(|it| it < check) => {
-                self.next_check = Some(check);
-                self.open_next(wait.deadline())
+            Verdict::Wait(check) => {
+                let check = acks.map_or(check, |it| it.next.min(check));
+                self.wait_until(check, wait, Self::open_next)
             }
-            Verdict::Wait(check) => match self.open_next(Some(check)) {
-                Err(NoEntry::TimedOut) => Ok(()),
-                opened => opened,
-            },
         }
     }
 

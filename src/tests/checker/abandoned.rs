@@ -94,10 +94,20 @@ fn run(plan: Plan) -> Checked {
         interrupt_after(steps);
         rig.delivery.revoke().and_then(|()| rig.start()).unwrap();
     }
+    let assigned = sync::now();
     readers.into_iter().for_each(|it| it.join().unwrap());
-    let is_prompt = sync::now() - began < Duration::from_secs(5);
-    rig.servers
-        .require(is_prompt, "abandon: the job waited for its timer");
+    let seek_wait = if run.failed.lock().is_empty() { 0 } else { 10 };
+    let took = (sync::now() - began).as_secs();
+    rig.servers.require(
+        took >= seek_wait,
+        "abandon: the job left no time for a seek",
+    );
+    // A rebalance during the wait delivers the messages again.
+    let took = (sync::now() - assigned).as_secs();
+    rig.servers.require(
+        took < seek_wait + 5,
+        "abandon: the job waited for its timer",
+    );
     rig.shut_down();
     rig.check_leaks();
     run.check_reports();

@@ -1,6 +1,7 @@
 //! Named tests of whole clients and embedded clusters, on the simulated clock and network.
 //!
 //! - `harness`: the clusters and members that the tests share
+//! - `ack_waits`: streams that wait for an acknowledgement or a seek
 //! - `connections`: how many connections and round trips a client needs
 //! - `cut_off_leaders`: old leaders that do not know of their successors
 //! - `denied_members`: members that lack a right on a topic or on their group
@@ -14,6 +15,7 @@
 //! - `starts`: partitions without a stored offset
 //! - `timeouts`: tests that wait for a timeout or assert an elapsed time
 
+mod ack_waits;
 mod connections;
 mod cut_off_leaders;
 mod denied_members;

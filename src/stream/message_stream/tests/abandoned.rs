@@ -3,6 +3,7 @@
 use super::*;
 use crate::error::IncompleteReason;
 use crate::events::LOGGED;
+use crate::tests::simulation::alone;
 
 const ACK: (&str, &str) = ("consumed.on", "ack");
 
@@ -114,16 +115,20 @@ fn a_seek_frees_a_stream_that_abandoned_messages_block() {
 
 #[test]
 fn a_job_fails_at_its_end_or_when_its_stream_is_blocked() {
-    for (limit, delivered) in [("10", 3), ("2", 2)] {
-        let mut harness = harness(Some(3), limit);
-        for offset in 0..delivered {
-            assert_eq!(harness.next(), Some(Ok(offset)));
+    alone(|| {
+        for (limit, delivered) in [("10", 3), ("2", 2)] {
+            let mut harness = harness(Some(3), limit);
+            for offset in 0..delivered {
+                assert_eq!(harness.next(), Some(Ok(offset)));
+            }
+            let began = now();
+            let error = harness.stream.next().unwrap().unwrap_err();
+            assert_eq!((now() - began).as_secs(), 10);
+            assert_eq!(error.incomplete_reason(), Some(IncompleteReason::Abandoned));
+            assert!(error.to_string().contains("message 0 without"), "{error}");
+            assert_eq!(harness.next(), None);
         }
-        let error = harness.next().unwrap().unwrap_err();
-        assert_eq!(error.incomplete_reason(), Some(IncompleteReason::Abandoned));
-        assert!(error.to_string().contains("message 0 without"), "{error}");
-        assert_eq!(harness.next(), None);
-    }
+    });
 }
 
 /// Returns a stream with the messages 0 to 2.

@@ -1,0 +1,122 @@
+//! Reports and limits the waits of a stream for its application, with `consumed.on=ack`.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::error::StreamError;
+use crate::events::Event;
+use crate::partition::AckCounts;
+use crate::queue::ChunkQueue;
+use crate::stream::stream_parts::StreamParts;
+use crate::sync;
+
+/// The time in which a seek can repeat abandoned messages, before they cause an error.
+const SEEK_WAIT: Duration = Duration::from_secs(10);
+
+/// The time without an acknowledgement after which a waiting stream warns.
+const WARNING_WAIT: Duration = Duration::from_secs(8);
+
+/// Most acknowledgements do not wake the stream, so it counts them at this interval.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The time for which a stream has neither returned a message nor received an acknowledgement.
+pub(super) struct AckWait {
+    seek_wait: Duration,
+    /// The counts at the last check, and since when they are the same.
+    unchanged: Option<(AckCounts, Instant)>,
+    /// Whether this wait has caused its error.
+    has_failed: bool,
+    /// Whether any wait has caused the warning. A slow handler would repeat it for each message.
+    has_warned: bool,
+}
+
+/// The result of [`AckWait::check`].
+#[derive(Clone, Copy)]
+pub(super) struct AckCheck {
+    /// The time of the next check.
+    pub(super) next: Instant,
+    /// Whether messages are abandoned, and the time for a seek is not over.
+    pub(super) awaits_seek: bool,
+    /// Whether all unacknowledged messages are abandoned, and that time is over.
+    pub(super) gives_up: bool,
+}
+
+impl AckWait {
+    pub(super) fn new(parts: &StreamParts) -> Self {
+        let config = &parts.context.config;
+        let is_limited = parts.end.is_some() && config.is_explicit("stop.wait.ms");
+        let limit = is_limited.then(|| config.stop_wait());
+        Self {
+            seek_wait: limit.map_or(SEEK_WAIT, |it| it.min(SEEK_WAIT)),
+            unchanged: None,
+            has_failed: false,
+            has_warned: false,
+        }
+    }
+
+    /// Records that the stream has returned a message.
+    #[inline]
+    pub(super) fn restart(&mut self) {
+        self.unchanged = None;
+    }
+
+    /// Continues the wait of a stream, and warns if it is long. `None` without unacknowledged messages.
+    pub(super) fn check(
+        &mut self,
+        queue: &ChunkQueue,
+        stream: usize,
+        parts: &StreamParts,
+    ) -> Option<AckCheck> {
+        let counts = queue.in_flight().counts();
+        self.unchanged.take_if(|(before, _)| *before != counts);
+        if counts.held + counts.abandoned == 0 {
+            return None;
+        }
+        self.has_failed &= self.unchanged.is_some();
+        let now = sync::now();
+        let (_, since) = *self.unchanged.get_or_insert((counts, now));
+        if counts.held > 0 && now >= since + WARNING_WAIT && !self.has_warned {
+            self.warn(counts.held, queue, stream, parts);
+        }
+        let seek_end =
+            Some(since + self.seek_wait).filter(|end| counts.abandoned > 0 && now < *end);
+        let next = now + CHECK_INTERVAL;
+        Some(AckCheck {
+            next: seek_end.map_or(next, |end| end.min(next)),
+            awaits_seek: seek_end.is_some(),
+            gives_up: seek_end.is_none() && counts.held == 0,
+        })
+    }
+
+    /// Returns the error of a stream that abandoned messages have stopped, once for each wait.
+    pub(super) fn take_error(
+        &mut self,
+        queue: &Arc<ChunkQueue>,
+        parts: &StreamParts,
+    ) -> Option<StreamError> {
+        if self.has_failed {
+            return None;
+        }
+        let owned = parts.committer.owned();
+        let infos = owned.infos_of(queue).filter(|it| !it.is_revoking());
+        let offsets = Vec::from_iter(infos.filter_map(|info| {
+            let offset = info.update(|state| state.acks.first_abandoned())?;
+            Some((info.topic_partition().clone(), offset))
+        }));
+        self.has_failed = !offsets.is_empty();
+        self.has_failed.then_some(StreamError::Blocked { offsets })
+    }
+
+    /// Warns if only an acknowledgement can end the wait.
+    fn warn(&mut self, messages: usize, queue: &ChunkQueue, stream: usize, parts: &StreamParts) {
+        let is_at_end = parts.end.as_ref().is_some_and(|end| end.has_all(stream));
+        let is_at_limit = queue.in_flight().is_full();
+        self.has_warned = is_at_limit || is_at_end;
+        if self.has_warned && !parts.closing.is_stopped() {
+            parts.context.events.send(Event::WaitingForAcks {
+                messages,
+                is_at_limit,
+            });
+        }
+    }
+}
