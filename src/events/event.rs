@@ -471,6 +471,15 @@ events! {
         reason: String,
     } = Error, "{reason}";
 
+    /// The application has requested more while it holds earlier messages. Reported once for each stream.
+    ///
+    /// Two messages are allowed, or the last batch and one more. Not reported without automatic commits, or if
+    /// `consumed.on` is set to any value.
+    #[non_exhaustive]
+    ConsumedMessagesHeld = Warn, "the application still holds messages that count as consumed, so a failure can lose them; \
+        read batches with next_batch and finish each before the next call, or set consumed.on=ack; \
+        if they are finished, set consumed.on=next";
+
     /// With `consumed.on=ack`, a message has been unacknowledged for a minute. Reported every minute.
     ///
     /// No commit covers it or any later message of its partition.

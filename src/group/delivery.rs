@@ -261,6 +261,7 @@ impl Delivery {
         let session = Arc::clone(&self.session);
         StreamParts {
             member,
+            commits_automatically: self.commits_automatically(),
             end: self.job().map(|job| job as _),
             context: self.context.clone(),
             committer: Arc::clone(&self.committer),

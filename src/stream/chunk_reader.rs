@@ -12,6 +12,7 @@ use crate::protocol::{
 };
 use crate::queue::{BufferPool, Charge, Chunk, Offer, Offers, PartitionTopicInfo};
 use crate::stream::cheap_clock::CheapClock;
+use crate::stream::held_messages::{HeldBuffers, held_in};
 use crate::stream::later_ranges::LaterRanges;
 use crate::stream::lender::{Lender, Stop};
 use crate::stream::message::{Message, MessageBuffer};
@@ -37,6 +38,8 @@ pub(super) struct ChunkReader {
     outer: Level,
     /// Open compressed messages, the innermost last. There are at most two.
     inner: Vec<Level>,
+    /// The buffers of finished compressed messages.
+    held: HeldBuffers,
     /// Whether the last visit left the lent message of the innermost level. The position is still before it.
     is_left: bool,
     /// Maximum unpacked size of a compressed message, including nested ones.
@@ -118,6 +121,7 @@ impl ChunkReader {
             within_entry: (!chunk.begins_entry).then_some(position),
             outer: Level::new(buffer, cursor, None),
             inner: Vec::new(),
+            held: HeldBuffers::default(),
             is_left: false,
             limit,
             charge: chunk.charge,
@@ -138,6 +142,19 @@ impl ChunkReader {
 
     pub(super) fn position(&self) -> i64 {
         self.position
+    }
+
+    /// Counts the messages of this chunk that the application holds.
+    pub(super) fn count_held(&mut self) -> usize {
+        let open = self.inner.iter().chain([&self.outer]);
+        self.held.count() + open.map(|it| held_in(&it.buffer)).sum::<usize>()
+    }
+
+    /// Moves the buffers of these messages to `held`, before the chunk is dropped.
+    pub(super) fn move_held(&mut self, held: &mut HeldBuffers) {
+        held.append(&mut self.held);
+        let open = self.inner.iter().chain([&self.outer]);
+        open.for_each(|it| held.add(&it.buffer));
     }
 
     /// Returns the message that the last visit left.
@@ -310,6 +327,7 @@ impl ChunkReader {
                     self.position = self.position.max(after.min(self.end));
                     return Some(Rest::End);
                 };
+                self.held.add(&left.buffer);
                 if let Some(offset) = left.shared_offset {
                     self.position = self.position.max(offset.saturating_add(1));
                 }

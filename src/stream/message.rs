@@ -120,6 +120,12 @@ impl Message {
         self.raw = raw;
     }
 
+    /// Returns the number of references to its buffer.
+    #[inline(always)]
+    pub(crate) fn references(&self) -> usize {
+        Arc::strong_count(&self.buffer)
+    }
+
     pub(crate) fn raw(&self) -> &RawMessage {
         &self.raw
     }

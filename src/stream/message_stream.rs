@@ -32,12 +32,15 @@ use crate::sync;
 /// stream or calls its [`commit`](Self::commit). Other messages are delivered again after a crash, a rebalance or a
 /// shutdown. With `consumed.on=return`, a message counts as soon as it is returned, as in Kafka 0.8. Messages
 /// for other threads or async tasks need `consumed.on=ack`, and count once they are [acknowledged](Message::ack).
+/// For batches use [`next_batch`](Self::next_batch); collecting messages causes [`Event::ConsumedMessagesHeld`].
 ///
 /// An async program converts the stream into an `AsyncMessageStream`.
 pub struct MessageStream {
     pub(super) reader: QueueReader,
     /// Counts the messages for the statistics.
     returned: Arc<CounterShare>,
+    /// The size of the last batch with messages.
+    last_batch: usize,
 }
 
 impl Iterator for MessageStream {
@@ -76,6 +79,7 @@ impl MessageStream {
     pub(super) fn new(queue: Arc<ChunkQueue>, number: usize, parts: StreamParts) -> Self {
         Self {
             returned: parts.context.stats.messages.share(),
+            last_batch: 0,
             reader: QueueReader::new(queue, number, parts),
         }
     }
@@ -92,6 +96,7 @@ impl MessageStream {
     /// Returns each error once, as `next` does.
     pub fn peek(&mut self) -> Result<Option<&Message>, StreamError> {
         self.reader.mark_consumed();
+        self.reader.check_held(self.last_batch);
         let mut demand = Demand::new(self.consumer_timeout(), false);
         let found = self
             .reader
@@ -166,6 +171,7 @@ impl MessageStream {
             self.reader.remove_outdated(&mut batch, &demand);
             if !batch.is_empty() {
                 self.returned.add(batch.len());
+                self.last_batch = batch.len();
                 return Ok(Some(batch));
             }
         }
@@ -251,6 +257,7 @@ impl MessageStream {
         if messages == 0 {
             return Ok(Some(0));
         }
+        self.reader.check_held(self.last_batch);
         match self
             .reader
             .fill(demand, &mut limited(messages, limits.bytes, visit))
@@ -262,6 +269,7 @@ impl MessageStream {
 
     /// Takes chunks from the queue until one has a message. Blocks while the queue is empty.
     fn wait_for_next(&mut self, wait: Wait) -> Option<Result<Message, StreamError>> {
+        self.reader.check_held(0);
         let mut demand = Demand::new(wait, false);
         let mut is_holder = false;
         let filled = self.reader.fill(&mut demand, &mut take_one(&mut is_holder));
@@ -276,10 +284,15 @@ impl MessageStream {
     ///
     /// A message from the visitor itself would be copied just after it was written, which stalls the CPU.
     #[inline(always)]
-    fn taken(&self, is_holder: bool) -> Option<Result<Message, StreamError>> {
+    fn taken(&mut self, is_holder: bool) -> Option<Result<Message, StreamError>> {
         debug_assert!(self.reader.current.is_some(), "a visit has left its chunk");
         self.returned.add(1);
-        Some(Ok(self.reader.current.as_ref()?.lent().copy(is_holder)))
+        let mut lent = self.reader.current.as_ref()?.lent();
+        if self.reader.held.is_exceeded_in(lent) {
+            self.reader.check_held(0);
+            lent = self.reader.current.as_ref()?.lent();
+        }
+        Some(Ok(lent.copy(is_holder)))
     }
 
     pub(super) fn consumer_timeout(&self) -> Wait {

@@ -21,6 +21,7 @@
 //! - `deferred`: reports bad messages, after the messages before them
 //! - `handed_out`: messages that were returned but not consumed
 //! - `drain`: waits for such messages, in a rebalance or shutdown
+//! - `held_messages`: warns of messages that are consumed but not dropped
 //! - `stream_end`: the interface of the job that ends a stream
 //! - `stream_parts`: the parts of a connector that a stream uses
 //! - `stream_queues`: the queues of all streams of a member
@@ -33,6 +34,7 @@ mod deferred;
 mod demand;
 mod drain;
 mod handed_out;
+mod held_messages;
 mod later_ranges;
 mod lender;
 mod message;

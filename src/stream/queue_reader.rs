@@ -16,6 +16,7 @@ use crate::stream::chunk_reader::{ChunkReader, Rest};
 use crate::stream::deferred::Deferred;
 use crate::stream::demand::{Demand, Wait};
 use crate::stream::handed_out::HandedOut;
+use crate::stream::held_messages::HeldMessages;
 use crate::stream::lender::Stop;
 use crate::stream::message::Message;
 use crate::stream::stream_end::Verdict;
@@ -32,6 +33,7 @@ pub(super) struct QueueReader {
     consumed_on: ConsumedOn,
     pub(super) current: Option<ChunkReader>,
     handed_out: HandedOut,
+    pub(super) held: HeldMessages,
     deferred: Option<Deferred>,
     clock: CheapClock,
     ack_wait: AckWait,
@@ -55,6 +57,7 @@ impl QueueReader {
             number,
             consumed_on: parts.context.config.consumed_on(),
             ack_wait: AckWait::new(&parts),
+            held: HeldMessages::new(&parts),
             parts,
             current: None,
             handed_out: HandedOut::default(),
@@ -71,6 +74,16 @@ impl QueueReader {
     #[inline]
     pub(super) fn mark_consumed(&mut self) {
         self.handed_out.mark_consumed(self.current.as_ref());
+    }
+
+    /// Warns if the application holds consumed messages, other than its previous one and a `last_batch` of that size.
+    #[cold]
+    pub(super) fn check_held(&mut self, last_batch: usize) {
+        if self.held.can_warn() {
+            let in_chunk = self.current.as_mut().map_or(0, ChunkReader::count_held);
+            self.held
+                .check(in_chunk, last_batch, &self.parts.context.events);
+        }
     }
 
     /// Consumes the returned messages, except for each of `rest` and those after it in its partition.
@@ -387,8 +400,12 @@ impl QueueReader {
     }
 
     fn leave_chunk(&mut self) -> Option<ChunkReader> {
-        let reader = self.current.take();
-        reader.inspect(|reader| self.handed_out.leave(reader))
+        let mut reader = self.current.take()?;
+        self.handed_out.leave(&reader);
+        if self.held.can_warn() {
+            reader.move_held(&mut self.held.buffers);
+        }
+        Some(reader)
     }
 
     /// Returns whether the stream of a job has taken all its messages from the queue.

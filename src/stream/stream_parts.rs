@@ -24,6 +24,7 @@ pub(crate) struct StreamParts {
     /// `None` unless the streams belong to a job.
     pub(crate) end: Option<Arc<dyn StreamEnd>>,
     pub(crate) committer: Arc<Committer>,
+    pub(crate) commits_automatically: bool,
     pub(crate) offers: Arc<Offers>,
     /// Returns whether no other member can own the partitions of a session.
     pub(crate) is_leased: Arc<dyn Fn(i64) -> bool + Send + Sync>,

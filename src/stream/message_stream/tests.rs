@@ -33,6 +33,7 @@ mod acknowledgements;
 mod damaged_logs;
 mod draining;
 mod harness;
+mod held;
 mod panics;
 #[cfg(feature = "async")]
 mod polling;

@@ -86,6 +86,7 @@ impl StreamHarness {
         job.iter().for_each(|job| job.on_assign(&committer.owned()));
         let (closing, closed) = (Stopper::new(), Stopper::new());
         let parts = StreamParts {
+            commits_automatically: context.config.auto_commit_enable(),
             context,
             member: None,
             end: job.map(|job| job as _),
