@@ -19,7 +19,8 @@ use crate::consumer::member_owner::MemberOwner;
 use crate::consumer::topics::Topics;
 use crate::error::{Error, StreamError};
 use crate::offsets::Offsets;
-use crate::stream::{Message, MessageStream, PolledStream};
+use crate::stream::{BatchLimits, Message, MessageStream, PolledStream};
+use crate::sync;
 
 /// A [`MessageStream`] for async programs, on any runtime.
 ///
@@ -37,7 +38,8 @@ use crate::stream::{Message, MessageStream, PolledStream};
 /// ```
 ///
 /// By default a message is consumed when the stream is polled for the next one. So concurrent handlers, as with
-/// `spawn` or `buffer_unordered`, need `consumed.on=ack` and [`Message::ack`].
+/// `spawn` or `buffer_unordered`, need `consumed.on=ack` and [`Message::ack`]. Batches need
+/// [`next_batch`](Self::next_batch) instead of a `Vec` or `chunks_timeout`.
 ///
 /// Any `MessageStream` converts into this type with `From`. A poll never waits, but it decompresses messages.
 ///
@@ -82,6 +84,37 @@ impl AsyncMessageStream {
     #[inline]
     pub async fn next(&mut self) -> Option<Result<Message, StreamError>> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
+    }
+
+    /// Waits for a batch, with the limits and the guarantee of [`MessageStream::next_batch`].
+    ///
+    /// Returns an empty batch if no message arrives in time, and `None` after the shutdown or at the end of a job.
+    /// The first poll consumes the previous batch.
+    ///
+    /// The call is cancellation safe. The stream keeps the messages that a cancelled call has collected: no commit
+    /// covers them, and no rebalance waits for them. The next call continues with them and with the rest of their
+    /// wait. If it has smaller limits, or is a call of [`next`](Self::next), they are fetched again.
+    ///
+    /// # Errors
+    /// As [`MessageStream::next_batch`].
+    pub async fn next_batch(
+        &mut self,
+        limits: impl Into<BatchLimits>,
+    ) -> Result<Option<Vec<Message>>, StreamError> {
+        let (limits, called) = (limits.into(), sync::now());
+        poll_fn(|context| {
+            let Some(stream) = &mut self.stream else {
+                return Poll::Ready(Ok(None));
+            };
+            let polled = stream.poll_batch(limits, called, context.waker());
+            if polled.is_pending()
+                && let Some(due) = stream.due()
+            {
+                self.set_alarm(due, context);
+            }
+            polled
+        })
+        .await
     }
 
     /// Consumes everything that the stream has returned, and commits its partitions.

@@ -147,6 +147,13 @@ impl InFlight {
         max.is_some_and(|max| self.unacknowledged.load(Ordering::SeqCst) + self.abandoned() >= max)
     }
 
+    /// Returns how many more messages `ack.max.pending` allows.
+    #[cfg(feature = "async")]
+    pub(crate) fn room(&self) -> usize {
+        let (max, counts) = (self.max_unacknowledged.unwrap_or(usize::MAX), self.counts());
+        max.saturating_sub(counts.held + counts.abandoned)
+    }
+
     /// Whether abandoned messages alone have reached `ack.max.pending`, so that no acknowledgement can help.
     pub(crate) fn is_blocked(&self) -> bool {
         let max = self.max_unacknowledged;

@@ -45,6 +45,12 @@ impl Demand {
         self.interruptions = interruptions;
     }
 
+    /// Lets another poll take this number of entries.
+    #[cfg(feature = "async")]
+    pub(crate) fn resume(&mut self, entries: usize) {
+        (self.there, self.unpacking_since) = (entries, None);
+    }
+
     /// Returns whether a seek, a rebalance or a shutdown has interrupted the queue since the first message.
     pub(crate) fn is_interrupted(&self, interruptions: u64) -> bool {
         self.interruptions != interruptions

@@ -230,6 +230,19 @@ impl Message {
         (&self.buffer.info, self.buffer.epoch)
     }
 
+    /// Returns whether no seek, pause or rebalance holds the message back.
+    #[cfg(feature = "async")]
+    pub(crate) fn is_current(&self) -> bool {
+        self.buffer.info.is_current(self.buffer.epoch)
+    }
+
+    /// Becomes the holder of an unacknowledged message, unless that is outdated.
+    #[cfg(feature = "async")]
+    pub(crate) fn add_unacknowledged(&mut self, now: std::time::Instant) {
+        let id = self.id_at(&self.raw);
+        *self.is_holder.get_mut() = self.buffer.info.add_unacknowledged(id, now);
+    }
+
     /// Takes the message back, because its batch is not returned.
     pub(crate) fn discard(&self) {
         let id = self.id_at(&self.raw);

@@ -170,8 +170,7 @@ impl MessageStream {
             }
             self.reader.remove_outdated(&mut batch, &demand);
             if !batch.is_empty() {
-                self.returned.add(batch.len());
-                self.last_batch = batch.len();
+                self.count_batch(&batch);
                 return Ok(Some(batch));
             }
         }
@@ -197,7 +196,8 @@ impl MessageStream {
     /// # }
     /// ```
     pub fn put_back(&mut self, rest: &[Message]) {
-        self.reader.put_back(rest);
+        self.reader.rewind(rest);
+        self.reader.mark_consumed();
     }
 
     /// As [`next_batch`](Self::next_batch), but lends the messages to `visit` one by one and returns their number.
@@ -241,6 +241,27 @@ impl MessageStream {
         (&self.reader.queue, &mut self.reader.parts)
     }
 
+    pub(super) fn most_messages(&self, limits: BatchLimits) -> usize {
+        let config = &self.reader.parts.context.config;
+        limits.messages.unwrap_or_else(|| config.max_poll_records())
+    }
+
+    /// Consumes the returned messages, before a batch of up to `messages`.
+    pub(super) fn begin_batch(&mut self, messages: usize) {
+        self.reader.mark_consumed();
+        // Another thread may have read the last batch, and a shutdown must wait for the current reader.
+        self.reader.queue.in_flight().leave();
+        if messages > 0 {
+            self.reader.check_held(self.last_batch);
+        }
+    }
+
+    /// Records that the stream returns `batch`.
+    pub(super) fn count_batch(&mut self, batch: &[Message]) {
+        self.returned.add(batch.len());
+        self.last_batch = batch.len();
+    }
+
     /// Passes messages to `visit` until it returns `false` or reaches a limit.
     fn visit_within(
         &mut self,
@@ -248,16 +269,11 @@ impl MessageStream {
         demand: &mut Demand,
         visit: impl FnMut(&mut Message, RawMessage) -> bool,
     ) -> Result<Option<usize>, StreamError> {
-        self.reader.mark_consumed();
-        // Another thread may have read the last batch, and a shutdown must wait for the current reader.
-        self.reader.queue.in_flight().leave();
-        let messages = limits
-            .messages
-            .unwrap_or_else(|| self.reader.parts.context.config.max_poll_records());
+        let messages = self.most_messages(limits);
+        self.begin_batch(messages);
         if messages == 0 {
             return Ok(Some(0));
         }
-        self.reader.check_held(self.last_batch);
         match self
             .reader
             .fill(demand, &mut limited(messages, limits.bytes, visit))
@@ -312,7 +328,7 @@ fn take_one(is_holder: &mut bool) -> impl FnMut(&mut Message, RawMessage) -> Con
 }
 
 /// Returns a visitor that stops after `messages` or `bytes`, or when `visit` returns `false`.
-fn limited(
+pub(super) fn limited(
     mut messages: usize,
     mut bytes: usize,
     mut visit: impl FnMut(&mut Message, RawMessage) -> bool,

@@ -9,7 +9,8 @@
 //!
 //! - `message_stream`: the blocking iterator
 //! - `polled_stream`: reads it without blocking, for an async task
-//! - `queue_reader`: its position in the queue
+//! - `polled_batch`: collects a batch over several polls
+//! - `queue_reader`: the position of a stream in the queue
 //! - `chunk_reader`: reads the messages of one fetched message set
 //! - `lender`: checks the position and epoch before each message
 //! - `later_ranges`: the next ranges of a job within a message set
@@ -39,6 +40,8 @@ mod later_ranges;
 mod lender;
 mod message;
 mod message_stream;
+#[cfg(feature = "async")]
+mod polled_batch;
 #[cfg(feature = "async")]
 mod polled_stream;
 mod queue_reader;

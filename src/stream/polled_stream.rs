@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 
 use crate::error::{Error, StreamError};
 use crate::offsets::Offsets;
+use crate::stream::batch_limits::BatchLimits;
 use crate::stream::demand::Wait;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
+use crate::stream::polled_batch::{BatchStep, PolledBatch};
 use crate::stream::stream_parts::StreamParts;
 use crate::sync;
 
@@ -24,12 +26,13 @@ const TURN_TIME: Duration = Duration::from_millis(1);
 /// The thread that changes the queue calls the waker, possibly under the lock of a partition or a job. So a waker must
 /// only schedule its task.
 ///
-/// It takes a message from the queue only in the poll that returns it. So there is no buffer that a commit, a seek or
-/// a rebalance could miss, and a cancelled call loses nothing.
+/// It takes a message from the queue only in the poll that returns it, or keeps it in its [`PolledBatch`]. So a
+/// cancelled call loses nothing.
 #[derive(Debug)]
 pub(crate) struct PolledStream {
     stream: MessageStream,
-    /// The items that are left in this turn.
+    batch: PolledBatch,
+    /// The items that are left in this turn. 0 while `batch` has messages, so that `poll` needs no other check.
     left: u32,
     /// When this turn first needed more than the open chunk.
     turn_began: Option<Instant>,
@@ -41,6 +44,7 @@ impl PolledStream {
     pub(crate) fn new(stream: MessageStream) -> Self {
         Self {
             stream,
+            batch: PolledBatch::new(),
             left: TURN_ITEMS,
             turn_began: None,
             timeout: None,
@@ -69,6 +73,33 @@ impl PolledStream {
         Poll::Ready(next)
     }
 
+    /// As [`poll`](Self::poll), for a call of `next_batch` that began at `called`. Each batch is a turn.
+    pub(crate) fn poll_batch(
+        &mut self,
+        limits: BatchLimits,
+        called: Instant,
+        task: &Waker,
+    ) -> Poll<Result<Option<Vec<Message>>, StreamError>> {
+        self.timeout = None;
+        if self.left == 0 && self.batch.is_empty() {
+            self.end_turn(task);
+            return Poll::Pending;
+        }
+        self.left = 0;
+        let wait = match self.batch.collect(&mut self.stream, limits, called)? {
+            BatchStep::Ready(batch) => return Poll::Ready(Ok(batch)),
+            BatchStep::Pending(wait) => wait,
+        };
+        if self.batch.is_empty() {
+            (self.left, self.turn_began) = (TURN_ITEMS, None);
+        }
+        let check = &mut self.stream.reader.next_check;
+        *check = wait.deadline().into_iter().chain(*check).min();
+        self.leave();
+        self.wake_when_ready(task);
+        Poll::Pending
+    }
+
     /// Returns when `consumer.timeout.ms` or another timer of the stream ends the wait after a pending poll.
     pub(crate) fn due(&mut self) -> Option<Instant> {
         let timeout = self.timeout.and_then(Wait::deadline);
@@ -83,7 +114,10 @@ impl PolledStream {
     /// A rebalance waits until [`leave`](Self::leave), as it does for the commit of a blocking stream.
     pub(crate) fn begin_commit(&mut self) -> impl FnOnce() -> Result<Offsets, Error> + use<> {
         let reader = &mut self.stream.reader;
-        reader.mark_consumed();
+        // Otherwise a cancelled call has consumed them, and the application has not received its batch.
+        if self.batch.is_empty() {
+            reader.mark_consumed();
+        }
         // The call can outlive the stream, and must not keep the member in its group.
         let parts = StreamParts {
             member: None,
@@ -115,7 +149,7 @@ impl PolledStream {
     fn end_turn(&mut self, task: &Waker) {
         (self.left, self.turn_began) = (TURN_ITEMS, None);
         // The caller may cancel the call, and a rebalance must not wait for its next one.
-        self.stream.reader.mark_consumed();
+        self.batch.put_back(&mut self.stream.reader);
         self.leave();
         task.wake_by_ref();
     }
@@ -131,13 +165,17 @@ impl PolledStream {
             return false;
         }
         (self.left, self.turn_began) = (TURN_ITEMS, None);
-        let reader = &stream.reader;
+        self.wake_when_ready(task);
+        true
+    }
+
+    fn wake_when_ready(&self, task: &Waker) {
+        let reader = &self.stream.reader;
         if reader.current.is_some() && !reader.queue.in_flight().is_full() {
             // The poll has used up its time for unpacking.
             task.wake_by_ref();
         } else {
             reader.queue.wake_when_ready(task);
         }
-        true
     }
 }

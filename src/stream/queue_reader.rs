@@ -29,7 +29,7 @@ pub(super) struct QueueReader {
     /// The position of the queue in `StreamQueues`.
     pub(super) number: usize,
     pub(super) parts: StreamParts,
-    /// A copy of the setting, because each message needs it.
+    /// A copy of the setting, because each message needs it. `Next` while a poll collects a batch.
     consumed_on: ConsumedOn,
     pub(super) current: Option<ChunkReader>,
     handed_out: HandedOut,
@@ -86,8 +86,8 @@ impl QueueReader {
         }
     }
 
-    /// Consumes the returned messages, except for each of `rest` and those after it in its partition.
-    pub(super) fn put_back(&mut self, rest: &[Message]) {
+    /// Fetches each of `rest` again, with the later messages of its partition. Consumes the earlier ones there.
+    pub(super) fn rewind(&mut self, rest: &[Message]) {
         if let Some(chunk) = &self.current {
             self.handed_out.leave(chunk);
         }
@@ -101,7 +101,6 @@ impl QueueReader {
                 info.update(|state| state.rewind(Some(offset), epoch));
             }
         }
-        self.mark_consumed();
     }
 
     /// Closes the gate if the stream has moved to another thread, so that a shutdown waits for that thread.
@@ -428,5 +427,66 @@ impl QueueReader {
             .unread
             .get_or_insert_with(|| at_shutdown().unwrap_or_default().into_iter());
         unread.next().map_or(Ok(None), Err)
+    }
+}
+
+/// The steps of a batch that several polls collect.
+#[cfg(feature = "async")]
+impl QueueReader {
+    /// As [`fill`](Self::fill) after `count` messages, but none is consumed or unacknowledged before `hand_out`.
+    pub(super) fn collect(
+        &mut self,
+        count: usize,
+        demand: &mut Demand,
+        visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
+    ) -> Result<Option<usize>, StreamError> {
+        let consumed_on = mem::replace(&mut self.consumed_on, ConsumedOn::Next);
+        let filled = if count == 0 {
+            self.fill(demand, visit)
+        } else {
+            // The extra attempt takes a nudge, which would otherwise wake the task forever.
+            demand.resume(self.queue.entries() + 1);
+            Ok(Some(self.take_more(count, demand, visit)))
+        };
+        self.consumed_on = consumed_on;
+        filled
+    }
+
+    /// Whether a problem, a seek, a rebalance or the end of the job keeps a batch from growing.
+    pub(super) fn ends_batch(&self, demand: &Demand) -> bool {
+        self.deferred.is_some()
+            || demand.is_interrupted(self.queue.interruptions())
+            || (self.current.is_none() && self.has_all())
+    }
+
+    /// Puts collected messages in flight. Removes a message if a seek, a pause or a rebalance holds it back.
+    pub(super) fn hand_out(&mut self, batch: &mut Vec<Message>) {
+        // First in flight and then checked, or a rebalance could miss messages that are returned.
+        if self.consumed_on == ConsumedOn::Ack {
+            let now = sync::now();
+            batch.iter_mut().for_each(|it| it.add_unacknowledged(now));
+        } else {
+            // Only `ack.max.pending` can keep the gate closed.
+            let _ = self.pass_gate(Wait::Not);
+        }
+        if !batch.iter().all(Message::is_current) {
+            // Once for each partition, so that a resume cannot leave a gap.
+            let mut current = HashMap::new();
+            let rest = Vec::from_iter(batch.extract_if(.., |message| {
+                let (info, epoch) = message.origin();
+                let known = current.entry((Arc::as_ptr(info), epoch));
+                !*known.or_insert_with(|| message.is_current())
+            }));
+            self.rewind(&rest);
+            if self.consumed_on == ConsumedOn::Ack {
+                // Their drop would abandon them. The consumed offset stays before them.
+                rest.iter().for_each(Message::ack);
+            }
+        }
+        if self.consumed_on != ConsumedOn::Next {
+            self.mark_consumed();
+            self.ack_wait.restart();
+            self.queue.in_flight().leave();
+        }
     }
 }

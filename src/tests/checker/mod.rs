@@ -16,7 +16,7 @@
 //! | epoch | a commit stores the leader epoch of the message before its offset, or none |
 //! | origin | a commit stores a topic id, and a number of partitions that excludes an added one without an offset |
 //! | error | no valid message is reported as bad |
-//! | refetch | no queued message is dropped without a seek, a pause, a rebalance or a bad message |
+//! | refetch | no queued message is dropped without a seek, a pause, a rebalance, a bad message or `next` after a cancelled batch |
 //! | stall | when the faults end, every message arrives |
 //! | wake | no thread needs a timer to notice what another one has done, and no change waits for two long polls |
 //! | leak | in the end, no bytes are in a queue, and no message is in flight |

@@ -6,7 +6,8 @@ use std::task::{Poll, Wake, Waker};
 
 use crate::error::StreamError;
 use crate::queue::ChunkQueue;
-use crate::stream::{Message, MessageStream, PolledStream};
+use crate::stream::{BatchLimits, Message, MessageStream, PolledStream};
+use crate::sync;
 use crate::tests::checker::servers::Servers;
 use crate::tests::simulation::wait_for;
 
@@ -36,18 +37,42 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Awaits the next item. Commits before some calls.
+    /// Awaits the next item.
     pub(super) fn next(&mut self) -> Option<Result<Message, StreamError>> {
+        self.call(|stream, task| stream.poll(task))
+    }
+
+    /// Awaits a batch. Cancels some calls for a commit, and if it `mixes` calls, others for `next`.
+    pub(super) fn next_batch(
+        &mut self,
+        limits: BatchLimits,
+        mixes: bool,
+    ) -> Result<Option<Vec<Message>>, StreamError> {
+        let (called, mut polls) = (sync::now(), self.calls % 3);
+        self.call(|stream, task| {
+            polls += 1;
+            if polls == 4 {
+                commit(stream);
+            }
+            if mixes && polls > 4 {
+                return stream
+                    .poll(task)
+                    .map(|it| Ok(it.transpose()?.map(|it| vec![it])));
+            }
+            stream.poll_batch(limits, called, task)
+        })
+    }
+
+    /// Repeats `poll` until it is ready. Commits before some calls.
+    fn call<T>(&mut self, mut poll: impl FnMut(&mut PolledStream, &Waker) -> Poll<T>) -> T {
         self.calls += 1;
         if self.calls.is_multiple_of(3) {
-            // The commit fails after a shutdown.
-            let _ = self.stream.begin_commit()();
-            self.stream.leave();
+            commit(&mut self.stream);
         }
         loop {
             // Each poll has its own waker, as after a cancelled call or a move to another task.
             let woken = Arc::new(Woken::default());
-            if let Poll::Ready(next) = self.stream.poll(&Waker::from(Arc::clone(&woken))) {
+            if let Poll::Ready(next) = poll(&mut self.stream, &Waker::from(Arc::clone(&woken))) {
                 return next;
             }
             // The application may cancel the call here, and never poll again.
@@ -58,4 +83,10 @@ impl<'a> Task<'a> {
             wait_for(self.stream.due(), || woken.0.load(Ordering::Relaxed));
         }
     }
+}
+
+fn commit(stream: &mut PolledStream) {
+    // The commit fails after a shutdown.
+    let _ = stream.begin_commit()();
+    stream.leave();
 }

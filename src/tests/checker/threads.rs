@@ -37,6 +37,18 @@ fn polls_of_an_async_task_break_no_rule() {
     });
 }
 
+#[cfg(feature = "async")]
+#[test]
+fn batches_of_an_async_task_break_no_rule() {
+    search(400, |random| Scenario {
+        reading: Reading::PolledBatch {
+            fill: !random.is_one_in(4),
+            mixes: random.is_one_in(3),
+        },
+        ..Scenario::random(random)
+    });
+}
+
 #[test]
 fn unpacking_ahead_breaks_no_rule() {
     search(400, |random| {
@@ -185,6 +197,30 @@ enum Reading {
     Visit,
     #[cfg(feature = "async")]
     Poll,
+    #[cfg(feature = "async")]
+    PolledBatch {
+        fill: bool,
+        mixes: bool,
+    },
+}
+
+impl Reading {
+    fn fills(self) -> bool {
+        match self {
+            #[cfg(feature = "async")]
+            Self::PolledBatch { fill, .. } => fill,
+            _ => self == Self::FullBatch,
+        }
+    }
+
+    /// Whether `next` can follow a cancelled batch, which is then fetched again.
+    fn puts_back(self) -> bool {
+        match self {
+            #[cfg(feature = "async")]
+            Self::PolledBatch { fill, mixes } => fill && mixes,
+            _ => false,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -443,7 +479,7 @@ impl Run {
     fn read(&self, mut stream: MessageStream) {
         let limits = BatchLimits {
             wait: Duration::from_secs(1),
-            fill: self.scenario.reading == Reading::FullBatch,
+            fill: self.scenario.reading.fills(),
             messages: Some(3),
             ..BatchLimits::default()
         };
@@ -463,6 +499,14 @@ impl Run {
             Reading::Poll => {
                 let mut task = Task::new(stream, &self.rig.servers);
                 self.repeat(|| Ok(task.next().transpose()?.as_ref().map(handle)));
+            }
+            #[cfg(feature = "async")]
+            Reading::PolledBatch { mixes, .. } => {
+                let mut task = Task::new(stream, &self.rig.servers);
+                self.repeat(|| {
+                    let batch = task.next_batch(limits, mixes)?;
+                    Ok(batch.map(|batch| batch.iter().for_each(handle)))
+                });
             }
         }
     }
@@ -583,7 +627,7 @@ impl Run {
         }
         servers.require(is_over(), "stall: a stream never ends");
         // Turns between partitions, full batches and failed requests have timers of their own.
-        let has_timers = setup.partitions > setup.streams || *reading == Reading::FullBatch;
+        let has_timers = setup.partitions > setup.streams || reading.fills();
         let is_failure = |step: &Step| matches!(step.action, Action::Expire(_) | Action::Move(_));
         let can_fail = self.scenario.steps.iter().any(is_failure);
         // A long poll takes five timers, and any other fetch then takes one.
@@ -599,7 +643,10 @@ impl Run {
     fn check_epochs(&self) {
         let has_cause =
             |step: &Step| matches!(step.action, Action::Rewind(_) | Action::PauseAndResume(_));
-        if self.scenario.has_bad || self.scenario.steps.iter().any(has_cause) {
+        if self.scenario.has_bad
+            || self.scenario.reading.puts_back()
+            || self.scenario.steps.iter().any(has_cause)
+        {
             return;
         }
         for info in self.rig.delivery.owned().infos() {

@@ -7,8 +7,8 @@ use futures_lite::StreamExt;
 use futures_lite::future::{block_on, poll_once};
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{
-    AsyncMessageStream, ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector,
-    Error, IncompleteReason, Message, StreamError,
+    AsyncMessageStream, BatchLimits, ConnectorState, ConsumedOn, ConsumerConfigBuilder,
+    ConsumerConnector, Error, IncompleteReason, Message, StreamError,
 };
 
 use crate::members::*;
@@ -49,6 +49,29 @@ async fn read_commit_and_shut_down() {
     stream.shutdown().await;
     assert_eq!(stored(&cluster, 0), Some(1));
     assert!(stream.next().await.is_none());
+}
+
+#[tokio::test]
+async fn only_a_finished_batch_is_committed() {
+    let cluster = cluster_with_orders(1, 5);
+    let mut stream = join(settings(&cluster)).await;
+    let within = |wait| BatchLimits {
+        wait,
+        fill: true,
+        messages: Some(3),
+        ..BatchLimits::default()
+    };
+    let task = tokio::spawn(async move {
+        let first = stream.next_batch(within(Duration::MAX)).await;
+        assert_eq!(first.unwrap().unwrap().len(), 3);
+        // Only the timer can end this batch.
+        let short = within(Duration::from_millis(20));
+        while stream.next_batch(short).await.unwrap().unwrap().is_empty() {}
+        stream.shutdown().await;
+        assert!(stream.next_batch(short).await.unwrap().is_none());
+    });
+    task.await.unwrap();
+    assert_eq!(stored(&cluster, 0), Some(3));
 }
 
 #[tokio::test]

@@ -86,6 +86,117 @@ fn the_timeout_runs_from_the_first_poll_without_a_message() {
     });
 }
 
+#[test]
+fn a_cancelled_batch_is_not_committed_and_keeps_its_wait() {
+    after_cancelled_batch(|harness, task| {
+        let due = task.stream.due();
+        assert_eq!(task.stream.begin_commit()().unwrap()[0].1, 0);
+        sleep(Duration::from_millis(600));
+        harness.fetch(plain(2..3), 3);
+        assert_eq!((task.wakes(), task.batch(full(9))), (1, Poll::Pending));
+        assert_eq!(task.stream.due(), due);
+        sleep(Duration::from_millis(400));
+        assert_eq!(task.batch(full(9)), Poll::Ready(vec![0, 1, 2]));
+    });
+}
+
+#[test]
+fn the_limits_include_the_messages_of_a_cancelled_batch() {
+    after_cancelled_batch(|harness, task| {
+        harness.fetch(plain(2..9), 9);
+        let bytes = 2 * value(0).len() + 1;
+        assert_eq!(task.batch(full(0)), Poll::Ready(vec![]));
+        assert_eq!(
+            task.batch(BatchLimits { bytes, ..full(9) }),
+            Poll::Ready(vec![0, 1, 2])
+        );
+        assert_eq!((task.batch(full(2)), task.wakes()), (Poll::Pending, 2));
+        assert_eq!(task.batch(full(2)), Poll::Ready(vec![3, 4]));
+    });
+}
+
+#[test]
+fn a_cancelled_batch_that_cannot_be_returned_comes_again() {
+    after_cancelled_batch(|harness, task| {
+        let causes: [fn(&StreamHarness, &mut Task); 4] = [
+            |_, task| assert_eq!(task.poll(), Poll::Pending),
+            |_, task| assert_eq!(task.batch(full(1)), Poll::Pending),
+            |it, _| assert!(it.info.seek(0)),
+            |it, _| it.info.pause(),
+        ];
+        for cause in causes {
+            cause(harness, task);
+            assert_eq!(task.batch(full(2)), Poll::Pending);
+            harness.info.resume();
+            assert_eq!(
+                (harness.position().offset, harness.info.consumed()),
+                (0, Some(0))
+            );
+            harness.fetch(plain(0..2), 2);
+            assert_eq!(task.batch(full(9)), Poll::Pending);
+        }
+        assert_eq!(task.batch(full(2)), Poll::Ready(vec![0, 1]));
+    });
+}
+
+#[test]
+fn a_batch_is_full_at_the_ack_limit_or_the_end_of_a_job() {
+    alone(|| {
+        let properties = [("consumed.on", "ack"), ("ack.max.pending", "2")];
+        let harness = StreamHarness::with_end(0, Some(3), &properties);
+        harness.fetch(plain(0..3), 3);
+        let mut task = Task::of(&harness);
+        assert_eq!(task.batch(full(9)), Poll::Ready(vec![0, 1]));
+        (0..2).for_each(|_| assert_eq!(task.batch(full(9)), Poll::Pending));
+        task.received.iter().for_each(Message::ack);
+        assert_eq!(task.batch(full(9)), Poll::Ready(vec![2]));
+        assert_eq!(harness.info.consumed(), Some(2));
+    });
+}
+
+#[test]
+fn a_timer_wakes_a_blocked_task_for_its_error() {
+    alone(|| {
+        let harness = StreamHarness::with(0, &[("consumed.on", "ack"), ("ack.max.pending", "1")]);
+        harness.fetch(plain(0..2), 2);
+        let (mut task, began) = (Task::of(&harness), now());
+        assert_eq!(task.poll(), Poll::Ready(Ok(0)));
+        task.received.clear();
+        while now() - began < Duration::from_secs(10) {
+            assert_eq!(task.poll(), Poll::Pending);
+            sleep(task.stream.due().unwrap() - now());
+        }
+        assert!(matches!(
+            task.poll(),
+            Poll::Ready(Err(StreamError::Blocked { .. }))
+        ));
+    });
+}
+
+/// Runs `test` with each `consumed.on`, after a call has collected the messages 0 and 1.
+fn after_cancelled_batch(test: fn(&StreamHarness, &mut Task)) {
+    alone(move || {
+        for mode in ["next", "return", "ack"] {
+            let harness = StreamHarness::with(0, &[("consumed.on", mode)]);
+            harness.fetch(plain(0..2), 2);
+            let mut task = Task::of(&harness);
+            assert_eq!((task.batch(full(9)), task.wakes()), (Poll::Pending, 0));
+            assert!(!harness.info.queue().in_flight().is_any(&[]));
+            test(&harness, &mut task);
+            assert_eq!(harness.events.next_timeout(Duration::ZERO), None);
+        }
+    });
+}
+
+/// Waits up to a second for this number of messages.
+fn full(messages: usize) -> BatchLimits {
+    BatchLimits {
+        fill: true,
+        messages: Some(messages),
+        ..BatchLimits::default()
+    }
+}
+
 struct Task {
     stream: PolledStream,
     wakes: Arc<WakeCount>,
@@ -117,6 +228,16 @@ impl Task {
             let message = next.unwrap()?;
             self.received.push(message.clone());
             Ok(message.offset())
+        })
+    }
+
+    /// Polls a new call once, for the offsets of a batch.
+    fn batch(&mut self, limits: BatchLimits) -> Poll<Vec<i64>> {
+        let task = Waker::from(Arc::clone(&self.wakes));
+        self.stream.poll_batch(limits, now(), &task).map(|batch| {
+            let batch = batch.unwrap().unwrap();
+            self.received.extend_from_slice(&batch);
+            batch.iter().map(Message::offset).collect()
         })
     }
 
