@@ -117,10 +117,19 @@ pub(crate) fn run(
     ending: &Ending,
     progress: &MessageProgress,
     read: impl Fn(usize, &mut MessageStream) -> bool + Sync,
+    on_event: impl Fn(&Event) + Sync,
 ) -> Result<Vec<StreamError>, ExitError> {
     let mut attempt = |joins_group| {
         let join = |connector: &ConsumerConnector| join(connector, joins_group);
-        run_connector(settings, joins_group, join, ending, progress, &read)
+        run_connector(
+            settings,
+            joins_group,
+            join,
+            ending,
+            progress,
+            &read,
+            &on_event,
+        )
     };
     match attempt(settings.joins_group) {
         Err(ExitError::GroupDenied(_)) if settings.is_temporary => {
