@@ -31,6 +31,10 @@ use crate::cli::printable::printable;
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;
 
+/// The open files of `--by-day`, and its memory for further days. The streams share both.
+const OPEN_FILES: usize = 32;
+const SPILL_BYTES: u64 = 16 << 20;
+
 /// Stores what is new in the topics, or verifies the folder.
 pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(), ExitError> {
     let root = path::absolute(&arguments.folder).map_err(failure)?;
@@ -81,7 +85,6 @@ fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<Run
         backlog.goal = logs.get(backlog.partition()).map_or(0, |it| it.end);
     }
     ending.defer_signals();
-    let cores = || thread::available_parallelism().map_or(1, NonZero::get);
     let worker = Worker {
         source: &source,
         starts: &starts,
@@ -91,8 +94,9 @@ fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<Run
             ending,
             progress: &MessageProgress::new(true, None),
             totals: &Mutex::default(),
+            undated: Mutex::default(),
         },
-        threads: arguments.streams.unwrap_or_else(cores),
+        threads: threads(arguments),
     };
     Ok(worker.run(backlogs, &logs))
 }
@@ -131,6 +135,11 @@ fn selection(
     Ok((filter.into(), Some(text)))
 }
 
+fn threads(arguments: &ArchiveArguments) -> usize {
+    let cores = || thread::available_parallelism().map_or(1, NonZero::get);
+    arguments.streams.unwrap_or_else(cores)
+}
+
 fn rules(arguments: &ArchiveArguments, config: &ConsumerConfig) -> FileRules {
     FileRules {
         lines: LineOptions {
@@ -140,6 +149,8 @@ fn rules(arguments: &ArchiveArguments, config: &ConsumerConfig) -> FileRules {
         },
         compression: arguments.compression,
         max_bytes: arguments.max_file_bytes,
+        open_files: (OPEN_FILES / threads(arguments)).clamp(1, 8),
+        spill_bytes: SPILL_BYTES / threads(arguments).max(4) as u64,
     }
 }
 

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 
-/// Levels that keep up with a broker. That of zstd also needs little memory for 32 open files.
+/// Levels that keep up with a broker. That of zstd also needs little memory for each open file.
 const GZIP_LEVEL: u32 = 2;
 #[cfg(feature = "zstd")]
 const ZSTD_LEVEL: i32 = 1;

@@ -12,6 +12,9 @@ pub(super) trait Disk {
     /// Creates a file that must not exist.
     fn create(&self, path: &Path) -> io::Result<Self::File>;
 
+    /// Fills `bytes` from an open file.
+    fn read_at(&self, file: &Self::File, position: u64, bytes: &mut [u8]) -> io::Result<()>;
+
     /// Syncs the contents of a file, but not its name.
     fn sync(&self, file: Self::File) -> io::Result<()>;
 

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use crate::cli::commands::archive::disk::{Disk, failed};
@@ -14,6 +15,10 @@ impl Disk for LocalDisk {
 
     fn create(&self, path: &Path) -> io::Result<File> {
         File::create_new(path).map_err(failed("create", path))
+    }
+
+    fn read_at(&self, file: &File, position: u64, bytes: &mut [u8]) -> io::Result<()> {
+        file.read_exact_at(bytes, position)
     }
 
     fn sync(&self, file: File) -> io::Result<()> {

@@ -9,6 +9,7 @@
 //!
 //! - `chain`: the receipts of a partition; commits, publishes and cleans up
 //! - `stage`, `staged_file`, `compression`: write the files of the next receipt
+//! - `spill`: keeps the lines of the days that have no open file
 //! - `receipt`, `log_mark`, `sealed`: the stored format, and the identity of a log
 //! - `starts`: where the first run of each topic has started
 //! - `disk`, `local_disk`: the file operations
@@ -43,6 +44,7 @@ mod receipt;
 mod report;
 mod sealed;
 mod source;
+mod spill;
 mod stage;
 mod staged_file;
 mod starts;

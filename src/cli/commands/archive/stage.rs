@@ -10,11 +10,12 @@ use crate::cli::commands::archive::compression::FileCompression;
 use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::{LineOptions, Receipt, ReceiptFile};
+use crate::cli::commands::archive::spill::Spill;
 use crate::cli::commands::archive::staged_file::StagedFile;
 use crate::cli::commands::consume::record::Record;
 
-/// Each open file needs a descriptor and the memory of a compressor.
-const MOST_FILES: usize = 32;
+/// The folder of messages without a usable timestamp.
+pub(super) const UNDATED: &str = "day=__HIVE_DEFAULT_PARTITION__/";
 
 const DAY_MILLIS: i64 = 86_400_000;
 
@@ -27,14 +28,19 @@ pub(super) struct FileRules {
     pub(super) lines: LineOptions,
     pub(super) compression: FileCompression,
     pub(super) max_bytes: u64,
+    /// The days of a stage that get an open file. At least 1.
+    pub(super) open_files: usize,
+    /// The memory of a stage for the lines of further days.
+    pub(super) spill_bytes: u64,
 }
 
 /// Files that are not visible yet. Each stage ends with [`commit`](Self::commit) or [`discard`](Self::discard).
 pub(super) struct Stage<D: Disk> {
     rules: FileRules,
     pub(super) receipt: Receipt,
-    /// The files of the receipt in their order, each with its day.
+    /// The first files of the receipt in their order, each with its day.
     files: Vec<(Option<i64>, StagedFile<D>)>,
+    spill: Spill<D>,
     is_full: bool,
 }
 
@@ -53,25 +59,44 @@ impl<D: Disk> Stage<D> {
             lost: Vec::new(),
             files: Vec::new(),
         };
+        let spill = chain
+            .staging()
+            .join(format!("{}-spill.part", receipt.stem()));
         Self {
             rules,
+            spill: Spill::new(spill, rules.spill_bytes),
             receipt,
             files: Vec::new(),
             is_full: false,
         }
     }
 
-    /// Returns `false` if the next stage must take `record`.
-    pub(super) fn has_room(&self, record: &Record<'_>) -> bool {
-        !self.is_full && (self.files.len() < MOST_FILES || self.place(self.day(record)).is_some())
+    /// Returns `false` if the next stage must take the next message.
+    pub(super) fn has_room(&self) -> bool {
+        !self.is_full
+    }
+
+    /// Whether `--by-day` has found no day for a message.
+    pub(super) fn has_undated(&self) -> bool {
+        self.receipt
+            .files
+            .iter()
+            .any(|it| it.name.contains(UNDATED))
     }
 
     pub(super) fn append(&mut self, chain: &Chain<D>, record: &Record<'_>) -> io::Result<()> {
-        let day = self.day(record);
-        let place = self.place(day).map_or_else(|| self.open(chain, day), Ok)?;
+        let (day, values) = (self.day(record), self.rules.lines.values);
+        let place = self.place(day).unwrap_or(self.files.len());
+        if place == self.files.len() && place < self.rules.open_files {
+            let file = self.open(chain, day)?;
+            self.files.push((day, file));
+        }
         if let Some((_, file)) = self.files.get_mut(place) {
-            file.append(record, self.rules.lines.values)?;
-            self.is_full |= file.bytes >= self.rules.max_bytes;
+            file.append(record, values)?;
+            self.is_full |= file.buffer.bytes >= self.rules.max_bytes;
+        } else {
+            let bytes = self.spill.append(&chain.disk, day, record, values)?;
+            self.is_full |= bytes >= self.rules.max_bytes || self.spill.is_full();
         }
         self.receipt.end = record.offset.saturating_add(1);
         Ok(())
@@ -89,9 +114,7 @@ impl<D: Disk> Stage<D> {
 
     /// See [`Chain::commit`].
     pub(super) fn commit(&mut self, chain: &mut Chain<D>) -> io::Result<bool> {
-        let mut files = self.files.drain(..).zip(&mut self.receipt.files);
-        let closed = files.try_for_each(|((_, file), entry)| file.close(&chain.disk, entry));
-        drop(files);
+        let closed = self.close_files(chain);
         closed.inspect_err(|_| chain.discard(&self.receipt))?;
         chain.commit(&self.receipt)
     }
@@ -104,6 +127,20 @@ impl<D: Disk> Stage<D> {
         }
     }
 
+    fn close_files(&mut self, chain: &Chain<D>) -> io::Result<()> {
+        for ((_, file), entry) in self.files.drain(..).zip(&mut self.receipt.files) {
+            file.close(&chain.disk, entry)?;
+        }
+        for day in self.spill.days() {
+            let mut file = self.open(chain, day)?;
+            self.spill.drain(&chain.disk, day, &mut file)?;
+            if let Some(entry) = self.receipt.files.last_mut() {
+                file.close(&chain.disk, entry)?;
+            }
+        }
+        Ok(())
+    }
+
     fn day(&self, record: &Record<'_>) -> Option<i64> {
         let timestamp = record.timestamp.filter(|_| self.rules.lines.by_day)?;
         Some(timestamp.millis.div_euclid(DAY_MILLIS)).filter(|it| DAYS.contains(it))
@@ -113,14 +150,14 @@ impl<D: Disk> Stage<D> {
         self.files.iter().rposition(|(it, _)| *it == day)
     }
 
-    fn open(&mut self, chain: &Chain<D>, day: Option<i64>) -> io::Result<usize> {
+    fn open(&mut self, chain: &Chain<D>, day: Option<i64>) -> io::Result<StagedFile<D>> {
         let Receipt {
             topic,
             partition,
             start,
             ..
         } = &self.receipt;
-        let (place, codec) = (self.files.len(), self.rules.compression);
+        let (place, codec) = (self.receipt.files.len(), self.rules.compression);
         let folder = self.rules.lines.by_day.then(|| day_folder(day));
         let (folder, extension) = (folder.unwrap_or_default(), codec.extension());
         let entry = ReceiptFile {
@@ -132,16 +169,15 @@ impl<D: Disk> Stage<D> {
         };
         chain.disk.create_folder(&chain.staging())?;
         let file = StagedFile::create(&chain.disk, chain.staged(&entry), codec)?;
-        self.files.push((day, file));
         self.receipt.files.push(entry);
-        Ok(place)
+        Ok(file)
     }
 }
 
 fn day_folder(day: Option<i64>) -> String {
     match day.and_then(|it| Timestamp::from_millisecond(it * DAY_MILLIS).ok()) {
         Some(time) => format!("day={}/", time.strftime("%Y-%m-%d")),
-        None => String::from("day=__HIVE_DEFAULT_PARTITION__/"),
+        None => String::from(UNDATED),
     }
 }
 

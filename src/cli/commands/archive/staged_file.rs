@@ -15,8 +15,13 @@ const PIECE: usize = 128 << 10;
 pub(super) struct StagedFile<D: Disk> {
     path: PathBuf,
     encoder: FileEncoder<Measured<D::File>>,
-    /// The lines that the encoder has not received.
-    lines: Vec<u8>,
+    pub(super) buffer: StagedLines,
+}
+
+/// The newest lines of a file, and the totals of all its lines.
+#[derive(Default)]
+pub(super) struct StagedLines {
+    pub(super) lines: Vec<u8>,
     count: u64,
     /// The bytes of all lines.
     pub(super) bytes: u64,
@@ -34,33 +39,44 @@ impl<D: Disk> StagedFile<D> {
         Ok(Self {
             encoder: codec.encoder(Measured::new(disk.create(&path)?))?,
             path,
-            lines: Vec::new(),
-            count: 0,
-            bytes: 0,
+            buffer: StagedLines::default(),
         })
     }
 
     pub(super) fn append(&mut self, record: &Record<'_>, values: ValueForm) -> io::Result<()> {
-        let before = self.lines.len();
-        values.append(record, &mut self.lines);
-        self.count += 1;
-        self.bytes += (self.lines.len() - before) as u64;
-        if self.lines.len() >= PIECE {
-            let written = self.encoder.write_all(&self.lines);
-            written.map_err(failed("write", &self.path))?;
-            self.lines.clear();
+        self.buffer.append(record, values);
+        if self.buffer.lines.len() >= PIECE {
+            self.flush()?;
         }
         Ok(())
     }
 
+    /// Passes the buffered lines to the encoder.
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        let written = self.encoder.write_all(&self.buffer.lines);
+        self.buffer.lines.clear();
+        written.map_err(failed("write", &self.path))
+    }
+
     /// Syncs the file, and completes its `entry`.
     pub(super) fn close(mut self, disk: &D, entry: &mut ReceiptFile) -> io::Result<()> {
-        let written = self.encoder.write_all(&self.lines);
-        let file = written.and_then(|()| self.encoder.finish());
-        let file = file.map_err(failed("write", &self.path))?;
-        (entry.count, entry.size) = (self.count, file.size);
+        self.flush()?;
+        let file = self.encoder.finish().map_err(failed("write", &self.path))?;
+        (entry.count, entry.size) = (self.buffer.count, file.size);
         entry.checksum = file.checksum.finalize();
         disk.sync(file.inner).map_err(failed("sync", &self.path))
+    }
+}
+
+impl StagedLines {
+    /// Adds a line, and returns its length.
+    pub(super) fn append(&mut self, record: &Record<'_>, values: ValueForm) -> u64 {
+        let before = self.lines.len();
+        values.append(record, &mut self.lines);
+        let length = (self.lines.len() - before) as u64;
+        self.count += 1;
+        self.bytes += length;
+        length
     }
 }
 

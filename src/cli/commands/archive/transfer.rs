@@ -1,5 +1,6 @@
 //! Moves the messages of one partition into receipts.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::time::Duration;
@@ -7,6 +8,7 @@ use std::time::Duration;
 use kafka_zk_consumer::{
     BatchLimits, IncompleteReason, Message, MessageStream, OnBadMessage, StreamError,
 };
+use parking_lot::Mutex;
 
 use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
 use crate::cli::commands::archive::backlog::Setback;
@@ -16,7 +18,7 @@ use crate::cli::commands::archive::log_mark::{LastMessage, LogMark};
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::report::Totals;
 use crate::cli::commands::archive::source::Fetching;
-use crate::cli::commands::archive::stage::{FileRules, Stage};
+use crate::cli::commands::archive::stage::{FileRules, Stage, UNDATED};
 use crate::cli::commands::consume::record::Record;
 use crate::cli::ending::Ending;
 use crate::cli::limits::BATCH_BYTES;
@@ -45,7 +47,9 @@ pub(super) struct TransferContext<'a> {
     pub(super) on_bad_message: OnBadMessage,
     pub(super) ending: &'a Ending,
     pub(super) progress: &'a MessageProgress,
-    pub(super) totals: &'a parking_lot::Mutex<Totals>,
+    pub(super) totals: &'a Mutex<Totals>,
+    /// The topics whose messages without a day have caused a warning.
+    pub(super) undated: Mutex<BTreeSet<String>>,
 }
 
 /// Why a transfer has stopped before its end, and whether its staged messages may be committed.
@@ -162,7 +166,7 @@ impl<'a> Transfer<'a> {
         }
         self.pass_skipped(message.offset());
         let record = Record::from(&message);
-        if !self.stage.has_room(&record) {
+        if !self.stage.has_room() {
             self.confirm()?;
             self.cut(message.offset())?;
         }
@@ -192,7 +196,7 @@ impl<'a> Transfer<'a> {
         let committed = self.stage.commit(self.chain);
         let has_won = committed.map_err(|error| self.setback(error))?;
         if has_won {
-            self.context.totals.lock().add(&self.stage.receipt);
+            self.report_commit();
         }
         self.chain.finish()?;
         if !has_won {
@@ -202,6 +206,18 @@ impl<'a> Transfer<'a> {
         let log = self.stage.receipt.log.clone();
         self.stage = Stage::new(self.chain, self.context.rules, end, log);
         Ok(())
+    }
+
+    fn report_commit(&self) {
+        let receipt = &self.stage.receipt;
+        self.context.totals.lock().add(receipt);
+        let topic = &receipt.topic;
+        if self.stage.has_undated() && self.context.undated.lock().insert(topic.clone()) {
+            log::warn!(
+                "topic {topic} has messages without a usable timestamp, which --by-day stores in {topic}/{UNDATED}; \
+                 timestamps need the message format of Kafka 0.10"
+            );
+        }
     }
 
     /// A worker that was first deletes the staged files of the others, which NFS reports as an error.

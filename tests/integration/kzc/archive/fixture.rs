@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::protocol::NewMessage;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -36,6 +37,17 @@ impl Archive {
     pub(super) fn add(&self, partition: i32, numbers: Range<i32>) {
         let values = values(partition, numbers);
         self.cluster.produce(TOPIC, partition, values).unwrap();
+    }
+
+    /// Writes messages whose timestamps jump between this number of `days`.
+    pub(super) fn add_days(&self, partition: i32, count: i64, days: i64) {
+        let messages = (0..count).map(|it| NewMessage {
+            timestamp: Some(it * 7 % days * 86_400_000),
+            ..NewMessage::default()
+        });
+        self.cluster
+            .produce_messages(TOPIC, partition, messages)
+            .unwrap();
     }
 
     /// Returns the words of a run. It reads `orders` unless `more` selects topics.

@@ -7,6 +7,7 @@ use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 use kafka_zk_consumer::protocol::NewMessage;
 
 use super::fixture::Archive;
+use crate::kzc::running::Running;
 use crate::members::*;
 
 const DAY: i64 = 86_400_000;
@@ -45,7 +46,7 @@ fn more_partitions_than_one_connector_reads() {
 }
 
 #[test]
-fn cuts_by_day_and_when_32_files_are_open() {
+fn each_day_gets_one_file_and_no_day_a_warning() {
     let archive = Archive::new(V4_4, 1, 0);
     let times = (0..33).map(|day| Some(day * DAY + 5));
     let times = times.chain([None, Some(i64::MAX), Some(DAY - 1)]);
@@ -57,15 +58,28 @@ fn cuts_by_day_and_when_32_files_are_open() {
         .cluster
         .produce_messages(TOPIC, 0, messages)
         .unwrap();
-    assert_eq!(archive.succeed(&["--by-day", "--compression", "none"]), 36);
+    let (status, _, stderr) = archive.run(&["--by-day", "--compression", "none"]);
+    let warnings = stderr.matches("without a usable timestamp").count();
+    assert_eq!((status, warnings), (0, 1), "{stderr}");
     let lines = |day: &str, start: i64| {
         let name = format!("orders/day={day}/0-{start:020}.jsonl");
         archived_lines(&archive.root.join(name)).unwrap().len()
     };
-    assert_eq!([lines("1970-01-01", 0), lines("1970-02-01", 0)], [1, 1]);
-    assert_eq!([lines("1970-01-01", 32), lines("1970-02-02", 32)], [1, 1]);
-    assert_eq!(lines("__HIVE_DEFAULT_PARTITION__", 32), 2);
-    assert_eq!((archive.files().len(), archive.verify(&[]).0), (35, 0));
+    assert_eq!([lines("1970-01-01", 0), lines("1970-02-01", 0)], [2, 1]);
+    assert_eq!(lines("__HIVE_DEFAULT_PARTITION__", 0), 2);
+    assert_eq!((archive.files().len(), archive.verify(&[]).0), (34, 0));
+}
+
+#[test]
+fn many_days_and_streams_need_few_descriptors() {
+    let archive = Archive::new(V4_4, 2, 0);
+    (0..2).for_each(|it| archive.add_days(it, 2_000, 50));
+    let words = archive.words(&["--by-day", "--streams", "64"]);
+    let wrapper = ["sh", "-c", r#"ulimit -n 36; exec "$0" "$@""#];
+    let mut run = Running::start_within(&wrapper, &Vec::from_iter(words.iter().map(|it| &**it)));
+    assert_eq!(run.end(), 0, "{}", run.stderr());
+    assert_eq!((archive.files().len(), archive.verify(&[]).0), (100, 0));
+    assert_eq!(archive.offsets(1), Vec::from_iter(0..2_000));
 }
 
 #[test]

@@ -119,6 +119,14 @@ impl Disk for FaultyDisk {
         })
     }
 
+    fn read_at(&self, file: &FaultyFile, position: u64, bytes: &mut [u8]) -> io::Result<()> {
+        self.operate("read", &file.path, |world| {
+            let all = &world.memory.contents[file.number].bytes;
+            bytes.copy_from_slice(&all[usize::try_from(position).unwrap()..][..bytes.len()]);
+            Ok(())
+        })
+    }
+
     fn sync(&self, file: FaultyFile) -> io::Result<()> {
         self.operate("sync", &file.path, |world| {
             let name = file.path.to_str().unwrap();

@@ -122,6 +122,8 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
         },
         compression: FileCompression::None,
         max_bytes,
+        open_files: 1 + usize::from(seed.is_multiple_of(4)),
+        spill_bytes: 300,
     };
     let mut chain = Chain::new(disk.clone(), Path::new(ROOT), TopicPartition::new("t", 0));
     chain.refresh(0)?;
@@ -149,7 +151,7 @@ fn commit_some(
     let mut stage = Stage::new(chain, rules, start, LogMark::default());
     let mut fill = || {
         for record in (start..goal).filter(|it| has_message(*it)).map(record) {
-            if !stage.has_room(&record) {
+            if !stage.has_room() {
                 return Ok(record.offset);
             }
             stage.append(chain, &record)?;
