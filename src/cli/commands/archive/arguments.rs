@@ -15,13 +15,16 @@ Examples:
   kzc archive /data/kafka --bootstrap-server localhost:9092 \\
       --whitelist 'events-.*' --by-day --values json
   kzc archive /data/kafka --verify
+  kzc archive /data/kafka --print --topic orders
 
 Each run stores what is new since the last one. Any number of runs can work
 on one folder at the same time, and each can be killed at any moment.
 Status 0 proves that every message that existed at the start is stored.";
 
 /// The options that only a run has. `--verify` must not be mistaken for a run with a check.
-const OF_A_RUN: [&str; 11] = [
+const OF_A_RUN: [&str; 13] = [
+    "whitelist",
+    "blacklist",
     "zookeeper",
     "bootstrap_server",
     "config",
@@ -36,7 +39,9 @@ const OF_A_RUN: [&str; 11] = [
 ];
 
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("action").required(true))]
+#[command(group = ArgGroup::new("action").required(true).multiple(true))]
+#[command(group = ArgGroup::new("selection").args(["topic", "whitelist", "blacklist"]))]
+#[command(group = ArgGroup::new("reading").args(["verify", "print"]))]
 pub(crate) struct ArchiveArguments {
     /// Folder of the archive; created if it does not exist
     #[arg(value_name = "DIR")]
@@ -45,7 +50,7 @@ pub(crate) struct ArchiveArguments {
     #[command(flatten)]
     pub(super) cluster: ClusterOptions,
 
-    /// Topic to store, by its exact name; may be repeated
+    /// Topic to store, verify or print, by its exact name; may be repeated
     #[arg(long, group = "action")]
     pub(super) topic: Vec<String>,
 
@@ -99,8 +104,14 @@ pub(crate) struct ArchiveArguments {
     #[arg(long, group = "action", conflicts_with_all = OF_A_RUN)]
     pub(super) verify: bool,
 
-    /// Let --verify accept missing files
-    #[arg(long, conflicts_with_all = ["topic", "whitelist", "blacklist"])]
+    /// Print the lines of --topic for a restore; needs no broker
+    ///
+    /// Each partition is in the order of its offsets. A missing or changed file is an error before the first line.
+    #[arg(long, requires = "topic", conflicts_with = "json", conflicts_with_all = OF_A_RUN)]
+    pub(super) print: bool,
+
+    /// Let --verify and --print accept missing files
+    #[arg(long, requires = "reading", conflicts_with_all = OF_A_RUN)]
     pub(super) allow_moved: bool,
 
     /// Print the summary as a JSON object

@@ -17,7 +17,7 @@ use crate::cli::commands::archive::sealed::{RESTORE, read_sealed, seal};
 pub(super) const STATE: &str = "_kzc";
 
 /// The receipts of a partition that this worker has found. An outdated view only loses the next commit.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Chain<D> {
     pub(super) disk: D,
     pub(super) partition: TopicPartition,

@@ -14,8 +14,9 @@ use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::chain::without_receipt;
 use crate::cli::commands::archive::first_run::first_run;
 use crate::cli::commands::archive::folder::{list_files, prepare_folder};
+use crate::cli::commands::archive::print::print;
 use crate::cli::commands::archive::receipt::LineOptions;
-use crate::cli::commands::archive::report::RunReport;
+use crate::cli::commands::archive::report::{RunReport, failure};
 use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::stage::FileRules;
 use crate::cli::commands::archive::starts::Starts;
@@ -26,7 +27,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
-use crate::cli::printable::printable;
+use crate::cli::standard_output;
 
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;
@@ -35,11 +36,16 @@ const CHECKED_RECEIPTS: u64 = 256;
 const OPEN_FILES: usize = 32;
 const SPILL_BYTES: u64 = 16 << 20;
 
-/// Stores what is new in the topics, or verifies the folder.
+/// Stores what is new in the topics, or verifies or prints the folder.
 pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(), ExitError> {
     let root = path::absolute(&arguments.folder).map_err(failure)?;
+    if arguments.print {
+        let output = standard_output::open()?;
+        return print(&root, &arguments.topic, arguments.allow_moved, output).map_err(failure);
+    }
     if arguments.verify {
-        let report = verify(&root).map_err(failure)?;
+        let report =
+            verify(&root, &arguments.topic, &MessageProgress::new(true, None)).map_err(failure)?;
         return report.finish(arguments.json, arguments.allow_moved);
     }
     run(&root, arguments, ending)?.finish(arguments.json)
@@ -202,8 +208,4 @@ fn check_files(root: &Path, backlogs: &[Backlog], logs: &LogRanges) -> io::Resul
         }
     }
     Ok(())
-}
-
-fn failure(error: io::Error) -> ExitError {
-    ExitError::Runtime(printable(&error.to_string()))
 }

@@ -5,10 +5,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
+use kafka_zk_consumer::TopicPartition;
 use rustix::fs::{Access, access};
 use uuid::Uuid;
 
-use crate::cli::commands::archive::chain::STATE;
+use crate::cli::commands::archive::chain::{Chain, STATE};
 use crate::cli::commands::archive::disk::{Disk, failed};
 use crate::cli::commands::archive::local_disk::{LocalDisk, if_found};
 
@@ -27,13 +28,53 @@ pub(super) fn prepare_folder(root: &Path, topics: &[&str]) -> io::Result<()> {
     prepared.inspect_err(|_| created.iter().for_each(|it| _ = fs::remove_dir(it)))
 }
 
+/// Fails unless `root` is an archive that has `topics`.
+pub(super) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
+    if !root.join(STATE).is_dir() {
+        return Err(io::Error::other(format!(
+            "{} is no archive, because it has no folder {STATE}; pass the folder of the runs",
+            root.display()
+        )));
+    }
+    let stored = folders(&root.join(STATE))?;
+    if let Some(topic) = topics.iter().find(|it| !stored.contains(it)) {
+        return Err(io::Error::other(format!(
+            "the archive has no topic {topic}; {} has a folder for each topic with messages",
+            root.join(STATE).display()
+        )));
+    }
+    Ok(())
+}
+
+/// Returns the sorted names of the folders in `path`.
+pub(super) fn folders(path: &Path) -> io::Result<Vec<String>> {
+    let mut names = LocalDisk.list(path)?;
+    names.retain(|it| path.join(it).is_dir());
+    names.sort();
+    Ok(names)
+}
+
+/// Returns the stored partitions of `topic`, sorted. Reads no receipt.
+pub(super) fn chains(root: &Path, topic: &str) -> io::Result<Vec<Chain<LocalDisk>>> {
+    let names = LocalDisk.list(&root.join(STATE).join(topic))?;
+    let numbers = BTreeSet::<i32>::from_iter(names.iter().filter_map(|it| it.parse().ok()));
+    let chain = |number| Chain::new(LocalDisk, root, TopicPartition::new(topic, number));
+    Ok(numbers.into_iter().map(chain).collect())
+}
+
+/// Whether readers such as Spark and Hive ignore this name.
+pub(super) fn is_hidden(name: &str) -> bool {
+    name.starts_with(['_', '.'])
+}
+
 /// Adds the files in `folder` and below it, as paths within the archive.
 pub(super) fn list_files(
     root: &Path,
     folder: &str,
     files: &mut BTreeSet<String>,
 ) -> io::Result<()> {
-    for name in LocalDisk.list(&root.join(folder))? {
+    let names = LocalDisk.list(&root.join(folder))?;
+    for name in names.iter().filter(|it| !is_hidden(it)) {
         let name = format!("{folder}/{name}");
         let path = root.join(&name);
         match if_found(path.symlink_metadata()).map_err(failed("find", &path))? {

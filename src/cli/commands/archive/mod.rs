@@ -12,6 +12,7 @@
 //! - `spill`: keeps the lines of the days that have no open file
 //! - `receipt`, `log_mark`, `sealed`: the stored format, and the identity of a log
 //! - `starts`: where the first run of each topic has started
+//! - `stray_files`: finds visible files that are newer than the receipts
 //! - `disk`, `local_disk`: the file operations
 //! - `checker`: searches for a broken guarantee, on a file system in memory
 //!
@@ -25,6 +26,8 @@
 //! - `backlog`, `advisory_lock`: a partition that is not done, and its lock
 //! - `transfer`: moves the messages of a stream into receipts
 //! - `verify`: compares the files with their receipts
+//! - `print`: prints the lines of topics in the order of their offsets
+//! - `reader`: reads and checks receipts and files, for both
 //! - `report`: the summaries
 
 mod advisory_lock;
@@ -40,6 +43,8 @@ mod first_run;
 mod folder;
 mod local_disk;
 mod log_mark;
+mod print;
+mod reader;
 mod receipt;
 mod report;
 mod sealed;
@@ -48,6 +53,7 @@ mod spill;
 mod stage;
 mod staged_file;
 mod starts;
+mod stray_files;
 mod transfer;
 mod verify;
 mod worker;

@@ -1,14 +1,15 @@
 //! The summaries of a run and of `--verify`.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::ops::Range;
+use std::{fmt, io};
 
 use indicatif::HumanBytes;
 use kafka_zk_consumer::TopicPartition;
 use serde::Serialize;
 
 use crate::cli::commands::archive::receipt::Receipt;
+use crate::cli::commands::archive::stray_files::StrayFiles;
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 use crate::cli::standard_output;
@@ -168,6 +169,18 @@ impl fmt::Display for LostRange {
     }
 }
 
+pub(super) fn failure(error: io::Error) -> ExitError {
+    ExitError::Runtime(error_text(error))
+}
+
+/// Encodes the line breaks of paths, but not those of a list.
+pub(super) fn error_text(error: io::Error) -> String {
+    match error.downcast::<StrayFiles>() {
+        Ok(list) => list.to_string(),
+        Err(error) => printable(&error.to_string()),
+    }
+}
+
 fn print(report: &impl Serialize, as_json: bool, mut lines: Vec<String>) -> Result<(), ExitError> {
     if as_json {
         let text = serde_json::to_string(report);
@@ -185,6 +198,6 @@ fn first_of(all: &[impl ToString]) -> Vec<String> {
     listed.chain(more).collect()
 }
 
-fn counted(count: u64, noun: &str) -> String {
+pub(super) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

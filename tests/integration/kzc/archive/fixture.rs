@@ -101,6 +101,17 @@ impl Archive {
         (status, stdout + &stderr)
     }
 
+    pub(super) fn print(&self, topic: &str, more: &[&str]) -> (i32, String, String) {
+        let words = [
+            "archive",
+            self.root.to_str().unwrap(),
+            "--print",
+            "--topic",
+            topic,
+        ];
+        kzc(&[&words, more].concat(), "")
+    }
+
     pub(super) fn files(&self) -> Vec<String> {
         archived_files(&self.root)
     }

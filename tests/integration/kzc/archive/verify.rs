@@ -73,3 +73,27 @@ fn the_next_run_publishes_a_file_that_is_still_staged() {
     );
     assert_eq!((archive.succeed(&[]), archive.verify(&[]).0), (0, 0));
 }
+
+#[test]
+fn ignores_hidden_names_and_unselected_topics() {
+    let archive = Archive::new(V0_8_2, 1, 4);
+    archive.cluster.create_topic("_schemas", 1, 1).unwrap();
+    archive.cluster.produce("_schemas", 0, ["a"]).unwrap();
+    archive.succeed(&["--whitelist", "orders|_schemas"]);
+    let add = |name| {
+        let path = archive.root.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "").unwrap();
+    };
+    [
+        "orders/_SUCCESS",
+        "orders/.snapshot/a",
+        ".snapshot/orders/a",
+    ]
+    .into_iter()
+    .for_each(add);
+    assert_eq!(archive.verify(&[]).0, 0);
+    add("_schemas/a");
+    let statuses = ["orders", "_schemas", "other"].map(|it| archive.verify(&["--topic", it]).0);
+    assert_eq!((archive.verify(&[]).0, statuses), (3, [0, 3, 1]));
+}

@@ -1,0 +1,65 @@
+//! Finds visible files past the last receipt of their partition, as after `_kzc` was restored from a backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+
+use kafka_zk_consumer::TopicPartition;
+
+use crate::cli::commands::archive::chain::{Chain, STATE};
+use crate::cli::commands::archive::disk::Disk;
+use crate::cli::printable::printable;
+
+/// An error with a printable line for each file.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct StrayFiles(String);
+
+/// Fails with all such files of `topic`. A run would repeat their messages, and a restore would omit them.
+pub(super) fn refuse_stray_files<D: Disk + Clone>(
+    disk: &D,
+    root: &Path,
+    topic: &str,
+) -> io::Result<()> {
+    let (mut folders, mut lines) = (vec![root.join(topic)], Vec::new());
+    let mut ends = BTreeMap::new();
+    while let Some(folder) = folders.pop() {
+        let names = disk.list(&folder)?;
+        let days = names
+            .iter()
+            .filter(|it| it.starts_with("day=") && !it.contains('.'));
+        folders.extend(days.map(|it| folder.join(it)));
+        let files = || names.iter().filter_map(|it| Some((it, origin(it)?)));
+        let is_past = |ends: &BTreeMap<i32, i64>, (number, start): (i32, i64)| {
+            ends.get(&number).is_none_or(|end| start >= *end)
+        };
+        let doubtful = files().filter(|(_, it)| is_past(&ends, *it));
+        // After the listing, because another worker can add a receipt and its files at any time.
+        for number in BTreeSet::from_iter(doubtful.map(|(_, (number, _))| number)) {
+            let mut chain = Chain::new(disk.clone(), root, TopicPartition::new(topic, number));
+            chain.refresh(0)?;
+            ends.extend(chain.last().map(|it| (number, it.end)));
+        }
+        for (name, _) in files().filter(|(_, it)| is_past(&ends, *it)) {
+            lines.push(printable(&format!(
+                "the receipt of {} is missing",
+                folder.join(name).display()
+            )));
+        }
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    lines.sort();
+    lines.push(format!(
+        "these files of topic {topic} are newer than {STATE}; restore a newer backup of {STATE}, or move them all out \
+         of the archive; a run then stores their messages again, so keep the files if it reports a loss"
+    ));
+    Err(io::Error::other(StrayFiles(lines.join("\n"))))
+}
+
+/// Returns the partition and the start in the name of a visible file.
+fn origin(name: &str) -> Option<(i32, i64)> {
+    let (partition, start) = name.split_once(".jsonl")?.0.split_once('-')?;
+    partition.parse().ok().zip(start.parse().ok())
+}

@@ -1,0 +1,83 @@
+//! `--print` prints a whole topic in order, or nothing.
+
+use std::fs;
+
+use kafka_zk_consumer::embedded::BrokerVersion::{V2_3, V4_4};
+use serde_json::Value;
+
+use super::fixture::Archive;
+use crate::members::*;
+use crate::support::LIMIT;
+
+#[test]
+fn the_recipe_of_the_manual_restores_all_or_fails() {
+    let archive = Archive::new(V2_3, 2, 5);
+    archive.succeed(&["--max-file-bytes", "400"]);
+    archive.cluster.create_topic("restored", 2, 1).unwrap();
+    let page = include_str!("../../../../docs/jobs.md");
+    let section = page.split_once("### Restoring a topic").unwrap().1;
+    let script = section
+        .split("```")
+        .nth(1)
+        .unwrap()
+        .trim_start_matches("bash")
+        .replace("kzc ", "\"$0\" ")
+        .replace("/data/kafka", "\"$1\"")
+        .replace("localhost:2181", &archive.cluster.connect_string());
+    let mut bash = assert_cmd::Command::new("bash");
+    bash.args(["-c", &script, env!("CARGO_BIN_EXE_kzc")])
+        .arg(&archive.root)
+        .timeout(LIMIT);
+    bash.assert().success();
+    let original = archive.print(TOPIC, &[]).1;
+    fs::remove_file(archive.root.join(archive.files().pop().unwrap())).unwrap();
+    bash.assert().code(1);
+    assert_eq!(archive.succeed(&["--topic", "restored"]), 10);
+    assert_eq!(
+        archive.print("restored", &[]).1,
+        original.replace(TOPIC, "restored")
+    );
+}
+
+#[test]
+fn merges_the_days_of_each_partition() {
+    let archive = Archive::new(V4_4, 2, 0);
+    for (days, codec) in [(3, "gzip"), (50, "zstd")] {
+        (0..2).for_each(|it| archive.add_days(it, 120, days));
+        archive.succeed(&["--by-day", "--compression", codec]);
+    }
+    let (status, stdout, stderr) = archive.print(TOPIC, &[]);
+    assert_eq!((status, &*stderr), (0, ""));
+    let lines = stdout.lines().map(|it| it.parse::<Value>().unwrap());
+    let found = lines.map(|it| ["partition", "offset"].map(|key| it[key].as_i64().unwrap()));
+    assert_eq!(
+        Vec::from_iter(found),
+        Vec::from_iter((0..480).map(|it| [it / 240, it % 240]))
+    );
+}
+
+#[test]
+fn a_damaged_archive_prints_no_line() {
+    let archive = Archive::new(V4_4, 2, 3);
+    archive.succeed(&["--compression", "none"]);
+    let refuse = |topic, more: &[&str], part: &str| {
+        let (status, stdout, stderr) = archive.print(topic, more);
+        assert_eq!((status, &*stdout), (1, ""));
+        assert!(stderr.contains(part), "{stderr}");
+    };
+    refuse("order", &[], "has no topic order");
+    let last = archive.root.join(&archive.files()[1]);
+    fs::write(
+        &last,
+        fs::read_to_string(&last).unwrap().replace("null", "true"),
+    )
+    .unwrap();
+    refuse(TOPIC, &["--allow-moved"], "was changed");
+    fs::remove_file(&last).unwrap();
+    refuse(TOPIC, &[], "0.jsonl is missing");
+    let (status, stdout, stderr) = archive.print(TOPIC, &["--allow-moved"]);
+    assert_eq!((status, stdout.lines().count()), (0, 3));
+    assert!(stderr.contains("omits 1 moved file"), "{stderr}");
+    fs::remove_dir_all(archive.root.join("_kzc/orders/0")).unwrap();
+    refuse(TOPIC, &["--allow-moved"], "newer than _kzc");
+}
