@@ -1,7 +1,6 @@
 //! A partition that a run has not finished.
 
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -12,6 +11,7 @@ use crate::cli::commands::archive::advisory_lock::{
 };
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
+use crate::cli::commands::archive::report::{LostRange, RunReport};
 
 #[derive(Debug)]
 pub(super) struct Backlog {
@@ -96,13 +96,22 @@ impl Backlog {
         self.attempts.1 < most
     }
 
-    /// Returns the ranges that any worker has recorded as lost during this run.
-    pub(super) fn lost(&self) -> io::Result<Vec<Range<i64>>> {
-        let mut lost = Vec::new();
-        for number in self.earlier..self.chain.count() {
-            lost.extend(self.chain.receipt(number)?.lost);
+    /// Reports the losses and the error of a partition that the run leaves.
+    pub(super) fn close(&self, error: Option<String>, report: &mut RunReport) {
+        let (partition, losses) = (self.partition(), self.chain.losses(self.earlier));
+        for receipt in losses.iter().flatten() {
+            for lost in receipt.lost.iter().map(|it| LostRange::new(partition, it)) {
+                if receipt.number < self.earlier {
+                    log::error!("{lost}, as an unfinished run has recorded");
+                }
+                report.lost.push(lost);
+            }
+            report.reminders.push(self.chain.reminder(receipt));
         }
-        Ok(lost)
+        let error = error.or(losses.err().map(|it| it.to_string()));
+        report
+            .errors
+            .extend(error.map(|text| format!("{partition}: {text}")));
     }
 }
 

@@ -4,6 +4,7 @@
 //! and the only fence: it fails if another worker was first. Then any worker gives the files their final names.
 //! A rename consumes its source, so it cannot bring back a file that the user has moved away.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +16,9 @@ use crate::cli::commands::archive::sealed::{RESTORE, read_sealed, seal};
 
 /// The folder within an archive that has everything except the visible files.
 pub(super) const STATE: &str = "_kzc";
+
+/// Ends the name of an empty staged file, which stays until a run has ended with the losses of its receipt.
+const UNREPORTED: &str = ".unreported";
 
 /// The receipts of a partition that this worker has found. An outdated view only loses the next commit.
 #[derive(Clone, Debug)]
@@ -72,17 +76,17 @@ impl<D: Disk> Chain<D> {
             self.publish(last)?;
         }
         for name in self.disk.list(&self.staging())? {
-            let number = name.split('-').next().and_then(|it| it.parse().ok());
+            let number = number_of(&name);
             // A file without a receipt of its number can belong to a slow worker, even if it is old.
             let Some(number) = number.filter(|it| *it <= last.number) else {
                 continue;
             };
             let winner = self.receipt(number)?;
-            if name.starts_with(&winner.stem()) {
+            if !name.starts_with(&winner.stem()) {
+                self.disk.remove(&self.staging().join(name))?;
+            } else if !name.ends_with(UNREPORTED) {
                 // A power loss has brought its draft back.
                 self.publish(&winner)?;
-            } else {
-                self.disk.remove(&self.staging().join(name))?;
             }
         }
         Ok(())
@@ -108,9 +112,28 @@ impl<D: Disk> Chain<D> {
     /// Deletes what was staged for a receipt that was never linked. The next commit deletes what remains.
     pub(super) fn discard(&self, receipt: &Receipt) {
         let files = receipt.files.iter().map(|it| self.staged(it));
-        for path in files.chain([self.draft(receipt)]) {
+        for path in files.chain([self.draft(receipt), self.reminder(receipt)]) {
             let _ = self.disk.remove(&path);
         }
+    }
+
+    /// Returns the receipts with losses from the number `first` on, and earlier ones that have a reminder.
+    pub(super) fn losses(&self, first: u64) -> io::Result<Vec<Receipt>> {
+        let names = self.disk.list(&self.staging())?;
+        let reminders = names.iter().filter(|it| it.ends_with(UNREPORTED));
+        let earlier = reminders
+            .filter_map(|it| number_of(it))
+            .filter(|it| *it < first);
+        let mut receipts = Vec::new();
+        for number in BTreeSet::from_iter(earlier.chain(first..self.count())) {
+            receipts.extend(Some(self.receipt(number)?).filter(|it| !it.lost.is_empty()));
+        }
+        Ok(receipts)
+    }
+
+    /// Returns the file to remove once the losses of `receipt` are reported.
+    pub(super) fn reminder(&self, receipt: &Receipt) -> PathBuf {
+        self.staging().join(receipt.stem() + UNREPORTED)
     }
 
     /// Whether another worker has committed the next receipt.
@@ -182,6 +205,9 @@ impl<D: Disk> Chain<D> {
         }
         self.disk.create_folder(&self.staging())?;
         self.disk.store(&self.draft(receipt), &seal(receipt)?)?;
+        if !receipt.lost.is_empty() {
+            self.disk.store(&self.reminder(receipt), &[])?;
+        }
         match receipt.number {
             0 => self.sync_up_to_root(&self.staging()),
             _ => self.disk.sync_folder(&self.staging()),
@@ -243,4 +269,9 @@ impl<D: Disk> Chain<D> {
 pub(super) fn without_receipt(path: &Path) -> io::Error {
     let text = format!("the receipt of {} is missing; {RESTORE}", path.display());
     io::Error::other(text)
+}
+
+/// Returns the number of the receipt for which a file was staged.
+fn number_of(staged: &str) -> Option<u64> {
+    staged.split('-').next()?.parse().ok()
 }

@@ -48,7 +48,10 @@ pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(
             verify(&root, &arguments.topic, &MessageProgress::new(true, None)).map_err(failure)?;
         return report.finish(arguments.json, arguments.allow_moved);
     }
-    run(&root, arguments, ending)?.finish(arguments.json)
+    let report = run(&root, arguments, ending)?;
+    let result = report.finish(arguments.json);
+    report.acknowledge();
+    result
 }
 
 fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<RunReport, ExitError> {

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::{fmt, io};
 
 use indicatif::HumanBytes;
 use kafka_zk_consumer::TopicPartition;
 use serde::Serialize;
 
+use crate::cli::commands::archive::disk::Disk;
+use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::stray_files::StrayFiles;
 use crate::cli::exit_error::ExitError;
@@ -41,6 +44,9 @@ pub(super) struct RunReport {
     pub(super) partitions: usize,
     pub(super) lost: Vec<LostRange>,
     pub(super) errors: Vec<String>,
+    /// The files that make the next run repeat the losses.
+    #[serde(skip)]
+    pub(super) reminders: Vec<PathBuf>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -98,6 +104,14 @@ impl RunReport {
             return printed;
         }
         Err(ExitError::Runtime(lines.join("\n")))
+    }
+
+    /// Records what the next run need not repeat. This must be the last step, because a kill can follow.
+    pub(super) fn acknowledge(&self) {
+        let removed = self.reminders.iter().map(|it| LocalDisk.remove(it));
+        for error in removed.filter_map(Result::err) {
+            log::warn!("the next run repeats this report: {error}");
+        }
     }
 }
 

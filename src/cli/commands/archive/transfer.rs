@@ -16,7 +16,7 @@ use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::log_mark::{LastMessage, LogMark};
 use crate::cli::commands::archive::receipt::Receipt;
-use crate::cli::commands::archive::report::Totals;
+use crate::cli::commands::archive::report::{LostRange, Totals};
 use crate::cli::commands::archive::source::Fetching;
 use crate::cli::commands::archive::stage::{FileRules, Stage, UNDATED};
 use crate::cli::commands::consume::record::Record;
@@ -211,6 +211,9 @@ impl<'a> Transfer<'a> {
     fn report_commit(&self) {
         let receipt = &self.stage.receipt;
         self.context.totals.lock().add(receipt);
+        for range in &receipt.lost {
+            log::error!("{}", LostRange::new(&self.chain.partition, range));
+        }
         let topic = &receipt.topic;
         if self.stage.has_undated() && self.context.undated.lock().insert(topic.clone()) {
             log::warn!(

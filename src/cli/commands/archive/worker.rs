@@ -9,7 +9,7 @@ use kafka_zk_consumer::{IncompleteReason, Message, MessageStream, StreamError, T
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::backlog::{Backlog, Setback};
-use crate::cli::commands::archive::report::{LostRange, RunReport};
+use crate::cli::commands::archive::report::RunReport;
 use crate::cli::commands::archive::source::{Fetching, LogRanges, Source};
 use crate::cli::commands::archive::starts::Starts;
 use crate::cli::commands::archive::transfer::{BATCH, Leg, Transfer, TransferContext, incomplete};
@@ -50,9 +50,9 @@ impl Worker<'_> {
                     Err(
                         Setback::Changed(text) | Setback::TimedOut(text) | Setback::Failed(text),
                     ) => {
-                        close(&backlog, Some(text), &mut report);
+                        backlog.close(Some(text), &mut report);
                     }
-                    Ok(()) => close(&backlog, None, &mut report),
+                    Ok(()) => backlog.close(None, &mut report),
                 }
             }
             match self.await_available(&mut waiting) {
@@ -61,7 +61,7 @@ impl Worker<'_> {
             }
         }
         if !waiting.is_empty() {
-            waiting.iter().for_each(|it| close(it, None, &mut report));
+            waiting.iter().for_each(|it| it.close(None, &mut report));
             let text = "stopped before the end: interrupted by a signal; the next run continues";
             report.errors.insert(0, text.to_owned());
         }
@@ -282,17 +282,4 @@ fn setback_of(error: &StreamError) -> Option<(TopicPartition, Setback)> {
 fn fail_all(backlogs: impl IntoIterator<Item = Backlog>, setback: &Setback) -> Vec<Outcome> {
     let outcomes = backlogs.into_iter().map(|it| (it, Err(setback.clone())));
     outcomes.collect()
-}
-
-/// Reports the losses and the error of a partition that the run leaves.
-fn close(backlog: &Backlog, error: Option<String>, report: &mut RunReport) {
-    let (partition, lost) = (backlog.partition(), backlog.lost());
-    let ranges = lost.iter().flatten();
-    report
-        .lost
-        .extend(ranges.map(|it| LostRange::new(partition, it)));
-    let error = error.or(lost.err().map(|it| it.to_string()));
-    report
-        .errors
-        .extend(error.map(|text| format!("{partition}: {text}")));
 }

@@ -87,6 +87,24 @@ fn a_worker_succeeds_after_a_suspension_beyond_its_timer() {
     assert_eq!(archive.offsets(0), [0, 1, 2]);
 }
 
+#[test]
+fn the_next_run_repeats_the_loss_of_a_killed_one() {
+    let archive = Archive::new(V0_8_2, 2, 0);
+    archive.succeed(&[]);
+    (0..2).for_each(|it| archive.add(it, 0..3));
+    archive.cluster.set_log_start(TOPIC, 1, 2).unwrap();
+    let (lock, loss) = (
+        lock_partition_0(&archive),
+        "lost: offsets 0 to 1 of orders/1",
+    );
+    let mut killed = start_until_it_waits(&archive);
+    killed.wait_for_error(loss);
+    drop((killed, lock));
+    let (status, _, stderr) = archive.run(&[]);
+    assert!(status == 1 && stderr.contains(loss), "{stderr}");
+    assert_eq!(archive.succeed(&[]), 0);
+}
+
 fn lock_partition_0(archive: &Archive) -> File {
     let folder = archive.root.join("_kzc/orders/0");
     fs::create_dir_all(&folder).unwrap();

@@ -121,18 +121,13 @@ impl<'a> Ledger<'a> {
         Err(format!("{} has lines of two logs", log.name()))
     }
 
-    /// A lost offset has expired, has no line, and stays on the list. A worker has reported it, unless it could not.
+    /// A lost offset has expired, has no line, and stays on the list. A worker has reported it.
     fn check_losses(&self) -> Verdict {
         let workers = &self.round.workers;
         let reported = BTreeSet::from_iter(workers.iter().flat_map(|it| lost_in(&it.summary)));
-        let mut since = 0;
         let mut known = BTreeSet::new();
         for (tick, report) in &self.round.folder.reports {
             let lost = lost_in(report);
-            let mut job = workers
-                .iter()
-                .filter(|it| (since..*tick).contains(&it.started));
-            let was_cut_short = job.any(|it| it.is_signalled && it.summary.is_null());
             for position in lost.symmetric_difference(&known) {
                 let mut logs = self.logs(position);
                 let fault = if known.contains(position) {
@@ -141,14 +136,14 @@ impl<'a> Ledger<'a> {
                     "has not expired"
                 } else if self.lines.contains_key(position) {
                     "is in a file"
-                } else if !reported.contains(position) && !was_cut_short {
+                } else if !reported.contains(position) {
                     "was not reported"
                 } else {
                     continue;
                 };
                 return Err(format!("the lost offset {position:?} {fault}"));
             }
-            (since, known) = (*tick, lost);
+            known = lost;
         }
         Ok(())
     }
@@ -182,11 +177,11 @@ impl<'a> Ledger<'a> {
         Err(format!("{fault}: {}", worker.status))
     }
 
-    /// A reported loss is recorded, and no earlier job has recorded it.
+    /// A reported loss is recorded, and no earlier worker has ended with it.
     fn check_report(&self, worker: &Worker) -> Verdict {
-        let mut reports = self.round.folder.reports.iter();
-        let earlier = reports.rfind(|it| it.0 < worker.started);
-        let old = earlier.map(|it| lost_in(&it.1)).unwrap_or_default();
+        let workers = self.round.workers.iter();
+        let earlier = workers.filter(|it| it.ended < worker.started && it.status.code() == Some(1));
+        let old = BTreeSet::from_iter(earlier.flat_map(|it| lost_in(&it.summary)));
         let is_wrong = |it: &Position| old.contains(it) || !self.lost.contains(it);
         match lost_in(&worker.summary).into_iter().find(is_wrong) {
             Some(position) => Err(format!(

@@ -198,6 +198,12 @@ impl Disk for FaultyDisk {
             if world.shortcut == Some(Shortcut::SweepByAge) && path.ends_with("tmp") {
                 remove_all(world, paths.extract_if(.., |it| !self.is_own(it)));
             }
+            if world.shortcut == Some(Shortcut::NoReminder) {
+                remove_all(
+                    world,
+                    paths.extract_if(.., |it| it.extension().is_some_and(|it| it == "unreported")),
+                );
+            }
             // An outdated view, as on NFS.
             paths.retain(|_| world.fault_rate.is_none() || world.below(8) > 0);
             let name = |it: &PathBuf| it.file_name().unwrap().to_str().unwrap().to_owned();

@@ -6,6 +6,7 @@
 //! 1. A visible file is complete, and never changes. No message is in two files, also counting the moved ones.
 //! 2. After a run has succeeded, each message up to its goal is in such a file, also after a power loss.
 //! 3. A run without faults succeeds, and leaves no staged file that could still be committed or deleted.
+//! 4. Each loss in a receipt is reported by a run that reaches its end.
 //!
 //! - `memory`: the file system, and what a power loss leaves of it
 //! - `faulty_disk`: the operations of one worker, with their faults

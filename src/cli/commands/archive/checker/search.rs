@@ -10,8 +10,9 @@ use shuttle::scheduler::RandomScheduler;
 
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::checker::faulty_disk::FaultyDisk;
-use crate::cli::commands::archive::checker::world::{ROOT, Shortcut, World, has_message};
+use crate::cli::commands::archive::checker::world::{ROOT, Shortcut, World, has_message, is_lost};
 use crate::cli::commands::archive::compression::FileCompression;
+use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::stage::{FileRules, Stage};
@@ -40,6 +41,7 @@ fn catches_each_shortcut_and_each_missing_sync() {
         Shortcut::TrustTheLink,
         Shortcut::SweepByAge,
         Shortcut::NoRollForward,
+        Shortcut::NoReminder,
         Shortcut::NoFileSync(".part"),
         Shortcut::NoFileSync(".draft"),
         Shortcut::NoFolderSync("tmp"),
@@ -87,7 +89,7 @@ fn history(seed: u64, shortcut: Option<Shortcut>) -> Option<String> {
     world.lock().broken.take()
 }
 
-/// Checks rule 3, and that its result survives a power loss.
+/// Checks rules 3 and 4, and that the result survives a power loss.
 fn recover(world: &Arc<Mutex<World>>, seed: u64) {
     let mut state = world.lock();
     if state.below(2) == 0 {
@@ -103,6 +105,9 @@ fn recover(world: &Arc<Mutex<World>>, seed: u64) {
         world.fail(format!(
             "the last run returns {result:?}, and leaves {staged:?}"
         ));
+    }
+    if let Some(offset) = (0..world.end).find(|it| is_lost(*it) && !world.reported.contains(it)) {
+        world.fail(format!("no run has reported the loss of offset {offset}"));
     }
     world.lose_power();
 }
@@ -127,6 +132,7 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
     };
     let mut chain = Chain::new(disk.clone(), Path::new(ROOT), TopicPartition::new("t", 0));
     chain.refresh(0)?;
+    let earlier = chain.count();
     loop {
         chain.finish()?;
         match chain.last().map_or(0, |it| it.end) {
@@ -134,12 +140,18 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
             _ => break,
         }
     }
+    let losses = chain.losses(earlier)?;
     if disk.is_alive() {
         let mut world = world.lock();
         world.proven = world.proven.max(goal);
+        world
+            .reported
+            .extend(losses.iter().flat_map(|it| it.lost.clone()).flatten());
         world.check();
     }
-    Ok(())
+    losses
+        .iter()
+        .try_for_each(|it| disk.remove(&chain.reminder(it)))
 }
 
 fn commit_some(
@@ -150,11 +162,15 @@ fn commit_some(
 ) -> io::Result<()> {
     let mut stage = Stage::new(chain, rules, start, LogMark::default());
     let mut fill = || {
-        for record in (start..goal).filter(|it| has_message(*it)).map(record) {
+        for record in (start..goal).map(record) {
             if !stage.has_room() {
                 return Ok(record.offset);
             }
-            stage.append(chain, &record)?;
+            if is_lost(record.offset) {
+                stage.lose_until(record.offset + 1);
+            } else if has_message(record.offset) {
+                stage.append(chain, &record)?;
+            }
         }
         Ok(goal)
     };

@@ -19,6 +19,8 @@ pub(super) enum Shortcut {
     SweepByAge,
     /// A worker publishes only its own files.
     NoRollForward,
+    /// A worker reports only the losses since its start.
+    NoReminder,
     /// Files whose names end like this are not synced.
     NoFileSync(&'static str),
     /// Folders whose paths end like this are not synced.
@@ -38,6 +40,8 @@ pub(super) struct World {
     pub(super) end: i64,
     /// The highest goal of a run that has succeeded.
     pub(super) proven: i64,
+    /// The lost offsets that runs have reported at their end.
+    pub(super) reported: BTreeSet<i64>,
     pub(super) story: Vec<String>,
     pub(super) broken: Option<String>,
     /// The contents of all files that were ever visible.
@@ -46,9 +50,14 @@ pub(super) struct World {
     random: u64,
 }
 
-/// Whether the log has a message at `offset`. The others are compacted.
+/// Whether the log has a message at `offset`. The others are compacted or lost.
 pub(super) fn has_message(offset: i64) -> bool {
     offset % 5 != 3
+}
+
+/// Whether the message at `offset` expires before any run can read it.
+pub(super) fn is_lost(offset: i64) -> bool {
+    offset % 10 == 3
 }
 
 impl World {
@@ -61,6 +70,7 @@ impl World {
             full_for: 0,
             end: 0,
             proven: 0,
+            reported: BTreeSet::new(),
             story: Vec::new(),
             broken: None,
             seen: BTreeMap::new(),
