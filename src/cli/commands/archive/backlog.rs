@@ -32,7 +32,7 @@ pub(super) struct Backlog {
 pub(super) enum Setback {
     /// Another worker has the lock, or has committed first.
     OtherWorker,
-    /// The log has changed since it was requested. The text is the error if that does not end.
+    /// The log or the stage has changed unexpectedly. The text is the error if that does not end.
     Changed(String),
     /// A server has not responded in time, or this process was suspended.
     TimedOut(String),

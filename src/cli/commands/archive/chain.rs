@@ -117,6 +117,33 @@ impl<D: Disk> Chain<D> {
         }
     }
 
+    /// Returns the names of the staged files that have messages.
+    pub(super) fn parts(&self) -> io::Result<Vec<String>> {
+        let mut names = self.disk.list(&self.staging())?;
+        names.retain(|it| it.ends_with(".part"));
+        Ok(names)
+    }
+
+    /// Deletes the staged files of workers that have not begun their commit. Needs no free block.
+    ///
+    /// Such a worker may be alive. An empty file takes the name of its draft first, so that its commit fails.
+    pub(super) fn evict(&self) -> io::Result<()> {
+        let mut fenced = BTreeSet::new();
+        for name in &self.parts()? {
+            let Some((number, (stem, _))) = number_of(name).zip(name.rsplit_once('-')) else {
+                continue;
+            };
+            if fenced.contains(stem)
+                || (!self.disk.exists(&self.path(number))?
+                    && self.disk.create(&self.draft_of(stem)).is_ok())
+            {
+                fenced.insert(stem.to_owned());
+                self.disk.remove(&self.staging().join(name))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the receipts with losses from the number `first` on, and earlier ones that have a reminder.
     pub(super) fn losses(&self, first: u64) -> io::Result<Vec<Receipt>> {
         let names = self.disk.list(&self.staging())?;
@@ -261,7 +288,11 @@ impl<D: Disk> Chain<D> {
     }
 
     fn draft(&self, receipt: &Receipt) -> PathBuf {
-        self.staging().join(format!("{}.draft", receipt.stem()))
+        self.draft_of(&receipt.stem())
+    }
+
+    fn draft_of(&self, stem: &str) -> PathBuf {
+        self.staging().join(format!("{stem}.draft"))
     }
 }
 

@@ -14,6 +14,7 @@ use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::chain::without_receipt;
 use crate::cli::commands::archive::first_run::first_run;
 use crate::cli::commands::archive::folder::{list_files, prepare_folder};
+use crate::cli::commands::archive::leftovers::free_leftovers;
 use crate::cli::commands::archive::print::print;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::report::{RunReport, failure};
@@ -82,6 +83,7 @@ fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<Run
     if new.as_ref().is_none_or(|it| it.topics.is_empty()) {
         warn_of_unused_start(arguments);
     }
+    free_leftovers(root);
     let names = Vec::from_iter(source.topics.keys().map(String::as_str));
     prepare_folder(root, &names).map_err(failure)?;
     while let Some(run) = new {

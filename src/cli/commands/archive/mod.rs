@@ -21,6 +21,7 @@
 //! - `arguments`, `command`: the command line, and the checks before anything is written
 //! - `first_run`: finds where new topics start
 //! - `folder`: checks and lists the whole folder
+//! - `leftovers`: frees the staged files of killed runs
 //! - `source`: the requests to the cluster
 //! - `worker`: decides what each partition needs, until all are done
 //! - `backlog`, `advisory_lock`: a partition that is not done, and its lock
@@ -41,6 +42,7 @@ mod compression;
 mod disk;
 mod first_run;
 mod folder;
+mod leftovers;
 mod local_disk;
 mod log_mark;
 mod print;

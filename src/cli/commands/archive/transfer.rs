@@ -1,7 +1,7 @@
 //! Moves the messages of one partition into receipts.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -228,7 +228,13 @@ impl<'a> Transfer<'a> {
         if self.chain.is_overtaken() {
             return Setback::OtherWorker;
         }
-        error.into()
+        match error.kind() {
+            // A starting worker has not seen our lock, and has evicted the files.
+            ErrorKind::AlreadyExists | ErrorKind::StaleNetworkFileHandle => {
+                Setback::Changed(error.to_string())
+            }
+            _ => error.into(),
+        }
     }
 }
 

@@ -105,6 +105,22 @@ fn the_next_run_repeats_the_loss_of_a_killed_one() {
     assert_eq!(archive.succeed(&[]), 0);
 }
 
+#[test]
+fn staged_files_of_killed_runs_are_freed_or_named() {
+    let archive = Archive::new(V0_8_2, 1, 3);
+    archive.succeed(&[]);
+    let staging = archive.root.join("_kzc/orders/0/tmp");
+    let paths = ["a-0.part", "a-1.part", "b-0.part", "b.draft"]
+        .map(|it| staging.join(format!("0000000001-{it}")));
+    paths.iter().for_each(|it| fs::write(it, "lines").unwrap());
+    let lock = lock_partition_0(&archive);
+    archive.refuse(&[], 0, "");
+    drop(lock);
+    let (status, _, stderr) = archive.run(&[]);
+    assert!(status == 0 && stderr.contains("b-0.part stays"), "{stderr}");
+    assert_eq!(paths.map(|it| it.exists()), [false, false, true, true]);
+}
+
 fn lock_partition_0(archive: &Archive) -> File {
     let folder = archive.root.join("_kzc/orders/0");
     fs::create_dir_all(&folder).unwrap();

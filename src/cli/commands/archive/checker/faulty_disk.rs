@@ -109,14 +109,22 @@ impl Disk for FaultyDisk {
     type File = FaultyFile;
 
     fn create(&self, path: &Path) -> io::Result<FaultyFile> {
-        self.operate("create", path, |World { memory, .. }| {
-            assert!(!memory.names.contains_key(path));
-            let (disk, path, number) = (self.clone(), path.to_owned(), memory.contents.len());
-            memory.contents.push(Contents::default());
-            memory.change(NameChange::Add(path.clone(), MemoryNode::File(number)))?;
-            self.created.borrow_mut().push(path.clone());
-            Ok(FaultyFile { disk, path, number })
-        })
+        self.operate(
+            "create",
+            path,
+            |World {
+                 memory, shortcut, ..
+             }| {
+                if memory.names.contains_key(path) && *shortcut != Some(Shortcut::NoFence) {
+                    return Err(ErrorKind::AlreadyExists.into());
+                }
+                let (disk, path, number) = (self.clone(), path.to_owned(), memory.contents.len());
+                memory.contents.push(Contents::default());
+                memory.change(NameChange::Add(path.clone(), MemoryNode::File(number)))?;
+                self.created.borrow_mut().push(path.clone());
+                Ok(FaultyFile { disk, path, number })
+            },
+        )
     }
 
     fn read_at(&self, file: &FaultyFile, position: u64, bytes: &mut [u8]) -> io::Result<()> {

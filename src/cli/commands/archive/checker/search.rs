@@ -42,6 +42,7 @@ fn catches_each_shortcut_and_each_missing_sync() {
         Shortcut::SweepByAge,
         Shortcut::NoRollForward,
         Shortcut::NoReminder,
+        Shortcut::NoFence,
         Shortcut::NoFileSync(".part"),
         Shortcut::NoFileSync(".draft"),
         Shortcut::NoFolderSync("tmp"),
@@ -133,6 +134,10 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
     let mut chain = Chain::new(disk.clone(), Path::new(ROOT), TopicPartition::new("t", 0));
     chain.refresh(0)?;
     let earlier = chain.count();
+    // The lock usually prevents this while another worker is alive.
+    if world.lock().below(4) == 0 {
+        chain.evict()?;
+    }
     loop {
         chain.finish()?;
         match chain.last().map_or(0, |it| it.end) {

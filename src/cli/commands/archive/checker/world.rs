@@ -21,6 +21,8 @@ pub(super) enum Shortcut {
     NoRollForward,
     /// A worker reports only the losses since its start.
     NoReminder,
+    /// A worker commits although its files were evicted.
+    NoFence,
     /// Files whose names end like this are not synced.
     NoFileSync(&'static str),
     /// Folders whose paths end like this are not synced.
