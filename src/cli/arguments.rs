@@ -30,7 +30,11 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     pub(crate) fn is_quiet(&self) -> bool {
-        matches!(&self.command, Command::Consume(arguments) if arguments.quiet)
+        match &self.command {
+            Command::Consume(arguments) => arguments.quiet,
+            Command::Archive(arguments) => arguments.quiet,
+            _ => false,
+        }
     }
 }
 

@@ -6,11 +6,13 @@
 //! - `text_table`: reads a table as editors and spreadsheets save it
 //! - `table_header`, `table_line`: the columns of such a table, and the kinds of its lines
 //! - `result_file`: replaces a file with the results of a run, in one step
+//! - `summary_file`: the file of `--summary-json`
 
 pub(crate) mod class_properties;
 pub(crate) mod offsets_file;
 pub(crate) mod ranges_file;
 pub(crate) mod result_file;
+pub(crate) mod summary_file;
 mod table_header;
 mod table_line;
 mod text_table;

@@ -104,7 +104,7 @@ pub(crate) struct ClusterOptions {
     bootstrap_server: Option<String>,
     /// Java properties file of a consumer
     #[arg(long, alias = "command-config", value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
     /// Consumer property; overrides the file, and may be repeated
     #[arg(long = "property", value_name = "KEY=VALUE", value_parser = property)]
     properties: Vec<(String, String)>,

@@ -22,7 +22,7 @@ on one folder at the same time, and each can be killed at any moment.
 Status 0 proves that every message that existed at the start is stored.";
 
 /// The options that only a run has. `--verify` must not be mistaken for a run with a check.
-const OF_A_RUN: [&str; 13] = [
+const OF_A_RUN: [&str; 14] = [
     "whitelist",
     "blacklist",
     "zookeeper",
@@ -36,6 +36,7 @@ const OF_A_RUN: [&str; 13] = [
     "from_time",
     "from_group",
     "values",
+    "summary_json",
 ];
 
 #[derive(Args, Debug)]
@@ -117,4 +118,16 @@ pub(crate) struct ArchiveArguments {
     /// Print the summary as a JSON object
     #[arg(long)]
     pub(super) json: bool,
+
+    /// Write the counts, positions and warnings of the run as JSON
+    ///
+    /// The file is also written after a failure, with its reasons. Its status is null until the run ends.
+    #[arg(long, value_name = "FILE")]
+    pub(super) summary_json: Option<PathBuf>,
+
+    /// Print no summary and no warnings unless the run fails
+    ///
+    /// The results of --json and --print still go to standard output.
+    #[arg(short, long)]
+    pub(crate) quiet: bool,
 }

@@ -11,13 +11,15 @@ use crate::cli::commands::archive::advisory_lock::{
 };
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
-use crate::cli::commands::archive::report::{LostRange, RunReport};
+use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
 
 #[derive(Debug)]
 pub(super) struct Backlog {
     pub(super) chain: Chain<LocalDisk>,
-    /// The end of the log when the run started.
-    pub(super) goal: i64,
+    /// The log when the run has first found it. Its end is the goal.
+    first_log: Option<LogExtent>,
+    /// The position before the first receipt.
+    pub(super) start: Option<i64>,
     /// The number of receipts when the run started.
     earlier: u64,
     /// The last sign of the worker that has the lock, and when it appeared.
@@ -25,6 +27,15 @@ pub(super) struct Backlog {
     ignores_lock: bool,
     /// A number of receipts, and the failed attempts since there are that many.
     attempts: (u64, u32),
+}
+
+/// The offsets that a log has.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LogExtent {
+    pub(super) start: i64,
+    /// With `read_committed`, the first open transaction.
+    pub(super) end: i64,
+    pub(super) high_watermark: i64,
 }
 
 /// Why an attempt has not finished a partition.
@@ -46,7 +57,8 @@ impl Backlog {
     pub(super) fn open(root: &Path, partition: TopicPartition) -> io::Result<Self> {
         let mut backlog = Self {
             chain: Chain::new(LocalDisk, root, partition),
-            goal: 0,
+            first_log: None,
+            start: None,
             earlier: 0,
             sign: None,
             ignores_lock: false,
@@ -63,6 +75,29 @@ impl Backlog {
 
     pub(super) fn partition(&self) -> &TopicPartition {
         &self.chain.partition
+    }
+
+    /// Returns the offset at which the archive continues.
+    pub(super) fn position(&self) -> Option<i64> {
+        self.chain.last().map(|it| it.end).or(self.start)
+    }
+
+    pub(super) fn goal(&self) -> i64 {
+        self.first_log.map_or(0, |it| it.end)
+    }
+
+    /// Records a response of the leader. The first one sets the goal.
+    pub(super) fn on_log(&mut self, log: LogExtent) {
+        if self.first_log.is_none() && log.end < log.high_watermark {
+            log::warn!(
+                "{} is archived up to offset {} instead of {}, because a transaction is open; \
+                 the next run continues there",
+                self.partition(),
+                log.end,
+                log.high_watermark
+            );
+        }
+        self.first_log.get_or_insert(log);
     }
 
     /// Returns `None` if another worker has the lock.
@@ -96,7 +131,7 @@ impl Backlog {
         self.attempts.1 < most
     }
 
-    /// Reports the losses and the error of a partition that the run leaves.
+    /// Reports the position, the losses and the error of a partition that the run leaves.
     pub(super) fn close(&self, error: Option<String>, report: &mut RunReport) {
         let (partition, losses) = (self.partition(), self.chain.losses(self.earlier));
         for receipt in losses.iter().flatten() {
@@ -108,6 +143,16 @@ impl Backlog {
             }
             report.reminders.push(self.chain.reminder(receipt));
         }
+        let position = ArchivePosition {
+            position: self.position(),
+            stable_end: self.first_log.map(|it| it.end),
+            log_end: self.first_log.map(|it| it.high_watermark),
+            last_timestamp: self
+                .chain
+                .last()
+                .and_then(|it| it.log.last_message?.timestamp),
+        };
+        report.positions.insert(partition.clone(), position);
         let error = error.or(losses.err().map(|it| it.to_string()));
         report
             .errors

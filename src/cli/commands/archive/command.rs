@@ -26,9 +26,10 @@ use crate::cli::commands::archive::verify::verify;
 use crate::cli::commands::archive::worker::Worker;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::files::summary_file::with_summary;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
-use crate::cli::standard_output;
+use crate::cli::{held_lines, standard_output};
 
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;
@@ -45,17 +46,34 @@ pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(
         return print(&root, &arguments.topic, arguments.allow_moved, output).map_err(failure);
     }
     if arguments.verify {
-        let report =
-            verify(&root, &arguments.topic, &MessageProgress::new(true, None)).map_err(failure)?;
-        return report.finish(arguments.json, arguments.allow_moved);
+        let report = verify(
+            &root,
+            &arguments.topic,
+            &MessageProgress::new(!arguments.quiet, None),
+        )
+        .map_err(failure)?;
+        return report.finish(arguments);
     }
-    let report = run(&root, arguments, ending)?;
-    let result = report.finish(arguments.json);
+    let other = [("--config", arguments.cluster.config.as_deref())];
+    let (path, mut report) = (arguments.summary_json.as_deref(), RunReport::default());
+    let result = with_summary(path, &other, &mut report, |report| {
+        run(&root, arguments, ending, report)?;
+        report.finish(arguments)
+    });
+    if result.is_err() {
+        // The losses must be printed before they count as reported.
+        held_lines::release();
+    }
     report.acknowledge();
     result
 }
 
-fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<RunReport, ExitError> {
+fn run(
+    root: &Path,
+    arguments: &ArchiveArguments,
+    ending: &Ending,
+    report: &mut RunReport,
+) -> Result<(), ExitError> {
     let settings = arguments.cluster.settings()?;
     let config = &settings.config;
     let (topics, filter) = selection(arguments).map_err(|it| ExitError::usage(&it))?;
@@ -66,7 +84,7 @@ fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<Run
     let mut starts = Starts::read(root).map_err(failure)?;
     check_options(&backlogs, &starts, rules.lines)?;
     // After the receipts, because another worker can have archived newer messages.
-    let logs = source.first_logs()?;
+    let logs = source.logs(backlogs.iter().map(Backlog::partition))?;
     check_files(root, &backlogs, &logs).map_err(failure)?;
 
     let new_topics = |starts: &Starts| {
@@ -93,7 +111,10 @@ fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<Run
     }
 
     for backlog in &mut backlogs {
-        backlog.goal = logs.get(backlog.partition()).map_or(0, |it| it.end);
+        let (topic, number) = (backlog.partition().topic(), backlog.partition().partition());
+        backlog.start = starts
+            .of(topic)
+            .map(|it| *it.offsets.get(&number).unwrap_or(&0));
     }
     ending.defer_signals();
     let worker = Worker {
@@ -103,13 +124,14 @@ fn run(root: &Path, arguments: &ArchiveArguments, ending: &Ending) -> Result<Run
             rules,
             on_bad_message: config.on_bad_message(),
             ending,
-            progress: &MessageProgress::new(true, None),
+            progress: &MessageProgress::new(!arguments.quiet, None),
             totals: &Mutex::default(),
             undated: Mutex::default(),
         },
         threads: threads(arguments),
     };
-    Ok(worker.run(backlogs, &logs))
+    worker.run(backlogs, &logs, report);
+    Ok(())
 }
 
 fn open_backlogs(root: &Path, source: &Source<'_>) -> io::Result<Vec<Backlog>> {
@@ -189,7 +211,7 @@ fn check_options(
 
 /// Fails if a partition has visible files and no receipt, because the run would archive their messages again.
 fn check_files(root: &Path, backlogs: &[Backlog], logs: &LogRanges) -> io::Result<()> {
-    let has_messages = |it: &Backlog| logs.get(it.partition()).is_some_and(|it| !it.is_empty());
+    let has_messages = |it: &Backlog| logs.get(it.partition()).is_some_and(|it| it.start < it.end);
     let mut by_topic = BTreeMap::<_, BTreeMap<_, _>>::new();
     for backlog in backlogs
         .iter()

@@ -22,7 +22,7 @@ pub(super) struct LogMark {
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(super) struct LastMessage {
     pub(super) offset: i64,
-    timestamp: Option<i64>,
+    pub(super) timestamp: Option<i64>,
     /// The CRC-32 of key and value, each after its length.
     checksum: u32,
 }

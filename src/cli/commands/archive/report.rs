@@ -1,21 +1,25 @@
 //! The summaries of a run and of `--verify`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::{fmt, io};
 
 use indicatif::HumanBytes;
 use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::json_object::JsonObject;
 use serde::Serialize;
+use serde_json::json;
 
+use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::stray_files::StrayFiles;
 use crate::cli::exit_error::ExitError;
+use crate::cli::files::summary_file::JsonSummary;
 use crate::cli::printable::printable;
-use crate::cli::standard_output;
+use crate::cli::{standard_output, warnings};
 
 /// Maximum number of errors, and of losses, that a run prints on standard error.
 const LISTED: usize = 20;
@@ -26,6 +30,9 @@ pub(super) struct Totals {
     files: u64,
     bytes: u64,
     pub(super) receipts: u64,
+    /// Only a run counts these, because no receipt has them.
+    #[serde(skip)]
+    pub(super) base64_values: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -34,6 +41,15 @@ pub(super) struct LostRange {
     partition: i32,
     start: i64,
     end: i64,
+}
+
+/// The progress of a partition. Each value is `None` if it is unknown.
+#[derive(Debug)]
+pub(super) struct ArchivePosition {
+    pub(super) position: Option<i64>,
+    pub(super) stable_end: Option<i64>,
+    pub(super) log_end: Option<i64>,
+    pub(super) last_timestamp: Option<i64>,
 }
 
 /// The result of a run. The totals cover the commits of this worker, and the losses those of all workers.
@@ -47,6 +63,11 @@ pub(super) struct RunReport {
     /// The files that make the next run repeat the losses.
     #[serde(skip)]
     pub(super) reminders: Vec<PathBuf>,
+    #[serde(skip)]
+    pub(super) positions: BTreeMap<TopicPartition, ArchivePosition>,
+    /// `None` if the run has failed before it could read.
+    #[serde(skip)]
+    pub(super) ended_by: Option<&'static str>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -88,10 +109,11 @@ impl LostRange {
 
 impl RunReport {
     /// Prints the summary, and fails after a loss or an error.
-    pub(super) fn finish(&self, as_json: bool) -> Result<(), ExitError> {
+    pub(super) fn finish(&self, arguments: &ArchiveArguments) -> Result<(), ExitError> {
         let partitions = counted(self.partitions as u64, "partition");
         let text = format!("archived {} from {partitions}", self.totals);
-        let printed = print(self, as_json, vec![text]);
+        let is_success = self.errors.is_empty() && self.lost.is_empty();
+        let printed = print(self, arguments, is_success, vec![text]);
         let mut lines = first_of(&self.errors);
         lines.extend(first_of(&self.lost));
         if !self.lost.is_empty() {
@@ -115,9 +137,43 @@ impl RunReport {
     }
 }
 
+impl JsonSummary for RunReport {
+    fn text(&self, result: Option<&Result<(), ExitError>>) -> String {
+        let failure = result.and_then(|it| it.as_ref().err());
+        let partitions = self.positions.iter().map(|(of, it)| {
+            JsonObject::new()
+                .with("topic", of.topic())
+                .with("partition", of.partition())
+                .with("position", it.position)
+                .with("stable_end", it.stable_end)
+                .with("log_end", it.log_end)
+                .with("last_timestamp", it.last_timestamp)
+        });
+        let warnings = warnings::recorded();
+        let summary = JsonObject::new()
+            .with(
+                "status",
+                result.map(|_| failure.map_or(0, ExitError::status)),
+            )
+            .with("ended_by", result.map(|_| self.ended_by.unwrap_or("error")))
+            .with("error", failure.map(ExitError::text))
+            .with("messages", self.totals.messages)
+            .with("base64_values", self.totals.base64_values)
+            .with("files", self.totals.files)
+            .with("bytes", self.totals.bytes)
+            .with_objects("partitions", partitions)
+            .with("lost", json!(self.lost))
+            .with("errors", self.errors.clone())
+            .with("warnings", warnings.texts)
+            .with("warnings_omitted", warnings.omitted);
+        format!("{summary}\n")
+    }
+}
+
 impl VerifyReport {
     /// Prints the findings and the summary, and fails if the archive is not whole.
-    pub(super) fn finish(&self, as_json: bool, allows_moved: bool) -> Result<(), ExitError> {
+    pub(super) fn finish(&self, arguments: &ArchiveArguments) -> Result<(), ExitError> {
+        let allows_moved = arguments.allow_moved;
         let mut lines = Vec::from_iter(self.lost.iter().map(LostRange::to_string));
         let mut list = |label: &str, names: &mut dyn Iterator<Item = &String>| {
             lines.extend(names.map(|name| format!("{label}: {name}")));
@@ -149,7 +205,7 @@ impl VerifyReport {
             _ => String::new(),
         };
         lines.push(format!("{verb} {}{except}", self.totals));
-        print(self, as_json, lines)?;
+        print(self, arguments, problems == 0, lines)?;
         let cure = if missing > self.staged.len() {
             "; --allow-moved accepts missing files"
         } else {
@@ -195,10 +251,17 @@ pub(super) fn error_text(error: io::Error) -> String {
     }
 }
 
-fn print(report: &impl Serialize, as_json: bool, mut lines: Vec<String>) -> Result<(), ExitError> {
-    if as_json {
+fn print(
+    report: &impl Serialize,
+    arguments: &ArchiveArguments,
+    is_success: bool,
+    mut lines: Vec<String>,
+) -> Result<(), ExitError> {
+    if arguments.json {
         let text = serde_json::to_string(report);
         lines = vec![text.map_err(|error| ExitError::runtime("writing the summary", &error))?];
+    } else if arguments.quiet && is_success {
+        return Ok(());
     } else {
         lines.iter_mut().for_each(|it| *it = printable(it));
     }

@@ -9,13 +9,13 @@ use kafka_zk_consumer::{
     TopicDescription, TopicPartition, Topics,
 };
 
-use crate::cli::commands::archive::backlog::Setback;
+use crate::cli::commands::archive::backlog::{LogExtent, Setback};
 use crate::cli::commands::archive::log_mark::{LogMark, replaced};
 use crate::cli::ending::Ending;
 use crate::cli::settings::Settings;
 
-/// The offsets that each log has. A partition without a leader is absent.
-pub(super) type LogRanges = BTreeMap<TopicPartition, Range<i64>>;
+/// A partition without a leader is absent.
+pub(super) type LogRanges = BTreeMap<TopicPartition, LogExtent>;
 
 /// The cluster, and the topics that it had when the run started.
 pub(super) struct Source<'a> {
@@ -66,31 +66,39 @@ impl<'a> Source<'a> {
         {
             found = request(&led);
         }
-        found
+        Ok(self.extents(found?))
     }
 
-    /// As [`logs`](Self::logs), and warns of each end that an open transaction lowers.
-    pub(super) fn first_logs(&self) -> Result<LogRanges, Error> {
-        let mut whole = BTreeMap::new();
-        let partitions = || self.topics.values().flat_map(|it| &it.partitions);
+    /// Adds the ends that open transactions hide. They are only reported, so a failed request is no error.
+    fn extents(
+        &self,
+        mut logs: BTreeMap<TopicPartition, Range<i64>>,
+    ) -> BTreeMap<TopicPartition, LogExtent> {
+        let mut hidden = BTreeMap::new();
         if self.config.isolation_level() == IsolationLevel::ReadCommitted {
-            // These ends only cause a warning, and the next request reports a lasting failure.
-            let ends = self.offsets(&partitions().cloned().collect(), OffsetTime::Latest);
-            whole = ends.unwrap_or_default();
+            let ends = self.offsets(&logs.keys().cloned().collect(), OffsetTime::Latest);
+            hidden = ends.unwrap_or_default();
+            hidden.retain(|of, end| logs.get(of).is_some_and(|it| it.end < *end));
         }
-        let logs = self.logs(partitions())?;
-        for (partition, log) in &logs {
-            if let Some(&end) = whole.get(partition)
-                && log.end < end
-            {
-                log::warn!(
-                    "{partition} is archived up to offset {} instead of {end}, because a transaction is open; \
-                     the next run continues there",
-                    log.end
-                );
+        if !hidden.is_empty() {
+            // A log can also have grown between the two requests.
+            match self.connector.log_ranges(hidden.keys().cloned()) {
+                Ok(later) => logs.extend(later),
+                Err(_) => hidden.clear(),
             }
         }
-        Ok(logs)
+        let extents = logs.into_iter().map(|(of, Range { start, end })| {
+            let high_watermark = hidden.get(&of).map_or(end, |it| end.max(*it));
+            (
+                of,
+                LogExtent {
+                    start,
+                    end,
+                    high_watermark,
+                },
+            )
+        });
+        extents.collect()
     }
 
     pub(super) fn offsets(

@@ -42,6 +42,8 @@ pub(super) struct Stage<D: Disk> {
     files: Vec<(Option<i64>, StagedFile<D>)>,
     spill: Spill<D>,
     is_full: bool,
+    /// The lines of the closed files that have bytes in `value_base64`.
+    pub(super) base64_values: u64,
 }
 
 impl<D: Disk> Stage<D> {
@@ -68,6 +70,7 @@ impl<D: Disk> Stage<D> {
             receipt,
             files: Vec::new(),
             is_full: false,
+            base64_values: 0,
         }
     }
 
@@ -129,12 +132,14 @@ impl<D: Disk> Stage<D> {
 
     fn close_files(&mut self, chain: &Chain<D>) -> io::Result<()> {
         for ((_, file), entry) in self.files.drain(..).zip(&mut self.receipt.files) {
+            self.base64_values += file.buffer.base64_values;
             file.close(&chain.disk, entry)?;
         }
         for day in self.spill.days() {
             let mut file = self.open(chain, day)?;
             self.spill.drain(&chain.disk, day, &mut file)?;
             if let Some(entry) = self.receipt.files.last_mut() {
+                self.base64_values += file.buffer.base64_values;
                 file.close(&chain.disk, entry)?;
             }
         }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::cli::commands::archive::compression::{FileCompression, FileEncoder};
 use crate::cli::commands::archive::disk::{Disk, failed};
 use crate::cli::commands::archive::receipt::ReceiptFile;
-use crate::cli::commands::consume::json_lines::ValueForm;
+use crate::cli::commands::consume::json_lines::{ValueForm, ends_with_base64};
 use crate::cli::commands::consume::record::Record;
 
 /// Bytes of lines that are compressed at once.
@@ -23,6 +23,7 @@ pub(super) struct StagedFile<D: Disk> {
 pub(super) struct StagedLines {
     pub(super) lines: Vec<u8>,
     count: u64,
+    pub(super) base64_values: u64,
     /// The bytes of all lines.
     pub(super) bytes: u64,
 }
@@ -75,6 +76,7 @@ impl StagedLines {
         values.append(record, &mut self.lines);
         let length = (self.lines.len() - before) as u64;
         self.count += 1;
+        self.base64_values += u64::from(ends_with_base64(&self.lines));
         self.bytes += length;
         length
     }

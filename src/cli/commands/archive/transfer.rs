@@ -210,7 +210,10 @@ impl<'a> Transfer<'a> {
 
     fn report_commit(&self) {
         let receipt = &self.stage.receipt;
-        self.context.totals.lock().add(receipt);
+        let mut totals = self.context.totals.lock();
+        totals.add(receipt);
+        totals.base64_values += self.stage.base64_values;
+        drop(totals);
         for range in &receipt.lost {
             log::error!("{}", LostRange::new(&self.chain.partition, range));
         }

@@ -35,11 +35,8 @@ pub(super) struct Worker<'a> {
 
 impl Worker<'_> {
     /// Archives each partition up to its goal. `logs` were requested after the receipts were read.
-    pub(super) fn run(&self, backlogs: Vec<Backlog>, logs: &LogRanges) -> RunReport {
-        let mut report = RunReport {
-            partitions: backlogs.len(),
-            ..RunReport::default()
-        };
+    pub(super) fn run(&self, backlogs: Vec<Backlog>, logs: &LogRanges, report: &mut RunReport) {
+        report.partitions = backlogs.len();
         let (mut outcomes, mut waiting) = (self.round(backlogs, logs), Vec::new());
         loop {
             for (mut backlog, result) in outcomes {
@@ -50,9 +47,9 @@ impl Worker<'_> {
                     Err(
                         Setback::Changed(text) | Setback::TimedOut(text) | Setback::Failed(text),
                     ) => {
-                        backlog.close(Some(text), &mut report);
+                        backlog.close(Some(text), report);
                     }
-                    Ok(()) => backlog.close(None, &mut report),
+                    Ok(()) => backlog.close(None, report),
                 }
             }
             match self.await_available(&mut waiting) {
@@ -60,13 +57,13 @@ impl Worker<'_> {
                 None => break,
             }
         }
+        report.ended_by = Some(if waiting.is_empty() { "end" } else { "signal" });
         if !waiting.is_empty() {
-            waiting.iter().for_each(|it| it.close(None, &mut report));
+            waiting.iter().for_each(|it| it.close(None, report));
             let text = "stopped before the end: interrupted by a signal; the next run continues";
             report.errors.insert(0, text.to_owned());
         }
         report.totals = *self.context.totals.lock();
-        report
     }
 
     /// Takes the partitions whose locks are free. Returns `None` if none is left, and after a signal.
@@ -106,10 +103,10 @@ impl Worker<'_> {
     /// Tries each of the sorted `backlogs` once.
     fn round(&self, backlogs: Vec<Backlog>, logs: &LogRanges) -> Vec<Outcome> {
         let (mut outcomes, mut current, mut behind) = (Vec::new(), Vec::new(), Vec::new());
-        for backlog in backlogs {
-            match self.plan(&backlog, logs) {
+        for mut backlog in backlogs {
+            match self.plan(&mut backlog, logs) {
                 Err(setback) => outcomes.push((backlog, Err(setback))),
-                Ok(leg) if leg.start < backlog.goal => behind.push((backlog, leg)),
+                Ok(leg) if leg.start < backlog.goal() => behind.push((backlog, leg)),
                 Ok(leg) if leg.range.is_empty() => {
                     outcomes.push((backlog, leg.log.require_proof().map_err(Setback::Failed)))
                 }
@@ -137,8 +134,11 @@ impl Worker<'_> {
     }
 
     /// Completes the last receipt, and finds the offsets to fetch.
-    fn plan(&self, backlog: &Backlog, logs: &LogRanges) -> Result<Leg, Setback> {
+    fn plan(&self, backlog: &mut Backlog, logs: &LogRanges) -> Result<Leg, Setback> {
         backlog.chain.finish()?;
+        if let Some(log) = logs.get(backlog.partition()) {
+            backlog.on_log(*log);
+        }
         let (name, number) = (backlog.partition().topic(), backlog.partition().partition());
         let first = self
             .starts
@@ -157,13 +157,13 @@ impl Worker<'_> {
                  otherwise it was truncated or replaced, so archive it to a new folder",
                 log.end
             )));
-        } else if log.end < backlog.goal {
+        } else if log.end < backlog.goal() {
             let text = "the log has lost its last messages during the run; the next run continues";
             return Err(Setback::Changed(text.to_owned()));
         }
         let from = mark.last_message.map_or(start, |it| it.offset);
         let from = from.max(log.start);
-        let range = from..from.max(start).max(backlog.goal);
+        let range = from..from.max(start).max(backlog.goal());
         Ok(Leg {
             start,
             range,

@@ -13,10 +13,11 @@ use crate::cli::commands::consume::output_file::OutputFile;
 use crate::cli::commands::consume::output_format::OutputFormat;
 use crate::cli::commands::consume::ranges_out::RangesOut;
 use crate::cli::commands::consume::selection::subscription;
-use crate::cli::commands::consume::summary::{RunSummary, SummaryFile};
+use crate::cli::commands::consume::summary::RunSummary;
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::files::summary_file::with_summary;
 use crate::cli::left_out::LeftOut;
 use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
@@ -27,13 +28,13 @@ const DISCARDED: &str = "standard output is closed or /dev/null, so the messages
 
 /// Prints messages until the run ends.
 pub(crate) fn consume(arguments: &ConsumeArguments, ending: &Ending) -> Result<(), ExitError> {
-    let file = SummaryFile::start(arguments)?;
-    let mut summary = RunSummary::default();
-    let result = run(arguments, ending, &mut summary);
-    match file {
-        Some(file) => file.finish(&summary, result),
-        None => result,
-    }
+    let other = [
+        ("--config", arguments.common.config.as_deref()),
+        ("--ranges", arguments.topics.ranges.as_deref()),
+        ("--ranges-out", arguments.ranges_out.as_deref()),
+    ];
+    let (path, mut summary) = (arguments.summary_json.as_deref(), RunSummary::default());
+    with_summary(path, &other, &mut summary, |it| run(arguments, ending, it))
 }
 
 /// Sets `summary` unless the run fails before it connects.

@@ -54,6 +54,12 @@ impl ValueForm {
     }
 }
 
+/// Whether the last of the `lines` of a [`ValueForm`] has bytes in `value_base64`.
+pub(crate) fn ends_with_base64(lines: &[u8]) -> bool {
+    let rest = lines.strip_suffix(b"\",\"tombstone\":false}\n");
+    rest.is_some_and(|it| !it.ends_with(b"\""))
+}
+
 /// Appends a message with its line end, and omits the keys that do not apply.
 pub(super) fn append_short_line(record: &Record<'_>, line: &mut Vec<u8>) {
     append_origin(record, line);

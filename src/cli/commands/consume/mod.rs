@@ -10,7 +10,7 @@
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
 //! - `kcat_options`: names the replacements of kcat's options
 //! - `incomplete_report`: lists the partitions that a job has not finished
-//! - `summary`: the file of `--summary-json`
+//! - `summary`: the content of `--summary-json`
 
 mod checkpoint;
 mod command;

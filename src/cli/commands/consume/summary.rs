@@ -1,4 +1,4 @@
-//! The file of `--summary-json`.
+//! The content of `--summary-json`.
 
 use std::ops::Range;
 
@@ -6,9 +6,8 @@ use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::{StreamError, TopicPartition};
 
 use crate::cli::commands::consume::incomplete_report::partition;
-use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::exit_error::ExitError;
-use crate::cli::files::result_file::ResultFile;
+use crate::cli::files::summary_file::JsonSummary;
 use crate::cli::warnings;
 
 /// The results of a run. The default is that of a run that has failed before it could read.
@@ -38,42 +37,7 @@ pub(super) enum RunEnd {
     Error,
 }
 
-/// Writes the summary of a run.
-#[derive(Debug)]
-pub(super) struct SummaryFile(ResultFile);
-
-impl SummaryFile {
-    /// Replaces the summary of an earlier run, whose status a killed run would leave. `None` without the option.
-    pub(super) fn start(arguments: &ConsumeArguments) -> Result<Option<Self>, ExitError> {
-        let Some(path) = &arguments.summary_json else {
-            return Ok(None);
-        };
-        let file = ResultFile::check("--summary-json", path)?;
-        file.spare("--config", arguments.common.config.as_deref())?;
-        file.spare("--ranges", arguments.topics.ranges.as_deref())?;
-        file.spare("--ranges-out", arguments.ranges_out.as_deref())?;
-        if file.is_regular() {
-            let text = RunSummary::default().text(None);
-            file.write(&text).map_err(ExitError::Usage)?;
-        }
-        Ok(Some(Self(file)))
-    }
-
-    /// Writes the summary of a run with this result, and adds a failure to it.
-    pub(super) fn finish(
-        self,
-        summary: &RunSummary,
-        result: Result<(), ExitError>,
-    ) -> Result<(), ExitError> {
-        match self.0.write(&summary.text(Some(&result))) {
-            Ok(()) => result,
-            Err(failure) => Err(ExitError::after(result, failure)),
-        }
-    }
-}
-
-impl RunSummary {
-    /// Returns one line of JSON. `result` is `None` before the end of the run.
+impl JsonSummary for RunSummary {
     fn text(&self, result: Option<&Result<(), ExitError>>) -> String {
         let failure = result.and_then(|it| it.as_ref().err());
         let range = |(of, range): &(TopicPartition, Range<i64>)| {

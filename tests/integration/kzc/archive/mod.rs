@@ -5,5 +5,6 @@ mod changed_logs;
 mod fixture;
 mod print;
 mod runs;
+mod summary;
 mod verify;
 mod workers;

@@ -1,0 +1,64 @@
+//! `--summary-json` and `--quiet` let a scheduler monitor an archive.
+
+use std::fs;
+
+use kafka_zk_consumer::embedded::BrokerVersion::V4_4;
+use kafka_zk_consumer::protocol::NewMessage;
+use serde_json::{Value, json};
+
+use super::fixture::Archive;
+use crate::members::*;
+
+#[test]
+fn an_open_transaction_differs_from_an_idle_partition() {
+    let archive = Archive::new(V4_4, 2, 0);
+    archive.add_days(0, 2, 2);
+    let id = archive.cluster.begin_transaction().unwrap();
+    archive
+        .cluster
+        .produce_in_transaction(id, TOPIC, 0, [NewMessage::default()])
+        .unwrap();
+    for messages in [2, 0] {
+        let (summary, output) = run(&archive, &["--property", "isolation.level=read_committed"]);
+        assert_eq!((&summary["messages"], &*output), (&json!(messages), ""));
+        let keys = ["position", "stable_end", "log_end", "last_timestamp"];
+        let found = [0, 1].map(|it| keys.map(|key| &summary["partitions"][it][key]));
+        assert_eq!(
+            json!(found),
+            json!([[2, 2, 3, 86_400_000], [0, 0, 0, null]])
+        );
+        assert!(summary["warnings"].to_string().contains("transaction"));
+    }
+}
+
+#[test]
+fn counts_the_values_in_base64() {
+    for (form, count) in [("text", 1), ("json", 2), ("base64", 3)] {
+        let archive = Archive::new(V4_4, 1, 0);
+        archive.add_days(0, 1, 1);
+        archive
+            .cluster
+            .produce(TOPIC, 0, [&b"{}"[..], b"{\n}", b"\xff"])
+            .unwrap();
+        assert_eq!(run(&archive, &["--values", form]).0["base64_values"], count);
+    }
+}
+
+#[test]
+fn an_early_failure_replaces_the_summary() {
+    let archive = Archive::new(V4_4, 1, 1);
+    assert_eq!(run(&archive, &[]).0["ended_by"], "end");
+    let (summary, output) = run(&archive, &["--property", "stop.wait.ms=x"]);
+    assert_eq!(summary["ended_by"], "error");
+    assert!(output.contains(summary["error"].as_str().unwrap()));
+}
+
+/// Returns the summary, which must have the status of the run, and all output.
+fn run(archive: &Archive, more: &[&str]) -> (Value, String) {
+    let path = archive.root.with_file_name("summary.json");
+    let options = ["--quiet", "--summary-json", path.to_str().unwrap()];
+    let (status, stdout, stderr) = archive.run(&[&options, more].concat());
+    let summary: Value = fs::read_to_string(path).unwrap().parse().unwrap();
+    assert_eq!(summary["status"], status);
+    (summary, stdout + &stderr)
+}
