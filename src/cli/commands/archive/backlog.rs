@@ -82,6 +82,10 @@ impl Backlog {
         self.chain.last().map(|it| it.end).or(self.start)
     }
 
+    pub(super) fn has_reached(&self, log: Option<&LogExtent>) -> bool {
+        log.is_some_and(|it| self.position() == Some(it.end))
+    }
+
     pub(super) fn goal(&self) -> i64 {
         self.first_log.map_or(0, |it| it.end)
     }

@@ -297,7 +297,7 @@ impl<D: Disk> Chain<D> {
 }
 
 /// Returns the error for a visible file whose messages a run would archive again.
-pub(super) fn without_receipt(path: &Path) -> io::Error {
+fn without_receipt(path: &Path) -> io::Error {
     let text = format!("the receipt of {} is missing; {RESTORE}", path.display());
     io::Error::other(text)
 }

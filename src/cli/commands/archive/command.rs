@@ -1,6 +1,6 @@
 //! Checks a run of `kzc archive` before anything is written, and starts it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::num::NonZero;
 use std::path::{self, Path};
@@ -11,16 +11,17 @@ use parking_lot::Mutex;
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::backlog::Backlog;
-use crate::cli::commands::archive::chain::without_receipt;
 use crate::cli::commands::archive::first_run::first_run;
-use crate::cli::commands::archive::folder::{list_files, prepare_folder};
+use crate::cli::commands::archive::folder::prepare_folder;
 use crate::cli::commands::archive::leftovers::free_leftovers;
+use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::print::print;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::report::{RunReport, failure};
 use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::stage::FileRules;
 use crate::cli::commands::archive::starts::Starts;
+use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::commands::archive::transfer::TransferContext;
 use crate::cli::commands::archive::verify::verify;
 use crate::cli::commands::archive::worker::Worker;
@@ -209,30 +210,13 @@ fn check_options(
     Ok(())
 }
 
-/// Fails if a partition has visible files and no receipt, because the run would archive their messages again.
+/// Lists only the topics that the run can write to, because an old archive has many files.
 fn check_files(root: &Path, backlogs: &[Backlog], logs: &LogRanges) -> io::Result<()> {
-    let has_messages = |it: &Backlog| logs.get(it.partition()).is_some_and(|it| it.start < it.end);
-    let mut by_topic = BTreeMap::<_, BTreeMap<_, _>>::new();
-    for backlog in backlogs
+    let behind = backlogs
         .iter()
-        .filter(|it| it.chain.count() == 0 && has_messages(it))
-    {
-        let (topic, number) = (backlog.partition().topic(), backlog.partition().partition());
-        by_topic
-            .entry(topic)
-            .or_default()
-            .insert(number.to_string(), backlog);
-    }
-    for (topic, new) in by_topic {
-        let mut files = BTreeSet::new();
-        list_files(root, topic, &mut files)?;
-        for file in files.iter().filter(|it| it.contains(".jsonl")) {
-            let name = file.rsplit('/').next().and_then(|it| it.split_once('-'));
-            let owner = name.and_then(|(number, _)| new.get(number));
-            if owner.is_some_and(|it| !it.chain.is_overtaken()) {
-                return Err(without_receipt(&root.join(file)));
-            }
-        }
-    }
-    Ok(())
+        .filter(|it| !it.has_reached(logs.get(it.partition())));
+    let topics = BTreeSet::from_iter(behind.map(|it| it.partition().topic()));
+    topics
+        .iter()
+        .try_for_each(|it| refuse_stray_files(&LocalDisk, root, it))
 }

@@ -4,6 +4,7 @@ mod bad_input;
 mod changed_logs;
 mod fixture;
 mod print;
+mod recovery;
 mod runs;
 mod summary;
 mod verify;

@@ -7,6 +7,7 @@
 //! 2. After a run has succeeded, each message up to its goal is in such a file, also after a power loss.
 //! 3. A run without faults succeeds, and leaves no staged file that could still be committed or deleted.
 //! 4. Each loss in a receipt is reported by a run that reaches its end.
+//! 5. With `_kzc` from an older backup, a run names exactly the newer files, and continues once they are removed.
 //!
 //! - `memory`: the file system, and what a power loss leaves of it
 //! - `faulty_disk`: the operations of one worker, with their faults

@@ -16,6 +16,7 @@ use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::stage::{FileRules, Stage};
+use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::commands::consume::record::Record;
 
@@ -86,6 +87,9 @@ fn history(seed: u64, shortcut: Option<Shortcut>) -> Option<String> {
             worker.join().unwrap();
         }
         recover(&shared, seed);
+        if shortcut.is_none() && seed % 5 == 1 {
+            restore_backup(&shared, seed);
+        }
     });
     world.lock().broken.take()
 }
@@ -113,6 +117,27 @@ fn recover(world: &Arc<Mutex<World>>, seed: u64) {
     world.lose_power();
 }
 
+/// Checks rule 5.
+fn restore_backup(world: &Arc<Mutex<World>>, seed: u64) {
+    let backup = world.lock().backup();
+    let older = world.lock().visible();
+    (0..3).for_each(|_| recover(world, seed));
+    world.lock().restore(backup);
+    let refusal = run(world, String::from("run after the restore"), seed);
+    let text = format!("{refusal:?}");
+    let mut state = world.lock();
+    for path in state.visible() {
+        let is_named = text.contains(path.to_str().unwrap());
+        if is_named == older.contains(&path) {
+            state.fail(format!("{text} is wrong about {}", path.display()));
+        } else if is_named {
+            state.remove(&path);
+        }
+    }
+    drop(state);
+    recover(world, seed);
+}
+
 /// Archives up to the end of the log, which grows first. Each worker cuts elsewhere.
 fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
     let disk = FaultyDisk::new(world, name);
@@ -134,6 +159,7 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
     let mut chain = Chain::new(disk.clone(), Path::new(ROOT), TopicPartition::new("t", 0));
     chain.refresh(0)?;
     let earlier = chain.count();
+    refuse_stray_files(&disk, Path::new(ROOT), "t")?;
     // The lock usually prevents this while another worker is alive.
     if world.lock().below(4) == 0 {
         chain.evict()?;

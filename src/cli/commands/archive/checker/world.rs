@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::commands::archive::checker::memory::{Memory, MemoryNode, NameChange};
 
 pub(super) const ROOT: &str = "/archive";
+pub(super) const RECEIPTS: &str = "/archive/_kzc/t";
 pub(super) const VISIBLE: &str = "/archive/t";
 
 /// A mistake in the protocol, which the file system imitates, so that the real code needs no switch.
@@ -116,6 +117,34 @@ impl World {
         self.moved.extend(visible);
     }
 
+    /// Returns the names of the topic in `_kzc`.
+    pub(super) fn backup(&self) -> BTreeMap<PathBuf, MemoryNode> {
+        let mut names = self.memory.names.clone();
+        names.retain(|it, _| it.starts_with(RECEIPTS));
+        names
+    }
+
+    pub(super) fn restore(&mut self, backup: BTreeMap<PathBuf, MemoryNode>) {
+        self.remove(Path::new(RECEIPTS));
+        for (path, node) in backup {
+            self.memory
+                .change(NameChange::Add(path.clone(), node))
+                .unwrap();
+            self.memory.settle(&path);
+        }
+    }
+
+    /// Takes a file or a folder out of the archive, so that its messages may be stored again.
+    pub(super) fn remove(&mut self, path: &Path) {
+        self.story
+            .push(format!("the user removes {}", path.display()));
+        let _ = self.memory.change(NameChange::Remove(path.into()));
+        self.memory.settle(path);
+        self.seen.retain(|it, _| !it.starts_with(path));
+        self.moved.retain(|it| !it.starts_with(path));
+        self.proven = 0;
+    }
+
     pub(super) fn fail(&mut self, rule: String) {
         self.broken
             .get_or_insert_with(|| format!("{rule}\n{}", self.story.join("\n")));
@@ -142,7 +171,7 @@ impl World {
         }
     }
 
-    fn visible(&self) -> Vec<PathBuf> {
+    pub(super) fn visible(&self) -> Vec<PathBuf> {
         let below = self.memory.names.range(PathBuf::from(VISIBLE)..);
         let files =
             below.filter(|(it, entry)| it.starts_with(VISIBLE) && **entry != MemoryNode::Folder);
