@@ -76,6 +76,16 @@ fn stored_identity_reveals_another_log() {
     }
 }
 
+#[test]
+fn a_moved_topic_of_a_stored_archive_starts_again() {
+    let (folder, cluster) = open(&BY_DAY, WITHOUT_IDS, "refund");
+    run(&BY_DAY, folder.path(), &cluster, 1);
+    for name in ["orders", "_kzc/orders"] {
+        std::fs::remove_dir_all(folder.path().join(name)).unwrap();
+    }
+    assert_eq!(run(&BY_DAY, folder.path(), &cluster, 0)["messages"], 3 * 13);
+}
+
 /// A stored folder, and the options of the runs that wrote it.
 struct Fixture {
     path: &'static str,

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
+use kafka_zk_consumer::{Error, TopicFilter};
 
 use crate::cli::commands::admin::arguments::ClusterOptions;
 use crate::cli::commands::archive::compression::FileCompression;
@@ -130,4 +131,17 @@ pub(crate) struct ArchiveArguments {
     /// The results of --json and --print still go to standard output.
     #[arg(short, long)]
     pub(crate) quiet: bool,
+}
+
+impl ArchiveArguments {
+    /// Returns the filter, and the text by which the archive recognises it.
+    pub(super) fn filter(&self) -> Result<Option<(TopicFilter, String)>, Error> {
+        let (option, filter) = match (&self.whitelist, &self.blacklist) {
+            (Some(regex), _) => ("whitelist", TopicFilter::whitelist(regex)?),
+            (None, Some(regex)) => ("blacklist", TopicFilter::blacklist(regex)?),
+            (None, None) => return Ok(None),
+        };
+        let text = format!("{option} {}", filter.regex());
+        Ok(Some((filter, text)))
+    }
 }

@@ -11,6 +11,7 @@ use crate::cli::commands::archive::advisory_lock::{
 };
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
+use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
 
 #[derive(Debug)]
@@ -157,6 +158,9 @@ impl Backlog {
                 .and_then(|it| it.log.last_message?.timestamp),
         };
         report.positions.insert(partition.clone(), position);
+        if error.as_ref().is_some_and(|it| it.ends_with(RESTART)) {
+            report.replaced.insert(partition.topic().to_owned());
+        }
         let error = error.or(losses.err().map(|it| it.to_string()));
         report
             .errors

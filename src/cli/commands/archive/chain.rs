@@ -115,6 +115,8 @@ impl<D: Disk> Chain<D> {
         for path in files.chain([self.draft(receipt), self.reminder(receipt)]) {
             let _ = self.disk.remove(&path);
         }
+        // A power loss must not bring them back: after a restart of the topic, no commit has their number for long.
+        let _ = self.disk.sync_folder(&self.staging());
     }
 
     /// Returns the names of the staged files that have messages.
@@ -232,6 +234,14 @@ impl<D: Disk> Chain<D> {
         }
         self.disk.create_folder(&self.staging())?;
         self.disk.store(&self.draft(receipt), &seal(receipt)?)?;
+        // If the folder is moved after this check, the link finds no draft.
+        if !self.is_in_place(receipt)? && !self.is_overtaken() {
+            let folder = self.folder();
+            return Err(io::Error::other(format!(
+                "{} was moved or changed during the run; run again",
+                folder.display()
+            )));
+        }
         if !receipt.lost.is_empty() {
             self.disk.store(&self.reminder(receipt), &[])?;
         }
@@ -239,6 +249,19 @@ impl<D: Disk> Chain<D> {
             0 => self.sync_up_to_root(&self.staging()),
             _ => self.disk.sync_folder(&self.staging()),
         }
+    }
+
+    /// Whether the folder still has the staged files, and the receipt before them.
+    fn is_in_place(&self, receipt: &Receipt) -> io::Result<bool> {
+        for file in &receipt.files {
+            if !self.disk.exists(&self.staged(file))? {
+                return Ok(false);
+            }
+        }
+        self.last().map_or(Ok(true), |last| {
+            let found = read_sealed::<Receipt>(&self.disk, &self.path(last.number))?;
+            Ok(found.is_some_and(|it| it.id == last.id))
+        })
     }
 
     /// The draft stays until the renames are synced, so a run with nothing to do needs no sync.

@@ -9,59 +9,52 @@ use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::source::{LogRanges, Source};
-use crate::cli::commands::archive::starts::{FirstRun, Starts, TopicStart};
+use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 
-/// Returns the starts of the topics that `starts` lacks. `None` if it has them and the filter.
+/// Returns the starts of the `new` topics.
 pub(super) fn first_run(
     arguments: &ArchiveArguments,
     filter: Option<&str>,
     options: LineOptions,
     source: &Source<'_>,
     starts: &Starts,
+    new: &BTreeSet<String>,
     logs: &LogRanges,
-) -> Result<Option<FirstRun>, ExitError> {
-    let new = source
-        .topics
-        .iter()
-        .filter(|(name, _)| starts.of(name).is_none());
+) -> Result<BTreeMap<String, TopicStart>, ExitError> {
+    let new = || source.topics.iter().filter(|(name, _)| new.contains(*name));
+    let is_known = filter.is_some_and(|it| starts.has_filter(it));
+    // The start option of a nightly command means the old log of a topic that starts again.
+    let is_chosen = |name: &str| !is_known && starts.listed(name).is_none();
+    let partitions = new()
+        .filter(|(name, _)| is_chosen(name))
+        .flat_map(|(_, it)| it.partitions.clone());
+    let chosen = chosen_offsets(arguments, source, &partitions.collect())?;
     let mut topics = BTreeMap::new();
-    let mut partitions = BTreeSet::new();
-    for (name, topic) in new {
-        let (log, offsets) = (LogMark::of(topic), BTreeMap::new());
-        topics.insert(
-            name.clone(),
-            TopicStart {
-                options,
-                log,
-                offsets,
-            },
-        );
-        partitions.extend(topic.partitions.iter().cloned());
-    }
-    let is_known = filter.map(|it| starts.has_filter(it));
-    if topics.is_empty() && is_known != Some(false) {
-        return Ok(None);
-    }
-    // The later topics of a filter were created after its first run, so each message from offset 0 on is wanted.
-    if !topics.is_empty() && is_known != Some(true) {
-        let chosen = chosen_offsets(arguments, source, &partitions)?;
-        for partition in partitions {
+    for (name, topic) in new() {
+        let mut start = TopicStart {
+            options,
+            log: LogMark::of(topic),
+            offsets: BTreeMap::new(),
+        };
+        // The later topics of a filter were created after its first run, so each message from offset 0 on is wanted.
+        let is_later = is_known && starts.listed(name).is_none();
+        for partition in topic.partitions.iter().filter(|_| !is_later) {
             let no_leader = || kafka_zk_consumer::Error::NoLeader {
                 topic_partition: partition.clone(),
             };
-            let log = logs.get(&partition).ok_or_else(no_leader)?;
+            let log = logs.get(partition).ok_or_else(no_leader)?;
             let offset = chosen
-                .get(&partition)
+                .get(partition)
                 .map_or(log.start, |it| log.end.min(*it));
-            if let Some(topic) = topics.get_mut(partition.topic()).filter(|_| offset > 0) {
-                topic.offsets.insert(partition.partition(), offset);
+            if offset > 0 {
+                start.offsets.insert(partition.partition(), offset);
             }
         }
+        topics.insert(name.clone(), start);
     }
-    let filter = filter.map(str::to_owned);
-    Ok(Some(FirstRun { filter, topics }))
+    Ok(topics)
 }
 
 fn chosen_offsets(
@@ -70,6 +63,7 @@ fn chosen_offsets(
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, ExitError> {
     match (arguments.from_time, &arguments.from_group) {
+        _ if partitions.is_empty() => Ok(BTreeMap::new()),
         (Some(time), _) if time > Timestamp::now().as_millisecond() => {
             Err(ExitError::Usage(String::from(
                 "--from-time is in the future, so the archive would omit all present messages; pass an earlier time",

@@ -5,7 +5,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
+use jiff::Timestamp;
 use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::quoting::shell_word;
 use rustix::fs::{Access, access};
 use uuid::Uuid;
 
@@ -44,6 +46,27 @@ pub(super) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
         )));
     }
     Ok(())
+}
+
+/// Returns the commands that move the folders of `topic` to an archive beside this one.
+pub(super) fn restart_advice(root: &Path, topic: &str) -> String {
+    let root = root.components().as_path().display();
+    let old = format!(
+        "{root}-until-{}",
+        Timestamp::now().strftime("%Y%m%dT%H%M%S")
+    );
+    let mut commands = vec![format!(
+        "mkdir -p {}",
+        shell_word(&format!("{old}/{STATE}"))
+    )];
+    for parent in [String::new(), format!("{STATE}/")] {
+        let (from, to) = (format!("{root}/{parent}{topic}"), format!("{old}/{parent}"));
+        if Path::new(&from).exists() {
+            commands.push(format!("mv {} {}", shell_word(&from), shell_word(&to)));
+        }
+    }
+    let commands = commands.join(" && ");
+    format!("to start topic {topic} again, stop all runs and move its folders away:\n  {commands}")
 }
 
 /// Returns the sorted names of the folders in `path`.

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 const CREATED_AGAIN: &str = "the topic was deleted and created again";
 
+/// Ends the error for a topic whose log was replaced within its cluster.
+pub(super) const RESTART: &str = "archive it to a new folder, or start the topic again";
+
 /// The identity of a log. Each part is `None` if it is unknown.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(super) struct LogMark {
@@ -44,9 +47,9 @@ impl LogMark {
         if let (Some(before), Some(now)) = (&self.cluster_id, &now.cluster_id)
             && before != now
         {
-            return Err(replaced(&format!(
-                "the archive belongs to cluster {before}, and this is cluster {now}"
-            )));
+            return Err(format!(
+                "the archive belongs to cluster {before}, and this is cluster {now}; archive it to a new folder"
+            ));
         }
         let has_ids = self.topic_id.is_some() && now.topic_id.is_some();
         if has_ids && self.topic_id != now.topic_id {
@@ -106,7 +109,7 @@ impl LastMessage {
 
 /// Returns the error for a log that the archive cannot continue.
 pub(super) fn replaced(reason: &str) -> String {
-    format!("{reason}; archive it to a new folder")
+    format!("{reason}; {RESTART}")
 }
 
 /// Whether both are known, and not equal.

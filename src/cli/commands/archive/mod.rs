@@ -18,7 +18,8 @@
 //!
 //! The command:
 //!
-//! - `arguments`, `command`: the command line, and the checks before anything is written
+//! - `arguments`, `command`: the command line, and the start of a run
+//! - `preparation`: checks each topic before anything is written, and records its start
 //! - `first_run`: finds where new topics start
 //! - `folder`: checks and lists the whole folder
 //! - `leftovers`: frees the staged files of killed runs
@@ -45,6 +46,7 @@ mod folder;
 mod leftovers;
 mod local_disk;
 mod log_mark;
+mod preparation;
 mod print;
 mod reader;
 mod receipt;

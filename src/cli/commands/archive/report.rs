@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use indicatif::HumanBytes;
@@ -13,6 +13,7 @@ use serde_json::json;
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::disk::Disk;
+use crate::cli::commands::archive::folder::restart_advice;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::stray_files::StrayFiles;
@@ -63,6 +64,12 @@ pub(super) struct RunReport {
     /// The files that make the next run repeat the losses.
     #[serde(skip)]
     pub(super) reminders: Vec<PathBuf>,
+    /// The topics that this run has begun, or begun again.
+    #[serde(skip)]
+    pub(super) new_topics: Vec<String>,
+    /// The topics that cannot continue in their folders.
+    #[serde(skip)]
+    pub(super) replaced: BTreeSet<String>,
     #[serde(skip)]
     pub(super) positions: BTreeMap<TopicPartition, ArchivePosition>,
     /// `None` if the run has failed before it could read.
@@ -109,12 +116,17 @@ impl LostRange {
 
 impl RunReport {
     /// Prints the summary, and fails after a loss or an error.
-    pub(super) fn finish(&self, arguments: &ArchiveArguments) -> Result<(), ExitError> {
+    pub(super) fn finish(
+        &self,
+        root: &Path,
+        arguments: &ArchiveArguments,
+    ) -> Result<(), ExitError> {
         let partitions = counted(self.partitions as u64, "partition");
         let text = format!("archived {} from {partitions}", self.totals);
         let is_success = self.errors.is_empty() && self.lost.is_empty();
         let printed = print(self, arguments, is_success, vec![text]);
         let mut lines = first_of(&self.errors);
+        lines.extend(self.replaced.iter().map(|it| restart_advice(root, it)));
         lines.extend(first_of(&self.lost));
         if !self.lost.is_empty() {
             lines.push(String::from(
@@ -162,6 +174,7 @@ impl JsonSummary for RunReport {
             .with("files", self.totals.files)
             .with("bytes", self.totals.bytes)
             .with_objects("partitions", partitions)
+            .with("new_topics", self.new_topics.clone())
             .with("lost", json!(self.lost))
             .with("errors", self.errors.clone())
             .with("warnings", warnings.texts)

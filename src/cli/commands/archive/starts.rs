@@ -1,12 +1,16 @@
-//! Records where the first run of each topic has started, in `_kzc/+N.start`. No topic can have such a name.
+//! Records where the first run of each topic has started, in `_kzc/T/start`.
 //!
 //! Without this, a partition without a receipt could be an added one, or one that a killed first run has not reached.
 //! The first must be read from offset 0, and the second from `--from-time`.
+//!
+//! `_kzc/+N.start` lists the topics and the filter of a first run; no topic can have such a name. A listed topic whose
+//! own file is gone was moved away, and starts again. Version 0.3.0 wrote only the lists.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -19,18 +23,27 @@ use crate::cli::commands::archive::sealed::{RESTORE, read_sealed, seal};
 
 /// The topics that one run has added to the archive. This is stored data.
 #[derive(Debug, Deserialize, Serialize)]
-pub(super) struct FirstRun {
+struct FirstRun {
     /// The option that has selected the topics, if it was a filter.
-    pub(super) filter: Option<String>,
-    pub(super) topics: BTreeMap<String, TopicStart>,
+    filter: Option<String>,
+    topics: BTreeMap<String, TopicStart>,
+    /// Whether each of the topics has got its own file before.
+    #[serde(default)]
+    has_own_files: bool,
 }
 
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct TopicStart {
     pub(super) options: LineOptions,
     pub(super) log: LogMark,
     /// The first offset of each partition that does not start at 0.
     pub(super) offsets: BTreeMap<i32, i64>,
+}
+
+impl TopicStart {
+    pub(super) fn offset(&self, partition: i32) -> Option<i64> {
+        Some(self.offsets.get(&partition).copied().unwrap_or(0))
+    }
 }
 
 /// All first runs of an archive.
@@ -50,8 +63,23 @@ impl Starts {
         Ok(starts)
     }
 
-    pub(super) fn of(&self, topic: &str) -> Option<&TopicStart> {
-        self.runs.iter().find_map(|run| run.topics.get(topic))
+    pub(super) fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    /// Reads the own file of `topic`.
+    pub(super) fn own(&self, topic: &str) -> io::Result<Option<TopicStart>> {
+        read_sealed(&LocalDisk, &self.own_path(topic))
+    }
+
+    pub(super) fn had_own(&self, topic: &str) -> bool {
+        self.runs
+            .iter()
+            .any(|it| it.has_own_files && it.topics.contains_key(topic))
+    }
+
+    pub(super) fn listed(&self, topic: &str) -> Option<&TopicStart> {
+        self.runs.iter().rev().find_map(|run| run.topics.get(topic))
     }
 
     /// Fails unless a first run has `topic`, for which receipts exist.
@@ -63,7 +91,7 @@ impl Starts {
                 path.display()
             ))
         };
-        self.of(topic).map(drop).ok_or_else(missing)
+        self.listed(topic).map(drop).ok_or_else(missing)
     }
 
     /// Whether an earlier run had this filter, so that its further topics are new in the cluster.
@@ -72,18 +100,52 @@ impl Starts {
         filters.any(|it| it == Some(filter))
     }
 
-    /// Adds `run`, or that of another worker which was first.
-    pub(super) fn add(&mut self, run: &FirstRun) -> io::Result<()> {
-        let (disk, path) = (LocalDisk, self.next_path());
-        let draft = self.folder.join(format!("+{}.draft", Uuid::new_v4()));
-        let stored = disk.store(&draft, &seal(run)?);
-        let linked = stored.and_then(|()| disk.link(&draft, &path));
-        disk.remove(&draft)?;
-        match read_sealed(&disk, &path)? {
-            Some(winner) => self.runs.push(winner),
-            None => return linked.and(Err(io::ErrorKind::NotFound.into())),
+    /// Gives `topic` its own file. Returns `start`, or that of another worker which was first.
+    pub(super) fn settle(&self, topic: &str, start: &TopicStart) -> io::Result<TopicStart> {
+        if let Some(own) = self.own(topic)? {
+            return Ok(own);
         }
-        disk.sync_folder(&self.folder)
+        let folder = self.folder.join(topic);
+        LocalDisk.create_folder(&folder)?;
+        let winner = self.commit(&self.own_path(topic), start)?;
+        LocalDisk.sync_folder(&folder).map(|()| winner)
+    }
+
+    /// Adds the filter and the settled `topics` to the lists, unless they have them.
+    pub(super) fn list(
+        &mut self,
+        filter: Option<&str>,
+        topics: &BTreeMap<String, TopicStart>,
+    ) -> io::Result<()> {
+        let mut run = FirstRun {
+            filter: filter.map(str::to_owned),
+            topics: topics.clone(),
+            has_own_files: true,
+        };
+        loop {
+            run.topics.retain(|it, _| !self.had_own(it));
+            if run.topics.is_empty() && filter.is_none_or(|it| self.has_filter(it)) {
+                return Ok(());
+            }
+            self.runs.push(self.commit(&self.next_path(), &run)?);
+        }
+    }
+
+    /// Creates a file unless it exists, and returns its content.
+    fn commit<T: Serialize + DeserializeOwned>(&self, path: &Path, value: &T) -> io::Result<T> {
+        let disk = LocalDisk;
+        let draft = self.folder.join(format!("+{}.draft", Uuid::new_v4()));
+        let stored = disk.store(&draft, &seal(value)?);
+        let linked = stored.and_then(|()| disk.link(&draft, path));
+        disk.remove(&draft)?;
+        match read_sealed(&disk, path)? {
+            Some(winner) => disk.sync_folder(&self.folder).map(|()| winner),
+            None => linked.and(Err(io::ErrorKind::NotFound.into())),
+        }
+    }
+
+    fn own_path(&self, topic: &str) -> PathBuf {
+        self.folder.join(topic).join("start")
     }
 
     fn next_path(&self) -> PathBuf {

@@ -50,8 +50,13 @@ pub(super) fn verify(
     }
     report.damaged.extend(errors);
     let starts = Starts::read(root);
-    let checked =
-        starts.and_then(|starts| with_receipts.iter().try_for_each(|it| starts.require(it)));
+    let checked = starts.and_then(|starts| {
+        with_receipts.iter().try_for_each(|it| {
+            starts
+                .own(it)?
+                .map_or_else(|| starts.require(it), |_| Ok(()))
+        })
+    });
     report
         .damaged
         .extend(checked.err().map(|it| it.to_string()));

@@ -9,9 +9,10 @@ use kafka_zk_consumer::{IncompleteReason, Message, MessageStream, StreamError, T
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::backlog::{Backlog, Setback};
+use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
 use crate::cli::commands::archive::source::{Fetching, LogRanges, Source};
-use crate::cli::commands::archive::starts::Starts;
+use crate::cli::commands::archive::starts::TopicStart;
 use crate::cli::commands::archive::transfer::{BATCH, Leg, Transfer, TransferContext, incomplete};
 use crate::cli::status_line::print_status;
 
@@ -28,7 +29,7 @@ type Outcome = (Backlog, Result<(), Setback>);
 
 pub(super) struct Worker<'a> {
     pub(super) source: &'a Source<'a>,
-    pub(super) starts: &'a Starts,
+    pub(super) starts: &'a BTreeMap<String, TopicStart>,
     pub(super) context: TransferContext<'a>,
     pub(super) threads: usize,
 }
@@ -139,14 +140,12 @@ impl Worker<'_> {
         if let Some(log) = logs.get(backlog.partition()) {
             backlog.on_log(*log);
         }
-        let (name, number) = (backlog.partition().topic(), backlog.partition().partition());
-        let first = self
-            .starts
-            .of(name)
-            .map(|it| (it.offsets.get(&number).unwrap_or(&0), &it.log));
-        let position = backlog.chain.last().map(|it| (&it.end, &it.log)).or(first);
+        let name = backlog.partition().topic();
+        let first = self.starts.get(name).map(|it| &it.log);
+        let mark = backlog.chain.last().map(|it| &it.log).or(first);
+        let position = backlog.position().zip(mark);
         let found = position.zip(self.source.topics.get(name));
-        let Some((((&start, mark), topic), log)) = found.zip(logs.get(backlog.partition())) else {
+        let Some((((start, mark), topic), log)) = found.zip(logs.get(backlog.partition())) else {
             let text = "no leader was found within stop.wait.ms; check the brokers";
             return Err(Setback::Failed(text.to_owned()));
         };
@@ -154,7 +153,7 @@ impl Worker<'_> {
         if log.end < start {
             return Err(Setback::Changed(format!(
                 "the log ends at offset {}, before the archive at {start}; if its leader has just changed, run again; \
-                 otherwise it was truncated or replaced, so archive it to a new folder",
+                 otherwise it was truncated or replaced, so {RESTART}",
                 log.end
             )));
         } else if log.end < backlog.goal() {

@@ -76,8 +76,13 @@ impl Archive {
     /// Runs without an error or a warning, and returns the number of archived messages.
     #[track_caller]
     pub(super) fn succeed(&self, more: &[&str]) -> u64 {
+        let note = format!(
+            "kzc: this run begins a new archive in {}\n",
+            self.root.display()
+        );
+        let is_new = !self.root.join("_kzc/+0.start").exists();
         let (status, stdout, stderr) = self.run(&[more, &["--json"]].concat());
-        assert_eq!((status, &*stderr), (0, ""));
+        assert_eq!((status, &*stderr), (0, if is_new { &*note } else { "" }));
         stdout.parse::<Value>().unwrap()["messages"]
             .as_u64()
             .unwrap()

@@ -2,9 +2,10 @@
 
 use std::fs;
 
-use kafka_zk_consumer::embedded::BrokerVersion::V4_4;
+use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 
 use super::fixture::Archive;
+use crate::members::*;
 use crate::support::LIMIT;
 
 #[test]
@@ -30,6 +31,38 @@ fn all_files_that_are_newer_than_a_backup_are_named() {
     assert_eq!(archive.files(), older);
     assert_eq!(archive.succeed(&["--by-day"]), 50);
     assert_eq!(archive.offsets(0), Vec::from_iter(0..52));
+}
+
+#[test]
+fn the_commands_of_the_error_start_a_topic_again() {
+    for (version, is_truncated) in [(V0_8_2, false), (V4_4, false), (V4_4, true)] {
+        let mut archive = Archive::new(version, 1, 5);
+        let (cluster, filter) = (&archive.cluster, ["--whitelist", "o.*"]);
+        archive.succeed(&filter);
+        if is_truncated {
+            cluster.truncate(TOPIC, 0, 0).unwrap();
+        } else {
+            cluster.delete_topic(TOPIC).unwrap();
+            cluster.create_topic(TOPIC, 1, 1).unwrap();
+        }
+        archive.add(0, 10..17);
+        cluster.set_log_start(TOPIC, 0, 2).unwrap();
+        let error = archive.run(&filter).2;
+        let commands = error.lines().last().unwrap();
+        shell(&archive, commands);
+        let (status, _, stderr) = archive.run(&filter);
+        assert!(
+            status == 0 && stderr.contains("orders starts again"),
+            "{stderr}"
+        );
+        assert_eq!((archive.succeed(&filter), archive.verify(&[]).0), (0, 0));
+        assert_eq!(archive.offsets(0), [2, 3, 4, 5, 6]);
+
+        archive.root = commands.split('\'').nth(1).unwrap().into();
+        archive.root.pop();
+        assert_eq!(archive.verify(&[]).0, 0);
+        assert_eq!(archive.print(TOPIC, &[]).1.lines().count(), 5);
+    }
 }
 
 /// Runs commands in the folder of the archive.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::{env, io};
+use std::{env, io, mem};
 
 use kafka_zk_consumer::{Headers, Timestamp, TimestampType, TopicPartition};
 use parking_lot::Mutex;
@@ -10,7 +10,9 @@ use shuttle::scheduler::RandomScheduler;
 
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::checker::faulty_disk::FaultyDisk;
-use crate::cli::commands::archive::checker::world::{ROOT, Shortcut, World, has_message, is_lost};
+use crate::cli::commands::archive::checker::world::{
+    RECEIPTS, ROOT, Shortcut, VISIBLE, World, has_message, is_lost,
+};
 use crate::cli::commands::archive::compression::FileCompression;
 use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::log_mark::LogMark;
@@ -90,6 +92,9 @@ fn history(seed: u64, shortcut: Option<Shortcut>) -> Option<String> {
         if shortcut.is_none() && seed % 5 == 1 {
             restore_backup(&shared, seed);
         }
+        if shortcut.is_none() && seed % 5 == 2 {
+            restart_topic(&shared, seed);
+        }
     });
     world.lock().broken.take()
 }
@@ -138,6 +143,28 @@ fn restore_backup(world: &Arc<Mutex<World>>, seed: u64) {
     recover(world, seed);
 }
 
+/// Checks rule 6.
+fn restart_topic(world: &Arc<Mutex<World>>, seed: u64) {
+    let disk = || FaultyDisk::new(world, String::from("suspended worker"));
+    let mut chain = Chain::new(disk(), Path::new(ROOT), TopicPartition::new("t", 0));
+    chain.refresh(0).unwrap();
+    let mut state = world.lock();
+    state.remove(Path::new(VISIBLE));
+    state.remove(Path::new(RECEIPTS));
+    state.reported.clear();
+    let (end, runs) = (mem::take(&mut state.end), state.below(4));
+    drop(state);
+    (0..runs).for_each(|_| recover(world, seed));
+    // The worker is on another machine than the power losses.
+    chain.disk = disk();
+    let before = chain.numbers().unwrap();
+    let _ = commit_some(&mut chain, rules(seed, 1), end, end + 2);
+    if chain.numbers().unwrap() != before {
+        world.lock().fail(String::from("the old log was continued"));
+    }
+    recover(world, seed);
+}
+
 /// Archives up to the end of the log, which grows first. Each worker cuts elsewhere.
 fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
     let disk = FaultyDisk::new(world, name);
@@ -145,17 +172,7 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
     state.end += i64::try_from(state.below(3)).unwrap();
     let (goal, max_bytes) = (state.end, 1 + state.below(600));
     drop(state);
-    let rules = FileRules {
-        lines: LineOptions {
-            by_day: seed.is_multiple_of(2),
-            values: ValueForm::Text,
-            read_committed: false,
-        },
-        compression: FileCompression::None,
-        max_bytes,
-        open_files: 1 + usize::from(seed.is_multiple_of(4)),
-        spill_bytes: 300,
-    };
+    let rules = rules(seed, max_bytes);
     let mut chain = Chain::new(disk.clone(), Path::new(ROOT), TopicPartition::new("t", 0));
     chain.refresh(0)?;
     let earlier = chain.count();
@@ -183,6 +200,20 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
     losses
         .iter()
         .try_for_each(|it| disk.remove(&chain.reminder(it)))
+}
+
+fn rules(seed: u64, max_bytes: u64) -> FileRules {
+    FileRules {
+        lines: LineOptions {
+            by_day: seed.is_multiple_of(2),
+            values: ValueForm::Text,
+            read_committed: false,
+        },
+        compression: FileCompression::None,
+        max_bytes,
+        open_files: 1 + usize::from(seed.is_multiple_of(4)),
+        spill_bytes: 300,
+    }
 }
 
 fn commit_some(

@@ -1,0 +1,196 @@
+//! Checks each topic of a run before anything is written, and records its start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IsTerminal};
+use std::path::Path;
+
+use kafka_zk_consumer::TopicPartition;
+
+use crate::cli::commands::archive::arguments::ArchiveArguments;
+use crate::cli::commands::archive::backlog::Backlog;
+use crate::cli::commands::archive::first_run::first_run;
+use crate::cli::commands::archive::folder::{chains, prepare_folder};
+use crate::cli::commands::archive::leftovers::free_leftovers;
+use crate::cli::commands::archive::local_disk::LocalDisk;
+use crate::cli::commands::archive::log_mark::RESTART;
+use crate::cli::commands::archive::receipt::LineOptions;
+use crate::cli::commands::archive::report::{RunReport, failure};
+use crate::cli::commands::archive::source::{LogRanges, Source};
+use crate::cli::commands::archive::starts::{Starts, TopicStart};
+use crate::cli::commands::archive::stray_files::refuse_stray_files;
+use crate::cli::exit_error::ExitError;
+use crate::cli::status_line::print_status;
+
+/// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
+const CHECKED_RECEIPTS: u64 = 256;
+
+/// The topics of a run, on their way through the checks.
+pub(super) struct Preparation<'a> {
+    root: &'a Path,
+    source: &'a Source<'a>,
+    pub(super) backlogs: BTreeMap<String, Vec<Backlog>>,
+    pub(super) starts: BTreeMap<String, TopicStart>,
+}
+
+impl<'a> Preparation<'a> {
+    pub(super) fn new(root: &'a Path, source: &'a Source<'a>) -> Self {
+        let backlogs = source.topics.keys().map(|it| (it.clone(), Vec::new()));
+        Self {
+            root,
+            source,
+            backlogs: backlogs.collect(),
+            starts: BTreeMap::new(),
+        }
+    }
+
+    /// Fills the fields, and returns the logs. `filter` is the text of the filter.
+    pub(super) fn run(
+        &mut self,
+        arguments: &ArchiveArguments,
+        filter: Option<&str>,
+        lines: LineOptions,
+        report: &mut RunReport,
+    ) -> Result<LogRanges, ExitError> {
+        let (root, source) = (self.root, self.source);
+        self.each_topic(Self::read_receipts)?;
+        // Both after the receipts, because another worker can have archived newer messages.
+        let mut starts = Starts::read(root).map_err(failure)?;
+        let logs = source.logs(self.backlogs.values().flatten().map(Backlog::partition))?;
+        self.each_topic(|this, topic| this.read_start(topic, &starts, &logs))?;
+        self.check_options(lines)?;
+        self.each_topic(|this, topic| this.check_files(topic, &logs))?;
+
+        let new = self
+            .backlogs
+            .keys()
+            .filter(|it| !self.starts.contains_key(*it));
+        let new = BTreeSet::from_iter(new.cloned());
+        self.starts.extend(first_run(
+            arguments, filter, lines, source, &starts, &new, &logs,
+        )?);
+        free_leftovers(root);
+        let names = Vec::from_iter(self.backlogs.keys().map(String::as_str));
+        prepare_folder(root, &names).map_err(failure)?;
+        report.new_topics = Vec::from_iter(new);
+        announce(arguments, &starts, &report.new_topics);
+        self.each_topic(|this, topic| this.settle_start(topic, &starts))?;
+        starts.list(filter, &self.starts).map_err(failure)?;
+        self.check_options(lines).map(|()| logs)
+    }
+
+    fn each_topic(
+        &mut self,
+        step: impl Fn(&mut Self, &str) -> io::Result<()>,
+    ) -> Result<(), ExitError> {
+        let topics = Vec::from_iter(self.backlogs.keys().cloned());
+        topics
+            .iter()
+            .try_for_each(|it| step(self, it))
+            .map_err(failure)
+    }
+
+    fn of(&self, topic: &str) -> impl Iterator<Item = &Backlog> {
+        self.backlogs.get(topic).into_iter().flatten()
+    }
+
+    fn read_receipts(&mut self, topic: &str) -> io::Result<()> {
+        let topics = &self.source.topics;
+        let count: usize = topics.values().map(|it| it.partitions.len()).sum();
+        let recent = CHECKED_RECEIPTS / count.max(1) as u64;
+        let open = |partition: &TopicPartition| {
+            let backlog = Backlog::open(self.root, partition.clone())?;
+            backlog.chain.check_recent(recent).map(|()| backlog)
+        };
+        let partitions = topics.get(topic).into_iter().flat_map(|it| &it.partitions);
+        let backlogs = partitions.map(open).collect::<io::Result<_>>()?;
+        self.backlogs.insert(topic.to_owned(), backlogs);
+        Ok(())
+    }
+
+    /// Finds no start if the topic is new, or its folders were moved away.
+    fn read_start(&mut self, topic: &str, starts: &Starts, logs: &LogRanges) -> io::Result<()> {
+        if self.of(topic).any(|it| it.chain.count() > 0) {
+            starts.require(topic)?;
+        }
+        let has_folders = !chains(self.root, topic)?.is_empty();
+        // Version 0.3.0 has created no folder for an idle topic, so there only its log reveals a move.
+        let is_kept = |it: &&TopicStart| {
+            has_folders || !(starts.had_own(topic) || self.is_replaced(topic, it, logs))
+        };
+        let listed = || starts.listed(topic).filter(is_kept).cloned();
+        let start = starts.own(topic)?.or_else(listed);
+        self.starts.extend(start.map(|it| (topic.to_owned(), it)));
+        Ok(())
+    }
+
+    fn is_replaced(&self, topic: &str, start: &TopicStart, logs: &LogRanges) -> bool {
+        let is_shorter = |of: &TopicPartition| {
+            logs.get(of)
+                .is_some_and(|it| Some(it.end) < start.offset(of.partition()))
+        };
+        self.source.topics.get(topic).is_some_and(|now| {
+            match start
+                .log
+                .continued_in(now)
+                .and_then(|it| it.require_proof())
+            {
+                Ok(()) => now.partitions.iter().any(is_shorter),
+                Err(text) => text.ends_with(RESTART),
+            }
+        })
+    }
+
+    fn check_options(&self, ours: LineOptions) -> Result<(), ExitError> {
+        for (topic, start) in &self.starts {
+            let of_receipts = self
+                .of(topic)
+                .filter_map(|it| Some(it.chain.last()?.options));
+            if let Some(first) = of_receipts.chain([start.options]).find(|it| *it != ours) {
+                return Err(ExitError::Usage(format!(
+                    "the archive of {topic} was begun with `{first}`, and this run has `{ours}`; \
+                     pass the same options, or use a new folder"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists the files only if the run can add some, because an old archive has many.
+    fn check_files(&self, topic: &str, logs: &LogRanges) -> io::Result<()> {
+        if self
+            .of(topic)
+            .all(|it| it.has_reached(logs.get(it.partition())))
+        {
+            return Ok(());
+        }
+        refuse_stray_files(&LocalDisk, self.root, topic)
+    }
+
+    fn settle_start(&mut self, topic: &str, starts: &Starts) -> io::Result<()> {
+        if let Some(start) = self.starts.get_mut(topic) {
+            *start = starts.settle(topic, start)?;
+            for backlog in self.backlogs.get_mut(topic).into_iter().flatten() {
+                backlog.start = start.offset(backlog.partition().partition());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reports each start, because lost receipts would otherwise repeat all messages unnoticed.
+fn announce(arguments: &ArchiveArguments, starts: &Starts, new: &[String]) {
+    if starts.is_empty() {
+        let folder = arguments.folder.display();
+        print_status(&format!("kzc: this run begins a new archive in {folder}"));
+    }
+    for topic in new.iter().filter(|it| starts.listed(it).is_some()) {
+        log::warn!(
+            "topic {topic} starts again at its oldest message, because its folders are gone"
+        );
+    }
+    // A scheduler repeats the command of the first run each night.
+    let has_start = arguments.from_time.is_some() || arguments.from_group.is_some();
+    if has_start && new.is_empty() && io::stderr().is_terminal() {
+        log::warn!("the folder already has a position, so the run ignores its start option");
+    }
+}
