@@ -158,9 +158,17 @@ impl Settings {
         Self::build(builder, &arguments.common, is_temporary)
     }
 
-    /// The group counts as temporary if none is configured.
-    pub(crate) fn for_admin(arguments: &CommonArguments) -> Result<Self, ExitError> {
+    /// The group counts as temporary if none is configured. The `defaults` apply to keys that are not set.
+    pub(crate) fn for_admin(
+        arguments: &CommonArguments,
+        defaults: &[(&str, &str)],
+    ) -> Result<Self, ExitError> {
         let (mut builder, is_temporary) = common(arguments, "kzc", true)?;
+        for &(key, value) in defaults {
+            if builder.get(key).is_none() {
+                builder = builder.set(key, value);
+            }
+        }
         if arguments.zookeeper.is_some() {
             // The file must not redirect a deletion to the brokers' group of the same name.
             builder = builder.group_coordination(GroupCoordination::ZooKeeper);

@@ -84,6 +84,16 @@ impl TopicFilter {
         &self.text
     }
 
+    /// Returns whether the filter selects `topic`, which need not exist.
+    ///
+    /// `exclude_internal` is the value of `exclude.internal.topics`.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if the expression cannot be evaluated for this name.
+    pub fn selects(&self, topic: &str, exclude_internal: bool) -> Result<bool, Error> {
+        self.allows(topic, exclude_internal).map_err(invalid_filter)
+    }
+
     pub(crate) fn pattern(&self) -> WildcardPattern {
         self.pattern
     }

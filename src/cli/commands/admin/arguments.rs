@@ -251,14 +251,19 @@ pub(crate) struct TopicsArguments {
 
 impl ClusterOptions {
     pub(crate) fn settings(&self) -> Result<Settings, ExitError> {
-        Settings::for_admin(&CommonArguments {
+        self.settings_with(&[])
+    }
+
+    pub(crate) fn settings_with(&self, defaults: &[(&str, &str)]) -> Result<Settings, ExitError> {
+        let arguments = CommonArguments {
             zookeeper: self.zookeeper.clone(),
             bootstrap_server: self.bootstrap_server.clone(),
             config: self.config.clone(),
             properties: self.properties.clone(),
             group: None,
             streams: 1,
-        })
+        };
+        Settings::for_admin(&arguments, defaults)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::report::{RunReport, failure};
 use crate::cli::commands::archive::source::Source;
 use crate::cli::commands::archive::stage::FileRules;
+use crate::cli::commands::archive::starts::Starts;
 use crate::cli::commands::archive::transfer::TransferContext;
 use crate::cli::commands::archive::verify::verify;
 use crate::cli::commands::archive::worker::Worker;
@@ -65,12 +66,20 @@ fn run(
     ending: &Ending,
     report: &mut RunReport,
 ) -> Result<(), ExitError> {
-    let settings = arguments.cluster.settings()?;
-    let config = &settings.config;
     let (filter, text) = arguments
         .filter()
         .map_err(|it| ExitError::usage(&it))?
         .unzip();
+    let level = Starts::read(root)
+        .map_err(failure)?
+        .isolation_level(|topic| match &filter {
+            Some(filter) => filter.selects(topic, false).unwrap_or(false),
+            None => arguments.topic.iter().any(|it| it == topic),
+        });
+    let settings = arguments
+        .cluster
+        .settings_with(&[("isolation.level", level)])?;
+    let config = &settings.config;
     let names = Vec::from_iter(BTreeSet::from_iter(&arguments.topic));
     let topics = filter.map_or_else(|| Topics::from(names), Topics::from);
     let source = Source::connect(&settings, &topics, ending)

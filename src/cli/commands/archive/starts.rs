@@ -82,6 +82,23 @@ impl Starts {
         self.runs.iter().rev().find_map(|run| run.topics.get(topic))
     }
 
+    /// Returns the isolation level of the selected topics, or else of all. A new archive omits aborted messages.
+    pub(super) fn isolation_level(&self, is_selected: impl Fn(&str) -> bool) -> &'static str {
+        let mut topics = BTreeMap::from_iter(self.runs.iter().flat_map(|it| &it.topics));
+        if topics.keys().any(|it| is_selected(it)) {
+            topics.retain(|it, _| is_selected(it));
+        }
+        // The run reports a damaged file. A topic that was moved away counts only if no other is left.
+        let own = |name| self.own(name).ok().flatten().map(|it| it.options);
+        let kept = topics
+            .iter()
+            .filter_map(|(name, it)| own(name).or((!self.had_own(name)).then_some(it.options)));
+        match kept.chain(topics.values().map(|it| it.options)).next() {
+            Some(options) if !options.read_committed => "read_uncommitted",
+            _ => "read_committed",
+        }
+    }
+
     /// Fails unless a first run has `topic`, for which receipts exist.
     pub(super) fn require(&self, topic: &str) -> io::Result<()> {
         let missing = || {

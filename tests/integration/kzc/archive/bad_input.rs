@@ -34,7 +34,7 @@ fn other_options_than_those_of_the_first_run() {
         for more in [
             "text",
             "json --by-day",
-            "json --property isolation.level=read_committed",
+            "json --property isolation.level=read_uncommitted",
         ] {
             let more = Vec::from_iter(["--values"].into_iter().chain(more.split(' ')));
             archive.refuse(&more, 2, "was begun with `--values json --property");

@@ -160,3 +160,22 @@ fn the_next_run_continues_at_an_open_transaction() {
     assert_eq!([archive.succeed(&more), archive.succeed(&more)], [1, 0]);
     assert_eq!(archive.offsets(0), [0, 1, 3]);
 }
+
+#[test]
+fn a_new_folder_reads_committed_and_keeps_another_level() {
+    let uncommitted = ["--property", "isolation.level=read_uncommitted"];
+    for (first, count) in [(&[][..], 0), (&uncommitted, 1)] {
+        let archive = Archive::new(V4_4, 1, 0);
+        archive.succeed(first);
+        let cluster = &archive.cluster;
+        cluster.create_topic("others", 1, 1).unwrap();
+        for topic in [TOPIC, "others"] {
+            let id = cluster.begin_transaction().unwrap();
+            cluster
+                .produce_in_transaction(id, topic, 0, [NewMessage::default()])
+                .unwrap();
+            cluster.abort_transaction(id).unwrap();
+            assert_eq!(archive.succeed(&["--topic", topic]), count);
+        }
+    }
+}

@@ -113,8 +113,6 @@ fn properties(setup: &Setup) -> impl Iterator<Item = &str> {
         "refresh.leader.backoff.ms=20",
         "zookeeper.session.timeout.ms=30000",
     ];
-    let level = setup
-        .reads_committed
-        .then_some("isolation.level=read_committed");
+    let level = (!setup.reads_committed).then_some("isolation.level=read_uncommitted");
     all.into_iter().chain(level)
 }
