@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{Error, TopicPartition};
 
 use crate::cli::commands::archive::advisory_lock::{
     AdvisoryLock, least_receipts, sign_of_progress,
@@ -26,6 +26,8 @@ pub(super) struct Backlog {
     /// The last sign of the worker that has the lock, and when it appeared.
     sign: Option<(String, Instant)>,
     ignores_lock: bool,
+    /// The first of the failed requests for the log since the last good one.
+    pub(super) unreachable_since: Option<Instant>,
     /// A number of receipts, and the failed attempts since there are that many.
     attempts: (u64, u32),
 }
@@ -48,6 +50,8 @@ pub(super) enum Setback {
     Changed(String),
     /// A server has not responded in time, or this process was suspended.
     TimedOut(String),
+    /// The request for the offsets of the log has failed, with this cause.
+    Unreachable(String),
     /// A signal, or the timeout of another partition, has ended the round.
     Postponed,
     Failed(String),
@@ -63,6 +67,7 @@ impl Backlog {
             earlier: 0,
             sign: None,
             ignores_lock: false,
+            unreachable_since: None,
             attempts: (0, 0),
         };
         backlog.refresh()?;
@@ -102,7 +107,15 @@ impl Backlog {
                 log.high_watermark
             );
         }
+        self.unreachable_since = None;
         self.first_log.get_or_insert(log);
+    }
+
+    /// Records a failed request for the log. Returns whether they have failed for less than `patience`.
+    pub(super) fn may_await_leader(&mut self, patience: Duration) -> bool {
+        let since = self.unreachable_since;
+        self.unreachable_since.get_or_insert_with(Instant::now);
+        since.is_none_or(|it| it.elapsed() < patience)
     }
 
     /// Returns `None` if another worker has the lock.
@@ -168,18 +181,28 @@ impl Backlog {
     }
 }
 
+impl Setback {
+    /// Converts the error of a request for offsets. A starting broker omits topics for a moment.
+    pub(super) fn of_lookup(error: &Error) -> Self {
+        if error.is_retriable() || matches!(error, Error::UnknownTopic { .. }) {
+            return Self::Unreachable(error.chain());
+        }
+        Self::Failed(error.chain())
+    }
+}
+
 impl From<io::Error> for Setback {
     fn from(error: io::Error) -> Self {
         Self::Failed(error.to_string())
     }
 }
 
-impl From<kafka_zk_consumer::Error> for Setback {
-    fn from(error: kafka_zk_consumer::Error) -> Self {
+impl From<Error> for Setback {
+    fn from(error: Error) -> Self {
         match error {
             // A range is no longer within its log.
-            kafka_zk_consumer::Error::InvalidArgument { reason, .. } => Self::Changed(reason),
-            kafka_zk_consumer::Error::UnknownTopic { topic, .. } => {
+            Error::InvalidArgument { reason, .. } => Self::Changed(reason),
+            Error::UnknownTopic { topic, .. } => {
                 Self::Failed(format!("topic {topic} was deleted during the run"))
             }
             error if error.is_retriable() => Self::TimedOut(error.chain()),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use kafka_zk_consumer::{GroupAdmin, OffsetTime, TopicPartition};
+use kafka_zk_consumer::{Error, GroupAdmin, OffsetTime, TopicPartition};
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::log_mark::LogMark;
@@ -30,26 +30,27 @@ pub(super) fn first_run(
     let partitions = new()
         .filter(|(name, _)| is_chosen(name))
         .flat_map(|(_, it)| it.partitions.clone());
-    let chosen = chosen_offsets(arguments, source, &partitions.collect())?;
+    let chosen = chosen_offsets(arguments, source, &partitions.collect(), logs)?;
     let mut topics = BTreeMap::new();
     for (name, topic) in new() {
         let mut start = TopicStart {
             options,
             log: LogMark::of(topic),
             offsets: BTreeMap::new(),
+            deferred: BTreeSet::new(),
+            from_time: arguments.from_time.filter(|_| is_chosen(name)),
         };
         // The later topics of a filter were created after its first run, so each message from offset 0 on is wanted.
         let is_later = is_known && starts.listed(name).is_none();
         for partition in topic.partitions.iter().filter(|_| !is_later) {
-            let no_leader = || kafka_zk_consumer::Error::NoLeader {
-                topic_partition: partition.clone(),
-            };
-            let log = logs.get(partition).ok_or_else(no_leader)?;
-            let offset = chosen
+            let log = logs.get(partition);
+            let chosen = chosen
                 .get(partition)
-                .map_or(log.start, |it| log.end.min(*it));
-            if offset > 0 {
-                start.offsets.insert(partition.partition(), offset);
+                .map(|&it| log.map_or(it, |log| log.end.min(it)));
+            match chosen.or(log.map(|it| it.start).filter(|_| start.from_time.is_none())) {
+                Some(0) => {}
+                Some(offset) => _ = start.offsets.insert(partition.partition(), offset),
+                None => _ = start.deferred.insert(partition.partition()),
             }
         }
         topics.insert(name.clone(), start);
@@ -61,6 +62,7 @@ fn chosen_offsets(
     arguments: &ArchiveArguments,
     source: &Source<'_>,
     partitions: &BTreeSet<TopicPartition>,
+    logs: &LogRanges,
 ) -> Result<BTreeMap<TopicPartition, i64>, ExitError> {
     match (arguments.from_time, &arguments.from_group) {
         _ if partitions.is_empty() => Ok(BTreeMap::new()),
@@ -70,8 +72,12 @@ fn chosen_offsets(
             )))
         }
         (Some(time), _) => {
-            let request = || source.offsets(partitions, OffsetTime::Timestamp(time));
-            Ok(source.patiently(request)?)
+            let reachable = partitions.iter().filter(|it| logs.get(it).is_some());
+            match source.offsets(&reachable.cloned().collect(), OffsetTime::Timestamp(time)) {
+                Err(error @ Error::InvalidArgument { .. }) => Err(error.into()),
+                // After a failure, the worker repeats the lookup for each partition.
+                found => Ok(found.unwrap_or_default()),
+            }
         }
         (None, Some(group)) => of_group(group, source, partitions),
         (None, None) => Ok(BTreeMap::new()),

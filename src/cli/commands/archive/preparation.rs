@@ -55,7 +55,7 @@ impl<'a> Preparation<'a> {
         self.each_topic(Self::read_receipts)?;
         // Both after the receipts, because another worker can have archived newer messages.
         let mut starts = Starts::read(root).map_err(failure)?;
-        let logs = source.logs(self.backlogs.values().flatten().map(Backlog::partition))?;
+        let logs = source.extents(self.backlogs.values().flatten().map(Backlog::partition));
         self.each_topic(|this, topic| this.read_start(topic, &starts, &logs))?;
         self.check_options(lines)?;
         self.each_topic(|this, topic| this.check_files(topic, &logs))?;

@@ -14,8 +14,23 @@ use crate::cli::commands::archive::log_mark::{LogMark, replaced};
 use crate::cli::ending::Ending;
 use crate::cli::settings::Settings;
 
-/// A partition without a leader is absent.
-pub(super) type LogRanges = BTreeMap<TopicPartition, LogExtent>;
+/// The result of a request for each log.
+pub(super) struct LogRanges(BTreeMap<TopicPartition, Result<LogExtent, Setback>>);
+
+impl LogRanges {
+    pub(super) fn get(&self, partition: &TopicPartition) -> Option<&LogExtent> {
+        self.0.get(partition)?.as_ref().ok()
+    }
+
+    pub(super) fn result(&self, partition: &TopicPartition) -> Result<LogExtent, Setback> {
+        let missing = || {
+            Err(Setback::Unreachable(String::from(
+                "its leader has not responded",
+            )))
+        };
+        self.0.get(partition).cloned().unwrap_or_else(missing)
+    }
+}
 
 /// The cluster, and the topics that it had when the run started.
 pub(super) struct Source<'a> {
@@ -51,29 +66,27 @@ impl<'a> Source<'a> {
         Ok(source)
     }
 
-    /// Requests the start and the end of each log. Waits up to `stop.wait.ms` for leaders.
-    pub(super) fn logs<'p>(
+    /// Requests the offsets of each log once.
+    pub(super) fn extents<'p>(
         &self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
-    ) -> Result<LogRanges, Error> {
-        let mut led = BTreeSet::from_iter(partitions.cloned());
-        let request = |led: &BTreeSet<_>| self.connector.log_ranges(led.iter().cloned());
-        let mut found = self.patiently(|| request(&led));
-        // The other partitions can expire while one has no leader.
-        while let Err(Error::NoLeader { topic_partition }) = &found
-            && !self.ending.is_due()
-            && led.remove(topic_partition)
-        {
-            found = request(&led);
+    ) -> LogRanges {
+        let partitions = Vec::from_iter(partitions.cloned());
+        let (found, failed) = match self.connector.log_range_results(partitions.clone()) {
+            Ok(results) => (results.found, results.failed),
+            Err(error) => (BTreeMap::new(), vec![(partitions, error)]),
+        };
+        let mut logs = self.with_high_watermarks(found);
+        for (partitions, error) in failed {
+            let setback = Setback::of_lookup(&error);
+            logs.0
+                .extend(partitions.into_iter().map(|it| (it, Err(setback.clone()))));
         }
-        Ok(self.extents(found?))
+        logs
     }
 
     /// Adds the ends that open transactions hide. They are only reported, so a failed request is no error.
-    fn extents(
-        &self,
-        mut logs: BTreeMap<TopicPartition, Range<i64>>,
-    ) -> BTreeMap<TopicPartition, LogExtent> {
+    fn with_high_watermarks(&self, mut logs: BTreeMap<TopicPartition, Range<i64>>) -> LogRanges {
         let mut hidden = BTreeMap::new();
         if self.config.isolation_level() == IsolationLevel::ReadCommitted {
             let ends = self.offsets(&logs.keys().cloned().collect(), OffsetTime::Latest);
@@ -91,14 +104,14 @@ impl<'a> Source<'a> {
             let high_watermark = hidden.get(&of).map_or(end, |it| end.max(*it));
             (
                 of,
-                LogExtent {
+                Ok(LogExtent {
                     start,
                     end,
                     high_watermark,
-                },
+                }),
             )
         });
-        extents.collect()
+        LogRanges(extents.collect())
     }
 
     pub(super) fn offsets(

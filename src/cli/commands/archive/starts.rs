@@ -6,7 +6,7 @@
 //! `_kzc/+N.start` lists the topics and the filter of a first run; no topic can have such a name. A listed topic whose
 //! own file is gone was moved away, and starts again. Version 0.3.0 wrote only the lists.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -38,11 +38,18 @@ pub(super) struct TopicStart {
     pub(super) log: LogMark,
     /// The first offset of each partition that does not start at 0.
     pub(super) offsets: BTreeMap<i32, i64>,
+    /// The partitions whose leader the first run has not reached. An empty receipt records their start later.
+    #[serde(default)]
+    pub(super) deferred: BTreeSet<i32>,
+    /// The time at which those start, instead of their oldest message.
+    pub(super) from_time: Option<i64>,
 }
 
 impl TopicStart {
+    /// Returns `None` for a deferred partition.
     pub(super) fn offset(&self, partition: i32) -> Option<i64> {
-        Some(self.offsets.get(&partition).copied().unwrap_or(0))
+        let offset = self.offsets.get(&partition).copied().unwrap_or(0);
+        (!self.deferred.contains(&partition)).then_some(offset)
     }
 }
 

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{mem, thread};
 
-use kafka_zk_consumer::{IncompleteReason, Message, MessageStream, StreamError, TopicPartition};
+use kafka_zk_consumer::{
+    IncompleteReason, Message, MessageStream, OffsetTime, StreamError, TopicPartition,
+};
 use parking_lot::Mutex;
 
-use crate::cli::commands::archive::backlog::{Backlog, Setback};
+use crate::cli::commands::archive::backlog::{Backlog, LogExtent, Setback};
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
 use crate::cli::commands::archive::source::{Fetching, LogRanges, Source};
+use crate::cli::commands::archive::stage::Stage;
 use crate::cli::commands::archive::starts::TopicStart;
 use crate::cli::commands::archive::transfer::{BATCH, Leg, Transfer, TransferContext, incomplete};
 use crate::cli::status_line::print_status;
@@ -39,14 +42,24 @@ impl Worker<'_> {
     pub(super) fn run(&self, backlogs: Vec<Backlog>, logs: &LogRanges, report: &mut RunReport) {
         report.partitions = backlogs.len();
         let (mut outcomes, mut waiting) = (self.round(backlogs, logs), Vec::new());
+        let (patience, mut has_warned) = (self.source.config.stop_wait(), false);
         loop {
             for (mut backlog, result) in outcomes {
                 match result {
                     Err(Setback::OtherWorker | Setback::Postponed) => waiting.push(backlog),
                     Err(Setback::Changed(_)) if backlog.may_retry(10) => waiting.push(backlog),
                     Err(Setback::TimedOut(_)) if backlog.may_retry(2) => waiting.push(backlog),
+                    Err(Setback::Unreachable(text)) if backlog.may_await_leader(patience) => {
+                        if !mem::replace(&mut has_warned, true) {
+                            log::warn!("retrying for stop.wait.ms: {text}");
+                        }
+                        waiting.push(backlog);
+                    }
                     Err(
-                        Setback::Changed(text) | Setback::TimedOut(text) | Setback::Failed(text),
+                        Setback::Unreachable(text)
+                        | Setback::Changed(text)
+                        | Setback::TimedOut(text)
+                        | Setback::Failed(text),
                     ) => {
                         backlog.close(Some(text), report);
                     }
@@ -71,7 +84,11 @@ impl Worker<'_> {
     fn await_available(&self, waiting: &mut Vec<Backlog>) -> Option<Vec<Backlog>> {
         let mut began = Some(Instant::now());
         let patience = self.source.config.stop_wait();
-        while !waiting.is_empty() && self.context.ending.pause(PAUSE) {
+        let mut pause = PAUSE;
+        if waiting.iter().all(|it| it.unreachable_since.is_some()) {
+            pause = pause.max(self.source.config.refresh_leader_backoff());
+        }
+        while !waiting.is_empty() && self.context.ending.pause(pause) {
             let available = Vec::from_iter(waiting.extract_if(.., |it| it.is_available(patience)));
             if !available.is_empty() {
                 return Some(available);
@@ -94,10 +111,10 @@ impl Worker<'_> {
         }
         refreshed.sort_by(|one, other| one.partition().cmp(other.partition()));
         // After the receipts, because another worker can have archived newer messages.
-        match self.source.logs(refreshed.iter().map(Backlog::partition)) {
-            Ok(logs) => outcomes.extend(self.round(refreshed, &logs)),
-            Err(error) => outcomes.extend(fail_all(refreshed, &Setback::Failed(error.chain()))),
-        }
+        let logs = self
+            .source
+            .extents(refreshed.iter().map(Backlog::partition));
+        outcomes.extend(self.round(refreshed, &logs));
         outcomes
     }
 
@@ -137,19 +154,17 @@ impl Worker<'_> {
     /// Completes the last receipt, and finds the offsets to fetch.
     fn plan(&self, backlog: &mut Backlog, logs: &LogRanges) -> Result<Leg, Setback> {
         backlog.chain.finish()?;
-        if let Some(log) = logs.get(backlog.partition()) {
-            backlog.on_log(*log);
-        }
+        let log = logs.result(backlog.partition())?;
+        backlog.on_log(log);
         let name = backlog.partition().topic();
-        let first = self.starts.get(name).map(|it| &it.log);
-        let mark = backlog.chain.last().map(|it| &it.log).or(first);
-        let position = backlog.position().zip(mark);
-        let found = position.zip(self.source.topics.get(name));
-        let Some((((start, mark), topic), log)) = found.zip(logs.get(backlog.partition())) else {
-            let text = "no leader was found within stop.wait.ms; check the brokers";
-            return Err(Setback::Failed(text.to_owned()));
-        };
+        let found = self.starts.get(name).zip(self.source.topics.get(name));
+        let (first, topic) =
+            found.ok_or_else(|| Setback::Failed(format!("topic {name} has no start")))?;
+        let mark = backlog.chain.last().map_or(&first.log, |it| &it.log);
         let mark = mark.continued_in(topic).map_err(Setback::Failed)?;
+        let start = backlog
+            .position()
+            .map_or_else(|| self.begin(backlog, first, log), Ok)?;
         if log.end < start {
             return Err(Setback::Changed(format!(
                 "the log ends at offset {}, before the archive at {start}; if its leader has just changed, run again; \
@@ -168,6 +183,31 @@ impl Worker<'_> {
             range,
             log: mark,
         })
+    }
+
+    /// Finds the start of a deferred partition, and commits it, so that later runs notice expired messages.
+    fn begin(
+        &self,
+        backlog: &mut Backlog,
+        first: &TopicStart,
+        log: LogExtent,
+    ) -> Result<i64, Setback> {
+        let mut start = log.start;
+        if let Some(time) = first.from_time {
+            let partitions = [backlog.partition().clone()].into();
+            let found = self
+                .source
+                .offsets(&partitions, OffsetTime::Timestamp(time))?;
+            start = found
+                .into_values()
+                .next()
+                .map_or(start, |it| it.min(log.end));
+        }
+        let chain = &mut backlog.chain;
+        let has_won =
+            Stage::new(chain, self.context.rules, start, first.log.clone()).commit(chain)?;
+        chain.finish()?;
+        has_won.then_some(start).ok_or(Setback::OtherWorker)
     }
 
     /// Compares the last messages of partitions without new ones. Another log can have the same end.

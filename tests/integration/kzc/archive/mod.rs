@@ -1,6 +1,7 @@
 //! `kzc archive` on embedded clusters.
 
 mod bad_input;
+mod bad_parts;
 mod changed_logs;
 mod fixture;
 mod print;
