@@ -52,7 +52,7 @@ pub(super) enum Setback {
     TimedOut(String),
     /// The request for the offsets of the log has failed, with this cause.
     Unreachable(String),
-    /// A signal, or the timeout of another partition, has ended the round.
+    /// A signal, or the failure of another partition, has ended the round.
     Postponed,
     Failed(String),
 }

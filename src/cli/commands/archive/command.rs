@@ -5,7 +5,7 @@ use std::num::NonZero;
 use std::path::{self, Path};
 use std::thread;
 
-use kafka_zk_consumer::{ConsumerConfig, IsolationLevel, Topics};
+use kafka_zk_consumer::{ConsumerConfig, IsolationLevel};
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
@@ -23,7 +23,6 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::summary_file::with_summary;
 use crate::cli::message_progress::MessageProgress;
-use crate::cli::missing_topics::with_missing_topics;
 use crate::cli::{held_lines, standard_output};
 
 /// The open files of `--by-day`, and its memory for further days. The streams share both.
@@ -80,10 +79,8 @@ fn run(
         .cluster
         .settings_with(&[("isolation.level", level)])?;
     let config = &settings.config;
-    let names = Vec::from_iter(BTreeSet::from_iter(&arguments.topic));
-    let topics = filter.map_or_else(|| Topics::from(names), Topics::from);
-    let source = Source::connect(&settings, &topics, ending)
-        .map_err(|error| with_missing_topics(&error, &arguments.topic, config))?;
+    let names = BTreeSet::from_iter(arguments.topic.clone());
+    let source = Source::connect(&settings, filter.as_ref(), names, ending)?;
     let rules = rules(arguments, config);
     let mut prepared = Preparation::new(root, &source);
     let logs = prepared.run(arguments, text.as_deref(), rules.lines, report)?;

@@ -15,16 +15,31 @@ use crate::cli::commands::archive::chain::{Chain, STATE};
 use crate::cli::commands::archive::disk::{Disk, failed};
 use crate::cli::commands::archive::local_disk::{LocalDisk, if_found};
 
-/// Creates the folder. Fails unless it can take `topics`, and then leaves no folder that it has created.
-pub(super) fn prepare_folder(root: &Path, topics: &[&str]) -> io::Result<()> {
+/// Creates the folder, and returns the errors of the `topics` that it cannot take.
+///
+/// A new archive fails for such a topic, and then leaves no folder.
+pub(super) fn prepare_folder(
+    root: &Path,
+    topics: &[&str],
+) -> io::Result<BTreeMap<String, io::Error>> {
     let state = root.join(STATE);
     let created = Vec::from_iter(state.ancestors().take_while(|it| !it.exists()));
     let prepared = LocalDisk.create_folder(&state).and_then(|()| {
         let ignores_case = probe(&state, |from, to| fs::hard_link(from, to))?;
-        check_names(&LocalDisk.list(&state)?, topics, ignores_case)?;
-        topics.iter().try_for_each(|it| check_writable(root, it))?;
+        let mut refused = check_names(&LocalDisk.list(&state)?, topics, ignores_case);
+        refused.extend(
+            topics
+                .iter()
+                .filter_map(|&it| Some((it.to_owned(), check_writable(root, it).err()?))),
+        );
+        if !created.is_empty()
+            && let Some((_, error)) = refused.pop_first()
+        {
+            return Err(error);
+        }
         let mut parents = created.iter().filter_map(|it| it.parent());
-        parents.try_for_each(|it| LocalDisk.sync_folder(it))
+        parents.try_for_each(|it| LocalDisk.sync_folder(it))?;
+        Ok(refused)
     });
     // This fails if another worker has begun to use the folder.
     prepared.inspect_err(|_| created.iter().for_each(|it| _ = fs::remove_dir(it)))
@@ -128,7 +143,12 @@ fn probe(state: &Path, hard_link: fn(&Path, &Path) -> io::Result<()>) -> io::Res
     })
 }
 
-fn check_names(existing: &[String], topics: &[&str], ignores_case: bool) -> io::Result<()> {
+fn check_names(
+    existing: &[String],
+    topics: &[&str],
+    ignores_case: bool,
+) -> BTreeMap<String, io::Error> {
+    let mut refused = BTreeMap::new();
     let key = |name: &str| match name.to_lowercase() {
         lower if ignores_case => lower,
         _ => name.to_owned(),
@@ -145,9 +165,9 @@ fn check_names(existing: &[String], topics: &[&str], ignores_case: bool) -> io::
             _ => continue,
         };
         let text = format!("cannot archive topic {topic}: {reason}");
-        return Err(io::Error::other(text));
+        refused.insert(topic.to_owned(), io::Error::other(text));
     }
-    Ok(())
+    refused
 }
 
 /// Otherwise a run would commit files that it cannot publish.
@@ -186,7 +206,8 @@ mod tests {
     fn names_collide_only_where_their_folders_would() {
         let existing = [String::from("Orders")];
         let check = |topics: &[&str], ignores_case| {
-            check_names(&existing, topics, ignores_case).map_err(|it| it.to_string())
+            let first = check_names(&existing, topics, ignores_case).pop_first();
+            first.map_or(Ok(()), |(_, it)| Err(it.to_string()))
         };
         assert_eq!(check(&["Orders", "orders", "_KZC"], false), Ok(()));
         assert_eq!(check(&["Orders", "bills"], true), Ok(()));

@@ -4,21 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::{Error, TopicPartition};
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::backlog::Backlog;
+use crate::cli::commands::archive::chain::STATE;
 use crate::cli::commands::archive::first_run::first_run;
-use crate::cli::commands::archive::folder::{chains, prepare_folder};
+use crate::cli::commands::archive::folder::{chains, folders, prepare_folder};
 use crate::cli::commands::archive::leftovers::free_leftovers;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::receipt::LineOptions;
-use crate::cli::commands::archive::report::{RunReport, failure};
+use crate::cli::commands::archive::report::{RunReport, error_text, failure};
 use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 use crate::cli::status_line::print_status;
 
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
@@ -30,6 +32,8 @@ pub(super) struct Preparation<'a> {
     source: &'a Source<'a>,
     pub(super) backlogs: BTreeMap<String, Vec<Backlog>>,
     pub(super) starts: BTreeMap<String, TopicStart>,
+    /// The errors of the topics that the run omits.
+    failed: BTreeMap<String, String>,
 }
 
 impl<'a> Preparation<'a> {
@@ -40,6 +44,7 @@ impl<'a> Preparation<'a> {
             source,
             backlogs: backlogs.collect(),
             starts: BTreeMap::new(),
+            failed: BTreeMap::new(),
         }
     }
 
@@ -52,13 +57,17 @@ impl<'a> Preparation<'a> {
         report: &mut RunReport,
     ) -> Result<LogRanges, ExitError> {
         let (root, source) = (self.root, self.source);
-        self.each_topic(Self::read_receipts)?;
+        self.each_topic(Self::read_receipts);
         // Both after the receipts, because another worker can have archived newer messages.
         let mut starts = Starts::read(root).map_err(failure)?;
+        self.check_absent(starts.is_empty())?;
         let logs = source.extents(self.backlogs.values().flatten().map(Backlog::partition));
-        self.each_topic(|this, topic| this.read_start(topic, &starts, &logs))?;
+        self.each_topic(|this, topic| this.read_start(topic, &starts, &logs));
         self.check_options(lines)?;
-        self.each_topic(|this, topic| this.check_files(topic, &logs))?;
+        self.each_topic(|this, topic| this.check_files(topic, &logs));
+        if starts.is_empty() && self.backlogs.is_empty() {
+            return Err(self.refusal());
+        }
 
         let new = self
             .backlogs
@@ -70,23 +79,62 @@ impl<'a> Preparation<'a> {
         )?);
         free_leftovers(root);
         let names = Vec::from_iter(self.backlogs.keys().map(String::as_str));
-        prepare_folder(root, &names).map_err(failure)?;
-        report.new_topics = Vec::from_iter(new);
+        for (topic, error) in prepare_folder(root, &names).map_err(failure)? {
+            self.fail(topic, error_text(error));
+        }
+        report
+            .new_topics
+            .extend(new.into_iter().filter(|it| self.starts.contains_key(it)));
         announce(arguments, &starts, &report.new_topics);
-        self.each_topic(|this, topic| this.settle_start(topic, &starts))?;
+        self.each_topic(|this, topic| this.settle_start(topic, &starts));
         starts.list(filter, &self.starts).map_err(failure)?;
-        self.check_options(lines).map(|()| logs)
+        self.check_options(lines)?;
+        self.report_omitted(report);
+        Ok(logs)
     }
 
-    fn each_topic(
-        &mut self,
-        step: impl Fn(&mut Self, &str) -> io::Result<()>,
-    ) -> Result<(), ExitError> {
-        let topics = Vec::from_iter(self.backlogs.keys().cloned());
-        topics
-            .iter()
-            .try_for_each(|it| step(self, it))
-            .map_err(failure)
+    /// Takes a step for each topic, and omits those for which it fails.
+    fn each_topic(&mut self, step: impl Fn(&mut Self, &str) -> io::Result<()>) {
+        for topic in Vec::from_iter(self.backlogs.keys().cloned()) {
+            if let Err(error) = step(self, &topic) {
+                self.fail(topic, error_text(error));
+            }
+        }
+    }
+
+    fn fail(&mut self, topic: String, error: String) {
+        self.backlogs.remove(&topic);
+        self.starts.remove(&topic);
+        self.failed.insert(topic, error);
+    }
+
+    fn refusal(&self) -> ExitError {
+        ExitError::Runtime(Vec::from_iter(self.failed.values().cloned()).join("\n"))
+    }
+
+    /// Fails the missing and denied topics. A misspelt name must not begin a new archive.
+    fn check_absent(&mut self, is_new: bool) -> Result<(), ExitError> {
+        let is_missing = |it: &Error| matches!(it, Error::UnknownTopic { .. });
+        for (topic, error) in &self.source.absent {
+            self.fail(topic.clone(), printable(&error.chain()));
+        }
+        if is_new && self.source.absent.values().any(is_missing) {
+            return Err(self.refusal());
+        }
+        Ok(())
+    }
+
+    /// Reports the omitted topics, with the positions and losses that their receipts still show.
+    fn report_omitted(&self, report: &mut RunReport) {
+        report.errors.extend(self.failed.values().cloned());
+        report.topic_errors = report.errors.len();
+        for topic in folders(&self.root.join(STATE)).unwrap_or_default() {
+            if self.failed.contains_key(&topic) || self.source.absent.contains_key(&topic) {
+                let partitions = chains(self.root, &topic).into_iter().flatten();
+                let backlogs = partitions.flat_map(|it| Backlog::open(self.root, it.partition));
+                backlogs.for_each(|it| it.close(None, report));
+            }
+        }
     }
 
     fn of(&self, topic: &str) -> impl Iterator<Item = &Backlog> {

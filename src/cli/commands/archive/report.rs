@@ -61,6 +61,9 @@ pub(super) struct RunReport {
     pub(super) partitions: usize,
     pub(super) lost: Vec<LostRange>,
     pub(super) errors: Vec<String>,
+    /// The number of first `errors` that concern whole topics. These are all printed.
+    #[serde(skip)]
+    pub(super) topic_errors: usize,
     /// The files that make the next run repeat the losses.
     #[serde(skip)]
     pub(super) reminders: Vec<PathBuf>,
@@ -125,7 +128,8 @@ impl RunReport {
         let text = format!("archived {} from {partitions}", self.totals);
         let is_success = self.errors.is_empty() && self.lost.is_empty();
         let printed = print(self, arguments, is_success, vec![text]);
-        let mut lines = first_of(&self.errors);
+        let (of_topics, others) = self.errors.split_at(self.topic_errors);
+        let mut lines = [of_topics, &first_of(others)].concat();
         lines.extend(self.replaced.iter().map(|it| restart_advice(root, it)));
         lines.extend(first_of(&self.lost));
         if !self.lost.is_empty() {

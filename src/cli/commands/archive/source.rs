@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use kafka_zk_consumer::{
     ConsumerConfig, ConsumerConnector, Error, IsolationLevel, MessageStream, OffsetTime,
-    TopicDescription, TopicPartition, Topics,
+    TopicDescription, TopicFilter, TopicPartition, Topics,
 };
 
 use crate::cli::commands::archive::backlog::{LogExtent, Setback};
@@ -36,6 +36,8 @@ impl LogRanges {
 pub(super) struct Source<'a> {
     pub(super) config: &'a ConsumerConfig,
     pub(super) topics: BTreeMap<String, TopicDescription>,
+    /// The topics that are missing or denied, or a filter without matches.
+    pub(super) absent: BTreeMap<String, Error>,
     connector: ConsumerConnector,
     ending: &'a Ending,
 }
@@ -46,10 +48,19 @@ pub(super) struct Fetching<'a> {
     connector: ConsumerConnector,
 }
 
+/// The failure of a request for several topics.
+pub(super) struct TopicSetback {
+    /// `None` if it concerns all.
+    pub(super) topic: Option<String>,
+    pub(super) setback: Setback,
+}
+
 impl<'a> Source<'a> {
+    /// Finds the topics of `filter`, and those with these `names`.
     pub(super) fn connect(
         settings: &'a Settings,
-        topics: &Topics,
+        filter: Option<&TopicFilter>,
+        mut names: BTreeSet<String>,
         ending: &'a Ending,
     ) -> Result<Self, Error> {
         let config = &settings.config;
@@ -59,11 +70,50 @@ impl<'a> Source<'a> {
         let mut source = Self {
             config,
             topics: BTreeMap::new(),
+            absent: BTreeMap::new(),
             connector,
             ending,
         };
-        source.topics = source.patiently(|| source.connector.describe_topics(topics.clone()))?;
+        // A topic can be deleted between the listing and its description.
+        if let Some(filter) = filter {
+            let mut seen = BTreeSet::new();
+            while let Some(absent) = source
+                .describe(filter.into())?
+                .filter(|it| it != filter.regex())
+            {
+                if let Some(error) = source.absent.remove(&absent)
+                    && !seen.insert(absent)
+                {
+                    return Err(error);
+                }
+            }
+        }
+        names.retain(|it| !source.topics.contains_key(it));
+        while !names.is_empty()
+            && let Some(absent) = source.describe(Vec::from_iter(&names).into())?
+        {
+            names.remove(&absent);
+        }
+        source
+            .absent
+            .retain(|it, _| !source.topics.contains_key(it));
         Ok(source)
+    }
+
+    /// Adds all `topics`, or the first absent one, whose name it then returns.
+    fn describe(&mut self, topics: Topics) -> Result<Option<String>, Error> {
+        let error = match self.patiently(|| self.connector.describe_topics(topics.clone())) {
+            Ok(found) => {
+                self.topics.extend(found);
+                return Ok(None);
+            }
+            Err(error) => error,
+        };
+        let Some(name) = absent_topic(&error) else {
+            return Err(error);
+        };
+        self.absent.insert(name.clone(), error);
+        Ok(Some(name))
     }
 
     /// Requests the offsets of each log once.
@@ -132,7 +182,7 @@ impl<'a> Source<'a> {
         &self,
         ranges: Vec<(TopicPartition, Range<i64>)>,
         streams: usize,
-    ) -> Result<(Fetching<'_>, Vec<MessageStream>), Setback> {
+    ) -> Result<(Fetching<'_>, Vec<MessageStream>), TopicSetback> {
         let topics = BTreeSet::from_iter(ranges.iter().map(|(it, _)| it.topic().to_owned()));
         let connector =
             self.patiently(|| ConsumerConnector::connect_without_group(self.config.clone()))?;
@@ -185,7 +235,7 @@ impl Fetching<'_> {
     }
 
     /// Fails unless `topics` are still those of the run. A fetch names its topic without an id.
-    pub(super) fn confirm(&self, topics: &[String]) -> Result<(), Setback> {
+    pub(super) fn confirm(&self, topics: &[String]) -> Result<(), TopicSetback> {
         let found = self
             .source
             .patiently(|| self.connector.describe_topics(topics))?;
@@ -196,7 +246,10 @@ impl Fetching<'_> {
             });
             if !is_same {
                 let reason = format!("topic {name} or its cluster was replaced during the run");
-                return Err(Setback::Failed(replaced(&reason)));
+                return Err(TopicSetback {
+                    topic: Some(name.clone()),
+                    setback: Setback::Failed(replaced(&reason)),
+                });
             }
         }
         Ok(())
@@ -207,6 +260,22 @@ impl Drop for Fetching<'_> {
     fn drop(&mut self) {
         // Otherwise each stream that has not ended would cause a warning.
         self.connector.shutdown();
+    }
+}
+
+impl From<Error> for TopicSetback {
+    fn from(error: Error) -> Self {
+        Self {
+            topic: absent_topic(&error),
+            setback: error.into(),
+        }
+    }
+}
+
+fn absent_topic(error: &Error) -> Option<String> {
+    match error {
+        Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. } => Some(topic.clone()),
+        _ => None,
     }
 }
 

@@ -156,7 +156,9 @@ impl<'a> Transfer<'a> {
     /// Checks that the topic is still the same, which a stream does only at its end.
     fn confirm(&self) -> Result<(), Setback> {
         let topic = self.chain.partition.topic();
-        self.fetching.confirm(&[topic.to_owned()])
+        self.fetching
+            .confirm(&[topic.to_owned()])
+            .map_err(|it| it.setback)
     }
 
     fn take(&mut self, message: Message) -> Result<(), Setback> {

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::cli::commands::archive::backlog::{Backlog, LogExtent, Setback};
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
-use crate::cli::commands::archive::source::{Fetching, LogRanges, Source};
+use crate::cli::commands::archive::source::{Fetching, LogRanges, Source, TopicSetback};
 use crate::cli::commands::archive::stage::Stage;
 use crate::cli::commands::archive::starts::TopicStart;
 use crate::cli::commands::archive::transfer::{BATCH, Leg, Transfer, TransferContext, incomplete};
@@ -75,7 +75,7 @@ impl Worker<'_> {
         if !waiting.is_empty() {
             waiting.iter().for_each(|it| it.close(None, report));
             let text = "stopped before the end: interrupted by a signal; the next run continues";
-            report.errors.insert(0, text.to_owned());
+            report.errors.insert(report.topic_errors, text.to_owned());
         }
         report.totals = *self.context.totals.lock();
     }
@@ -146,8 +146,11 @@ impl Worker<'_> {
                 .any(|it| matches!(it.1, Err(Setback::TimedOut(_))));
             outcomes.extend(wave);
         }
-        let rest = behind.into_iter().map(|(backlog, _)| backlog);
-        outcomes.extend(fail_all(rest, &Setback::Postponed));
+        outcomes.extend(
+            behind
+                .into_iter()
+                .map(|(it, _)| (it, Err(Setback::Postponed))),
+        );
         outcomes
     }
 
@@ -217,7 +220,7 @@ impl Worker<'_> {
         }
         let mut setbacks = match self.differences(&mut legs) {
             Ok(setbacks) => setbacks,
-            Err(setback) => return fail_all(legs.into_iter().map(|(it, _)| it), &setback),
+            Err(setback) => return fail_topic(legs, &setback),
         };
         let outcomes = legs.into_iter().map(|(backlog, leg)| {
             let proof = leg.log.require_proof().map_err(Setback::Failed);
@@ -230,7 +233,7 @@ impl Worker<'_> {
     fn differences(
         &self,
         legs: &mut [(Backlog, Leg)],
-    ) -> Result<BTreeMap<TopicPartition, Setback>, Setback> {
+    ) -> Result<BTreeMap<TopicPartition, Setback>, TopicSetback> {
         let (fetching, mut streams) = self.source.fetch(ranges(legs), 1)?;
         let mut marks = BTreeMap::from_iter(
             legs.iter_mut()
@@ -247,7 +250,10 @@ impl Worker<'_> {
                 Ok(None) => break,
                 _ if self.context.ending.is_due() => {
                     drop(fetching);
-                    return Err(Setback::Postponed);
+                    return Err(TopicSetback {
+                        topic: None,
+                        setback: Setback::Postponed,
+                    });
                 }
                 Ok(Some(batch)) => setbacks.extend(batch.iter().filter_map(&mut difference)),
                 Err(error) => setbacks.extend(setback_of(&error)),
@@ -261,7 +267,7 @@ impl Worker<'_> {
         let count = legs.iter().filter(|(_, leg)| !leg.range.is_empty()).count();
         let (fetching, mut streams) = match self.source.fetch(ranges(&legs), count.max(1)) {
             Ok(fetched) => fetched,
-            Err(setback) => return fail_all(legs.into_iter().map(|(it, _)| it), &setback),
+            Err(setback) => return fail_topic(legs, &setback),
         };
         let (threads, mut unused) = (self.threads.min(legs.len()), streams.iter_mut());
         let tasks = Mutex::new(legs.into_iter().map(|(backlog, leg)| {
@@ -318,7 +324,11 @@ fn setback_of(error: &StreamError) -> Option<(TopicPartition, Setback)> {
     }
 }
 
-fn fail_all(backlogs: impl IntoIterator<Item = Backlog>, setback: &Setback) -> Vec<Outcome> {
-    let outcomes = backlogs.into_iter().map(|it| (it, Err(setback.clone())));
+/// Fails the partitions that `failure` concerns, and leaves the others to the next round.
+fn fail_topic(legs: Vec<(Backlog, Leg)>, failure: &TopicSetback) -> Vec<Outcome> {
+    let outcomes = legs.into_iter().map(|(backlog, _)| match &failure.topic {
+        Some(topic) if topic != backlog.partition().topic() => (backlog, Err(Setback::Postponed)),
+        _ => (backlog, Err(failure.setback.clone())),
+    });
     outcomes.collect()
 }

@@ -1,5 +1,8 @@
 //! A bad broker, topic or partition stops only itself, and the error has its cause.
 
+use std::fs;
+
+use kafka_zk_consumer::embedded::AccessRight;
 use kafka_zk_consumer::embedded::BrokerVersion::V4_4;
 
 use super::fixture::Archive;
@@ -33,4 +36,45 @@ fn a_first_run_defers_the_start_of_an_unreachable_log() {
         assert_eq!((archive.run(&[]).0, archive.verify(&[]).0), (0, 0));
         assert_eq!(archive.offsets(1), offsets);
     }
+}
+
+#[test]
+fn each_bad_topic_is_named_and_the_rest_is_stored() {
+    let names = ["damaged", "deleted", "denied", "unwritable", TOPIC];
+    let (archive, topics) = (
+        with_topics(&names[..4]),
+        names.map(|it| ["--topic", it]).concat(),
+    );
+    archive.succeed(&topics);
+    fs::write(archive.root.join("_kzc/damaged/0/0000000000.receipt"), "").unwrap();
+    archive.cluster.delete_topic("deleted").unwrap();
+    archive
+        .cluster
+        .set_denied(AccessRight::DescribeTopic, "denied", true);
+    fs::remove_dir_all(archive.root.join("unwritable")).unwrap();
+    fs::write(archive.root.join("unwritable"), "").unwrap();
+    archive.add(0, 0..3);
+    let (status, stdout, stderr) = archive.run(&topics);
+    assert!(
+        status == 1 && stdout.starts_with("archived 3 messages"),
+        "{stderr}"
+    );
+    for part in [
+        "0.receipt is damaged",
+        "no topic matches deleted",
+        "deny access to topic denied",
+        "cannot write to",
+    ] {
+        assert!(stderr.contains(part), "{stderr}");
+    }
+}
+
+/// Adds topics with one message each to an empty `orders`.
+fn with_topics(names: &[&str]) -> Archive {
+    let archive = Archive::new(V4_4, 1, 0);
+    for name in names {
+        archive.cluster.create_topic(name, 1, 1).unwrap();
+        archive.cluster.produce(name, 0, ["a"]).unwrap();
+    }
+    archive
 }

@@ -121,6 +121,27 @@ fn staged_files_of_killed_runs_are_freed_or_named() {
     assert_eq!(paths.map(|it| it.exists()), [false, false, true, true]);
 }
 
+#[test]
+fn a_replaced_topic_does_not_stop_the_rest_of_its_wave() {
+    let archive = Archive::new(V0_8_2, 2, 3);
+    let create = || {
+        archive.cluster.create_topic("others", 1, 1).unwrap();
+        archive.cluster.produce("others", 0, ["a"]).unwrap();
+    };
+    create();
+    // One lock for both topics releases them in the same round.
+    let (lock, state) = (lock_partition_0(&archive), archive.root.join("_kzc"));
+    fs::create_dir_all(state.join("others/0")).unwrap();
+    fs::hard_link(state.join("orders/0/lock"), state.join("others/0/lock")).unwrap();
+    let words = archive.words(&["--whitelist", "o.*"]);
+    let mut worker = Running::start(&Vec::from_iter(words.iter().map(|it| &**it)));
+    worker.wait_for_error("waiting for the worker");
+    archive.cluster.delete_topic("others").unwrap();
+    create();
+    drop(lock);
+    assert_eq!((worker.end(), archive.offsets(0)), (1, vec![0, 1, 2]));
+}
+
 fn lock_partition_0(archive: &Archive) -> File {
     let folder = archive.root.join("_kzc/orders/0");
     fs::create_dir_all(&folder).unwrap();
