@@ -9,6 +9,7 @@ use kafka_zk_consumer::{ConsumerConfig, IsolationLevel};
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
+use crate::cli::commands::archive::folder::expected_topics;
 use crate::cli::commands::archive::preparation::Preparation;
 use crate::cli::commands::archive::print::print;
 use crate::cli::commands::archive::receipt::LineOptions;
@@ -55,7 +56,7 @@ pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(
         // The losses must be printed before they count as reported.
         held_lines::release();
     }
-    report.acknowledge();
+    report.acknowledge(&root);
     result
 }
 
@@ -79,7 +80,13 @@ fn run(
         .cluster
         .settings_with(&[("isolation.level", level)])?;
     let config = &settings.config;
-    let names = BTreeSet::from_iter(arguments.topic.clone());
+    let mut names = BTreeSet::from_iter(arguments.topic.clone());
+    if let Some(filter) = &filter {
+        // A listing omits the topics that an ACL hides.
+        names.extend(
+            expected_topics(root, filter, config.exclude_internal_topics()).map_err(failure)?,
+        );
+    }
     let source = Source::connect(&settings, filter.as_ref(), names, ending)?;
     let rules = rules(arguments, config);
     let mut prepared = Preparation::new(root, &source);

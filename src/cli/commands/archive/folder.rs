@@ -2,18 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use jiff::Timestamp;
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::quoting::shell_word;
+use kafka_zk_consumer::{TopicFilter, TopicPartition};
 use rustix::fs::{Access, access};
 use uuid::Uuid;
 
 use crate::cli::commands::archive::chain::{Chain, STATE};
 use crate::cli::commands::archive::disk::{Disk, failed};
 use crate::cli::commands::archive::local_disk::{LocalDisk, if_found};
+use crate::cli::commands::archive::starts::START;
 
 /// Creates the folder, and returns the errors of the `topics` that it cannot take.
 ///
@@ -82,6 +83,33 @@ pub(super) fn restart_advice(root: &Path, topic: &str) -> String {
     }
     let commands = commands.join(" && ");
     format!("to start topic {topic} again, stop all runs and move its folders away:\n  {commands}")
+}
+
+/// Returns the stored topics that `filter` selects, except for those whose deletion was reported.
+pub(super) fn expected_topics(
+    root: &Path,
+    filter: &TopicFilter,
+    exclude_internal: bool,
+) -> io::Result<Vec<String>> {
+    let mut topics = folders(&root.join(STATE))?;
+    topics.retain(|it| {
+        // Other programs add folders such as `.snapshot`.
+        let is_topic = root.join(STATE).join(it).join(START).exists()
+            || chains(root, it).is_ok_and(|it| !it.is_empty());
+        let is_legal = it
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
+        is_topic
+            && is_legal
+            && filter.selects(it, exclude_internal).unwrap_or(true)
+            && !deletion_mark(root, it).exists()
+    });
+    Ok(topics)
+}
+
+/// Returns the empty file which records that a run has reported the deletion of `topic`.
+pub(super) fn deletion_mark(root: &Path, topic: &str) -> PathBuf {
+    root.join(STATE).join(topic).join("deleted")
 }
 
 /// Returns the sorted names of the folders in `path`.

@@ -9,8 +9,9 @@ use kafka_zk_consumer::{Error, TopicPartition};
 use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::chain::STATE;
+use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::first_run::first_run;
-use crate::cli::commands::archive::folder::{chains, folders, prepare_folder};
+use crate::cli::commands::archive::folder::{chains, deletion_mark, folders, prepare_folder};
 use crate::cli::commands::archive::leftovers::free_leftovers;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::log_mark::RESTART;
@@ -60,7 +61,7 @@ impl<'a> Preparation<'a> {
         self.each_topic(Self::read_receipts);
         // Both after the receipts, because another worker can have archived newer messages.
         let mut starts = Starts::read(root).map_err(failure)?;
-        self.check_absent(starts.is_empty())?;
+        self.check_absent(starts.is_empty(), filter)?;
         let logs = source.extents(self.backlogs.values().flatten().map(Backlog::partition));
         self.each_topic(|this, topic| this.read_start(topic, &starts, &logs));
         self.check_options(lines)?;
@@ -113,10 +114,15 @@ impl<'a> Preparation<'a> {
     }
 
     /// Fails the missing and denied topics. A misspelt name must not begin a new archive.
-    fn check_absent(&mut self, is_new: bool) -> Result<(), ExitError> {
+    fn check_absent(&mut self, is_new: bool, filter: Option<&str>) -> Result<(), ExitError> {
         let is_missing = |it: &Error| matches!(it, Error::UnknownTopic { .. });
         for (topic, error) in &self.source.absent {
-            self.fail(topic.clone(), printable(&error.chain()));
+            if filter.is_none() || !is_missing(error) {
+                self.fail(topic.clone(), printable(&error.chain()));
+            }
+        }
+        if let Some((filter, error)) = filter.zip(self.source.unmatched.as_ref()) {
+            self.fail(filter.to_owned(), printable(&error.chain()));
         }
         if is_new && self.source.absent.values().any(is_missing) {
             return Err(self.refusal());
@@ -128,6 +134,17 @@ impl<'a> Preparation<'a> {
     fn report_omitted(&self, report: &mut RunReport) {
         report.errors.extend(self.failed.values().cloned());
         report.topic_errors = report.errors.len();
+        for topic in self
+            .source
+            .absent
+            .keys()
+            .filter(|it| !self.failed.contains_key(*it))
+        {
+            log::warn!(
+                "topic {topic} was deleted, with any messages since the last run; its files stay"
+            );
+            report.deleted_topics.push(topic.clone());
+        }
         for topic in folders(&self.root.join(STATE)).unwrap_or_default() {
             if self.failed.contains_key(&topic) || self.source.absent.contains_key(&topic) {
                 let partitions = chains(self.root, &topic).into_iter().flatten();
@@ -217,6 +234,7 @@ impl<'a> Preparation<'a> {
     fn settle_start(&mut self, topic: &str, starts: &Starts) -> io::Result<()> {
         if let Some(start) = self.starts.get_mut(topic) {
             *start = starts.settle(topic, start)?;
+            LocalDisk.remove(&deletion_mark(self.root, topic))?;
             for backlog in self.backlogs.get_mut(topic).into_iter().flatten() {
                 backlog.start = start.offset(backlog.partition().partition());
             }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::{fmt, io};
+use std::{fmt, fs, io};
 
 use indicatif::HumanBytes;
 use kafka_zk_consumer::TopicPartition;
@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::folder::restart_advice;
+use crate::cli::commands::archive::folder::{deletion_mark, restart_advice};
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::stray_files::StrayFiles;
@@ -70,6 +70,9 @@ pub(super) struct RunReport {
     /// The topics that this run has begun, or begun again.
     #[serde(skip)]
     pub(super) new_topics: Vec<String>,
+    /// The stored topics of the filter that this run is the first to miss.
+    #[serde(skip)]
+    pub(super) deleted_topics: Vec<String>,
     /// The topics that cannot continue in their folders.
     #[serde(skip)]
     pub(super) replaced: BTreeSet<String>,
@@ -145,9 +148,13 @@ impl RunReport {
     }
 
     /// Records what the next run need not repeat. This must be the last step, because a kill can follow.
-    pub(super) fn acknowledge(&self) {
+    pub(super) fn acknowledge(&self, root: &Path) {
         let removed = self.reminders.iter().map(|it| LocalDisk.remove(it));
-        for error in removed.filter_map(Result::err) {
+        let marked = self
+            .deleted_topics
+            .iter()
+            .map(|it| fs::write(deletion_mark(root, it), ""));
+        for error in removed.chain(marked).filter_map(Result::err) {
             log::warn!("the next run repeats this report: {error}");
         }
     }
@@ -179,6 +186,7 @@ impl JsonSummary for RunReport {
             .with("bytes", self.totals.bytes)
             .with_objects("partitions", partitions)
             .with("new_topics", self.new_topics.clone())
+            .with("deleted_topics", self.deleted_topics.clone())
             .with("lost", json!(self.lost))
             .with("errors", self.errors.clone())
             .with("warnings", warnings.texts)

@@ -36,8 +36,10 @@ impl LogRanges {
 pub(super) struct Source<'a> {
     pub(super) config: &'a ConsumerConfig,
     pub(super) topics: BTreeMap<String, TopicDescription>,
-    /// The topics that are missing or denied, or a filter without matches.
+    /// The named topics that are missing or denied.
     pub(super) absent: BTreeMap<String, Error>,
+    /// The error of a filter without matches.
+    pub(super) unmatched: Option<Error>,
     connector: ConsumerConnector,
     ending: &'a Ending,
 }
@@ -71,6 +73,7 @@ impl<'a> Source<'a> {
             config,
             topics: BTreeMap::new(),
             absent: BTreeMap::new(),
+            unmatched: None,
             connector,
             ending,
         };
@@ -87,6 +90,7 @@ impl<'a> Source<'a> {
                     return Err(error);
                 }
             }
+            source.unmatched = source.absent.remove(filter.regex());
         }
         names.retain(|it| !source.topics.contains_key(it));
         while !names.is_empty()
@@ -94,9 +98,6 @@ impl<'a> Source<'a> {
         {
             names.remove(&absent);
         }
-        source
-            .absent
-            .retain(|it, _| !source.topics.contains_key(it));
         Ok(source)
     }
 

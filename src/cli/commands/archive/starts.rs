@@ -21,6 +21,9 @@ use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::sealed::{RESTORE, read_sealed, seal};
 
+/// The name of the own file of a topic.
+pub(super) const START: &str = "start";
+
 /// The topics that one run has added to the archive. This is stored data.
 #[derive(Debug, Deserialize, Serialize)]
 struct FirstRun {
@@ -169,7 +172,7 @@ impl Starts {
     }
 
     fn own_path(&self, topic: &str) -> PathBuf {
-        self.folder.join(topic).join("start")
+        self.folder.join(topic).join(START)
     }
 
     fn next_path(&self) -> PathBuf {

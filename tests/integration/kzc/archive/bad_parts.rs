@@ -69,6 +69,34 @@ fn each_bad_topic_is_named_and_the_rest_is_stored() {
     }
 }
 
+#[test]
+fn a_filter_reports_a_hidden_topic_and_a_deleted_one_once() {
+    let (archive, filter) = (with_topics(&["others"]), ["--whitelist", "o.*"]);
+    archive.succeed(&filter);
+    let deny = |is_denied| {
+        archive
+            .cluster
+            .set_denied(AccessRight::DescribeTopic, "others", is_denied)
+    };
+    deny(true);
+    for regex in ["o.*", "oth.*", "others"] {
+        let (status, _, stderr) = archive.run(&["--whitelist", regex]);
+        assert!(
+            status == 1 && stderr.contains("deny access to topic others"),
+            "{stderr}"
+        );
+    }
+    archive.succeed(&["--whitelist", "ord.*"]);
+    deny(false);
+    archive.cluster.delete_topic("others").unwrap();
+    let (status, _, stderr) = archive.run(&filter);
+    assert!(
+        status == 0 && stderr.contains("others was deleted"),
+        "{stderr}"
+    );
+    archive.succeed(&filter);
+}
+
 /// Adds topics with one message each to an empty `orders`.
 fn with_topics(names: &[&str]) -> Archive {
     let archive = Archive::new(V4_4, 1, 0);
