@@ -26,6 +26,8 @@ pub(super) struct Backlog {
     /// The last sign of the worker that has the lock, and when it appeared.
     sign: Option<(String, Instant)>,
     ignores_lock: bool,
+    /// The number of attempts that have ended with [`Setback::Silent`].
+    pub(super) silences: u32,
     /// The first of the failed requests for the log since the last good one.
     pub(super) unreachable_since: Option<Instant>,
     /// A number of receipts, and the failed attempts since there are that many.
@@ -52,6 +54,8 @@ pub(super) enum Setback {
     TimedOut(String),
     /// The request for the offsets of the log has failed, with this cause.
     Unreachable(String),
+    /// No message has arrived for a short time, so other partitions go first.
+    Silent,
     /// A signal, or the failure of another partition, has ended the round.
     Postponed,
     Failed(String),
@@ -67,6 +71,7 @@ impl Backlog {
             earlier: 0,
             sign: None,
             ignores_lock: false,
+            silences: 0,
             unreachable_since: None,
             attempts: (0, 0),
         };

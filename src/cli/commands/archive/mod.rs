@@ -25,6 +25,7 @@
 //! - `leftovers`: frees the staged files of killed runs
 //! - `source`: the requests to the cluster
 //! - `worker`: decides what each partition needs, until all are done
+//! - `wave`: reads some partitions with one connector, without waiting for a silent one
 //! - `backlog`, `advisory_lock`: a partition that is not done, and its lock
 //! - `transfer`: moves the messages of a stream into receipts
 //! - `verify`: compares the files with their receipts
@@ -60,6 +61,7 @@ mod starts;
 mod stray_files;
 mod transfer;
 mod verify;
+mod wave;
 mod worker;
 
 pub(crate) use command::archive;

@@ -31,6 +31,9 @@ pub(super) const BATCH: BatchLimits = BatchLimits {
     bytes: BATCH_BYTES,
 };
 
+/// The result of `next_batch`.
+pub(super) type Polled = Result<Option<Vec<Message>>, StreamError>;
+
 /// What a partition lacks.
 #[derive(Debug)]
 pub(super) struct Leg {
@@ -39,6 +42,8 @@ pub(super) struct Leg {
     /// The offsets to fetch. They begin before `start` at the last archived message, or after it if some have expired.
     pub(super) range: Range<i64>,
     pub(super) log: LogMark,
+    /// The time without messages after which other partitions go first.
+    pub(super) grace: Duration,
 }
 
 /// What all transfers of a run share.
@@ -91,19 +96,15 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    /// Archives the messages of `stream`, which ends at `end`. It is `None` if all of them have expired.
+    /// Archives `first` and the rest of `stream`, which is `None` if all messages have expired.
     pub(super) fn run(
         mut self,
         stream: Option<&mut MessageStream>,
-        end: i64,
+        first: Polled,
+        leg: &Leg,
     ) -> Result<(), Setback> {
-        let read = stream.map_or(Ok(()), |stream| {
-            let read = self.read(stream);
-            // Consumes the last batch, for which the shutdown would wait.
-            let messages = Some(0);
-            let _ = stream.next_batch(BatchLimits { messages, ..BATCH });
-            read
-        });
+        let read = stream.map_or(Ok(()), |it| self.read(it, first, leg.grace));
+        let end = leg.range.end;
         let Receipt {
             start, end: staged, ..
         } = self.stage.receipt;
@@ -121,11 +122,24 @@ impl<'a> Transfer<'a> {
         result
     }
 
-    fn read(&mut self, stream: &mut MessageStream) -> Result<(), EarlyEnd> {
+    fn read(
+        &mut self,
+        stream: &mut MessageStream,
+        first: Polled,
+        grace: Duration,
+    ) -> Result<(), EarlyEnd> {
+        let (mut first, mut silence) = (Some(first), Duration::ZERO);
         while !self.context.ending.is_due() {
-            match stream.next_batch(BATCH) {
+            match first.take().unwrap_or_else(|| stream.next_batch(BATCH)) {
                 Ok(None) => return Ok(()),
+                Ok(Some(batch)) if batch.is_empty() => {
+                    silence += BATCH.wait;
+                    if silence >= grace {
+                        return Err(EarlyEnd::Keep(Setback::Silent));
+                    }
+                }
                 Ok(Some(batch)) => {
+                    silence = Duration::ZERO;
                     self.context.progress.add(batch.len() as u64);
                     let taken = batch.into_iter().try_for_each(|it| self.take(it));
                     taken.map_err(EarlyEnd::Discard)?;

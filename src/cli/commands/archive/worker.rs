@@ -1,22 +1,20 @@
 //! Works through the partitions in rounds, until each is done or has failed.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use std::{mem, thread};
 
-use kafka_zk_consumer::{
-    IncompleteReason, Message, MessageStream, OffsetTime, StreamError, TopicPartition,
-};
-use parking_lot::Mutex;
+use kafka_zk_consumer::{IncompleteReason, Message, OffsetTime, StreamError, TopicPartition};
 
 use crate::cli::commands::archive::backlog::{Backlog, LogExtent, Setback};
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
-use crate::cli::commands::archive::source::{Fetching, LogRanges, Source, TopicSetback};
+use crate::cli::commands::archive::source::{LogRanges, Source, TopicSetback};
 use crate::cli::commands::archive::stage::Stage;
 use crate::cli::commands::archive::starts::TopicStart;
-use crate::cli::commands::archive::transfer::{BATCH, Leg, Transfer, TransferContext, incomplete};
+use crate::cli::commands::archive::transfer::{BATCH, Leg, TransferContext, incomplete};
+use crate::cli::commands::archive::wave::{Outcome, run_wave};
 use crate::cli::status_line::print_status;
 
 /// The partitions of one connector. Each needs memory for a fetch, and each connector its own connections.
@@ -28,7 +26,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Time without work before the note that other workers have the rest.
 const QUIET_WAIT: Duration = Duration::from_secs(2);
 
-type Outcome = (Backlog, Result<(), Setback>);
+/// The longest first wait for a silent partition. It doubles each time, because each can cut a file.
+const GRACE: Duration = Duration::from_secs(2);
 
 pub(super) struct Worker<'a> {
     pub(super) source: &'a Source<'a>,
@@ -47,6 +46,10 @@ impl Worker<'_> {
             for (mut backlog, result) in outcomes {
                 match result {
                     Err(Setback::OtherWorker | Setback::Postponed) => waiting.push(backlog),
+                    Err(Setback::Silent) => {
+                        backlog.silences += 1;
+                        waiting.push(backlog);
+                    }
                     Err(Setback::Changed(_)) if backlog.may_retry(10) => waiting.push(backlog),
                     Err(Setback::TimedOut(_)) if backlog.may_retry(2) => waiting.push(backlog),
                     Err(Setback::Unreachable(text)) if backlog.may_await_leader(patience) => {
@@ -131,11 +134,11 @@ impl Worker<'_> {
                 Ok(leg) => current.push((backlog, leg)),
             }
         }
-        outcomes.extend(self.compare(current));
         let offsets = |(_, leg): &(_, Leg)| leg.range.end.abs_diff(leg.range.start);
         self.context
             .progress
             .set_left(behind.iter().map(offsets).sum());
+        let mut silent = Vec::from_iter(behind.extract_if(.., |(it, _)| it.silences > 0));
         // Each further wave could wait for the same dead broker.
         let mut has_timed_out = false;
         while !behind.is_empty() && !has_timed_out && !self.context.ending.is_due() {
@@ -146,9 +149,15 @@ impl Worker<'_> {
                 .any(|it| matches!(it.1, Err(Setback::TimedOut(_))));
             outcomes.extend(wave);
         }
+        // These can take `stop.wait.ms`, so they come last, and share one wave.
+        if !silent.is_empty() && behind.is_empty() && !self.context.ending.is_due() {
+            outcomes.extend(self.wave(mem::take(&mut silent)));
+        }
+        outcomes.extend(self.compare(current));
         outcomes.extend(
             behind
                 .into_iter()
+                .chain(silent)
                 .map(|(it, _)| (it, Err(Setback::Postponed))),
         );
         outcomes
@@ -181,10 +190,14 @@ impl Worker<'_> {
         let from = mark.last_message.map_or(start, |it| it.offset);
         let from = from.max(log.start);
         let range = from..from.max(start).max(backlog.goal());
+        let grace = GRACE
+            .min(self.source.config.stop_wait() / 8)
+            .max(BATCH.wait);
         Ok(Leg {
             start,
             range,
             log: mark,
+            grace: grace.saturating_mul(2_u32.saturating_pow(backlog.silences)),
         })
     }
 
@@ -269,42 +282,9 @@ impl Worker<'_> {
             Ok(fetched) => fetched,
             Err(setback) => return fail_topic(legs, &setback),
         };
-        let (threads, mut unused) = (self.threads.min(legs.len()), streams.iter_mut());
-        let tasks = Mutex::new(legs.into_iter().map(|(backlog, leg)| {
-            let stream = (!leg.range.is_empty()).then(|| unused.next()).flatten();
-            (backlog, leg, stream)
-        }));
-        let outcomes = Mutex::new(Vec::new());
-        let work = || {
-            let next = || tasks.lock().next();
-            while let Some((mut backlog, leg, stream)) = next() {
-                let result = self.transfer(&mut backlog, &leg, stream, &fetching);
-                outcomes.lock().push((backlog, result));
-            }
-        };
-        thread::scope(|scope| {
-            for number in 1..threads {
-                // The other threads do the work of one that cannot start.
-                let thread = thread::Builder::new().name(format!("archive-{number}"));
-                let _ = thread.spawn_scoped(scope, work);
-            }
-            work();
-        });
+        let outcomes = run_wave(&self.context, &fetching, legs, &mut streams, self.threads);
         drop(fetching);
-        outcomes.into_inner()
-    }
-
-    fn transfer(
-        &self,
-        backlog: &mut Backlog,
-        leg: &Leg,
-        stream: Option<&mut MessageStream>,
-        fetching: &Fetching<'_>,
-    ) -> Result<(), Setback> {
-        let lock = backlog.lock().filter(|_| !backlog.chain.is_overtaken());
-        let lock = lock.ok_or(Setback::OtherWorker)?;
-        Transfer::new(&self.context, fetching, &mut backlog.chain, lock, leg)
-            .run(stream, leg.range.end)
+        outcomes
     }
 }
 

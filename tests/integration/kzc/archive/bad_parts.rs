@@ -1,12 +1,15 @@
 //! A bad broker, topic or partition stops only itself, and the error has its cause.
 
 use std::fs;
+use std::num::NonZeroU32;
 
 use kafka_zk_consumer::embedded::AccessRight;
 use kafka_zk_consumer::embedded::BrokerVersion::V4_4;
 
 use super::fixture::Archive;
+use crate::kzc::running::Running;
 use crate::members::*;
+use crate::support::*;
 
 #[test]
 fn a_first_run_defers_the_start_of_an_unreachable_log() {
@@ -95,6 +98,52 @@ fn a_filter_reports_a_hidden_topic_and_a_deleted_one_once() {
         "{stderr}"
     );
     archive.succeed(&filter);
+}
+
+#[test]
+fn a_healthy_topic_does_not_wait_for_stalled_partitions() {
+    let archive = Archive::new(V4_4, 1, 3);
+    let cluster = &archive.cluster;
+    cluster.create_topic("denied", 40, 1).unwrap();
+    produce_numbers(cluster, "denied", 40, 0..1);
+    cluster.set_denied(AccessRight::ReadTopic, "denied", true);
+    let options = |wait| {
+        [
+            "--whitelist",
+            "denied|orders",
+            "--streams",
+            "1",
+            "--property",
+            wait,
+        ]
+    };
+    let words = archive.words(&options("stop.wait.ms=3600000"));
+    let patient = Running::start(&Vec::from_iter(words.iter().map(|it| &**it)));
+    wait_until(LIMIT, "the healthy topic", || archive.files().len() == 1);
+    drop(patient);
+    let (status, _, stderr) = archive.run(&options("stop.wait.ms=1500"));
+    assert!(
+        status == 1 && stderr.contains("topic denied; grant READ"),
+        "{stderr}"
+    );
+    cluster.set_denied(AccessRight::ReadTopic, "denied", false);
+    assert_eq!(archive.succeed(&["--topic", "denied"]), 40);
+}
+
+#[test]
+fn a_partition_that_stalls_halfway_commits_and_continues() {
+    let archive = Archive::new(V4_4, 1, 0);
+    for _ in 0..2 {
+        archive.cluster.produce(TOPIC, 0, [[b'a'; 600]]).unwrap();
+    }
+    // The broker ignores the connection for minutes after its first response.
+    archive.cluster.set_quota(0, NonZeroU32::new(1)).unwrap();
+    let words = archive.words(&["--property", "fetch.message.max.bytes=1000"]);
+    let mut run = Running::start(&Vec::from_iter(words.iter().map(|it| &**it)));
+    wait_until(LIMIT, "the first file", || !archive.files().is_empty());
+    archive.cluster.set_quota(0, None).unwrap();
+    assert_eq!((run.end(), archive.offsets(0)), (0, vec![0, 1]));
+    assert_eq!(archive.files().len(), 2);
 }
 
 /// Adds topics with one message each to an empty `orders`.

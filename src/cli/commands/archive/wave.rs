@@ -1,0 +1,146 @@
+//! Archives the partitions of one connector. Its threads poll the silent ones in turn, so their timers run together.
+
+use std::collections::VecDeque;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use kafka_zk_consumer::{BatchLimits, MessageStream};
+use parking_lot::Mutex;
+
+use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
+use crate::cli::commands::archive::backlog::{Backlog, Setback};
+use crate::cli::commands::archive::source::Fetching;
+use crate::cli::commands::archive::transfer::{BATCH, Leg, Polled, Transfer, TransferContext};
+
+pub(super) type Outcome = (Backlog, Result<(), Setback>);
+
+/// `streams` has one stream for each of the `legs` whose range is not empty.
+pub(super) fn run_wave(
+    context: &TransferContext<'_>,
+    fetching: &Fetching<'_>,
+    legs: Vec<(Backlog, Leg)>,
+    streams: &mut [MessageStream],
+    threads: usize,
+) -> Vec<Outcome> {
+    let (threads, mut unused) = (threads.min(legs.len()), streams.iter_mut());
+    let tasks = legs.into_iter().map(|(backlog, leg)| WaveTask {
+        stream: (!leg.range.is_empty()).then(|| unused.next()).flatten(),
+        backlog,
+        leg,
+        silent_since: None,
+    });
+    let (tasks, outcomes) = (
+        Mutex::new(VecDeque::from_iter(tasks)),
+        Mutex::new(Vec::new()),
+    );
+    let next = || {
+        let mut tasks = tasks.lock();
+        let count = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
+        tasks.pop_front().map(|it| (it, BATCH.wait / count))
+    };
+    let work = || {
+        while let Some((mut task, wait)) = next() {
+            match task.step(context, fetching, wait) {
+                Ok(false) => tasks.lock().push_back(task),
+                result => {
+                    let backlog = task.end();
+                    outcomes.lock().push((backlog, result.map(drop)));
+                }
+            }
+        }
+    };
+    thread::scope(|scope| {
+        for number in 1..threads {
+            // The other threads do the work of one that cannot start.
+            let thread = thread::Builder::new().name(format!("archive-{number}"));
+            let _ = thread.spawn_scoped(scope, work);
+        }
+        work();
+    });
+    outcomes.into_inner()
+}
+
+struct WaveTask<'a> {
+    backlog: Backlog,
+    leg: Leg,
+    stream: Option<&'a mut MessageStream>,
+    silent_since: Option<Instant>,
+}
+
+impl WaveTask<'_> {
+    /// Archives the partition. Returns `false` if it has had no new message within `wait`.
+    fn step(
+        &mut self,
+        context: &TransferContext<'_>,
+        fetching: &Fetching<'_>,
+        wait: Duration,
+    ) -> Result<bool, Setback> {
+        if context.ending.is_due() {
+            return Err(Setback::Postponed);
+        }
+        let Some(first) = self.poll(wait)? else {
+            return self.on_silence().map(|()| false);
+        };
+        let result = self.lock().and_then(|lock| {
+            Transfer::new(context, fetching, &mut self.backlog.chain, lock, &self.leg).run(
+                self.stream.as_deref_mut(),
+                first,
+                &self.leg,
+            )
+        });
+        result.map(|()| true)
+    }
+
+    /// Returns `None` without a new message. The last archived one can precede a stall.
+    fn poll(&mut self, wait: Duration) -> Result<Option<Polled>, Setback> {
+        while let Some(stream) = &mut self.stream {
+            match stream.next_batch(BatchLimits { wait, ..BATCH }) {
+                Ok(Some(batch)) if batch.is_empty() => return Ok(None),
+                Ok(Some(batch)) if batch.iter().all(|it| it.offset() < self.leg.start) => {
+                    batch
+                        .iter()
+                        .try_for_each(|it| self.leg.log.check(it))
+                        .map_err(Setback::Failed)?;
+                }
+                polled => return Ok(Some(polled)),
+            }
+        }
+        Ok(Some(Ok(None)))
+    }
+
+    /// Ends the first attempt of a silent partition early, because further waves are waiting.
+    fn on_silence(&mut self) -> Result<(), Setback> {
+        match self.silent_since {
+            None => {
+                self.lock()?
+                    .show(self.backlog.chain.count(), self.leg.start);
+                self.silent_since = Some(Instant::now());
+            }
+            Some(since) if self.backlog.silences == 0 && since.elapsed() >= self.leg.grace => {
+                return Err(Setback::Silent);
+            }
+            Some(_) => {}
+        }
+        Ok(())
+    }
+
+    fn lock(&self) -> Result<AdvisoryLock, Setback> {
+        let lock = self
+            .backlog
+            .lock()
+            .filter(|_| !self.backlog.chain.is_overtaken());
+        lock.ok_or(Setback::OtherWorker)
+    }
+
+    fn end(self) -> Backlog {
+        if let Some(stream) = self.stream {
+            // Consumes the last batch, for which the shutdown would wait.
+            let _ = stream.next_batch(BatchLimits {
+                messages: Some(0),
+                wait: Duration::ZERO,
+                ..BATCH
+            });
+        }
+        self.backlog
+    }
+}
