@@ -71,7 +71,7 @@ keys! {
         /// Receive buffer (`SO_RCVBUF`) of connections that fetch; with -1 the kernel adapts it to the connection.
         socket_receive_buffer_bytes("socket.receive.buffer.bytes"): Option<usize> = "-1";
 
-        /// Number of fetcher threads for each broker.
+        /// Number of fetcher threads for each broker; if not set, a distant broker gets up to four during a backlog.
         num_consumer_fetchers("num.consumer.fetchers"): usize = "1", at_least(1);
 
         /// Maximum bytes of each partition in a response; the default grows during a backlog.
@@ -190,7 +190,7 @@ keys! {
         ///
         /// set       fetch.message.max.bytes (8 MiB if not set), or from 0.10.1 on a larger message
         /// unpacked  64 MiB, or queued.max.bytes if that is larger; messages that unpack to more are too large
-        /// fetchers  brokers * num.consumer.fetchers
+        /// fetchers  brokers * num.consumer.fetchers, or if that is not set, brokers + min(3 * brokers, 16)
         /// ```
         queued_max_bytes("queued.max.bytes"): i64
             = (i64::from(fetch_message_max_bytes).max(67_108_864), "67108864, or `fetch.message.max.bytes` if larger");

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use crossbeam_channel::Sender;
 
+use crate::cluster::Broker;
 use crate::config::ConsumerConfig;
 use crate::context::Context;
-use crate::error::ErrorCode;
+use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::fetch::fetch_failure::{ELECTION_TIME, FetchFailure};
 use crate::fetch::leaders::LeaderlessPartitions;
-use crate::net::{ClusterMetadata, means_stale};
+use crate::net::{
+    ClusterMetadata, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions, means_stale,
+};
 use crate::queue::{BufferPool, Offers};
 use crate::stats::Stats;
 
@@ -55,6 +58,23 @@ impl FetchContext {
     pub(super) fn request_commit(&self) {
         // A full channel has a message already.
         let _ = self.positions_found.try_send(());
+    }
+
+    /// Creates the unconnected client of a fetcher.
+    pub(super) fn consumer(
+        &self,
+        broker: &Broker,
+        version: ProtocolVersion,
+    ) -> Result<Arc<SimpleConsumer>, Error> {
+        let options = SimpleConsumerOptions {
+            receive_buffer_bytes: self.config().socket_receive_buffer_bytes().unwrap_or(0),
+            broker_version: version,
+            ..SimpleConsumerOptions::of(self.config())
+        };
+        let consumer = SimpleConsumer::new(broker.address.clone(), options)?;
+        Ok(Arc::new(
+            consumer.supplied_by(&self.metadata.connections(), broker),
+        ))
     }
 
     pub(super) fn config(&self) -> &ConsumerConfig {

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use crate::error::Error;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::leaders::LeaderFinder;
+use crate::fetch::scaling::ScalingRules;
 use crate::queue::{Offers, PartitionTopicInfo};
 use crate::thread::ShutdownableThread;
 
@@ -28,6 +29,7 @@ pub(crate) trait Fetchers: Send + Sync {
 /// Owns the thread `leader-finder`, which owns the fetcher threads.
 pub(crate) struct FetcherManager {
     context: FetchContext,
+    scaling: ScalingRules,
     leader_finder: Mutex<Option<ShutdownableThread>>,
 }
 
@@ -36,6 +38,7 @@ impl FetcherManager {
         let leader_finder = Mutex::default();
         Self {
             context,
+            scaling: ScalingRules::default(),
             leader_finder,
         }
     }
@@ -46,7 +49,7 @@ impl Fetchers for FetcherManager {
         let topics = infos.iter().map(|info| info.topic_partition().topic());
         let topics: BTreeSet<String> = topics.map(str::to_owned).collect();
         self.context.metadata.keep_only(topics);
-        let finder = LeaderFinder::new(self.context.clone(), infos);
+        let finder = LeaderFinder::new(self.context.clone(), self.scaling.clone(), infos);
         let thread = ShutdownableThread::start("leader-finder", move |stop| finder.run(&stop))?;
         *self.leader_finder.lock() = Some(thread);
         Ok(())

@@ -20,11 +20,15 @@ use crate::fetch::leader_connection::LeaderConnection;
 use crate::fetch::long_polls::{LONG_POLL, LongPolls};
 use crate::fetch::request::{FetchRound, Plan};
 use crate::fetch::response::ResponseSink;
-use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use crate::fetch::scaling::LoadMeter;
+use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer};
 use crate::protocol::FetchRequest;
 use crate::queue::{PartitionTopicInfo, TURN_RENEWAL};
 use crate::sync::{self, Mutex};
 use crate::thread::{ShutdownableThread, StopSignal};
+
+/// The pause between two checks whether further fetchers have taken their partitions.
+const HOLD_CHECK: Duration = Duration::from_millis(5);
 
 /// The body of a fetcher thread.
 pub(crate) struct Fetcher {
@@ -37,6 +41,8 @@ pub(crate) struct Fetcher {
     woken: Receiver<()>,
     session: FetchSession,
     long_polls: LongPolls,
+    /// `None` if the number of fetchers is fixed.
+    meter: Option<LoadMeter>,
     /// Whether the last step was a verification.
     has_verified: bool,
     context: FetchContext,
@@ -66,6 +72,9 @@ impl Fetcher {
 
     /// Builds one request for all partitions that have room in their queues, and sends it.
     pub(crate) fn step(&mut self, stop: &StopSignal) -> Pause {
+        if self.meter.as_ref().is_some_and(LoadMeter::holds) {
+            return Pause::Backoff(HOLD_CHECK);
+        }
         // A planned request would reserve room in the queues during the wait, and miss a restart of the broker.
         self.consumer.await_quota();
         self.detect_restart();
@@ -89,7 +98,8 @@ impl Fetcher {
     ) -> Pause {
         self.begin_long_poll(&mut request);
         log::trace!("{}", self.describe(&request));
-        let mut sink = ResponseSink::new(&self.round, &self.context);
+        let meter = self.meter.as_ref().and_then(|it| it.begin(&mut request));
+        let mut sink = ResponseSink::new(&self.round, &self.context).measured_by(meter);
         let result = self
             .consumer
             .fetch_into(&mut self.session, &request, &mut sink);
@@ -98,6 +108,9 @@ impl Fetcher {
         match result {
             Ok(_) => self.report_recovered(),
             Err(error) => return self.release_all(&error, stop),
+        }
+        if let Some(meter) = meter {
+            meter.on_response(response.took, &self.round);
         }
         let out_of_range = self.round.lock().finish();
         let has_failed = self.release_failed();
@@ -150,6 +163,7 @@ impl Fetcher {
             woken,
             session: FetchSession::new(),
             long_polls: LongPolls::new(context.config()),
+            meter: None,
             has_verified: false,
             context,
         };
@@ -194,14 +208,25 @@ impl Fetcher {
         if failed.is_empty() {
             return Pause::None;
         }
-        self.round.lock().fail(failed);
-        self.release_failed();
+        match self.further_meter() {
+            Some(meter) if self.consumer.needs_connection() => meter.on_lost(),
+            _ => {
+                self.round.lock().fail(failed);
+                self.release_failed();
+            }
+        }
         Pause::Backoff(self.backoff())
     }
 
     /// Passes all partitions to the leader finder, after a failed request.
     fn release_all(&self, error: &Error, stop: &StopSignal) -> Pause {
-        if !stop.is_stopped() {
+        if stop.is_stopped() {
+            return Pause::Backoff(self.backoff());
+        }
+        if let Some(meter) = self.further_meter() {
+            log::debug!("a further fetcher has failed: {}", error.chain());
+            meter.on_lost();
+        } else {
             self.context.stats().fetch_failures.increment();
             self.context.metadata.request_refresh();
             self.round.lock().fail_all(&error.chain());
@@ -249,6 +274,11 @@ impl Fetcher {
         }
     }
 
+    /// Returns the meter of a further fetcher, whose connection can fail without a report.
+    fn further_meter(&self) -> Option<&LoadMeter> {
+        self.meter.as_ref().filter(|it| it.is_further)
+    }
+
     fn backoff(&self) -> Duration {
         self.context.config().refresh_leader_backoff()
     }
@@ -266,8 +296,8 @@ impl Drop for Fetcher {
 
 /// The thread of a [`Fetcher`], for the leader finder. Stops and joins it when dropped.
 pub(super) struct FetcherThread {
-    broker: Broker,
-    version: ProtocolVersion,
+    pub(super) broker: Broker,
+    pub(super) version: ProtocolVersion,
     consumer: Arc<SimpleConsumer>,
     round: Arc<Mutex<FetchRound>>,
     thread: ShutdownableThread,
@@ -275,23 +305,20 @@ pub(super) struct FetcherThread {
 
 impl FetcherThread {
     pub(super) fn start(
-        name: String,
-        broker: Broker,
+        number: usize,
+        broker: &Broker,
         version: ProtocolVersion,
-        context: FetchContext,
+        consumer: Arc<SimpleConsumer>,
+        meter: Option<LoadMeter>,
+        context: &FetchContext,
     ) -> Result<Self, Error> {
-        let options = SimpleConsumerOptions {
-            receive_buffer_bytes: context.config().socket_receive_buffer_bytes().unwrap_or(0),
-            broker_version: version,
-            ..SimpleConsumerOptions::of(context.config())
-        };
-        let consumer = SimpleConsumer::new(broker.address.clone(), options)?;
-        let consumer = Arc::new(consumer.supplied_by(&context.metadata.connections(), &broker));
         log::debug!("fetching from broker {broker}");
-        let (fetcher, round) = Fetcher::new(broker.clone(), consumer.clone(), context);
+        let (mut fetcher, round) = Fetcher::new(broker.clone(), consumer.clone(), context.clone());
+        fetcher.meter = meter;
+        let name = format!("fetcher-{}-{number}", broker.id);
         let thread = ShutdownableThread::start(name, move |stop| fetcher.run(&stop))?;
         Ok(Self {
-            broker,
+            broker: broker.clone(),
             version,
             consumer,
             round,
@@ -301,12 +328,12 @@ impl FetcherThread {
 
     /// Whether it is alive, is connected to this address of the broker, and uses this version.
     pub(super) fn serves(&self, broker: &Broker, version: ProtocolVersion) -> bool {
-        self.broker == *broker && self.version == version && !self.thread.is_finished()
+        self.broker == *broker && self.version == version && self.is_alive()
     }
 
     /// Whether it is alive and has partitions.
     pub(super) fn is_needed(&self) -> bool {
-        !self.round.lock().is_empty() && !self.thread.is_finished()
+        !self.round.lock().is_empty() && self.is_alive()
     }
 
     /// Returns the broker and the partitions, if it has sent nothing for `time` after a response was due.
@@ -315,12 +342,20 @@ impl FetcherThread {
         time: Duration,
     ) -> Option<(&Broker, Vec<Arc<PartitionTopicInfo>>)> {
         let is_silent = self.consumer.silence() >= time && self.is_needed();
-        is_silent.then(|| (&self.broker, self.round.lock().partitions()))
+        is_silent.then(|| (&self.broker, self.partitions()))
     }
 
     /// Returns the broker and its last throttle time, if it has sent one since the previous call.
     pub(super) fn take_throttle_time(&self) -> Option<(&Broker, Duration)> {
         Some((&self.broker, self.consumer.take_throttle_time()?))
+    }
+
+    pub(super) fn is_alive(&self) -> bool {
+        !self.thread.is_finished()
+    }
+
+    pub(super) fn partitions(&self) -> Vec<Arc<PartitionTopicInfo>> {
+        self.round.lock().partitions()
     }
 
     pub(super) fn add(&self, info: Arc<PartitionTopicInfo>) {
@@ -355,6 +390,7 @@ impl Drop for FetcherThread {
 mod tests {
     use crate::fetch::leaders::LeaderlessPartitions;
     use crate::fetch::tests::FetchHarness;
+    use crate::net::SimpleConsumerOptions;
     use crate::net::fake_broker::closed_port;
     use crate::queue::ChunkQueue;
 

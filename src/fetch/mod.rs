@@ -15,6 +15,7 @@
 //! - `fetcher_manager`: starts and stops the leader finder
 //! - `leaders`: the leader finder, which gives each partition to the fetcher of its leader
 //! - `fetcher_thread`: the fetch loop
+//! - `scaling`: further fetchers for a distant broker with a backlog
 //! - `long_polls`: when an idle fetcher lets the broker wait for longer
 //! - `request`: the partitions of a fetcher, and the next request for them
 //! - `response`: checks and queues the message sets of a response
@@ -36,6 +37,7 @@ mod leaders;
 mod long_polls;
 mod request;
 mod response;
+mod scaling;
 
 #[cfg(test)]
 pub(crate) mod tests;

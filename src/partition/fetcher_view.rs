@@ -57,3 +57,14 @@ pub(crate) fn fetcher_view(state: &PartitionState) -> impl PartialEq + use<> {
     let end = [state.end.is_unknown(), state.end.is_fetched(ticket.offset)];
     (ticket, state.stream_view().ownership, holds, end)
 }
+
+/// Returns the number of offsets that can be fetched. A log with an unknown end counts as one.
+pub(crate) fn unfetched_offsets(state: &PartitionState) -> u64 {
+    match state.ticket().offset {
+        Some(offset) if !state.is_paused && !state.stop.is_set() => {
+            let end = state.gap.readable_end().unwrap_or(offset.saturating_add(1));
+            u64::try_from(end.min(state.end.limit()).saturating_sub(offset)).unwrap_or(0)
+        }
+        _ => 0,
+    }
+}

@@ -62,7 +62,7 @@ pub(crate) use acks::{AckCounts, MessageId};
 pub(crate) use commits::Successor;
 pub(crate) use damage::SetStart;
 pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
-pub(crate) use fetcher_view::{FetchNeeds, fetcher_view};
+pub(crate) use fetcher_view::{FetchNeeds, fetcher_view, unfetched_offsets};
 pub(crate) use first_start::{FirstStart, SkipReport};
 pub(crate) use gap::{EmptyResponse, Finding, GapStep};
 pub(crate) use leaders::UnverifiedPosition;

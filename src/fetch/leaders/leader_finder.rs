@@ -19,6 +19,7 @@ use crate::fetch::fetch_failure::{ELECTION_TIME, record_cause};
 use crate::fetch::fetcher_thread::FetcherThread;
 use crate::fetch::leaders::reminders::due_reminders;
 use crate::fetch::leaders::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
+use crate::fetch::scaling::{FurtherFetchers, ScalingRules};
 use crate::net::Confirmation;
 use crate::net::cluster::cluster_view::ClusterView;
 use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
@@ -40,6 +41,8 @@ pub(crate) struct LeaderFinder {
     /// All partitions that the member owns.
     infos: Vec<Arc<PartitionTopicInfo>>,
     fetchers: BTreeMap<FetcherKey, FetcherThread>,
+    /// They borrow partitions from the fetchers above.
+    further: FurtherFetchers,
     /// The last fetcher of each partition. Prevents two fetchers for one partition.
     places: HashMap<TopicPartition, FetcherKey>,
     silent_brokers: SilentBrokers,
@@ -58,6 +61,7 @@ impl LeaderFinder {
         self.context.leaderless.add(self.infos.iter().cloned());
         while !stop.is_stopped() {
             self.surviving_panics(stop, |finder| {
+                finder.adjust_fetchers();
                 finder.check_partitions(stop);
                 if finder.context.leaderless.wait(CHECK_INTERVAL, stop) {
                     let outcome = finder.assign_to_leaders(stop);
@@ -67,8 +71,7 @@ impl LeaderFinder {
                 }
             });
         }
-        // All at once, so that none waits for the request of another (KAFKA-4319). The drop joins them.
-        self.fetchers.values().for_each(FetcherThread::signal_stop);
+        self.stop_fetchers();
     }
 
     /// Requests the leaders from the cluster. A partition without one waits for the next round.
@@ -141,6 +144,7 @@ impl LeaderFinder {
         if let Some(former) = former.and_then(|key| self.fetchers.get(&key)) {
             former.remove(of);
         }
+        self.further.remove(of);
         info.update(|state| state.leaders.set_epoch(view.leader_epoch(of)));
         if let Some(fetcher) = self
             .fetchers
@@ -150,18 +154,25 @@ impl LeaderFinder {
             fetcher.add(Arc::clone(info));
             return Ok(());
         }
-        let name = format!("fetcher-{}-{number}", broker.id);
-        let fetcher = FetcherThread::start(name, broker.clone(), version, self.context.clone())?;
+        let consumer = self.context.consumer(broker, version)?;
+        let meter = self.further.meter(broker.id, &consumer);
+        let fetcher =
+            FetcherThread::start(number, broker, version, consumer, meter, &self.context)?;
         fetcher.add(Arc::clone(info));
         // Replace the old thread only once the new one runs, so its partitions always have an owner.
         if let Some(outdated) = self.fetchers.insert(key, fetcher) {
-            self.context.leaderless.add(outdated.retire());
+            self.retire(outdated);
         }
         Ok(())
     }
 
-    pub(crate) fn new(context: FetchContext, infos: Vec<Arc<PartitionTopicInfo>>) -> Self {
+    pub(crate) fn new(
+        context: FetchContext,
+        scaling: ScalingRules,
+        infos: Vec<Arc<PartitionTopicInfo>>,
+    ) -> Self {
         Self {
+            further: FurtherFetchers::new(context.clone(), scaling),
             context,
             infos,
             fetchers: BTreeMap::new(),
@@ -250,12 +261,36 @@ impl LeaderFinder {
     /// Stops fetchers that have no partitions or have died. The partitions of a dead one are leaderless again.
     fn stop_idle_fetchers(&mut self) {
         for (key, fetcher) in mem::take(&mut self.fetchers) {
-            if fetcher.is_needed() {
+            if fetcher.is_needed() || fetcher.is_alive() && self.further.are_needed(key.0) {
                 self.fetchers.insert(key, fetcher);
             } else {
-                self.context.leaderless.add(fetcher.retire());
+                self.retire(fetcher);
             }
         }
+    }
+
+    /// Starts and ends the further fetchers of distant brokers.
+    fn adjust_fetchers(&mut self) {
+        for fetcher in self.fetchers.values() {
+            self.further.adjust(fetcher);
+        }
+    }
+
+    fn stop_fetchers(&mut self) {
+        // All at once, so that none waits for the request of another (KAFKA-4319).
+        self.fetchers.values().for_each(FetcherThread::signal_stop);
+        self.further.signal_stop();
+        for ((broker, _), fetcher) in mem::take(&mut self.fetchers) {
+            drop(fetcher);
+            self.further.retire(broker);
+        }
+    }
+
+    /// Ends a fetcher and its further ones. Their partitions become leaderless.
+    fn retire(&mut self, fetcher: FetcherThread) {
+        let broker = fetcher.broker.id;
+        self.context.leaderless.add(fetcher.retire());
+        self.further.retire(broker);
     }
 
     fn report(&mut self, outcome: Result<(), Error>, stop: &StopSignal) {

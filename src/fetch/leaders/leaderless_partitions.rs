@@ -27,6 +27,7 @@ struct LeaderlessState {
     partitions: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
     /// Partitions that have not been fetched since they failed.
     failures: BTreeMap<TopicPartition, Outage>,
+    is_nudged: bool,
 }
 
 /// The failures of a partition since it was last fetched.
@@ -116,7 +117,13 @@ impl LeaderlessPartitions {
         recovered.cloned().collect()
     }
 
-    /// Waits at most `most` until there are partitions. Returns `false` after a timeout or a stop.
+    /// Ends the current or the next [`wait`](Self::wait), because the leader finder has other work.
+    pub(crate) fn nudge(&self) {
+        self.state.lock().is_nudged = true;
+        let _ = self.token.try_send(());
+    }
+
+    /// Waits at most `most` until there are partitions. Returns `false` after a timeout, a nudge or a stop.
     pub(crate) fn wait(&self, most: Duration, stop: &StopSignal) -> bool {
         let deadline = sync::now() + most;
         // A loop, not an `if`, because a request with an empty list returns all topics (KAFKA-1087).
@@ -127,7 +134,10 @@ impl LeaderlessPartitions {
             if !self.state.lock().partitions.is_empty() {
                 return true;
             }
-            if sync::receive_or_stop(&self.added, &[stop.receiver()], deadline).is_err() {
+            let is_nudged = std::mem::take(&mut self.state.lock().is_nudged);
+            if is_nudged
+                || sync::receive_or_stop(&self.added, &[stop.receiver()], deadline).is_err()
+            {
                 return false;
             }
         }

@@ -10,6 +10,7 @@ use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::request::{FetchRound, PartitionResult, RequestedPartition};
 use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
+use crate::fetch::scaling::LoadMeter;
 use crate::net::Absence;
 use crate::partition::{
     EmptyResponse, FullSet, GapStep, SetSize, SetStart, StoppedAt, StreamProgress, Ticket,
@@ -26,6 +27,7 @@ use crate::sync::{self, Mutex};
 pub(crate) struct ResponseSink<'a> {
     round: &'a Mutex<FetchRound>,
     context: &'a FetchContext,
+    meter: Option<&'a LoadMeter>,
     /// The current message set.
     parts: SetParts,
     /// Whether any partition had data.
@@ -92,6 +94,9 @@ impl<'a> ResponseSink<'a> {
 
     fn deliver(&mut self, mut chunk: Chunk, next: i64) {
         self.record_pace(chunk.info.queue());
+        if let Some(meter) = self.meter {
+            meter.on_chunk(&chunk, next);
+        }
         if self.parts.has_room {
             chunk.charge.resize(chunk.bytes());
         } else if !chunk.charge.settle(chunk.bytes()) {
@@ -122,6 +127,7 @@ impl<'a> ResponseSink<'a> {
         Self {
             round,
             context,
+            meter: None,
             parts: SetParts::default(),
             has_data: false,
             empty: Vec::new(),
@@ -130,6 +136,10 @@ impl<'a> ResponseSink<'a> {
             sent: sync::now(),
             wait: None,
         }
+    }
+
+    pub(crate) fn measured_by(self, meter: Option<&'a LoadMeter>) -> Self {
+        Self { meter, ..self }
     }
 
     /// Ends the response. `absence` explains missing partitions, and is `None` if the request failed.

@@ -177,8 +177,8 @@ impl FetchHarness {
     }
 
     pub(super) fn fetcher_count(&self) -> usize {
-        // The harness, the manager and the leader finder each have a context, too.
-        Arc::strong_count(&self.context.metadata) - 3
+        // The harness and the manager each have a context too, and the leader finder has two.
+        Arc::strong_count(&self.context.metadata) - 4
     }
 
     pub(super) fn await_event(&self, is_it: impl Fn(&Event) -> bool) -> Event {

@@ -99,7 +99,7 @@ impl AddressTurns {
 }
 
 /// Whether no other address may be tried. Another login with a wrong password could lock the account.
-fn is_final(error: &Error) -> bool {
+pub(super) fn is_final(error: &Error) -> bool {
     match error {
         // A closed connection looks like a broker of 0.9 that rejects the ticket.
         Error::Authentication { mechanism, .. } => *mechanism != "GSSAPI",

@@ -1,5 +1,6 @@
 //! Keeps connections open between requests for metadata, coordinators and offsets.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,7 @@ use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection::Connection;
 use crate::net::broker::dialer::Dialer;
+use crate::net::broker::optional_connections::OptionalConnections;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::{is_closed, is_timeout};
@@ -43,6 +45,7 @@ pub(crate) struct ConnectionPool {
     pub(super) max_idle: Option<Duration>,
     /// `socket.timeout.ms`. The shorter timeout of a call is meant for silent brokers, not for distant ones.
     pub(super) handshake_time: Duration,
+    pub(super) optional: OptionalConnections,
     /// No connection may be used or dropped under this lock, because that takes locks that come earlier in the order.
     state: Arc<Mutex<PoolState>>,
 }
@@ -53,6 +56,8 @@ struct PoolState {
     idle: Vec<IdleConnection>,
     /// The brokers of the connections that will return.
     loans: Vec<Weak<Broker>>,
+    /// The shortest response time of each broker, over all connections.
+    round_trips: BTreeMap<i32, Duration>,
     is_closed: bool,
 }
 
@@ -229,6 +234,21 @@ impl PoolShare {
             drop(surplus);
         }
         self.loan = None;
+    }
+
+    pub(super) fn record_round_trip(&self, time: Duration) {
+        let known = &mut self.pool.state.lock().round_trips;
+        let shortest = known.entry(self.broker.id).or_insert(time);
+        *shortest = time.min(*shortest);
+    }
+
+    pub(super) fn round_trip(&self) -> Option<Duration> {
+        self.pool
+            .state
+            .lock()
+            .round_trips
+            .get(&self.broker.id)
+            .copied()
     }
 
     pub(super) fn close_idle(&self) {

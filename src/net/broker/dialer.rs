@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{BrokerAddress, address_order};
 use crate::error::{Error, ErrorCode};
-use crate::net::broker::address_turns::{AddressTurn, AddressTurns, CONNECTING};
+use crate::net::broker::address_turns::{AddressTurn, AddressTurns, CONNECTING, is_final};
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connect::{connect, resolve};
 use crate::net::broker::connection::Connection;
 use crate::net::broker::node_api_versions::NodeApiVersions;
+use crate::net::broker::optional_connections::{OptionalConnection, OptionalConnections};
 use crate::net::broker::probe::probe;
 use crate::net::broker::protocol_version::ProtocolVersion::{self, Probe, V0_10};
 use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, RequestStream, encode};
@@ -23,12 +24,18 @@ use crate::net::broker::transport::{DeadlineSocket, Transport, is_timeout};
 #[cfg(feature = "security")]
 use crate::net::broker::transport::{log_in, or_tls_failure, probe_login, start_tls};
 use crate::protocol::{
-    ApiVersionsRequest, FullMetadataRequest, MetadataRequest, Request, Response,
+    ApiVersionsRequest, FetchRequest, FullMetadataRequest, MetadataRequest, Request, Response,
 };
 use crate::sync;
 
 /// The first version of Metadata with the id of the cluster (0.10.1, KIP-78).
 const FIRST_WITH_CLUSTER_ID: i16 = 2;
+
+/// The time for the first byte of an optional connection. A longer wait would log a warning.
+const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The pause in which a broker can notice that optional connections are closed.
+const YIELD_PAUSE: Duration = Duration::from_millis(50);
 
 /// A broker's address, with everything that a new connection to it needs.
 pub(super) struct Dialer {
@@ -42,13 +49,54 @@ pub(super) struct Dialer {
     pub(super) handshake_time: Duration,
     /// The result of the last [probe](ProtocolVersion::Probe), until a failure makes it doubtful.
     pub(super) probed: Option<(SocketAddr, ProtocolVersion)>,
+    pub(super) all_optional: OptionalConnections,
+    /// Set if the only connection of this dialer is one of those.
+    pub(super) optional: Option<Arc<OptionalConnection>>,
 }
 
 impl Dialer {
-    /// Tries the addresses of the broker's name, or of its replacement. One must send a byte within `timeout`.
+    /// Opens a necessary connection, for which the broker must send a byte within `timeout`.
+    ///
+    /// After a failure, as at `max.connections.per.ip`, closes the optional ones and retries.
     pub(super) fn connect(&mut self, timeout: Duration) -> Result<Connection, Error> {
+        if self.optional.is_some() {
+            return Err(Error::Closed);
+        }
         #[cfg(feature = "security")]
         self.options.security.pauses().admit(&self.address)?;
+        let deadline = sync::now() + timeout;
+        loop {
+            let began = sync::now();
+            match self.try_addresses(deadline - began) {
+                Err(error) if self.make_room(&error, began) && sync::now() < deadline => {}
+                result => return result.map_err(|error| self.give_up(error)),
+            }
+        }
+    }
+
+    /// Opens an optional connection. Its failure does not pause the necessary ones.
+    pub(super) fn connect_optionally(&mut self) -> Result<Connection, Error> {
+        #[cfg(feature = "security")]
+        self.options.security.pauses().admit(&self.address)?;
+        self.optional = Some(self.all_optional.add(&self.address, &self.canceller));
+        self.try_addresses(self.options.socket_timeout.min(OPTIONAL_TIMEOUT))
+    }
+
+    /// Closes the optional connections that can explain the failure of an attempt. Returns whether to retry.
+    fn make_room(&self, error: &Error, began: Instant) -> bool {
+        if is_final(error) || !self.all_optional.existed_since(began) {
+            return false;
+        }
+        let is_down =
+            matches!(error, Error::Broker { source, .. } if is_unreachable(source.kind()));
+        // A broker can have several names, and a proxy or this process can have one limit for all brokers.
+        self.all_optional
+            .close(|it| !is_down || *it == self.address);
+        !is_down && self.canceller.pause(YIELD_PAUSE)
+    }
+
+    /// Tries the addresses of the broker's name, or of its replacement.
+    fn try_addresses(&mut self, timeout: Duration) -> Result<Connection, Error> {
         let deadline = sync::now() + timeout;
         let reachable = self.options.address_map.reachable(&self.address);
         let targets = resolve(reachable.unwrap_or(&self.address), timeout, &self.canceller);
@@ -61,16 +109,14 @@ impl Dialer {
             }
         }
         let no_address = || io::Error::new(ErrorKind::NotFound, "host has no address");
-        Err(self.give_up(
-            turns
-                .into_failure()
-                .unwrap_or_else(|| self.not_connected(no_address())),
-        ))
+        Err(turns
+            .into_failure()
+            .unwrap_or_else(|| self.not_connected(no_address())))
     }
 
     /// Connects to one address: TCP, TLS, the probe, the login or ApiVersions, and the check of the cluster.
     fn open(&mut self, turn: AddressTurn) -> Result<Connection, Error> {
-        let (target, cluster) = (turn.target, self.cluster.id());
+        let (target, cluster, began) = (turn.target, self.cluster.id(), sync::now());
         let probed = self.probed.take().filter(|it| it.0 == target);
         let mut version = probed.map_or(self.configured_version(), |it| it.1);
         let has_login = self.options.security.protocol().has_login();
@@ -93,6 +139,14 @@ impl Dialer {
         let supported = NodeApiVersions::fixed(version).unwrap_or(supported);
         if cluster.is_some() {
             self.check_cluster(&mut stream, &supported)?;
+        }
+        // Without a handshake, only a response shows that the broker's limit has allowed the connection.
+        if !stream.has_responded && !has_login && self.all_optional.existed_since(began) {
+            let empty = FetchRequest {
+                max_wait: Duration::ZERO,
+                ..FetchRequest::default()
+            };
+            self.call(&mut stream, &empty, 0)?;
         }
         self.probed = Some((target, version));
         Ok(Connection {
@@ -127,7 +181,7 @@ impl Dialer {
         }
         // The broker may have another version now.
         self.probed.take_if(|_| is_suspect);
-        if connection.stream.has_responded {
+        if connection.stream.has_responded || self.optional.is_some() {
             return error;
         }
         self.give_up(self.explain(error))

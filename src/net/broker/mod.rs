@@ -14,6 +14,7 @@
 //! - `dialer`, `connection`: the handshake, and its result
 //! - `request_stream`: the numbered requests of one socket
 //! - `connection_pool`: keeps connections open between calls
+//! - `optional_connections`: the connections that yield to necessary ones
 //! - `cluster_identity`: the id of the cluster, with which each new connection is checked
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
 //! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
@@ -30,6 +31,7 @@ pub(crate) mod connection_pool;
 mod dialer;
 pub(crate) mod fetch_session;
 mod node_api_versions;
+mod optional_connections;
 mod probe;
 pub(crate) mod protocol_version;
 pub(crate) mod request_channel;

@@ -12,6 +12,7 @@ use crate::net::broker::connection::Connection;
 use crate::net::broker::connection_pool::{ConnectionPool, PoolShare, Tenure};
 use crate::net::broker::dialer::Dialer;
 use crate::net::broker::node_api_versions::NodeApiVersions;
+use crate::net::broker::optional_connections::OptionalConnections;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, ResponseBody, encode};
 use crate::net::broker::silence_timer::SilenceTimer;
@@ -59,6 +60,8 @@ impl RequestChannel {
             cluster: ClusterIdentity::default(),
             handshake_time: Duration::ZERO,
             probed: None,
+            all_optional: OptionalConnections::default(),
+            optional: None,
         };
         Self {
             dialer,
@@ -74,6 +77,7 @@ impl RequestChannel {
     pub(crate) fn share(&mut self, pool: &ConnectionPool, broker: &Broker, tenure: Tenure) {
         self.dialer.cluster = pool.cluster.clone();
         self.dialer.handshake_time = pool.handshake_time;
+        self.dialer.all_optional = pool.optional.clone();
         self.share = Some(PoolShare::new(pool, broker, tenure));
         if let Some(connection) = &mut self.connection {
             connection.cluster = pool.cluster.id();
@@ -120,6 +124,21 @@ impl RequestChannel {
     pub(crate) fn connect(&mut self) -> Result<(), Error> {
         self.connection = Some(self.take_connection()?);
         Ok(())
+    }
+
+    /// Opens a connection that yields to necessary ones. The channel never uses another one.
+    pub(super) fn connect_optionally(&mut self) -> Result<(), Error> {
+        self.connection = Some(self.dialer.connect_optionally()?);
+        self.connections += 1;
+        Ok(())
+    }
+
+    pub(super) fn round_trip(&self) -> Option<Duration> {
+        self.share.as_ref()?.round_trip()
+    }
+
+    pub(super) fn is_throttled(&self) -> bool {
+        !matches!(self.throttle, Throttle::None)
     }
 
     /// Replaces a connection that was dropped while it was idle. For requests that must not be sent twice.
@@ -208,6 +227,9 @@ impl RequestChannel {
         }
         if Q::IS_PROMPT {
             connection.latency = (sync::now() - sent).max(connection.latency * 7 / 8);
+        }
+        if let Some(share) = &self.share {
+            share.record_round_trip(connection.stream.round_trip);
         }
         self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
         connection.throttle = self.throttle;
@@ -309,8 +331,8 @@ impl RequestChannel {
         }
         self.connections += 1;
         match &mut self.share {
-            Some(share) => share.acquire(&mut self.dialer),
-            None => self.dialer.connect(self.dialer.options.socket_timeout),
+            Some(share) if self.dialer.optional.is_none() => share.acquire(&mut self.dialer),
+            _ => self.dialer.connect(self.dialer.options.socket_timeout),
         }
     }
 

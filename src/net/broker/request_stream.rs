@@ -36,6 +36,9 @@ pub(super) struct RequestStream {
     address: BrokerAddress,
     reader: BufReader<Transport>,
     correlation_id: i32,
+    sent: Instant,
+    /// The shortest time from a request to the start of its response.
+    pub(super) round_trip: Duration,
     pub(super) has_responded: bool,
     /// Whether the client has logged in, or the broker has served a request that would need a login.
     pub(super) is_admitted: bool,
@@ -49,6 +52,8 @@ impl RequestStream {
             address,
             reader: BufReader::with_capacity(READ_BUFFER_BYTES, transport),
             correlation_id: -1,
+            sent: sync::now(),
+            round_trip: Duration::MAX,
             has_responded: false,
             is_admitted: false,
             has_surplus: false,
@@ -78,6 +83,7 @@ impl RequestStream {
         if let Some(id) = frame.get_mut(8..12) {
             id.copy_from_slice(&self.correlation_id.to_be_bytes());
         }
+        self.sent = sync::now();
         self.transport()
             .write_all(frame)
             .map_err(|source| self.lost("sending", source))
@@ -115,6 +121,10 @@ impl RequestStream {
                 WARN_AFTER.as_secs()
             );
         }
+        let decode = |body: &mut ResponseBody<'_>| {
+            self.round_trip = self.round_trip.min(sync::now() - self.sent);
+            decode(body)
+        };
         let read = read_frame(&mut self.reader, self.correlation_id, max_bytes, decode);
         let (response, has_surplus) = read.map_err(|error| match error {
             ReceiveError::Socket(source) => self.lost(RECEIVING, source),

@@ -126,6 +126,21 @@ impl SimpleConsumer {
         self
     }
 
+    /// Opens a connection that yields to necessary ones. After its end, all requests fail.
+    pub(crate) fn connect_optionally(&self) -> Result<(), Error> {
+        self.channel.lock().connect_optionally()
+    }
+
+    /// The broker's shortest response time, over all connections of the pool.
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        self.channel.lock().round_trip()
+    }
+
+    /// Whether the last response had a throttle time.
+    pub(crate) fn is_throttled(&self) -> bool {
+        self.channel.lock().is_throttled()
+    }
+
     /// The broker's address.
     pub fn address(&self) -> &BrokerAddress {
         &self.address

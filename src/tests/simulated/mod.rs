@@ -6,6 +6,7 @@
 //! - `cut_off_leaders`: old leaders that do not know of their successors
 //! - `denied_members`: members that lack a right on a topic or on their group
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
+//! - `further_fetchers`: backlogs on connections with a limited window
 //! - `idle_members`: members whose fetchers send long polls
 //! - `lost_connections`: connections that are closed, or dropped in silence
 //! - `other_members`: members that delay or disturb their group
@@ -19,6 +20,7 @@ mod ack_waits;
 mod connections;
 mod cut_off_leaders;
 mod denied_members;
+mod further_fetchers;
 mod group_admins;
 mod harness;
 mod idle_members;

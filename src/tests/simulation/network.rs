@@ -36,6 +36,8 @@ pub(super) type Backlog = Mutex<Vec<Arc<Wire>>>;
 #[derive(Default)]
 pub(crate) struct Network {
     pub(crate) round_trip: Duration,
+    /// The most bytes that an end of a connection sends in a round trip, as with `socket.send.buffer.bytes`.
+    pub(crate) window: Option<usize>,
     /// `max.connections.per.ip`. A server closes further connections of a host at once.
     pub(crate) limit: Option<usize>,
     /// Whether delayed packets still arrive after their sender has closed the connection, as through a proxy.
@@ -43,6 +45,8 @@ pub(crate) struct Network {
     /// The addresses that have worked, for each host.
     pub(crate) ranks: BTreeMap<usize, Ranks>,
     pub(super) listeners: BTreeMap<u16, Weak<Backlog>>,
+    /// The name of each thread. The count is 2 while it runs and has an owner.
+    pub(super) threads: Vec<(String, Weak<()>)>,
     names: BTreeMap<String, Vec<IpAddr>>,
     faults: Vec<(Route, NetworkFault, Instant)>,
     /// All connections so far.
@@ -137,6 +141,11 @@ impl Network {
             .for_each(|it| it.cut(silence.map(|it| now() + it)));
     }
 
+    /// As [`cut`](Self::cut), for the latest connection only.
+    pub(crate) fn cut_latest(&self, silence: Option<Duration>) {
+        self.wires.last().unwrap().cut(silence.map(|it| now() + it));
+    }
+
     /// Counts the connections so far.
     pub(crate) fn connections(&self, route: Route) -> usize {
         self.wires_of(route).count()
@@ -147,6 +156,12 @@ impl Network {
         self.wires_of(route)
             .filter(|it| it.is_open_at(CLIENT))
             .count()
+    }
+
+    /// Returns the names of the running threads of all hosts.
+    pub(crate) fn thread_names(&self) -> impl Iterator<Item = &str> {
+        let running = self.threads.iter().filter(|it| it.1.strong_count() == 2);
+        running.map(|it| it.0.as_str())
     }
 
     pub(crate) fn resolve(&self, address: &BrokerAddress) -> io::Result<Vec<SocketAddr>> {
@@ -169,6 +184,25 @@ impl Network {
     /// Returns when a packet arrives that is sent now.
     pub(super) fn arrival(&self, wire: &Wire) -> Instant {
         self.silent_until(wire).unwrap_or_else(now) + self.round_trip / 2
+    }
+
+    /// Sends `bytes` from an end of `wire`, one window in each round trip.
+    pub(super) fn send(&self, wire: &Wire, from: usize, mut bytes: &[u8]) -> io::Result<()> {
+        let earliest = self.arrival(wire);
+        let Some(window) = self.window else {
+            return wire.send(from, bytes, earliest);
+        };
+        let mut last = wire.windows[from].lock();
+        while !bytes.is_empty() {
+            let (arrival, room) = match last.filter(|it| it.0 >= earliest) {
+                Some((arrival, 0)) => (arrival + self.round_trip, window),
+                open => open.unwrap_or((earliest, window)),
+            };
+            let (packet, rest) = bytes.split_at(room.min(bytes.len()));
+            wire.send(from, packet, arrival)?;
+            (*last, bytes) = (Some((arrival, room - packet.len())), rest);
+        }
+        Ok(())
     }
 
     /// Passes a new connection to its listener, without any fault.

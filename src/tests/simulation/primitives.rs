@@ -9,6 +9,7 @@ use std::{fmt, io, thread};
 use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
 
 use crate::sync::real;
+use crate::tests::simulation::network::in_network;
 use crate::tests::simulation::scheduler::{
     has_threads, is_simulated, sleep_until, sleep_while, spawn, switch, wait_for,
 };
@@ -176,6 +177,7 @@ impl RawThread {
         }
         let running = Arc::new(());
         let of_thread = Arc::clone(&running);
+        in_network(|it| it.threads.push((name.to_owned(), Arc::downgrade(&running))));
         let handle = spawn(move || {
             body();
             drop(of_thread);

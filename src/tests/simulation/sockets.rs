@@ -146,11 +146,7 @@ impl Write for &TcpStream {
             TcpStream::Real(socket) => (&mut &*socket).write(bytes),
             TcpStream::Memory(_) if bytes.is_empty() => Ok(0),
             TcpStream::Memory(socket) => {
-                let arrival = network(|it| it.arrival(&socket.wire));
-                socket
-                    .wire
-                    .send(socket.end, bytes, arrival)
-                    .map(|()| bytes.len())
+                network(|it| it.send(&socket.wire, socket.end, bytes)).map(|()| bytes.len())
             }
         }
     }

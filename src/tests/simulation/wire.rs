@@ -21,6 +21,8 @@ pub(super) struct Wire {
     /// The host of the client.
     pub(super) host: usize,
     pub(super) target: SocketAddr,
+    /// When the last window of each sender arrives, and how many more bytes fit into it.
+    pub(super) windows: [Mutex<Option<(Instant, usize)>>; 2],
     /// Never held across a point where the thread can change.
     state: Mutex<WireState>,
     /// Wakes the reader of each end.
@@ -40,6 +42,7 @@ impl Wire {
         Arc::new(Self {
             host,
             target,
+            windows: Default::default(),
             state: Mutex::default(),
             changes: Default::default(),
         })
