@@ -34,7 +34,8 @@ const SHORT: Topic = Topic {
 };
 
 /// Keeps the queue of librdkafka 2.0.2 from filling up, because it would then pause for up to a second.
-const KCAT_QUEUE: &str = "-X queued.min.messages=10000000 -X queued.max.messages.kbytes=2000000";
+pub(crate) const KCAT_QUEUE: &str =
+    "-X queued.min.messages=10000000 -X queued.max.messages.kbytes=2000000";
 
 pub(crate) fn run(node: &KRaftNode, arguments: &Arguments, report: &mut Report) {
     let broker = &node.address();
@@ -105,7 +106,13 @@ fn many_receipts(broker: &str, arguments: &Arguments, report: &mut Report) {
 }
 
 /// Returns the seconds and the peak MiB of a run, which must archive this number of messages.
-fn archive(folder: &TempDir, broker: &str, topic: &Topic, more: &str, messages: i32) -> (f64, f64) {
+pub(crate) fn archive(
+    folder: &TempDir,
+    broker: &str,
+    topic: &Topic,
+    more: &str,
+    messages: i32,
+) -> (f64, f64) {
     let options = format!("--bootstrap-server {broker} --topic {}", topic.name());
     let script =
         format!("command time -f %M -o peak \"$KZC\" archive archive --json {options} {more}");
@@ -116,7 +123,7 @@ fn archive(folder: &TempDir, broker: &str, topic: &Topic, more: &str, messages: 
 }
 
 /// Runs a script successfully in a folder. Returns its seconds and its output.
-fn shell(folder: &TempDir, script: &str) -> (f64, String) {
+pub(crate) fn shell(folder: &TempDir, script: &str) -> (f64, String) {
     let mut command = Command::new("bash");
     command.args(["-o", "pipefail", "-c", script]);
     let start = Instant::now();

@@ -13,7 +13,7 @@ pub(crate) struct Arguments {
     /// Run only benchmarks whose names contain one of these
     ///
     /// The default is backlog, first, quiet, start and produce. A part such as zstd, 0.8 or TLS selects some of them.
-    /// The others are archive, jobs, latency and rebalance.
+    /// The others are archive, jobs, latency, network and rebalance.
     filters: Vec<String>,
     /// Rounds of each benchmark
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -35,6 +35,11 @@ pub(crate) struct Arguments {
 impl Arguments {
     pub(crate) fn selects(&self, name: &str, is_default: bool) -> bool {
         (self.filters.is_empty() && is_default) || self.filters.iter().any(|it| name.contains(it))
+    }
+
+    /// Whether a filter begins with `name`. Another part of it selects no benchmark that needs root.
+    pub(crate) fn names(&self, name: &str) -> bool {
+        self.filters.iter().any(|it| it.starts_with(name))
     }
 
     /// Applies `--quick` to a number of messages or partitions.

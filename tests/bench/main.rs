@@ -13,12 +13,14 @@
 //! - `archive`: `kzc archive` beside kcat and zstd, its memory, and the time of a run with nothing to do
 //! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `latency`: the time from a producer to the application
+//! - `network`: speed with round trips of 2 and 20 ms; needs root
 //! - `rebalance`: the time until two members share a topic
 //!
 //! Their parts:
 //!
 //! - `arguments`: the command line
 //! - `broker`, `slow_link`: the node of Kafka 4.4, and a relay that delays its traffic
+//! - `tunnel`: a network namespace with a link that delays packets
 //! - `topic`: the messages to read
 //! - `reader`: a consumer in its own process
 //! - `ours`, `peers`: the programs of those processes
@@ -47,6 +49,7 @@ mod chart;
 mod first_message;
 mod jobs;
 mod latency;
+mod network;
 mod ours;
 mod peers;
 mod produce;
@@ -57,6 +60,7 @@ mod report;
 mod slow_link;
 mod start;
 mod topic;
+mod tunnel;
 
 use std::cell::LazyCell;
 use std::fs;
@@ -85,6 +89,11 @@ fn main() {
         }
         is_selected
     };
+
+    // First, because it starts this program again.
+    if arguments.names("network") {
+        network::run(&tunnel::Namespace::enter(), arguments, report);
+    }
 
     let broker: LazyCell<Broker> = LazyCell::new(Broker::start);
     backlog::on_4_4(&broker, |name| starts(name, true), arguments, report);

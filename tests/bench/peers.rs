@@ -65,6 +65,12 @@ pub(crate) fn franz() -> Reader {
     Reader::new("franz-go", Command::new(FRANZ_GO), &[])
 }
 
+pub(crate) fn tunnel() -> Command {
+    let program = format!("{BUILDS}/tunnel");
+    run(Command::new("cc").args(["-O2", "tunnel.c", "-o", &program]));
+    Command::new(program)
+}
+
 fn require(path: &str) {
     let is_installed = Path::new(path).exists();
     assert!(is_installed, "{path} is missing: run tests/bench/setup.sh");

@@ -8,6 +8,7 @@
 //!
 //! The process ends with its input, so it cannot outlive the benchmark.
 
+use std::cell::Cell;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -84,6 +85,34 @@ impl Reader {
         Reading {
             speed: count / (last.time - first.time).as_secs_f64(),
             cpu: (last.cpu - first.cpu) * 1e9 / count,
+            mebibytes,
+        }
+    }
+
+    /// Reads a backlog for at most `time`, which includes the join and the first response.
+    ///
+    /// The best average from half of that time on counts, because some readers deliver only whole responses.
+    pub(crate) fn read_from_join(
+        &mut self,
+        topic: &str,
+        settings: &[&str],
+        messages: i32,
+        time: Duration,
+    ) -> Reading {
+        self.join(topic, settings);
+        let (first, speed) = (self.sample(), Cell::new(0.0_f64));
+        let (_, last) = self.wait_for(|it| {
+            let (took, is_complete) = (it.time - first.time, it.messages >= messages);
+            if is_complete || took > time / 2 {
+                speed.set(speed.get().max(f64::from(it.messages) / took.as_secs_f64()));
+            }
+            is_complete || took > time && it.messages > 0
+        });
+        let mebibytes = self.peak_mebibytes();
+        self.leave();
+        Reading {
+            speed: speed.get(),
+            cpu: (last.cpu - first.cpu) * 1e9 / f64::from(last.messages),
             mebibytes,
         }
     }

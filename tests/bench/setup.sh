@@ -5,9 +5,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-if ! type -P kcat time zstd >/dev/null; then
+if ! type -P ip kcat time zstd >/dev/null; then
     apt-get update
-    apt-get install -y --no-install-recommends kcat time zstd
+    apt-get install -y --no-install-recommends iproute2 kcat time zstd
 fi
 if ! command -v micromamba >/dev/null; then
     echo "micromamba is missing; see https://mamba.readthedocs.io" >&2

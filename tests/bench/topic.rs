@@ -10,13 +10,11 @@ use crate::arguments::Arguments;
 use crate::peers::CLASS_PATH;
 use crate::support::{BrokerConnection, Cluster, JavaCommand, LIMIT, RealCluster, wait_until};
 
-/// The producer of a backlog stops after this time, which limits the duration of a run.
-const FILL_SECONDS: i32 = 15;
-
 pub(crate) const SMALL: Topic = Topic {
     label: "100 B, 4 partitions",
     partitions: 4,
     messages: 12_000_000,
+    fill_seconds: 15,
     value: "100",
     settings: &[],
 };
@@ -34,6 +32,7 @@ pub(crate) const JSON: Topic = Topic {
     messages: 5_000_000,
     value: "json",
     settings: &["compression.type=lz4"],
+    ..SMALL
 };
 
 pub(crate) const BACKLOGS: [Topic; 6] = [
@@ -71,6 +70,8 @@ pub(crate) struct Topic {
     pub(crate) partitions: i32,
     /// The most messages to write.
     pub(crate) messages: i32,
+    /// The producer stops after this time, which limits the duration of a run.
+    pub(crate) fill_seconds: i32,
     /// A size in bytes, or `json`.
     pub(crate) value: &'static str,
     /// Differences from the defaults of Java's producer.
@@ -85,7 +86,12 @@ impl Topic {
     /// Creates the topic on Kafka 2.1 or later, and fills it. Returns the number of messages.
     pub(crate) fn fill(&self, broker: &str, arguments: &Arguments) -> i32 {
         create(broker, &self.name(), self.partitions);
-        let writer = self.writer(broker, arguments.scaled(self.messages), FILL_SECONDS, 0);
+        let writer = self.writer(
+            broker,
+            arguments.scaled(self.messages),
+            self.fill_seconds,
+            0,
+        );
         let (folder, limit) = (TempDir::new().unwrap(), Duration::from_secs(300));
         let count = writer.full_speed().heap("512m").run(folder.path(), limit);
         sync();

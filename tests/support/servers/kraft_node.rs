@@ -194,6 +194,15 @@ impl KRaftNode {
         self.process = serve(self.version, self.port, &self.folder, self.full_speed);
     }
 
+    /// Stops the node, and starts it with more lines in `server.properties`.
+    pub fn restart_with(&mut self, settings: &str) {
+        self.stop();
+        let file = self.folder.path().join("server.properties");
+        let properties = fs::read_to_string(&file).expect("read a file");
+        fs::write(file, properties + settings).expect("write a file");
+        self.restart();
+    }
+
     /// `127.0.0.1:<port>`
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
