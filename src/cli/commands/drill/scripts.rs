@@ -58,9 +58,10 @@ impl DrillScript {
     /// Runs the steps between the start and the end that all drills share.
     pub(super) fn play(&self, run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
         run.write(BATCH)?;
-        let end = run.write(BATCH)?;
+        run.write(BATCH)?;
         run.start_copy()?;
-        run.reach(ALL_PARTITIONS, end, "")?;
+        // The logs have grown during the start, and a client can print all of one partition before the next.
+        run.reach(ALL_PARTITIONS, run.history.written(), "")?;
         (self.steps)(run)?;
         run.finish()
     }
