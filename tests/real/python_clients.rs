@@ -13,22 +13,19 @@ const PAGE: &str = include_str!("../../docs/drills.md");
 /// The columns of the table.
 const DRILLS: [&str; 6] = ["read", "slow-broker", "leader", "crash", "join", "zombie"];
 
-/// All drills run at once, because half of them wait for a session of 45 s.
+/// The last three drills wait for a session of 45 s, so each gets its own thread.
 #[test]
 #[ignore = "for tests/run.sh --all-brokers"]
 fn clients_with_defaults_get_the_verdicts_of_the_table() {
     thread::scope(|scope| {
-        for client in ["aiokafka", "confluent-kafka", "kafka-python"] {
-            let row = PAGE.split_once(&format!("\n| {client} ")).unwrap().1;
-            for (name, cell) in DRILLS.into_iter().zip(row.split('|').skip(1)) {
-                scope.spawn(move || {
-                    let passes = cell.trim() == "passes";
-                    let report = drill(name, &[&program(client)], passes);
-                    assert!(passes || report.contains("; 1 lost\n"), "{report}");
-                    let has_note = report.contains("close the consumer on SIGTERM");
-                    assert_eq!(has_note, name == "join", "{report}");
-                });
+        for client in ["kafka-python", "confluent-kafka"] {
+            for columns in [0..3, 3..4, 4..5, 5..6] {
+                scope.spawn(move || columns.for_each(|column| assert_verdict(client, column)));
             }
+        }
+        // Its session has only 10 s.
+        for columns in [0..4, 4..6] {
+            scope.spawn(|| columns.for_each(|column| assert_verdict("aiokafka", column)));
         }
         let report = drill("crash", &[&program("confluent-kafka"), "pool"], false);
         assert!(report.contains(" lost, and "), "{report}");
@@ -40,14 +37,10 @@ fn clients_with_defaults_get_the_verdicts_of_the_table() {
 fn the_consumer_of_the_manual_passes_all_drills() {
     let rest = PAGE.split_once("```python\n").unwrap().1;
     let code = rest.split_once("```").unwrap().0;
-    thread::scope(|scope| {
-        for name in DRILLS {
-            scope.spawn(move || {
-                let report = drill(name, &["-c", code], true);
-                assert!(!report.contains("note: "), "{report}");
-            });
-        }
-    });
+    for name in DRILLS {
+        let report = drill(name, &["-c", code], true);
+        assert!(!report.contains("note: "), "{report}");
+    }
 }
 
 #[test]
@@ -65,6 +58,15 @@ fn the_default_producer_of_kafka_python_can_write() {
         .assert()
         .success()
         .stdout("[0, 1, 2]\n");
+}
+
+fn assert_verdict(client: &str, column: usize) {
+    let row = PAGE.split_once(&format!("\n| {client} ")).unwrap().1;
+    let passes = row.split('|').nth(column + 1).unwrap().trim() == "passes";
+    let report = drill(DRILLS[column], &[&program(client)], passes);
+    assert!(passes || report.contains("; 1 lost\n"), "{report}");
+    let has_note = report.contains("close the consumer on SIGTERM");
+    assert_eq!(has_note, DRILLS[column] == "join", "{report}");
 }
 
 fn program(client: &str) -> String {
