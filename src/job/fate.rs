@@ -95,6 +95,17 @@ impl Fate {
         }
     }
 
+    pub(super) fn is_denied(&self) -> bool {
+        matches!(
+            self,
+            Self::Hidden(_)
+                | Self::Pending {
+                    cause: Shortfall::Denied(_),
+                    ..
+                }
+        )
+    }
+
     pub(super) fn is_omitted(&self) -> bool {
         matches!(self, Self::Omitted)
     }

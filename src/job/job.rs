@@ -385,6 +385,12 @@ impl Job {
         self.wake_streams_after(&shared, !topics.is_empty());
     }
 
+    /// Records that an ACL hides `topics`, before an assignment lacks them.
+    pub(crate) fn on_hidden(&self, topics: &[String]) {
+        let mut shared = self.shared.lock();
+        topics.iter().for_each(|it| shared.set_hidden(it, true));
+    }
+
     /// Records the topics that a rebalance has found. The worker must own none of their partitions.
     pub(crate) fn on_stamps<'a>(&self, stamps: impl Iterator<Item = (&'a str, TopicStamp)>) {
         let mut shared = self.shared.lock();

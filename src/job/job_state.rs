@@ -279,7 +279,10 @@ impl JobState {
             _ if !is_last => false,
             _ if self.is_shared() => !it.has_reached_goal() || self.phase == JobPhase::Joining,
             _ => {
-                (is_unassigned || it.fate.is_deleted() || (owns && it.stream.is_some()))
+                (is_unassigned
+                    || it.fate.is_deleted()
+                    || it.fate.is_denied()
+                    || (owns && it.stream.is_some()))
                     && !self.is_finished(it)
             }
         };
@@ -424,7 +427,8 @@ impl JobState {
                 None => 0,
             })
         };
-        let mut all = self.partitions.values().map(of_partition);
+        let listed = self.partitions.values().filter(|it| !it.fate.is_omitted());
+        let mut all = listed.map(of_partition);
         all.try_fold(0_u64, |sum, it| Some(sum.saturating_add(it?)))
     }
 

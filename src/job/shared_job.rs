@@ -94,12 +94,16 @@ impl SharedJob {
         now: Instant,
     ) -> BTreeSet<String> {
         for (topic, stamp) in found {
-            let [first, last] = [0, i32::MAX].map(|it| TopicPartition::new(topic.as_str(), it));
-            for (_, partition) in self.state.partitions.range_mut(first..=last) {
-                partition.fate.set_hidden(*stamp == TopicStamp::Hidden);
-            }
+            self.set_hidden(topic, *stamp == TopicStamp::Hidden);
         }
         self.topics.find_deleted(requested, found, patience, now)
+    }
+
+    pub(super) fn set_hidden(&mut self, topic: &str, is_hidden: bool) {
+        let [first, last] = [0, i32::MAX].map(|it| TopicPartition::new(topic, it));
+        for (_, partition) in self.state.partitions.range_mut(first..=last) {
+            partition.fate.set_hidden(is_hidden);
+        }
     }
 
     /// Records why the ends of `partitions` are unknown.

@@ -268,6 +268,7 @@ impl BrokerMember {
         let Ok(denied) = self.session.metadata.denied(&topics, &end.stop) else {
             return;
         };
+        self.delivery.with_job(|job| job.on_hidden(&denied));
         topics.retain(|it| !denied.contains(it));
         for info in owned.infos() {
             if topics.iter().any(|it| it == info.topic_partition().topic()) {
@@ -328,6 +329,7 @@ impl BrokerMember {
             let (session, stop) = (&self.session, &self.delivery.stop);
             let existing = session.topics(stop).unwrap_or_default();
             let denied = session.metadata.denied(&missing, stop).unwrap_or_default();
+            self.delivery.with_job(|job| job.on_hidden(&denied));
             found.extend(missing.into_iter().map(|topic| {
                 let nearest = nearest_topic(&topic, &existing);
                 if denied.contains(&topic) {

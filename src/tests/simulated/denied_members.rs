@@ -68,3 +68,20 @@ fn a_member_that_loses_its_group_retries() {
         });
     }
 }
+
+#[test]
+fn a_job_without_commits_fails_if_its_topic_gets_hidden() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (_connector, stream) = join(
+            config(&cluster)
+                .stop_at_end(true)
+                .auto_commit_enable(false)
+                .metadata_max_age(seconds(1)),
+        );
+        cluster.set_denied(DescribeTopic, TOPIC, true);
+        sleep(seconds(30));
+        let reasons = Vec::from_iter(stream.filter_map(|it| it.err()?.incomplete_reason()));
+        assert_eq!(reasons, [crate::IncompleteReason::Denied]);
+    });
+}

@@ -88,8 +88,13 @@ impl<'a> Consumption<'a> {
 
     /// Fails if a partition was not read to its end. `unread` are the errors after an early end of the run.
     pub(super) fn check_complete(&self, mut unread: Vec<StreamError>) -> Result<(), ExitError> {
-        // The next run continues after these, but cannot find a loss that a commit has passed.
-        unread.retain(|it| it.incomplete_reason() == Some(IncompleteReason::MissingMessages));
+        // The next run continues after these, but cannot find a loss that a commit has passed, or a deleted topic.
+        unread.retain(|it| {
+            matches!(
+                it.incomplete_reason(),
+                Some(IncompleteReason::MissingMessages | IncompleteReason::TopicDeleted)
+            )
+        });
         self.incomplete.lock().extend(unread);
         let mut incomplete = incomplete_lines(&self.incomplete.lock());
         let cause = match self.ended_by() {
