@@ -144,6 +144,7 @@ impl BrokerMember {
             membership.heartbeat(session_id, &end.stop)?;
         }
         let assignment = self.assign_to_streams(&partitions)?;
+        self.note_hidden(&partitions);
         self.report_problems(&assignment);
         Ok((session_id, assignment.of_member(&self.id)))
     }
@@ -314,6 +315,16 @@ impl BrokerMember {
         let member = [(self.id.as_str(), &self.subscribed)];
         self.assignor
             .assign(&AssignmentContext::new(by_topic, member))
+    }
+
+    /// Finds the named topics that an ACL hides from a follower, which has got no `partitions` of them.
+    fn note_hidden(&mut self, partitions: &[TopicPartition]) {
+        let read = BTreeSet::from_iter(partitions.iter().map(TopicPartition::topic));
+        let mut unread = Vec::from_iter(self.topic_count.topics().map(str::to_owned));
+        unread.retain(|it| !read.contains(it.as_str()) && !self.assigned.contains_key(it));
+        let hidden = self.session.metadata.denied(&unread, &self.delivery.stop);
+        self.assigned
+            .extend(hidden.into_iter().flatten().map(|it| (it, Vec::new())));
     }
 
     fn report_problems(&mut self, assignment: &Assignment) {

@@ -85,3 +85,20 @@ fn a_job_without_commits_fails_if_its_topic_gets_hidden() {
         assert_eq!(reasons, [crate::IncompleteReason::Denied]);
     });
 }
+
+#[test]
+fn a_follower_also_shows_a_hidden_topic() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        cluster.set_denied(DescribeTopic, TOPIC, true);
+        let members = [0, 1].map(|_| join(config(&cluster)));
+        for is_consuming in [false, true] {
+            sleep(seconds(20));
+            assert_eq!(
+                members.each_ref().map(|it| it.0.stats().is_consuming),
+                [is_consuming; 2]
+            );
+            cluster.set_denied(DescribeTopic, TOPIC, false);
+        }
+    });
+}
