@@ -4,12 +4,13 @@ mod group_view;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::cluster::{TopicPartition, partition_counts};
 use crate::coordination::{
     BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, unix_millis,
 };
-use crate::error::Error;
+use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::job_release::{JobRelease, unfinished};
@@ -31,6 +32,8 @@ pub(crate) struct Member {
     /// Partitions whose owner nodes this member may hold, including those of failed attempts. The release skips
     /// nodes of other sessions.
     claimed: BTreeSet<TopicPartition>,
+    /// One partition of each claimed topic whose offsets in Kafka an ACL hides. These topics are not started.
+    pub(super) hidden: Vec<TopicPartition>,
 }
 
 /// The result of a successful attempt to rebalance.
@@ -65,6 +68,7 @@ impl Member {
             delivery,
             release: JobRelease::default(),
             claimed: BTreeSet::new(),
+            hidden: Vec::new(),
         }
     }
 
@@ -116,10 +120,47 @@ impl Member {
         // 7. Read the stored offsets, call the listener, and start the fetchers.
         self.delivery
             .with_job(|job| job.on_stamps(self.view.stamps()));
-        self.delivery
-            .start(&mine, Some(session), self.view.renewed())?;
+        self.start_visible(mine, session)?;
         self.view.settle_renewed();
         Ok(Rebalanced::Changed)
+    }
+
+    /// Starts the delivery, without the topics whose offsets the coordinator denies.
+    fn start_visible(&mut self, mut mine: Vec<ThreadPartition>, session: i64) -> Result<(), Error> {
+        let (delivery, reported) = (&self.delivery, std::mem::take(&mut self.hidden));
+        loop {
+            delivery
+                .has_hidden_topic
+                .store(!self.hidden.is_empty(), Ordering::Relaxed);
+            let denied = match delivery.start(&mine, Some(session), self.view.renewed()) {
+                Err(Error::Partition {
+                    topic_partition: of,
+                    code: ErrorCode::TopicAuthorizationFailed,
+                    ..
+                }) if mine.iter().any(|(it, _)| it.topic() == of.topic()) => of,
+                started => return started,
+            };
+            mine.retain(|(it, _)| it.topic() != denied.topic());
+            let (topic, nearest) = (denied.topic().to_owned(), None);
+            delivery.with_job(|job| job.on_hidden(std::slice::from_ref(&topic)));
+            if !reported.contains(&denied) {
+                delivery
+                    .context
+                    .events
+                    .send(Event::TopicDenied { topic, nearest });
+            }
+            self.hidden.push(denied);
+        }
+    }
+
+    /// Returns whether the offsets of a hidden topic can be read again.
+    pub(super) fn has_new_right(&self) -> bool {
+        let Delivery {
+            committer, stop, ..
+        } = &*self.delivery;
+        self.hidden
+            .chunks(1)
+            .any(|it| committer.peek(it, stop).is_ok())
     }
 
     /// Returns whether a job has finished topics that other members may need.
@@ -172,6 +213,7 @@ impl Member {
         if owned.generation == 0
             || owned.session != Some(session)
             || owned.threads() != mine
+            || !self.hidden.is_empty()
             || self.delivery.job().is_some_and(|job| job.has_old_limits())
             || owned.partitions.keys().any(is_renewed)
         {

@@ -28,6 +28,9 @@ const TOPICS_PAUSE: Duration = Duration::from_millis(200);
 /// Otherwise a member with thousands of partitions would rebalance all the time while topics change.
 const TOPICS_REST: (u32, Duration) = (4, Duration::from_secs(2));
 
+/// Pause between two requests for the offsets of a topic that an ACL hides.
+const RIGHTS_PAUSE: Duration = Duration::from_secs(2);
+
 /// The duration of a slow join. With the default session timeout, the join has succeeded or failed before.
 const SLOW_JOIN: Duration = Duration::from_secs(10);
 
@@ -83,6 +86,9 @@ impl Rebalancer for ZooKeeperRebalancer {
             self.wait();
             if !self.is_pending() && self.member.must_release() {
                 self.trigger(STREAMS_ENDED);
+            }
+            if !self.is_pending() && self.zk.is_connected() && self.member.has_new_right() {
+                self.trigger("a right on a topic was granted");
             }
             if self.is_pending() && self.delivery.release_after_job() {
                 return self.leave_after_job();
@@ -187,6 +193,9 @@ impl ZooKeeperRebalancer {
         let next_attempt = self.attempts.schedule.next_attempt();
         let mut until = next_attempt.unwrap_or(self.next_check);
         until = self.member.release.next_check(&self.delivery, until);
+        if !self.member.hidden.is_empty() {
+            until = until.min(sync::now() + RIGHTS_PAUSE);
+        }
         if !zk.is_connected() {
             until = until
                 .max(sync::now() + SHORTEST_BACKOFF)

@@ -102,3 +102,21 @@ fn a_follower_also_shows_a_hidden_topic() {
         }
     });
 }
+
+#[test]
+fn hidden_offsets_stop_only_their_topic_in_zookeeper() {
+    simulate(|| {
+        let cluster = start(
+            modern().version(BrokerVersion::V2_3).topic("secret", 1, 1),
+            1,
+        );
+        cluster.produce("secret", 0, ["s"]).unwrap();
+        cluster.set_denied(DescribeTopic, "secret", true);
+        let connector = connect(config(&cluster).offsets_storage(crate::OffsetsStorage::Kafka));
+        let mut stream = connector.create_message_stream([TOPIC, "secret"]).unwrap();
+        assert_eq!(take(&mut stream, 2), ["0", "1"]);
+        assert!(!connector.stats().is_consuming);
+        cluster.set_denied(DescribeTopic, "secret", false);
+        assert_eq!(take(&mut stream, 1), ["s"]);
+    });
+}
