@@ -20,6 +20,7 @@ use crate::net::{
 };
 use crate::offsets::GroupSession;
 use crate::protocol::OffsetTime;
+use crate::sync;
 use crate::thread::StopSignal;
 
 /// The least time for the response of a leader, however short `stop.wait.ms` is.
@@ -67,7 +68,7 @@ impl JobLogs for ClusterLogs {
     fn first_messages(&self, from: &OffsetMap, stop: &StopSignal) -> Result<OffsetMap, Error> {
         let isolation = self.context.config.isolation_level();
         let partitions = Vec::from_iter(from.keys().cloned());
-        let results = self.leaders(stop).send(&partitions, |leader, led| {
+        let results = self.brief(stop).send(&partitions, |leader, led| {
             let from = led
                 .iter()
                 .filter_map(|it| Some((it.clone(), *from.get(it)?)));
@@ -84,8 +85,8 @@ impl JobLogs for ClusterLogs {
         stop: &StopSignal,
     ) -> Result<PartitionResults<i64>, Error> {
         match time {
-            OffsetTime::Timestamp(time) => self.window.find(&self.metadata, partitions, time, stop),
-            _ => self.leaders(stop).offsets(partitions, time, isolation),
+            OffsetTime::Timestamp(time) => self.window.find(&self.leaders(stop), partitions, time),
+            _ => self.brief(stop).offsets(partitions, time, isolation),
         }
     }
 }
@@ -97,6 +98,15 @@ impl ClusterLogs {
         let mut requests = LeaderRequests::new(&self.metadata, config, stop);
         let most = config.stop_wait().max(SHORTEST_TIMEOUT);
         requests.options.socket_timeout = requests.options.socket_timeout.min(most);
+        requests
+    }
+
+    /// For requests that a job repeats. Its start waits for the first ones, and its commits for later ones.
+    fn brief<'a>(&'a self, stop: &'a StopSignal) -> LeaderRequests<'a> {
+        let mut requests = self.leaders(stop);
+        let most = (sync::now() - self.began).min(self.context.config.stop_wait() / 4);
+        let timeout = &mut requests.options.socket_timeout;
+        *timeout = most.max(SHORTEST_TIMEOUT).min(*timeout);
         requests
     }
 

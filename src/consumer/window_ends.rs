@@ -11,12 +11,9 @@ use crate::cluster::TopicPartition;
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::consumer::time_warnings::TimeWarnings;
 use crate::error::Error;
-use crate::net::{
-    ClusterMetadata, FoundOffset, LeaderRequests, PartitionResults, SimpleConsumer, TimeLookup,
-};
+use crate::net::{FoundOffset, LeaderRequests, PartitionResults, SimpleConsumer, TimeLookup};
 use crate::protocol::OffsetTime;
 use crate::sync;
-use crate::thread::StopSignal;
 
 /// Pause between two lookups while a transaction is open.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -64,16 +61,14 @@ impl WindowEnds {
     /// Waits up to `stop.wait.ms` for transactions within the window, if no later run reads their messages.
     pub(super) fn find(
         &self,
-        metadata: &ClusterMetadata,
+        leaders: &LeaderRequests<'_>,
         partitions: &[TopicPartition],
         time: i64,
-        stop: &StopSignal,
     ) -> Result<PartitionResults<i64>, Error> {
         // After a failure, the next call starts again, because the logs may have been replaced.
         let mut ends = mem::take(&mut *self.known.lock());
         let mut open = partitions.to_vec();
         open.retain(|of| ends.get(of).is_none_or(|it| it.found.is_log_end));
-        let leaders = LeaderRequests::new(metadata, &self.config, stop);
         let mut failed = Vec::new();
         let (mut since, mut is_reported) = (None, false);
         loop {
@@ -103,7 +98,7 @@ impl WindowEnds {
                     "waiting up to stop.wait.ms for the open transaction at offset {offset} of {of}"
                 );
             }
-            if !stop.pause(POLL_INTERVAL) {
+            if !leaders.stop.pause(POLL_INTERVAL) {
                 return Err(Error::Closed);
             }
         }

@@ -252,3 +252,16 @@ fn read_until_the_limit(streams: impl IntoIterator<Item = MessageStream>) -> Rea
     assert!(took <= 2 * SHORT_WAIT, "{took:?}");
     reader
 }
+
+#[test]
+fn a_silent_leader_delays_the_other_partitions_only_briefly() {
+    use crate::tests::simulated::harness as with;
+    simulate(|| {
+        let cluster = with::start(with::modern().brokers(3), 3);
+        let (route, silence) = (cluster.route_to(2), with::NetworkFault::Silence);
+        with::network(|it| it.disturb(route, silence, with::FOREVER));
+        let config = with::config(&cluster).stop_at_end(true);
+        let (_, took) = timed(|| with::take(&mut with::join(config).1, 4));
+        assert!(took < seconds(25), "{took:?}");
+    });
+}
