@@ -53,7 +53,10 @@ impl<'a> LeaderRequests<'a> {
             return Ok(results);
         }
         self.metadata.request_refresh();
-        let view = self.metadata.view_of(partitions, self.stop)?;
+        let view = match self.metadata.view_of(partitions, self.stop) {
+            Err(_) if !results.found.is_empty() && !self.stop.is_stopped() => return Ok(results),
+            view => view?,
+        };
         let mut again = Vec::new();
         results.failed.retain_mut(|(failed, error)| {
             // The client has tried this broker twice, and each further try could take the socket timeout.
