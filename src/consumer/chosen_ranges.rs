@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
@@ -10,6 +11,9 @@ use crate::error::Error;
 use crate::partition::OffsetRanges;
 use crate::sync;
 use crate::thread::StopSignal;
+
+/// How long the check waits for the last leaders, so that an election does not hide a wrong range.
+const ELECTION_WAIT: Duration = Duration::from_secs(2);
 
 /// Ranges that do not overlap. Those of each partition are sorted, and can be empty.
 pub(super) struct ChosenRanges(BTreeMap<TopicPartition, Vec<Range<i64>>>);
@@ -54,8 +58,9 @@ impl ChosenRanges {
         stop: &StopSignal,
     ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
         let deadline = sync::now() + config.stop_wait();
+        let elected = deadline.min(sync::now() + ELECTION_WAIT);
         loop {
-            match self.check_once(logs, config, stop) {
+            match self.check_once(logs, config, elected, stop) {
                 Err(error)
                     if error.is_retriable()
                         && sync::now() < deadline
@@ -68,17 +73,20 @@ impl ChosenRanges {
         }
     }
 
+    /// Until `elected`, fails if any partition lacks its leader.
     fn check_once(
         &self,
         logs: &ClusterLogs,
         config: &ConsumerConfig,
+        elected: Instant,
         stop: &StopSignal,
     ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
         let partitions: Vec<_> = self.partitions().collect();
         let results = logs
             .leaders(stop)
             .ranges(&partitions, config.isolation_level())?;
-        let logs = if results.found.is_empty() {
+        let waits = sync::now() < elected && results.failed.iter().all(|it| it.1.is_retriable());
+        let logs = if waits || results.found.is_empty() {
             results.into_complete()?
         } else {
             results.found

@@ -249,6 +249,7 @@ impl ConsumerConnector {
     /// As [`create_message_streams_for`](Self::create_message_streams_for), but the list may be empty.
     /// [`Error::InvalidArgument`] also for a range that is outside its log, overlaps another one, or ends before its
     /// start. [`Error::NoLeader`] or [`Error::Broker`] if no leader responds within `stop.wait.ms`.
+    /// If only some are unreachable, their ranges are not checked here, and the streams report them.
     pub fn create_message_streams_for_ranges(
         &self,
         ranges: impl IntoIterator<Item = (TopicPartition, Range<i64>)>,
