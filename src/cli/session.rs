@@ -83,8 +83,8 @@ impl Subscription {
             Self::Partitions(partitions, streams) => {
                 let mut topics = Vec::from_iter(partitions.iter().map(|it| it.topic().to_owned()));
                 topics.dedup();
-                let made =
-                    connector.create_message_streams_for(partitions.iter().cloned(), *streams);
+                let partitions = left_out.reachable(connector, partitions.clone())?;
+                let made = connector.create_message_streams_for(partitions, *streams);
                 made.map_err(|error| with_missing_topics(&error, &topics, config))?
             }
             Self::Ranges(file, streams) => connector

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use kafka_zk_consumer::json_object::JsonObject;
-use kafka_zk_consumer::{StreamError, TopicPartition};
+use kafka_zk_consumer::{IncompleteReason, StreamError, TopicPartition};
 
 use crate::cli::commands::consume::incomplete_report::partition;
 use crate::cli::exit_error::ExitError;
@@ -92,16 +92,17 @@ fn describe(error: &StreamError) -> Option<JsonObject> {
     else {
         return None;
     };
+    // Only a partition without a reachable leader has a text that is not from a stream.
+    let kind = error
+        .incomplete_reason()
+        .unwrap_or(IncompleteReason::Stalled);
     Some(
         JsonObject::new()
             .with("topic", topic_partition.topic())
             .with("partition", topic_partition.partition())
             .with("position", *position)
             .with("end", *end)
-            .with(
-                "reason",
-                error.incomplete_reason().map(|it| format!("{it:?}")),
-            )
+            .with("reason", format!("{kind:?}").as_str())
             .with("text", reason.as_str()),
     )
 }
