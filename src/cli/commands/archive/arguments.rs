@@ -128,7 +128,7 @@ pub(crate) struct ArchiveArguments {
 
     /// Print no summary and no warnings unless the run fails
     ///
-    /// The results of --json and --print still go to standard output.
+    /// The results of --json and --print still go to standard output. A topic that was deleted or starts again is still reported.
     #[arg(short, long)]
     pub(crate) quiet: bool,
 }

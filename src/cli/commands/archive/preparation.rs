@@ -21,6 +21,7 @@ use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::exit_error::ExitError;
+use crate::cli::held_lines;
 use crate::cli::printable::printable;
 use crate::cli::status_line::print_status;
 
@@ -140,9 +141,9 @@ impl<'a> Preparation<'a> {
             .keys()
             .filter(|it| !self.failed.contains_key(*it))
         {
-            log::warn!(
+            warn_despite_quiet(&format!(
                 "topic {topic} was deleted, with any messages since the last run; its files stay"
-            );
+            ));
             report.deleted_topics.push(topic.clone());
         }
         for topic in folders(&self.root.join(STATE)).unwrap_or_default() {
@@ -250,13 +251,19 @@ fn announce(arguments: &ArchiveArguments, starts: &Starts, new: &[String]) {
         print_status(&format!("kzc: this run begins a new archive in {folder}"));
     }
     for topic in new.iter().filter(|it| starts.listed(it).is_some()) {
-        log::warn!(
+        warn_despite_quiet(&format!(
             "topic {topic} starts again at its oldest message, because its folders are gone"
-        );
+        ));
     }
     // A scheduler repeats the command of the first run each night.
     let has_start = arguments.from_time.is_some() || arguments.from_group.is_some();
     if has_start && new.is_empty() && io::stderr().is_terminal() {
         log::warn!("the folder already has a position, so the run ignores its start option");
     }
+}
+
+/// Reports possibly lost or repeated messages, which neither the status nor a later run shows.
+fn warn_despite_quiet(text: &str) {
+    held_lines::release();
+    log::warn!("{text}");
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::num::NonZeroU32;
 
 use kafka_zk_consumer::embedded::AccessRight;
-use kafka_zk_consumer::embedded::BrokerVersion::V4_4;
+use kafka_zk_consumer::embedded::BrokerVersion::{V2_3, V4_4};
 
 use super::fixture::Archive;
 use crate::kzc::running::Running;
@@ -92,12 +92,31 @@ fn a_filter_reports_a_hidden_topic_and_a_deleted_one_once() {
     archive.succeed(&["--whitelist", "ord.*"]);
     deny(false);
     archive.cluster.delete_topic("others").unwrap();
-    let (status, _, stderr) = archive.run(&filter);
+    let (status, _, stderr) = archive.run(&["--whitelist", "o.*", "--quiet"]);
     assert!(
         status == 0 && stderr.contains("others was deleted"),
         "{stderr}"
     );
     archive.succeed(&filter);
+}
+
+#[test]
+fn a_denied_topic_in_zookeeper_stops_only_itself() {
+    for right in [AccessRight::DescribeTopic, AccessRight::ReadTopic] {
+        let archive = Archive::new(V2_3, 1, 0);
+        let cluster = &archive.cluster;
+        let options = ["--whitelist", "o.*", "--property", "stop.wait.ms=2000"];
+        cluster.create_topic("others", 1, 1).unwrap();
+        archive.succeed(&options);
+        cluster.produce("others", 0, ["a"]).unwrap();
+        cluster.set_denied(right, "others", true);
+        archive.add(0, 0..3);
+        let (status, _, stderr) = archive.run(&options);
+        assert!(status == 1 && stderr.contains("topic others"), "{stderr}");
+        assert_eq!(archive.offsets(0), [0, 1, 2], "{stderr}");
+        cluster.set_denied(right, "others", false);
+        assert_eq!(archive.succeed(&options), 1);
+    }
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn the_commands_of_the_error_start_a_topic_again() {
         let error = archive.run(&filter).2;
         let commands = error.lines().last().unwrap();
         shell(&archive, commands);
-        let (status, _, stderr) = archive.run(&filter);
+        let (status, _, stderr) = archive.run(&["--whitelist", "o.*", "--quiet"]);
         assert!(
             status == 0 && stderr.contains("orders starts again"),
             "{stderr}"
