@@ -54,7 +54,7 @@ pub(super) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
             root.display()
         )));
     }
-    let stored = folders(&root.join(STATE))?;
+    let stored = stored_topics(root)?;
     if let Some(topic) = topics.iter().find(|it| !stored.contains(it)) {
         return Err(io::Error::other(format!(
             "the archive has no topic {topic}; {} has a folder for each topic with messages",
@@ -85,22 +85,31 @@ pub(super) fn restart_advice(root: &Path, topic: &str) -> String {
     format!("to start topic {topic} again, stop all runs and move its folders away:\n  {commands}")
 }
 
+/// Returns the sorted topics of the archive. Other programs add folders such as `.snapshots/1`.
+pub(super) fn stored_topics(root: &Path) -> io::Result<Vec<String>> {
+    let has_receipts = |it: &Chain<_>| it.numbers().is_ok_and(|it| !it.is_empty());
+    let mut topics = folders(&root.join(STATE))?;
+    topics.retain(|name| {
+        root.join(STATE).join(name).join(START).exists()
+            || chains(root, name).map_or(!is_hidden(name), |all| {
+                all.iter().any(|it| !is_hidden(name) || has_receipts(it))
+            })
+    });
+    Ok(topics)
+}
+
 /// Returns the stored topics that `filter` selects, except for those whose deletion was reported.
 pub(super) fn expected_topics(
     root: &Path,
     filter: &TopicFilter,
     exclude_internal: bool,
 ) -> io::Result<Vec<String>> {
-    let mut topics = folders(&root.join(STATE))?;
+    let mut topics = stored_topics(root)?;
     topics.retain(|it| {
-        // Other programs add folders such as `.snapshot`.
-        let is_topic = root.join(STATE).join(it).join(START).exists()
-            || chains(root, it).is_ok_and(|it| !it.is_empty());
         let is_legal = it
             .chars()
             .all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
-        is_topic
-            && is_legal
+        is_legal
             && filter.selects(it, exclude_internal).unwrap_or(true)
             && !deletion_mark(root, it).exists()
     });

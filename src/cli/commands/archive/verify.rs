@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use crate::cli::commands::archive::chain::{Chain, STATE};
+use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::disk::failed;
 use crate::cli::commands::archive::folder::{
-    chains, folders, is_hidden, list_files, require_topics,
+    chains, folders, is_hidden, list_files, require_topics, stored_topics,
 };
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::reader::{StoredLines, receipts};
@@ -24,17 +24,16 @@ pub(super) fn verify(
 ) -> io::Result<VerifyReport> {
     require_topics(root, topics)?;
     let is_selected = |name: &String| topics.is_empty() || topics.contains(name);
-    let (state, mut report) = (root.join(STATE), VerifyReport::default());
+    let (stored, mut report) = (stored_topics(root)?, VerifyReport::default());
     // Before the receipts, because a worker can add both at any time.
     for name in folders(root)?.into_iter().filter(is_selected) {
         // A topic can have a name such as `_schemas`.
-        let is_topic = || chains(root, &name).is_ok_and(|it| !it.is_empty());
-        if name != "lost+found" && (!is_hidden(&name) || is_topic()) {
+        if name != "lost+found" && (!is_hidden(&name) || stored.contains(&name)) {
             list_files(root, &name, &mut report.unknown)?;
         }
     }
     let (mut with_receipts, mut errors) = (BTreeSet::new(), BTreeSet::new());
-    for topic in folders(&state)?.into_iter().filter(is_selected) {
+    for topic in stored_topics(root)?.into_iter().filter(is_selected) {
         for chain in chains(root, &topic)? {
             for receipt in receipts(&chain)? {
                 match receipt {
@@ -48,18 +47,22 @@ pub(super) fn verify(
             }
         }
     }
+    match Starts::read(root) {
+        Ok(starts) => {
+            let check = |topic: String| {
+                // Folders that were moved out of an archive have no lists.
+                let is_moved = starts.own(&topic)?.is_some() && starts.is_empty();
+                if is_moved || !with_receipts.contains(&topic) {
+                    return Ok(());
+                }
+                starts.require(&topic)
+            };
+            let results = stored.into_iter().filter(is_selected).map(check);
+            errors.extend(results.filter_map(Result::err).map(|it| it.to_string()));
+        }
+        Err(error) => _ = errors.insert(error.to_string()),
+    }
     report.damaged.extend(errors);
-    let starts = Starts::read(root);
-    let checked = starts.and_then(|starts| {
-        with_receipts.iter().try_for_each(|it| {
-            starts
-                .own(it)?
-                .map_or_else(|| starts.require(it), |_| Ok(()))
-        })
-    });
-    report
-        .damaged
-        .extend(checked.err().map(|it| it.to_string()));
     Ok(report)
 }
 

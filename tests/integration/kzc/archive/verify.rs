@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kafka_zk_consumer::embedded::BrokerVersion::V0_8_2;
+use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 use serde_json::{Value, json};
 
 use super::fixture::Archive;
@@ -96,4 +96,28 @@ fn ignores_hidden_names_and_unselected_topics() {
     add("_schemas/a");
     let statuses = ["orders", "_schemas", "other"].map(|it| archive.verify(&["--topic", it]).0);
     assert_eq!((archive.verify(&[]).0, statuses), (3, [0, 3, 1]));
+}
+
+#[test]
+fn numbered_snapshots_are_no_topic() {
+    let archive = Archive::new(V4_4, 1, 1);
+    archive.succeed(&[]);
+    fs::create_dir_all(archive.root.join("_kzc/.snapshots/1")).unwrap();
+    fs::write(archive.root.join("_kzc/.snapshots/2"), "").unwrap();
+    assert_eq!(archive.verify(&[]).0, 0);
+    archive.succeed(&["--whitelist", ".*"]);
+}
+
+#[test]
+fn names_each_start_that_would_stop_a_run() {
+    let archive = Archive::new(V4_4, 1, 1);
+    archive.cluster.create_topic("idle", 1, 1).unwrap();
+    archive.succeed(&["--topic", "idle"]);
+    archive.succeed(&[]);
+    fs::write(archive.root.join("_kzc/idle/start"), "").unwrap();
+    fs::remove_file(archive.root.join("_kzc/+1.start")).unwrap();
+    let (status, text) = archive.verify(&[]);
+    for part in ["idle/start is damaged", "start of orders, is missing"] {
+        assert!(status == 3 && text.contains(part), "{text}");
+    }
 }
