@@ -31,7 +31,14 @@ pub(super) fn print(
     let mut partitions = Vec::new();
     for topic in BTreeSet::from_iter(topics) {
         refuse_stray_files(&LocalDisk, root, topic)?;
-        partitions.extend(chains(root, topic)?);
+        let stored = chains(root, topic)?;
+        if stored
+            .iter()
+            .all(|it| it.numbers().is_ok_and(|it| it.is_empty()))
+        {
+            log::warn!("the archive has no messages of topic {topic}");
+        }
+        partitions.extend(stored);
     }
     let for_each = |visit: &mut dyn FnMut(ReceiptReader<'_>) -> io::Result<()>| {
         partitions.iter().try_for_each(|chain| {

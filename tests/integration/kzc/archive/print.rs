@@ -81,3 +81,12 @@ fn a_damaged_archive_prints_no_line() {
     fs::remove_dir_all(archive.root.join("_kzc/orders/0")).unwrap();
     refuse(TOPIC, &["--allow-moved"], "newer than _kzc");
 }
+
+#[test]
+fn a_topic_without_messages_causes_a_warning() {
+    let archive = Archive::new(V4_4, 1, 0);
+    archive.succeed(&[]);
+    let (status, stdout, stderr) = archive.print(TOPIC, &[]);
+    assert_eq!((status, &*stdout), (0, ""));
+    assert!(stderr.contains("no messages of topic orders"), "{stderr}");
+}
