@@ -97,10 +97,7 @@ fn tools(broker: &str, messages: i32, report: &mut Report) {
     let (folder, topic) = (TempDir::new().unwrap(), OF_TOOLS.name());
     let print = |command: &str| {
         let (seconds, lines) = shell(&folder, &format!("{command} | wc -l"));
-        assert!(
-            lines.trim().parse::<i32>().unwrap() >= messages,
-            "{command}"
-        );
+        assert_eq!(lines.trim(), messages.to_string(), "{command}");
         seconds
     };
     let kcat = format!("kcat -C -e -q -b {broker} -t {topic} -X check.crcs=true {KCAT_QUEUE}");

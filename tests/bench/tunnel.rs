@@ -7,7 +7,10 @@ use std::process::{Child, Command, Stdio};
 use crate::peers;
 
 /// Routes packets of table 7 through the device `far`, which returns them to this host.
+///
+/// Without a second IPv4 address, librdkafka could not resolve the first one (`AI_ADDRCONFIG`).
 const SETUP: &str = "ip link set lo up
+    ip address add 127.0.0.2/8 dev lo
     ip tuntap add far mode tun
     ip link set far mtu 9000 txqueuelen 10000 up
     cd /proc/sys/net/ipv4/conf
