@@ -58,7 +58,7 @@ pub(crate) fn fetcher_view(state: &PartitionState) -> impl PartialEq + use<> {
     (ticket, state.stream_view().ownership, holds, end)
 }
 
-/// Returns the number of offsets that can be fetched. A log with an unknown end counts as one.
+/// Returns the number of offsets that can be fetched. Returns 1 if the end of the log is unknown.
 pub(crate) fn unfetched_offsets(state: &PartitionState) -> u64 {
     match state.ticket().offset {
         Some(offset) if !state.is_paused && !state.stop.is_set() => {

@@ -27,7 +27,7 @@ const LIMIT_PAUSE: Duration = Duration::from_secs(2);
 /// How long a further connection may send nothing after a response was due.
 const LONGEST_SILENCE: Duration = Duration::from_secs(3);
 
-/// The fetchers that the brokers have besides their first ones. A part of the leader finder.
+/// The fetchers that the brokers have in addition to their first ones. A part of the leader finder.
 pub(crate) struct FurtherFetchers {
     context: FetchContext,
     rules: ScalingRules,
@@ -152,6 +152,11 @@ impl FurtherFetchers {
         }
         let consumers = opening.consumers.split_off(0);
         self.opening.remove(&id);
+        // On a busy host, the earlier handshakes can all have been slow.
+        if consumers.iter().any(|it| it.is_near()) {
+            self.end(id, Ending::NoGain);
+            return Ok(());
+        }
         let further = (1..).zip(consumers).map(|(number, consumer)| {
             let is_further = true;
             let meter = self

@@ -16,9 +16,6 @@ use crate::protocol::FetchRequest;
 use crate::queue::{Chunk, StreamPace};
 use crate::sync;
 
-/// With a shorter round trip the cores are the limit, and further fetchers can cost speed.
-const DISTANT: Duration = Duration::from_millis(1);
-
 /// The rule of each broker. Clones share them, so that the pause after a failure outlasts a rebalance.
 #[derive(Clone, Default)]
 pub(crate) struct ScalingRules(Arc<Mutex<BTreeMap<i32, ScalingRule>>>);
@@ -58,7 +55,8 @@ impl LoadMeter {
 
     /// Limits the size of the response. Returns `None` for a near broker, whose responses are not measured.
     pub(crate) fn begin(&self, request: &mut FetchRequest) -> Option<&Self> {
-        if self.is_near() {
+        // The cores are the limit then, and further fetchers would cost speed.
+        if self.consumer.is_near() {
             return None;
         }
         self.bytes.set(0);
@@ -88,7 +86,7 @@ impl LoadMeter {
         if self.consumer.is_throttled() {
             rules.update(self.broker, ScalingRule::on_throttle);
         } else if rules.update(self.broker, |rule, now| rule.on_response(bytes, took, now))
-            && !self.is_near()
+            && !self.consumer.is_near()
         {
             let partitions = round.lock().partitions();
             let backlog = Backlog::of(&partitions);
@@ -103,9 +101,5 @@ impl LoadMeter {
         self.rules
             .update(self.broker, |rule, now| rule.end(Ending::Lost, now));
         self.leaderless.nudge();
-    }
-
-    fn is_near(&self) -> bool {
-        self.consumer.round_trip().is_some_and(|it| it < DISTANT)
     }
 }

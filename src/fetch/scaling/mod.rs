@@ -1,6 +1,6 @@
 //! Gives a distant broker further fetchers during a backlog, unless `num.consumer.fetchers` is set.
 //!
-//! In one round trip, a connection carries at most the broker's send buffer, whatever the size of the request.
+//! In one round trip, a connection carries at most the broker's send buffer, even for a large request.
 //!
 //! ```text
 //!  Fetcher ---> LoadMeter ---> ScalingRule <--- FurtherFetchers <--- LeaderFinder

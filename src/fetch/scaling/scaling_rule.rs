@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Several fetchers end when one could carry their load. An empty backlog or a full queue would not show that: with a
-//! producer or a handler twice as fast as one connection, the fetchers would start and end forever.
+//! producer or a handler twice as fast as a connection, the fetchers would start and end forever.
 
 use std::collections::HashSet;
 use std::mem;

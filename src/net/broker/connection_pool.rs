@@ -13,6 +13,7 @@ use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection::Connection;
 use crate::net::broker::dialer::Dialer;
+use crate::net::broker::distance::Distance;
 use crate::net::broker::optional_connections::OptionalConnections;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
@@ -56,8 +57,8 @@ struct PoolState {
     idle: Vec<IdleConnection>,
     /// The brokers of the connections that will return.
     loans: Vec<Weak<Broker>>,
-    /// The shortest response time of each broker, over all connections.
-    round_trips: BTreeMap<i32, Duration>,
+    /// The distance of each broker, over all connections.
+    distances: BTreeMap<i32, Distance>,
     is_closed: bool,
 }
 
@@ -236,19 +237,17 @@ impl PoolShare {
         self.loan = None;
     }
 
-    pub(super) fn record_round_trip(&self, time: Duration) {
-        let known = &mut self.pool.state.lock().round_trips;
-        let shortest = known.entry(self.broker.id).or_insert(time);
-        *shortest = time.min(*shortest);
+    pub(super) fn record_distance(&self, distance: Distance) {
+        let known = &mut self.pool.state.lock().distances;
+        known
+            .entry(self.broker.id)
+            .or_insert(distance)
+            .merge(distance);
     }
 
-    pub(super) fn round_trip(&self) -> Option<Duration> {
-        self.pool
-            .state
-            .lock()
-            .round_trips
-            .get(&self.broker.id)
-            .copied()
+    pub(super) fn is_near(&self) -> bool {
+        let known = &self.pool.state.lock().distances;
+        known.get(&self.broker.id).is_some_and(|it| it.is_near())
     }
 
     pub(super) fn close_idle(&self) {

@@ -211,6 +211,7 @@ impl Dialer {
             turn,
             &self.canceller,
         );
+        let handshake = sync::now() - began;
         let socket = Arc::new(socket.map_err(|source| self.not_connected(source))?);
         let mut socket = DeadlineSocket::new(socket, began + turn);
         socket.extend_at_each_byte(timeout, began + timeout.max(self.handshake_time));
@@ -221,11 +222,16 @@ impl Dialer {
         #[cfg(feature = "security")]
         if let Some(tls) = &self.options.security.credentials().tls {
             let transport = start_tls(socket, tls, &self.address, &self.options)?;
-            return Ok(RequestStream::new(self.address.clone(), transport));
+            return Ok(RequestStream::new(
+                self.address.clone(),
+                transport,
+                handshake,
+            ));
         }
         Ok(RequestStream::new(
             self.address.clone(),
             Transport::Plain(socket),
+            handshake,
         ))
     }
 

@@ -18,6 +18,7 @@
 //! - `cluster_identity`: the id of the cluster, with which each new connection is checked
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
 //! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
+//! - `distance`: whether a broker is near
 //! - `throttle`: the effect of a quota on the next request
 //! - `address_turns`: tries one address of a host name after the other
 //! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
@@ -29,6 +30,7 @@ mod connect;
 mod connection;
 pub(crate) mod connection_pool;
 mod dialer;
+mod distance;
 pub(crate) mod fetch_session;
 mod node_api_versions;
 mod optional_connections;

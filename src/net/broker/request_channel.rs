@@ -128,13 +128,16 @@ impl RequestChannel {
 
     /// Opens a connection that yields to necessary ones. The channel never uses another one.
     pub(super) fn connect_optionally(&mut self) -> Result<(), Error> {
-        self.connection = Some(self.dialer.connect_optionally()?);
+        let connection = self.connection.insert(self.dialer.connect_optionally()?);
+        if let Some(share) = &self.share {
+            share.record_distance(connection.stream.distance);
+        }
         self.connections += 1;
         Ok(())
     }
 
-    pub(super) fn round_trip(&self) -> Option<Duration> {
-        self.share.as_ref()?.round_trip()
+    pub(super) fn is_near(&self) -> bool {
+        self.share.as_ref().is_some_and(PoolShare::is_near)
     }
 
     pub(super) fn is_throttled(&self) -> bool {
@@ -229,7 +232,7 @@ impl RequestChannel {
             connection.latency = (sync::now() - sent).max(connection.latency * 7 / 8);
         }
         if let Some(share) = &self.share {
-            share.record_round_trip(connection.stream.round_trip);
+            share.record_distance(connection.stream.distance);
         }
         self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
         connection.throttle = self.throttle;

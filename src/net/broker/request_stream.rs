@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
+use crate::net::broker::distance::Distance;
 use crate::net::broker::transport::{
     DeadlineSocket, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
 };
@@ -37,8 +38,7 @@ pub(super) struct RequestStream {
     reader: BufReader<Transport>,
     correlation_id: i32,
     sent: Instant,
-    /// The shortest time from a request to the start of its response.
-    pub(super) round_trip: Duration,
+    pub(super) distance: Distance,
     pub(super) has_responded: bool,
     /// Whether the client has logged in, or the broker has served a request that would need a login.
     pub(super) is_admitted: bool,
@@ -47,13 +47,16 @@ pub(super) struct RequestStream {
 }
 
 impl RequestStream {
-    pub(super) fn new(address: BrokerAddress, transport: Transport) -> Self {
+    pub(super) fn new(address: BrokerAddress, transport: Transport, handshake: Duration) -> Self {
         Self {
             address,
             reader: BufReader::with_capacity(READ_BUFFER_BYTES, transport),
             correlation_id: -1,
             sent: sync::now(),
-            round_trip: Duration::MAX,
+            distance: Distance {
+                handshake,
+                response: Duration::MAX,
+            },
             has_responded: false,
             is_admitted: false,
             has_surplus: false,
@@ -122,7 +125,7 @@ impl RequestStream {
             );
         }
         let decode = |body: &mut ResponseBody<'_>| {
-            self.round_trip = self.round_trip.min(sync::now() - self.sent);
+            self.distance.response = self.distance.response.min(sync::now() - self.sent);
             decode(body)
         };
         let read = read_frame(&mut self.reader, self.correlation_id, max_bytes, decode);

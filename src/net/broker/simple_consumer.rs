@@ -131,9 +131,9 @@ impl SimpleConsumer {
         self.channel.lock().connect_optionally()
     }
 
-    /// The broker's shortest response time, over all connections of the pool.
-    pub(crate) fn round_trip(&self) -> Option<Duration> {
-        self.channel.lock().round_trip()
+    /// Whether the connections of the pool have shown a short round trip to the broker.
+    pub(crate) fn is_near(&self) -> bool {
+        self.channel.lock().is_near()
     }
 
     /// Whether the last response had a throttle time.
