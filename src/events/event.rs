@@ -311,7 +311,7 @@ events! {
 
     /// The member has given up partitions before their first commit, in a rebalance or at the shutdown.
     ///
-    /// Reported only with `auto.offset.reset=largest`, and not if the application seeks before the first message.
+    /// Reported only with `auto.offset.reset=largest`, and not after a seek in `on_assign`.
     #[non_exhaustive]
     StartNotStored {
         /// The offset at which this member has started each partition.

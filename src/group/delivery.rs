@@ -377,7 +377,19 @@ impl Delivery {
 
     /// Calls the listener. Also fails if the session may have ended during a slow call.
     fn call_on_assign(&self, owned: &OwnedPartitions) -> Result<(), Error> {
-        self.listener.assign(owned, &self.stop)?;
+        let set_assigning = |is_assigning| {
+            for info in owned.infos() {
+                info.update(|state| {
+                    if let Some(first) = &mut state.first_start {
+                        first.is_assigning = is_assigning;
+                    }
+                });
+            }
+        };
+        set_assigning(true);
+        let called = self.listener.assign(owned, &self.stop);
+        set_assigning(false);
+        called?;
         if !self.is_leased(owned) {
             return Err(Error::SessionExpired);
         }

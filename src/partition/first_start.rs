@@ -8,8 +8,12 @@ use std::time::Instant;
 pub(crate) struct FirstStart {
     /// The lowest position so far, also in earlier assignments.
     offset: Option<i64>,
-    /// Whether the application has chosen the start, for example from its own offset store.
+    /// Whether the application has chosen the start.
     is_explicit: bool,
+    /// Whether `on_assign` has chosen it, for example from its own offset store. The next owner then does the same.
+    is_from_listener: bool,
+    /// Whether `on_assign` is running.
+    pub(crate) is_assigning: bool,
     /// `None` if the application expects to skip old messages, as a member of a new group does.
     pub(crate) report: Option<SkipReport>,
     /// The number of offsets before the start, and the time of that lookup, until they are reported.
@@ -25,9 +29,9 @@ pub(crate) enum SkipReport {
 }
 
 impl FirstStart {
-    /// Returns the offset that the next owner needs. `None` if the application chooses the starts.
+    /// Returns the offset that the next owner needs. `None` if the listener chooses the starts.
     pub(crate) fn unstored(&self) -> Option<i64> {
-        self.offset.filter(|_| !self.is_explicit)
+        self.offset.filter(|_| !self.is_from_listener)
     }
 
     /// Returns whether the lookup of the start must count the messages before it.
@@ -52,6 +56,7 @@ impl FirstStart {
     pub(super) fn on_seek(&mut self, returned: Option<i64>, offset: i64) {
         if returned <= self.offset {
             (self.offset, self.is_explicit) = (Some(offset), true);
+            self.is_from_listener |= self.is_assigning;
         }
         if Some(offset) < self.offset || self.is_explicit {
             self.skipped = None;

@@ -2,7 +2,9 @@
 
 use super::harness::*;
 use crate::tests::simulation::spawn;
-use crate::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
+use crate::{
+    AutoOffsetReset, GroupCoordination, ListenerResult, OffsetsStorage, RebalanceListener,
+};
 
 #[test]
 fn a_kept_partition_returns_to_its_first_start() {
@@ -24,14 +26,30 @@ fn a_kept_partition_returns_to_its_first_start() {
 }
 
 #[test]
-fn a_shutdown_reports_the_starts_that_no_seek_has_chosen() {
+fn a_shutdown_reports_the_starts_that_no_listener_chose() {
+    struct Seek;
+    impl RebalanceListener for Seek {
+        fn on_assign(
+            &mut self,
+            connector: &ConsumerConnector,
+            _: &[TopicPartition],
+        ) -> ListenerResult {
+            Ok(connector.seek(&orders(0), 1)?)
+        }
+    }
     with_and_without_zookeeper(|cluster| {
-        let (connector, _stream) = join(largest(cluster).auto_commit_enable(false));
-        sleep(seconds(1));
-        connector.seek(&orders(0), 1).unwrap();
-        connector.shutdown();
-        let offsets = vec![(orders(1), 2)];
-        assert_eq!(warnings(&connector), [Event::StartNotStored { offsets }]);
+        for seek in [None, Some(1)] {
+            let connector = connect(largest(cluster).auto_commit_enable(false));
+            connector.set_rebalance_listener(Seek).unwrap();
+            let _stream = connector.create_message_stream(TOPIC).unwrap();
+            sleep(seconds(1));
+            if let Some(offset) = seek {
+                connector.seek(&orders(1), offset).unwrap();
+            }
+            connector.shutdown();
+            let offsets = vec![(orders(1), seek.unwrap_or(2))];
+            assert_eq!(warnings(&connector), [Event::StartNotStored { offsets }]);
+        }
     });
 }
 
