@@ -42,6 +42,16 @@ impl HandedOut {
         self.before.len() < count
     }
 
+    /// Moves the position of each partition to its last offset here.
+    pub(crate) fn mark_returned(&self, present: Option<&ChunkReader>) {
+        for (info, epoch, next) in &self.before {
+            info.mark_returned(*next, *epoch);
+        }
+        if let (Some(next), Some(chunk)) = (self.present, present) {
+            chunk.info().mark_returned(next, chunk.epoch());
+        }
+    }
+
     /// Marks all returned messages as consumed.
     #[inline]
     pub(crate) fn mark_consumed(&mut self, present: Option<&ChunkReader>) {

@@ -104,6 +104,7 @@ impl PolledBatch {
     pub(super) fn put_back(&mut self, reader: &mut QueueReader) {
         if !self.is_empty() {
             reader.rewind(&mem::take(&mut self.messages));
+            reader.mark_returned();
         }
         reader.mark_consumed();
     }

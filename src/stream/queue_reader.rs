@@ -31,6 +31,8 @@ pub(super) struct QueueReader {
     pub(super) parts: StreamParts,
     /// A copy of the setting, because each message needs it. `Next` while a poll collects a batch.
     consumed_on: ConsumedOn,
+    /// Whether a poll collects a batch, whose messages are not returned yet.
+    is_collecting: bool,
     pub(super) current: Option<ChunkReader>,
     handed_out: HandedOut,
     pub(super) held: HeldMessages,
@@ -59,6 +61,7 @@ impl QueueReader {
             ack_wait: AckWait::new(&parts),
             held: HeldMessages::new(&parts),
             parts,
+            is_collecting: false,
             current: None,
             handed_out: HandedOut::default(),
             deferred: None,
@@ -74,6 +77,11 @@ impl QueueReader {
     #[inline]
     pub(super) fn mark_consumed(&mut self) {
         self.handed_out.mark_consumed(self.current.as_ref());
+    }
+
+    /// Moves the positions after the entries that polls have collected.
+    pub(super) fn mark_returned(&self) {
+        self.handed_out.mark_returned(self.current.as_ref());
     }
 
     /// Warns if the application holds consumed messages, other than its previous one and a `last_batch` of that size.
@@ -300,9 +308,11 @@ impl QueueReader {
         // before them may have been dropped, and a commit must not pass those.
         let has_moved = || reader.position() > before && !reader.info().is_outdated(reader.epoch());
         if count > 0 || has_moved() {
-            reader
-                .info()
-                .mark_returned(reader.position(), reader.epoch());
+            if !self.is_collecting {
+                reader
+                    .info()
+                    .mark_returned(reader.position(), reader.epoch());
+            }
             self.handed_out.note(reader.position());
             if self.consumed_on != ConsumedOn::Next {
                 self.mark_consumed();
@@ -322,6 +332,9 @@ impl QueueReader {
     /// Takes the next entry of the queue, before the first message of a call.
     fn open_first(&mut self, wait: Wait) -> Result<(), NoEntry> {
         // Entries without messages, such as control records, count as consumed at once.
+        if self.is_collecting {
+            self.mark_returned();
+        }
         self.mark_consumed();
         self.queue.in_flight().leave();
         let Some(end) = &self.parts.end else {
@@ -381,7 +394,9 @@ impl QueueReader {
             } => {
                 // Messages before the offset may have been dropped if their generation is over.
                 if !info.is_outdated(epoch) {
-                    info.mark_returned(offset, epoch);
+                    if !self.is_collecting {
+                        info.mark_returned(offset, epoch);
+                    }
                     self.handed_out.reposition(info, epoch, offset);
                 }
             }
@@ -433,7 +448,7 @@ impl QueueReader {
 /// The steps of a batch that several polls collect.
 #[cfg(feature = "async")]
 impl QueueReader {
-    /// As [`fill`](Self::fill) after `count` messages, but none is consumed or unacknowledged before `hand_out`.
+    /// As [`fill`](Self::fill) after `count` messages, but none counts as returned before `hand_out`.
     pub(super) fn collect(
         &mut self,
         count: usize,
@@ -441,6 +456,7 @@ impl QueueReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> Result<Option<usize>, StreamError> {
         let consumed_on = mem::replace(&mut self.consumed_on, ConsumedOn::Next);
+        self.is_collecting = true;
         let filled = if count == 0 {
             self.fill(demand, visit)
         } else {
@@ -448,7 +464,11 @@ impl QueueReader {
             demand.resume(self.queue.entries() + 1);
             Ok(Some(self.take_more(count, demand, visit)))
         };
-        self.consumed_on = consumed_on;
+        (self.consumed_on, self.is_collecting) = (consumed_on, false);
+        // No `hand_out` follows entries without messages.
+        if !matches!(filled, Ok(Some(1..))) {
+            self.mark_returned();
+        }
         filled
     }
 
@@ -483,6 +503,7 @@ impl QueueReader {
                 rest.iter().for_each(Message::ack);
             }
         }
+        self.mark_returned();
         if self.consumed_on != ConsumedOn::Next {
             self.mark_consumed();
             self.ack_wait.restart();

@@ -101,6 +101,17 @@ fn a_cancelled_batch_is_not_committed_and_keeps_its_wait() {
 }
 
 #[test]
+fn the_position_passes_a_batch_only_when_it_is_returned() {
+    after_cancelled_batch(|harness, task| {
+        let position = || harness.info.update(|state| state.stream_view().returned);
+        assert_eq!(position(), Some(0));
+        harness.fetch(plain(2..9), 9);
+        assert_eq!(task.batch(full(3)), Poll::Ready(vec![0, 1, 2]));
+        assert_eq!(position(), Some(3));
+    });
+}
+
+#[test]
 fn the_limits_include_the_messages_of_a_cancelled_batch() {
     after_cancelled_batch(|harness, task| {
         harness.fetch(plain(2..9), 9);
