@@ -12,6 +12,7 @@ use kafka_zk_consumer::{
 
 use crate::cli::broker_wait::BrokerWait;
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
+use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::listed_names::exact_names;
 use crate::cli::printable::printable;
@@ -191,9 +192,13 @@ impl Settings {
         let broker_wait = BrokerWait::of(&builder);
         let build = |builder| build_or_restart(builder, arguments.config.as_deref());
         let mut config = build(builder.clone())?;
-        // The run itself waits for an unreachable cluster, and reports it.
+        // A signal still ends the process at once, so the wait needs no end.
         if let Some(group) = &arguments.group
-            && let Ok([exact]) = exact_names(&config, vec![group.clone()]).as_deref()
+            && let [exact] = broker_wait
+                .retry(&Ending::default(), || {
+                    exact_names(&config, vec![group.clone()])
+                })?
+                .as_slice()
             && exact != group
         {
             config = build(builder.group_id(exact))?;

@@ -71,6 +71,28 @@ fn readers_wait_for_a_broker_behind_a_proxy() {
 }
 
 #[test]
+fn a_listed_name_finds_its_group_on_a_late_broker() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster.topic("orders", 1, 1).start().unwrap();
+    cluster.produce("orders", 0, ["old"]).unwrap();
+    let proxy = Relay::start(cluster.bootstrap()[0].port);
+    let words = format!(
+        "consume --bootstrap-server {} --topic orders --from-beginning --exit-at-end \
+         --property default.api.timeout.ms=90000 --group",
+        proxy.connect_string()
+    );
+    let start = |group| Running::start(&Vec::from_iter(words.split(' ').chain([group])));
+    assert_eq!(start("a b").end(), 0);
+    cluster.produce("orders", 0, ["new"]).unwrap();
+    proxy.cut();
+    let mut running = start("a%20b");
+    running.wait_for_error("; retrying for 90000 ms");
+    proxy.mend();
+    assert_eq!(running.end(), 0);
+    assert_eq!(running.lines().next().unwrap().unwrap(), "new");
+}
+
+#[test]
 fn consume_retries_a_closed_port_but_no_other_service() {
     let closed = format!("127.0.0.1:{}", free_port());
     let http = service(b"HTTP/1.1 400 Bad Request\r\n\r\n");
