@@ -58,7 +58,7 @@ pub(crate) struct Delivery {
     /// Set before the first assignment in the group. Other partitions are new.
     pub(crate) first_topics: OnceLock<KnownTopics>,
     /// See [`StartingPositions::begun_topics`].
-    begun_topics: OnceLock<Option<BTreeSet<String>>>,
+    begun_topics: OnceLock<BTreeSet<String>>,
     /// See [`StartingPositions::last_ids`].
     last_ids: Mutex<BTreeMap<String, TopicId>>,
     fetchers: Arc<dyn Fetchers>,
@@ -233,18 +233,20 @@ impl Delivery {
 
     /// Finds the topics in which the group has offsets, before the first join. `list` returns their partitions.
     ///
-    /// Only a warning depends on the result, so a failure is not retried.
+    /// After a failure, each call tries again until the first assignment, whose starts would count as offsets.
     pub(super) fn find_begun_topics(
         &self,
         list: impl FnOnce() -> Result<BTreeMap<String, Vec<i32>>, Error>,
     ) {
         let is_largest = self.context.config.auto_offset_reset() == AutoOffsetReset::Largest;
-        if !is_largest || self.begun_topics.get().is_some() || self.job().is_some() {
+        let is_settled = self.begun_topics.get().is_some() || self.owned().generation > 0;
+        if !is_largest || is_settled || self.job().is_some() {
             return;
         }
-        let found = list().and_then(|topics| self.committer.begun_topics(&topics, &self.stop));
-        let found = found.inspect_err(|it| log::debug!("offsets not read: {}", it.chain()));
-        self.begun_topics.get_or_init(|| found.ok());
+        match list().and_then(|topics| self.committer.begun_topics(&topics, &self.stop)) {
+            Ok(found) => drop(self.begun_topics.set(found)),
+            Err(error) => log::debug!("offsets not read: {}", error.chain()),
+        }
     }
 
     /// Returns whether the member commits by itself. Ranges are usually a repetition, which must not move the group.
@@ -349,7 +351,7 @@ impl Delivery {
             session,
             renewed_topics: renewed_topics.clone(),
             first_topics: self.first_topics.get(),
-            begun_topics: self.begun_topics.get().and_then(Option::as_ref),
+            begun_topics: self.begun_topics.get(),
             is_job: self.job().is_some(),
             last_ids: &mut self.last_ids.lock(),
         };
