@@ -312,12 +312,14 @@ events! {
     /// The member has given up partitions before their first commit, in a rebalance or at the shutdown.
     ///
     /// Reported only with `auto.offset.reset=largest`, and not after a seek in `on_assign`.
+    /// A commit in `on_revoke` prevents it.
     #[non_exhaustive]
     StartNotStored {
         /// The offset at which this member has started each partition.
         offsets: Vec<(TopicPartition, i64)>,
     } = Warn, "partitions were given up without a stored offset, so their next owner skips to the end of the log; \
-               commit in on_revoke, or set auto.offset.reset=smallest; to resume, reset the offsets: {}",
+               if it needs those messages, give it auto.offset.reset=smallest, or commit these offsets first, for \
+               example with kzc groups reset-offsets: {}",
         positions(offsets).join(", ");
 
     /// Partitions have an offset only in the storage that this member does not use, so `auto.offset.reset` applies.
