@@ -15,11 +15,17 @@ use crate::events::Event;
 use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel};
 use crate::offsets::committer::Offsets;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
+use crate::sync;
 use crate::thread::StopSignal;
 use crate::zk::{ZkClient, ZkConfig};
 
 /// The longest wait for one response of a coordinator, which the group does not need otherwise.
 const COORDINATOR_WAIT: Duration = Duration::from_secs(3);
+
+/// Time in which a failed search is repeated, if the member would skip messages otherwise.
+const RETRY_TIME: Duration = Duration::from_secs(2);
+
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The storage that a member does not use.
 pub(crate) enum OtherStorage {
@@ -123,7 +129,16 @@ impl<S> ComparedOffsets<S> {
     fn search(&self, partitions: &[TopicPartition], call: &OffsetCall) -> Result<(), Error> {
         let (config, storage) = (&self.context.config, self.other.name());
         let skips = config.auto_offset_reset() == AutoOffsetReset::Largest;
-        let offsets = match self.other.read(partitions, &self.context, call.stop()) {
+        let deadline = sync::now() + RETRY_TIME;
+        let read = loop {
+            let read = self.other.read(partitions, &self.context, call.stop());
+            let retries =
+                skips && read.as_ref().is_err_and(Error::is_retriable) && sync::now() < deadline;
+            if !retries || !call.stop().pause(RETRY_BACKOFF) {
+                break read;
+            }
+        };
+        let offsets = match read {
             Ok(offsets) if offsets.is_empty() => return Ok(()),
             Ok(offsets) => offsets,
             Err(_) if call.is_cancelled() => return Err(Error::Closed),

@@ -1,6 +1,8 @@
 //! Partitions without a stored offset.
 
 use super::harness::*;
+use crate::embedded::ResponseFault;
+use crate::error::ErrorCode;
 use crate::tests::simulation::spawn;
 use crate::{
     AutoOffsetReset, GroupCoordination, ListenerResult, OffsetsStorage, RebalanceListener,
@@ -122,6 +124,27 @@ fn members_of_a_new_group_do_not_warn() {
             connector.shutdown();
             assert_no_warning(connector);
         }
+    });
+}
+
+#[test]
+fn a_failed_search_of_the_other_storage_is_repeated() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
+        let (storage, offsets) = (OffsetsStorage::Kafka, vec![(orders(0), 1)]);
+        let single = || largest(&cluster).dual_commit_enabled(false);
+        connect(single().offsets_storage(storage))
+            .commit_offsets_for(offsets.clone())
+            .unwrap();
+        for _ in 0..3 {
+            let fault = ResponseFault::Error(ErrorCode::CoordinatorNotAvailable);
+            cluster.spoil_response(0, Api::OffsetFetch, fault).unwrap();
+        }
+        let (member, _stream) = join(single().offsets_storage(OffsetsStorage::ZooKeeper));
+        assert_eq!(
+            warnings(&member),
+            [Event::OffsetsInOtherStorage { storage, offsets }]
+        );
     });
 }
 
