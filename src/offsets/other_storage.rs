@@ -165,7 +165,9 @@ impl<S> ComparedOffsets<S> {
         if config.fail_on_data_loss() {
             return Err(Error::InvalidConfig {
                 key: "offsets.storage".into(),
-                reason: event.to_string(),
+                reason: format!(
+                    "{event}; to ignore them, run once without fail.on.data.loss and commit, or use a new group"
+                ),
             });
         }
         self.context.events.send(event);
