@@ -45,8 +45,9 @@ pub(crate) struct RegisteredMember {
     pub(crate) id: String,
     /// Its subscriptions; empty if the registration is unusable.
     pub(crate) topic_count: TopicCount,
-    /// Why the registration is unusable, or its client disturbs the group. Deserves a warning.
+    /// Why the registration is unusable. Deserves a warning.
     pub(crate) problem: Option<String>,
+    pub(crate) client: Option<ForeignClient>,
 }
 
 impl GroupRegistry {
@@ -171,8 +172,7 @@ impl GroupRegistry {
         for (id, node) in ids.into_iter().zip(nodes) {
             if let Some(node) = node? {
                 let mut member = RegisteredMember::new(id, TopicCount::parse(&node.data));
-                let client = ForeignClient::of(&node.data);
-                member.problem = client.map(|it| it.to_string()).or(member.problem);
+                member.client = ForeignClient::of(&node.data);
                 members.push(member);
             }
         }
@@ -293,9 +293,19 @@ impl RegisteredMember {
         let resolved = self
             .topic_count
             .resolve_filter(topics, exclude_internal, is_over);
-        let mut member = Self::new(self.id, resolved);
-        member.problem = member.problem.or(self.problem);
-        member
+        Self {
+            client: self.client,
+            ..Self::new(self.id, resolved)
+        }
+    }
+
+    /// Returns the reason for a warning about this one of `members`, whose filters are resolved.
+    pub(crate) fn problem_among(&self, members: &[Self]) -> Option<String> {
+        let is_read = |topic: &str| members.iter().any(|it| it.topic_count.streams(topic) > 0);
+        let client = self.client.as_ref().filter(|it| it.disturbs(is_read));
+        client
+            .map(ForeignClient::to_string)
+            .or_else(|| self.problem.clone())
     }
 
     /// Unlike Kafka: an unusable registration affects only its own member.
@@ -311,6 +321,7 @@ impl RegisteredMember {
             id,
             topic_count,
             problem,
+            client: None,
         }
     }
 }
@@ -319,4 +330,23 @@ fn sorted(ids: Option<Vec<String>>) -> Vec<String> {
     let mut ids = ids.unwrap_or_default();
     ids.sort_by(|left, right| utf16_order(left, right));
     ids
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pykafka_disturbs_only_the_readers_of_its_topic() {
+        let pykafka = RegisteredMember {
+            client: ForeignClient::of(b"t"),
+            ..RegisteredMember::new("a".into(), TopicCount::parse(b"t"))
+        };
+        for (topic, disturbs) in [("t", true), ("u", false)] {
+            let topics = TopicCount::fixed([(topic.to_owned(), 1)]).unwrap();
+            let members = [RegisteredMember::new("b".into(), Ok(topics))];
+            let problem = pykafka.problem_among(&members).unwrap();
+            assert_eq!(problem.contains("read twice"), disturbs, "{problem}");
+        }
+    }
 }

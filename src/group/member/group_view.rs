@@ -88,6 +88,7 @@ impl GroupView {
             id: self.id.clone(),
             topic_count: self.topic_count.clone(),
             problem: None,
+            client: None,
         };
         let has_filter = |member: &RegisteredMember| member.topic_count.regex().is_some();
         let others_count = !self.assignor.is_by_topic() && members.iter().any(has_filter);
@@ -299,7 +300,7 @@ impl GroupView {
 fn unusable_members(group: &GroupRegistry, members: &[RegisteredMember]) -> Vec<Event> {
     let unusable = |member: &RegisteredMember| {
         let path = group.member_path(&member.id);
-        let reason = member.problem.clone()?;
+        let reason = member.problem_among(members)?;
         Some(Event::UnusableZnode { path, reason })
     };
     members.iter().filter_map(unusable).collect()
