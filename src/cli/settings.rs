@@ -688,6 +688,23 @@ mod tests {
     }
 
     #[test]
+    fn a_default_of_the_library_replaces_that_of_a_command() {
+        let more = [
+            "--until-time",
+            "1h",
+            "--property",
+            "auto.offset.reset=largest",
+        ];
+        let config = settings("consume", &more).unwrap().config;
+        assert_eq!(config.auto_offset_reset(), AutoOffsetReset::Largest);
+        let more = ["--property", "consumer.timeout.ms=-1"];
+        assert_eq!(
+            settings("perf", &more).unwrap().config.consumer_timeout(),
+            None
+        );
+    }
+
+    #[test]
     fn a_temporary_group_ignores_no_commit() {
         let settings = settings("consume", &["--no-commit"]).unwrap();
         assert!(settings.is_temporary && settings.config.auto_commit_enable());
