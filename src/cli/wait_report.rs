@@ -3,7 +3,9 @@
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{AutoOffsetReset, ConnectorState, ConsumerConnector, PartitionStats};
+use kafka_zk_consumer::{
+    AutoOffsetReset, ConnectorState, ConsumerConnector, PartitionStats, StatsSnapshot,
+};
 
 use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
@@ -55,17 +57,20 @@ impl<'a> WaitReport<'a> {
             self.since = None;
         } else if is_last || self.since.get_or_insert_with(Instant::now).elapsed() >= REPORT_DELAY {
             self.is_due = false;
-            if let Some(reason) = self.reason(&stats.partitions) {
+            if let Some(reason) = self.reason(&stats) {
                 print_status(&format!("kzc: waiting for new messages{reason}"));
             }
         }
     }
 
-    fn reason(&self, partitions: &[PartitionStats]) -> Option<String> {
-        let config = &self.settings.config;
+    fn reason(&self, stats: &StatsSnapshot) -> Option<String> {
+        let (config, partitions) = (&self.settings.config, &stats.partitions);
+        // A log that retention has emptied starts after offset 0.
+        let is_at_start = config.auto_offset_reset() == AutoOffsetReset::Smallest
+            && usize::try_from(stats.offset_resets).is_ok_and(|it| it >= partitions.len());
         let has_offsets =
             config.auto_commit_enable() || partitions.iter().any(|it| it.committed.is_some());
-        let reason = if partitions.iter().all(|it| it.consumed == Some(0)) {
+        let reason = if is_at_start || partitions.iter().all(|it| it.consumed == Some(0)) {
             "; there are none yet"
         } else if has_offsets && !self.settings.is_temporary {
             return Some(format!(

@@ -138,6 +138,9 @@ fn consume_reports_why_it_waits() {
     let cluster = cluster(1);
     cluster.create_topic("empty", 1, 1).unwrap();
     cluster.produce("orders", 0, ["a"]).unwrap();
+    cluster.create_topic("expired", 1, 1).unwrap();
+    cluster.produce("expired", 0, ["a"]).unwrap();
+    cluster.set_log_start("expired", 0, 1).unwrap();
     let waiting = "kzc: waiting for new messages; ";
     let zookeeper = cluster.connect_string();
     consume(
@@ -146,6 +149,11 @@ fn consume_reports_why_it_waits() {
     );
     for (topic, more, reason) in [
         ("empty", "--from-beginning", "there are none yet"),
+        (
+            "expired",
+            "--group e --from-beginning",
+            "there are none yet",
+        ),
         (
             "orders",
             "--group g --from-beginning",
