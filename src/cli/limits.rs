@@ -3,10 +3,21 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use kafka_zk_consumer::BatchLimits;
 use parking_lot::Mutex;
 
 /// Bytes that make a batch full. Its messages keep their buffers, which `queued.max.bytes` does not count.
-pub(crate) const BATCH_BYTES: usize = 1024 * 1024;
+const BATCH_BYTES: usize = 1024 * 1024;
+
+/// Returns the limits for a batch of up to `messages`, or fewer large ones.
+pub(crate) const fn batch_limits(messages: usize, wait: Duration) -> BatchLimits {
+    BatchLimits {
+        wait,
+        fill: false,
+        messages: Some(messages),
+        bytes: BATCH_BYTES,
+    }
+}
 
 /// Number of messages that all streams together can still deliver.
 #[derive(Debug)]
@@ -121,6 +132,29 @@ mod tests {
         assert_eq!(total, 1_000);
         assert!(message_limit.is_spent());
         assert_eq!(message_limit.at_most(7), 0);
+    }
+
+    #[test]
+    #[cfg(feature = "embedded")]
+    fn two_large_messages_fill_a_batch() {
+        use kafka_zk_consumer::embedded::EmbeddedCluster;
+        use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, ConsumerConnector};
+        let cluster = EmbeddedCluster::builder().topic("t", 1, 1).start().unwrap();
+        for _ in 0..3 {
+            cluster.produce("t", 0, ["x".repeat(800_000)]).unwrap();
+        }
+        let config = ConsumerConfig::builder()
+            .zookeeper_connect(cluster.connect_string())
+            .group_id("g")
+            .auto_offset_reset(AutoOffsetReset::Smallest);
+        let connector = ConsumerConnector::connect(config.build().unwrap()).unwrap();
+        let mut stream = connector.create_message_stream("t").unwrap();
+        // Without `fill`, the result would depend on the speed of the fetcher.
+        let limits = BatchLimits {
+            fill: true,
+            ..batch_limits(3, Duration::from_secs(120))
+        };
+        assert_eq!(stream.next_batch(limits).unwrap().unwrap().len(), 2);
     }
 
     #[test]

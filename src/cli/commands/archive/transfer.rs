@@ -21,15 +21,10 @@ use crate::cli::commands::archive::source::Fetching;
 use crate::cli::commands::archive::stage::{FileRules, Stage, UNDATED};
 use crate::cli::commands::consume::record::Record;
 use crate::cli::ending::Ending;
-use crate::cli::limits::BATCH_BYTES;
+use crate::cli::limits::batch_limits;
 use crate::cli::message_progress::MessageProgress;
 
-pub(super) const BATCH: BatchLimits = BatchLimits {
-    wait: Duration::from_millis(100),
-    fill: false,
-    messages: Some(2_000),
-    bytes: BATCH_BYTES,
-};
+pub(super) const BATCH: BatchLimits = batch_limits(2_000, Duration::from_millis(100));
 
 /// The result of `next_batch`.
 pub(super) type Polled = Result<Option<Vec<Message>>, StreamError>;

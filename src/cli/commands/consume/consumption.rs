@@ -20,7 +20,7 @@ use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::limits::{BATCH_BYTES, IdleTimeout, MessageLimit};
+use crate::cli::limits::{IdleTimeout, MessageLimit, batch_limits};
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::settings::Settings;
 use crate::cli::standard_output;
@@ -182,12 +182,7 @@ impl<'a> Consumption<'a> {
     }
 
     fn limits(&self) -> BatchLimits {
-        BatchLimits {
-            wait: self.idle.poll_interval(),
-            messages: Some(self.message_limit.at_most(BATCH)),
-            bytes: BATCH_BYTES,
-            ..BatchLimits::default()
-        }
+        batch_limits(self.message_limit.at_most(BATCH), self.idle.poll_interval())
     }
 
     /// Writes as much of the batch as the limit and the output allow, and returns the rest to its partitions.
