@@ -67,9 +67,19 @@ impl Dialer {
         let deadline = sync::now() + timeout;
         loop {
             let began = sync::now();
-            match self.try_addresses(deadline - began) {
-                Err(error) if self.make_room(&error, began) && sync::now() < deadline => {}
-                result => return result.map_err(|error| self.give_up(error)),
+            // At `max.connections`, or at the limit of a proxy, a connection waits or is refused.
+            let has_rivals = self.all_optional.leads_to(&self.address);
+            let most = if has_rivals {
+                OPTIONAL_TIMEOUT
+            } else {
+                timeout
+            };
+            let error = match self.try_addresses(most.min(deadline - began)) {
+                Ok(connection) => return Ok(connection),
+                Err(error) => error,
+            };
+            if !self.make_room(&error, began, has_rivals) || sync::now() >= deadline {
+                return Err(self.give_up(error));
             }
         }
     }
@@ -83,7 +93,7 @@ impl Dialer {
     }
 
     /// Closes the optional connections that can explain the failure of an attempt. Returns whether to retry.
-    fn make_room(&self, error: &Error, began: Instant) -> bool {
+    fn make_room(&self, error: &Error, began: Instant, has_rivals: bool) -> bool {
         if is_final(error) || !self.all_optional.existed_since(began) {
             return false;
         }
@@ -92,7 +102,7 @@ impl Dialer {
         // A broker can have several names, and a proxy or this process can have one limit for all brokers.
         self.all_optional
             .close(|it| !is_down || *it == self.address);
-        !is_down && self.canceller.pause(YIELD_PAUSE)
+        (has_rivals || !is_down) && self.canceller.pause(YIELD_PAUSE)
     }
 
     /// Tries the addresses of the broker's name, or of its replacement.

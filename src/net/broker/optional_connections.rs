@@ -55,6 +55,15 @@ impl OptionalConnections {
                 .is_some_and(|it| time < it + CLOSING_TIME)
     }
 
+    /// Whether one of them is open to `address`.
+    pub(super) fn leads_to(&self, address: &BrokerAddress) -> bool {
+        // The last handle of a connection takes the lock when it is dropped.
+        let open = self.0.lock().open.clone();
+        open.iter()
+            .filter_map(Weak::upgrade)
+            .any(|it| it.address == *address)
+    }
+
     /// Closes those whose address `is_meant`.
     pub(super) fn close(&self, is_meant: impl Fn(&BrokerAddress) -> bool) {
         let open = self.0.lock().open.clone();

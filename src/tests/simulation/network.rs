@@ -40,6 +40,8 @@ pub(crate) struct Network {
     pub(crate) window: Option<usize>,
     /// `max.connections.per.ip`. A server closes further connections of a host at once.
     pub(crate) limit: Option<usize>,
+    /// Whether a connection over the limit gets no response, as at `max.connections`.
+    pub(crate) is_limit_silent: bool,
     /// Whether delayed packets still arrive after their sender has closed the connection, as through a proxy.
     pub(crate) has_proxy: bool,
     /// The addresses that have worked, for each host.
@@ -222,6 +224,7 @@ impl Network {
         // A broker would close a silent connection in the end.
         let open = open.filter(|it| self.silent_until(it).is_none());
         let mut is_closed = self.limit.is_some_and(|limit| open.count() >= limit);
+        let is_ignored = is_closed && self.is_limit_silent;
         for (route, fault, end) in &mut self.faults {
             match fault {
                 _ if *end <= now() || !route.has(wire) => {}
@@ -231,7 +234,7 @@ impl Network {
             }
         }
         if is_closed {
-            wire.cut(Some(now() + self.round_trip));
+            wire.cut((!is_ignored).then(|| now() + self.round_trip));
         } else {
             self.deliver(wire, port)?;
         }

@@ -147,6 +147,22 @@ fn further_connections_yield_to_a_necessary_one() {
 }
 
 #[test]
+fn further_connections_yield_at_a_silent_limit() {
+    simulate(|| {
+        let cluster = distant(modern(), 4, 600);
+        let mut reading = Reading::start(small(&cluster).set("connections.max.idle.ms", "500"));
+        reading.up_to(200);
+        network(|it| (it.limit, it.is_limit_silent) = (Some(3), true));
+        reading.wait(millis(600));
+        let (committed, took) = timed(|| reading.connector.commit_offsets());
+        assert!(
+            committed.is_ok() && took < seconds(5),
+            "{committed:?}, {took:?}"
+        );
+    });
+}
+
+#[test]
 fn a_lost_further_connection_is_not_reported() {
     for (silence, total) in [Some(Duration::ZERO), None]
         .into_iter()
