@@ -15,7 +15,8 @@ const VERSION: u64 = 1;
 /// Precedes the CRC-32 of the text before it.
 const CHECKSUM: &str = ",\"checksum\":";
 
-pub(super) const RESTORE: &str = "restore it from a backup, or archive to a new folder";
+pub(super) const RESTORE: &str =
+    "restore it from a backup, or start the topic again as docs/jobs.md#recovery shows";
 
 #[derive(Deserialize, Serialize)]
 struct Versioned<T> {
