@@ -38,7 +38,7 @@ const TRICKLE_PAUSE: Duration = Duration::from_millis(100);
 const SILENCE: Duration = Duration::from_secs(1);
 
 /// The drill cannot distinguish the two causes of a loss after a signal.
-const BUFFERED_OUTPUT: &str = "commit a message only after its line is written; \
+const BUFFERED_OUTPUT: &str = "commit a message only after its line is written, which automatic commits may not do; \
     buffered output is lost too, as with Node's console.log, which queues on a full pipe";
 
 /// The reason why a drill ends early.
