@@ -304,20 +304,10 @@ impl GroupAdmin {
         let whole = Vec::from_iter(names.iter().flat_map(|it| topology.partitions(it)));
         plan.counts = partition_counts(whole.iter());
         let mut topology = topology.only(&selected);
-        let mut at_time = BTreeMap::new();
-        if let ResetTarget::Time(time) = *target {
-            for (of, found) in self.brokers.offsets_at(time.max(0), &topology)? {
-                let warnings = [found.future_timestamp(&of), found.time_before_log(&of)];
-                plan.notes
-                    .extend(warnings.iter().flatten().map(ToString::to_string));
-                at_time.insert(of, found.offset);
-            }
-            if topology.lacks_timestamps() {
-                plan.notes.push(
-                    "the log has no timestamps, so offsets can be a whole segment too early".into(),
-                );
-            }
-        }
+        let at_time = match *target {
+            ResetTarget::Time(time) => self.find_time(time, &topology, &mut plan.notes)?,
+            _ => BTreeMap::new(),
+        };
         self.brokers
             .set_ends(&mut topology)
             .pop()
@@ -328,6 +318,27 @@ impl GroupAdmin {
             plan.note_pending_offsets(&self.brokers);
         }
         Ok(plan)
+    }
+
+    /// Returns the offsets at `time`, and adds the doubts about them to `notes`.
+    fn find_time(
+        &self,
+        time: i64,
+        topology: &Topology,
+        notes: &mut Vec<String>,
+    ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
+        let mut offsets = BTreeMap::new();
+        for (of, found) in self.brokers.offsets_at(time.max(0), topology)? {
+            let warnings = [found.future_timestamp(&of), found.time_before_log(&of)];
+            notes.extend(warnings.iter().flatten().map(ToString::to_string));
+            offsets.insert(of, found.offset);
+        }
+        if topology.lacks_timestamps() {
+            notes.push(
+                "the log has no timestamps, so offsets can be a whole segment too early".into(),
+            );
+        }
+        Ok(offsets)
     }
 
     /// Writes the offsets of a plan. A failed call can be repeated.

@@ -41,27 +41,10 @@ impl RequestHandler {
             .flatten()
             .map(String::as_str)
             .collect();
-        let mut failures = BTreeMap::new();
-        for topic in &wanted {
-            if let Err(code) = self.authorize(AccessRight::DescribeTopic, topic) {
-                failures.insert(*topic, code);
-                continue;
-            }
-            if !request.allow_auto_topic_creation {
-                continue;
-            }
-            match self.create_when_missing(topic) {
-                Ok(true) => drop(failures.insert(*topic, ErrorCode::LeaderNotAvailable)),
-                Ok(false) => (),
-                Err(code) if behaviour.fails_whole_metadata => {
-                    return refused(request, code).into();
-                }
-                Err(ErrorCode::UnknownServerError) => {
-                    failures.insert(*topic, ErrorCode::InvalidReplicationFactor);
-                }
-                Err(code) => drop(failures.insert(*topic, code)),
-            }
-        }
+        let failures = match self.admit(&wanted, request.allow_auto_topic_creation) {
+            Ok(failures) => failures,
+            Err(code) => return refused(request, code).into(),
+        };
         self.shared.read(|state| {
             let is_visible = |it: &&str| state.denied.check(AccessRight::DescribeTopic, it).is_ok();
             let all = state.topics.keys().map(String::as_str);
@@ -83,6 +66,30 @@ impl RequestHandler {
             };
             identified(state, response)
         })
+    }
+
+    /// Checks the rights on `topics`, and creates missing ones. Returns the error of each, or one for all.
+    fn admit<'a>(
+        &self,
+        topics: &BTreeSet<&'a str>,
+        may_create: bool,
+    ) -> Result<BTreeMap<&'a str, ErrorCode>, ErrorCode> {
+        let mut failures = BTreeMap::new();
+        for topic in topics {
+            let code = match self.authorize(AccessRight::DescribeTopic, topic) {
+                Err(code) => code,
+                Ok(()) if !may_create => continue,
+                Ok(()) => match self.create_when_missing(topic) {
+                    Ok(true) => ErrorCode::LeaderNotAvailable,
+                    Ok(false) => continue,
+                    Err(code) if self.behaviour().fails_whole_metadata => return Err(code),
+                    Err(ErrorCode::UnknownServerError) => ErrorCode::InvalidReplicationFactor,
+                    Err(code) => code,
+                },
+            };
+            failures.insert(*topic, code);
+        }
+        Ok(failures)
     }
 
     /// Creates a missing topic if it may be created automatically. Returns `true` if it was created.
