@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::Broker;
 use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
+use crate::fetch::fetch_failure::record_cause;
 use crate::fetch::fetcher_thread::FetcherThread;
 use crate::net::PATIENCE;
 use crate::queue::PartitionTopicInfo;
@@ -86,6 +87,8 @@ impl SilentBrokers {
     ) {
         let now = sync::now();
         for (broker, infos) in silent {
+            let cause = format!("broker {} does not respond", broker.address);
+            infos.iter().for_each(|it| record_cause(it, &cause, false));
             let last = self.last_silent.insert(broker.id, now);
             if last.is_none_or(|last| now - last > REPORT_INTERVAL) {
                 let partitions = infos.iter().map(|info| info.topic_partition().clone());
