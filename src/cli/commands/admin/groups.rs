@@ -102,14 +102,15 @@ fn describe(
     }
     skipped.after(&groups, || {
         print(&groups)?;
-        // A coordinator omits the offsets of a denied topic, as if there were none.
-        let failures = find_topics(&admin, unseen).1.into_iter();
-        ExitError::all(
-            failures
-                .filter(|it| matches!(it, Error::TopicDenied { .. }))
-                .map(ExitError::from),
-        )
+        check_visible(&admin, unseen)
     })
+}
+
+/// Fails for denied `topics`, whose offsets a coordinator omits as if there were none.
+pub(super) fn check_visible(admin: &GroupAdmin, topics: Vec<String>) -> Result<(), ExitError> {
+    let failures = find_topics(admin, topics).1.into_iter();
+    let denials = failures.filter(|it| matches!(it, Error::TopicDenied { .. }));
+    ExitError::all(denials.map(ExitError::from))
 }
 
 fn list_names(arguments: &GroupArguments) -> Result<(), ExitError> {

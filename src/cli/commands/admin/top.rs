@@ -13,6 +13,7 @@ use kafka_zk_consumer::{
 };
 
 use crate::cli::commands::admin::arguments::TopArguments;
+use crate::cli::commands::admin::groups::check_visible;
 use crate::cli::commands::admin::live_table::LiveTable;
 use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::commands::admin::table::table;
@@ -39,6 +40,10 @@ pub(crate) fn top(arguments: &TopArguments, ending: &Ending) -> Result<(), ExitE
     let mut screen = LiveTable::default();
     let mut last: Option<GroupDescription> = None;
     let mut first = Some(admin.describe(name)?);
+    let named = arguments.topic.iter().map(|it| it.topic.clone());
+    if let Err(denial) = check_visible(&admin, named.collect()) {
+        log::warn!("{}", denial.text());
+    }
     // A signal that ends the process at once would not restore the terminal.
     ending.defer_signals();
     Keyboard::watch(ending, || {
