@@ -6,13 +6,21 @@ use kafka_zk_consumer::{ConsumerConnector, Error, StreamError, TopicPartition};
 #[derive(Default)]
 pub(crate) struct LeftOut {
     /// Whether the run has an end. Any other run would omit them forever, so it fails at once.
-    pub(crate) is_job: bool,
+    is_job: bool,
     /// Whether the run needs the leaders to find its start. Otherwise the library waits for them.
-    pub(crate) seeks: bool,
+    seeks: bool,
     pub(crate) errors: Vec<StreamError>,
 }
 
 impl LeftOut {
+    pub(crate) fn new(is_job: bool, seeks: bool) -> Self {
+        Self {
+            is_job,
+            seeks,
+            errors: Vec::new(),
+        }
+    }
+
     /// Returns the partitions of those `topics` that no ACL hides. Fails if it hides all.
     pub(crate) fn visible(
         &mut self,

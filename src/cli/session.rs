@@ -195,8 +195,15 @@ fn run_connector(
         (has_ended, errors, watch.join().unwrap_or_default())
     });
     denial.map_or(Ok(()), Err)?;
+    if joins_group {
+        close_group(settings, uncommitted, has_ended, ending);
+    }
+    ending.outcome().map(|()| errors)
+}
+
+/// Deletes a temporary group, and fails the run if another one may be `uncommitted`.
+fn close_group(settings: &Settings, uncommitted: Option<Event>, has_ended: bool, ending: &Ending) {
     match uncommitted {
-        _ if !joins_group => {}
         // The servers are usually down, and deleting the group would wait for the connection timeout.
         Some(Event::ShutdownIncomplete { .. }) if settings.is_temporary => {
             log::warn!("temporary group {} stays", settings.config.group_id());
@@ -208,7 +215,6 @@ fn run_connector(
         Some(_) => ending.fail(ExitError::Runtime(UNCOMMITTED.into())),
         None => {}
     }
-    ending.outcome().map(|()| errors)
 }
 
 impl ConnectorRun<'_> {

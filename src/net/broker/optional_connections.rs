@@ -14,10 +14,10 @@ const CLOSING_TIME: Duration = Duration::from_millis(500);
 
 /// The optional connections of one client. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct OptionalConnections(Arc<Mutex<Registry>>);
+pub(super) struct OptionalConnections(Arc<Mutex<OptionalState>>);
 
 #[derive(Default)]
-struct Registry {
+struct OptionalState {
     open: Vec<Weak<OptionalConnection>>,
     last_closed: Option<Instant>,
 }

@@ -72,11 +72,7 @@ fn run(
         if moves_group {
             checkpoint.precede_commits_of(connector);
         }
-        let mut left_out = LeftOut {
-            is_job: config.stop_at_end(),
-            seeks: start_position::seeks(arguments),
-            errors: Vec::new(),
-        };
+        let mut left_out = LeftOut::new(config.stop_at_end(), start_position::seeks(arguments));
         let streams = subscription.join(connector, config, joins_group, &mut left_out)?;
         left_out
             .errors
