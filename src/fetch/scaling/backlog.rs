@@ -7,13 +7,13 @@ use crate::queue::PartitionTopicInfo;
 
 /// The backlog of some partitions.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Backlog {
+pub(super) struct BrokerBacklog {
     /// The number of partitions that have one.
     pub(super) partitions: usize,
     pub(super) messages: u64,
 }
 
-impl Backlog {
+impl BrokerBacklog {
     pub(super) fn of(infos: &[Arc<PartitionTopicInfo>]) -> Self {
         let counts = infos.iter().map(unfetched).filter(|it| *it > 0);
         counts.fold(Self::default(), |sum, count| Self {

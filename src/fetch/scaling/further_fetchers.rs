@@ -12,9 +12,9 @@ use crate::cluster::TopicPartition;
 use crate::error::Error;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetcher_thread::FetcherThread;
-use crate::fetch::scaling::backlog::{Backlog, unfetched};
+use crate::fetch::scaling::backlog::{BrokerBacklog, unfetched};
 use crate::fetch::scaling::load_meter::{LoadMeter, ScalingRules};
-use crate::fetch::scaling::scaling_rule::{Ending, Phase, ScalingRule};
+use crate::fetch::scaling::scaling_rule::{ScalingEnd, ScalingPhase, ScalingRule};
 use crate::net::SimpleConsumer;
 use crate::thread::ShutdownableThread;
 
@@ -48,19 +48,19 @@ impl FurtherFetchers {
         let id = first.broker.id;
         self.review(first);
         let phase = self.rules.update(id, |rule, _| rule.phase());
-        if phase != Phase::Several {
+        if phase != ScalingPhase::Several {
             let further = self.running.remove(&id).into_iter().flatten();
             further
                 .flat_map(FetcherThread::retire)
                 .for_each(|it| first.add(it));
         }
-        if phase != Phase::Opening {
+        if phase != ScalingPhase::Opening {
             self.opening.remove(&id);
         } else if let Err(error) = self.grow(first) {
             log::debug!("no further fetchers for broker {id}: {}", error.chain());
             // The open ones close too. At `max.connections.per.ip`, they would lock other clients of this host out.
             self.opening.remove(&id);
-            self.end(id, Ending::Refused);
+            self.end(id, ScalingEnd::Refused);
         }
     }
 
@@ -106,7 +106,7 @@ impl FurtherFetchers {
         for fetcher in self.running.remove(&broker).into_iter().flatten() {
             self.context.leaderless.add(fetcher.retire());
         }
-        self.end(broker, Ending::Postponed(Duration::ZERO));
+        self.end(broker, ScalingEnd::Postponed(Duration::ZERO));
     }
 
     /// Whether further fetchers of the broker have partitions, which will return to the first one.
@@ -127,13 +127,13 @@ impl FurtherFetchers {
             .iter()
             .any(|it| !it.is_alive() || it.silent_for(LONGEST_SILENCE).is_some())
         {
-            return self.end(id, Ending::Lost);
+            return self.end(id, ScalingEnd::Lost);
         }
         let all = iter::once(first).chain(further);
-        let backlog = Backlog::of(&Vec::from_iter(all.flat_map(FetcherThread::partitions)));
+        let backlog = BrokerBacklog::of(&Vec::from_iter(all.flat_map(FetcherThread::partitions)));
         let needs_all = self.rules.update(id, |rule, now| {
             rule.review(backlog, now);
-            rule.phase() == Phase::Several && rule.is_long(backlog)
+            rule.phase() == ScalingPhase::Several && rule.is_long(backlog)
         });
         if needs_all {
             balance(first, further);
@@ -154,7 +154,7 @@ impl FurtherFetchers {
         self.opening.remove(&id);
         // On a busy host, the earlier handshakes can all have been slow.
         if consumers.iter().any(|it| it.is_near()) {
-            self.end(id, Ending::NoGain);
+            self.end(id, ScalingEnd::NoGain);
             return Ok(());
         }
         let further = (1..).zip(consumers).map(|(number, consumer)| {
@@ -187,7 +187,7 @@ impl FurtherFetchers {
         let allowed = MOST_PER_MEMBER.saturating_sub(used).min(MOST_PER_BROKER);
         let count = allowed.min(first.partitions().len().saturating_sub(1));
         if count == 0 {
-            self.end(id, Ending::Postponed(LIMIT_PAUSE));
+            self.end(id, ScalingEnd::Postponed(LIMIT_PAUSE));
             return Ok(());
         }
         let consumers = (0..count).map(|_| self.context.consumer(&first.broker, first.version));
@@ -208,7 +208,7 @@ impl FurtherFetchers {
         Ok(())
     }
 
-    fn end(&self, broker: i32, ending: Ending) {
+    fn end(&self, broker: i32, ending: ScalingEnd) {
         self.rules.update(broker, |rule, now| rule.end(ending, now));
     }
 }

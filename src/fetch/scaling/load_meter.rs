@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 
 use crate::fetch::leaders::LeaderlessPartitions;
 use crate::fetch::request::FetchRound;
-use crate::fetch::scaling::backlog::Backlog;
-use crate::fetch::scaling::scaling_rule::{Ending, ScalingRule};
+use crate::fetch::scaling::backlog::BrokerBacklog;
+use crate::fetch::scaling::scaling_rule::{ScalingEnd, ScalingRule};
 use crate::net::SimpleConsumer;
 use crate::protocol::FetchRequest;
 use crate::queue::{Chunk, StreamPace};
@@ -89,7 +89,7 @@ impl LoadMeter {
             && !self.consumer.is_near()
         {
             let partitions = round.lock().partitions();
-            let backlog = Backlog::of(&partitions);
+            let backlog = BrokerBacklog::of(&partitions);
             if rules.update(self.broker, |rule, _| rule.on_backlog(backlog)) {
                 self.leaderless.nudge();
             }
@@ -99,7 +99,7 @@ impl LoadMeter {
     /// Makes the leader finder return all partitions of the broker to its first fetcher.
     pub(crate) fn on_lost(&self) {
         self.rules
-            .update(self.broker, |rule, now| rule.end(Ending::Lost, now));
+            .update(self.broker, |rule, now| rule.end(ScalingEnd::Lost, now));
         self.leaderless.nudge();
     }
 }

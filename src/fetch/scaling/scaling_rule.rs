@@ -3,7 +3,7 @@
 //! ```text
 //!  One --- busy, streams wait, long backlog ---> Opening --- all open ---> Several
 //!   ^                                               |                         |
-//!   +------------------- a pause that depends on the `Ending` ----------------+
+//!   +------------------- a pause that depends on the `ScalingEnd` ----------------+
 //! ```
 //!
 //! Several fetchers end when one could carry their load. An empty backlog or a full queue would not show that: with a
@@ -13,7 +13,7 @@ use std::collections::HashSet;
 use std::mem;
 use std::time::{Duration, Instant};
 
-use crate::fetch::scaling::backlog::Backlog;
+use crate::fetch::scaling::backlog::BrokerBacklog;
 use crate::queue::QueueId;
 
 /// A smaller response is not limited by the broker's send buffer.
@@ -39,7 +39,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 
 /// The state of one broker. It has no lock and reads no clock.
 pub(super) struct ScalingRule {
-    phase: Phase,
+    phase: ScalingPhase,
     sample: Sample,
     /// The bytes of consecutive large responses.
     streak: usize,
@@ -53,7 +53,7 @@ pub(super) struct ScalingRule {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum ScalingPhase {
     One,
     Opening,
     Several,
@@ -61,7 +61,7 @@ pub(super) enum Phase {
 
 /// Why a broker returns to one fetcher.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Ending {
+pub(super) enum ScalingEnd {
     /// The backlog has ended.
     CaughtUp,
     /// The member rebalances, or has its maximum of fetchers. The next attempt can follow after this time.
@@ -91,7 +91,7 @@ struct Sample {
 impl ScalingRule {
     pub(super) fn new(now: Instant) -> Self {
         Self {
-            phase: Phase::One,
+            phase: ScalingPhase::One,
             sample: Sample::new(now),
             streak: 0,
             capacity: 0.0,
@@ -102,21 +102,21 @@ impl ScalingRule {
         }
     }
 
-    pub(super) fn phase(&self) -> Phase {
+    pub(super) fn phase(&self) -> ScalingPhase {
         self.phase
     }
 
     /// Whether the first fetcher must delay its next request.
     pub(super) fn holds(&self, now: Instant) -> bool {
-        self.phase == Phase::Opening && now < self.sample.since + LONGEST_HOLD
+        self.phase == ScalingPhase::Opening && now < self.sample.since + LONGEST_HOLD
     }
 
     /// Returns the most bytes for the response, if there is a limit. It doubles during a backlog.
     pub(super) fn on_request(&mut self, now: Instant) -> Option<usize> {
-        if self.phase == Phase::One && self.streak == 0 {
+        if self.phase == ScalingPhase::One && self.streak == 0 {
             (self.sample, self.capacity, self.largest_chunk) = (Sample::new(now), 0.0, 0);
         }
-        let is_undecided = self.phase != Phase::Several && self.next_attempt <= now;
+        let is_undecided = self.phase != ScalingPhase::Several && self.next_attempt <= now;
         is_undecided.then_some(self.streak.max(FIRST_RESPONSE))
     }
 
@@ -148,7 +148,7 @@ impl ScalingRule {
         self.capacity = self.capacity.max(bytes as f64 / took.as_secs_f64());
         self.sample.busy += took;
         let time = now - self.sample.since;
-        if self.phase != Phase::One || time < SHORTEST_TRIAL || self.sample.chunks < 2 {
+        if self.phase != ScalingPhase::One || time < SHORTEST_TRIAL || self.sample.chunks < 2 {
             return false;
         }
         let sample = mem::replace(&mut self.sample, Sample::new(now));
@@ -157,62 +157,62 @@ impl ScalingRule {
     }
 
     /// Returns whether further connections must be opened.
-    pub(super) fn on_backlog(&mut self, backlog: Backlog) -> bool {
-        if self.phase == Phase::One && backlog.partitions > 1 && self.is_long(backlog) {
-            self.phase = Phase::Opening;
+    pub(super) fn on_backlog(&mut self, backlog: BrokerBacklog) -> bool {
+        if self.phase == ScalingPhase::One && backlog.partitions > 1 && self.is_long(backlog) {
+            self.phase = ScalingPhase::Opening;
         }
-        self.phase == Phase::Opening
+        self.phase == ScalingPhase::Opening
     }
 
     pub(super) fn on_open(&mut self, now: Instant) {
-        if self.phase == Phase::Opening {
-            (self.phase, self.sample) = (Phase::Several, Sample::new(now));
+        if self.phase == ScalingPhase::Opening {
+            (self.phase, self.sample) = (ScalingPhase::Several, Sample::new(now));
         }
     }
 
     /// Ends several fetchers if one would suffice.
-    pub(super) fn review(&mut self, backlog: Backlog, now: Instant) {
+    pub(super) fn review(&mut self, backlog: BrokerBacklog, now: Instant) {
         let time = now - self.sample.since;
         let of_one = self.capacity * time.as_secs_f64();
         // Each fetcher can have a chunk under way, which the sample lacks.
         let is_exact = time >= SHORTEST_REVIEW && of_one >= 4.0 * self.largest_chunk as f64;
-        if self.phase != Phase::Several || !is_exact {
+        if self.phase != ScalingPhase::Several || !is_exact {
             return;
         }
         let gain = mem::replace(&mut self.sample, Sample::new(now)).bytes as f64 / of_one;
         if self.is_long(backlog) && gain < 1.1 {
-            self.end(Ending::NoGain, now);
+            self.end(ScalingEnd::NoGain, now);
         } else if gain < 0.8 {
-            self.end(Ending::CaughtUp, now);
+            self.end(ScalingEnd::CaughtUp, now);
         }
     }
 
-    pub(super) fn is_long(&self, backlog: Backlog) -> bool {
+    pub(super) fn is_long(&self, backlog: BrokerBacklog) -> bool {
         backlog.messages as f64 * self.message_size > self.capacity * LONG_BACKLOG.as_secs_f64()
     }
 
     /// Records a throttle time. All connections of a client share its quota.
     pub(super) fn on_throttle(&mut self, now: Instant) {
-        self.end(Ending::NoGain, now);
+        self.end(ScalingEnd::NoGain, now);
         self.next_attempt = self.next_attempt.max(now + Duration::from_secs(60));
     }
 
     /// Returns to one fetcher. Each further attempt without success doubles the pause.
-    pub(super) fn end(&mut self, ending: Ending, now: Instant) {
-        if mem::replace(&mut self.phase, Phase::One) == Phase::One {
+    pub(super) fn end(&mut self, ending: ScalingEnd, now: Instant) {
+        if mem::replace(&mut self.phase, ScalingPhase::One) == ScalingPhase::One {
             return;
         }
         self.streak = 0;
         let doubled = |least| (self.pause * 2).clamp(Duration::from_secs(least), LONGEST_PAUSE);
         self.pause = match ending {
-            Ending::Postponed(time) => {
+            ScalingEnd::Postponed(time) => {
                 self.next_attempt = now + time;
                 return;
             }
-            Ending::CaughtUp => Duration::ZERO,
-            Ending::NoGain => doubled(10),
-            Ending::Lost => doubled(60),
-            Ending::Refused => doubled(300),
+            ScalingEnd::CaughtUp => Duration::ZERO,
+            ScalingEnd::NoGain => doubled(10),
+            ScalingEnd::Lost => doubled(60),
+            ScalingEnd::Refused => doubled(300),
         };
         self.next_attempt = now + self.pause;
     }
@@ -243,7 +243,7 @@ mod tests {
         // The network carries 3 MiB a second over any number of connections.
         let (start, second) = (Instant::now(), Duration::from_secs(1));
         let (mut rule, queue) = (ScalingRule::new(start), ChunkQueue::without_acks(1, 1));
-        let backlog = Backlog {
+        let backlog = BrokerBacklog {
             partitions: 8,
             messages: u64::MAX,
         };
