@@ -184,6 +184,9 @@ impl ScalingRule {
             self.end(ScalingEnd::NoGain, now);
         } else if gain < 0.8 {
             self.end(ScalingEnd::CaughtUp, now);
+        } else if gain >= 2.0 {
+            // The attempt has succeeded. Otherwise each renewal of a login would double the pause.
+            self.pause = Duration::ZERO;
         }
     }
 
