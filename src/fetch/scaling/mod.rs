@@ -16,5 +16,5 @@ mod further_fetchers;
 mod load_meter;
 mod scaling_rule;
 
-pub(super) use further_fetchers::FurtherFetchers;
-pub(super) use load_meter::{LoadMeter, ScalingRules};
+pub(crate) use further_fetchers::FurtherFetchers;
+pub(crate) use load_meter::{LoadMeter, ScalingRules};
