@@ -90,6 +90,7 @@ pub(crate) mod tests;
 pub(crate) use decode_error::DecodeError;
 pub(crate) use known_range::known_range;
 pub(crate) use reader::Reader;
+#[cfg(any(test, feature = "embedded"))]
 pub(crate) use topic_table::TopicTable;
 #[cfg(feature = "embedded")]
 pub(crate) use writer::Writer;
