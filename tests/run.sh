@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs missing packages, runs the tests, and prints the seconds of each step.
 #
-# --quick        skips the tests that need Java
+# --quick        runs only the tests that need nothing but a C compiler
 # --all-brokers  also runs the tests on Kafka 0.10 to 4.0, the repeats of scenarios on further servers, and a static kzc
 set -euo pipefail
 CDPATH="" cd "$(dirname "$0")/.."
@@ -11,7 +11,7 @@ main() {
     case "$*" in
     --quick)
         features=()
-        step tests/setup.sh --build
+        step tests/packages.sh compiler
         together build
         together common_tests checkers
         ;;
@@ -19,7 +19,8 @@ main() {
         # All steps use the same features, because each other set would need another build.
         features=(--features real-brokers)
         setup=(tests/setup.sh "$@")
-        step tests/setup.sh --build
+        # Only a step in the foreground can request the password for sudo.
+        step tests/packages.sh servers ${1:+all-brokers}
         together install build
         together all_tests checkers
         [ -z "${1:-}" ] || together other_versions

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # Installs the packages and jars for the tests on real servers. Verifies what is already installed.
 #
-# With --build, installs only the packages that a build with all features needs. With --lints, also shellcheck.
 # With --all-brokers, also installs musl, Python clients and Kafka 0.10 to 4.0. Versions after 0.9 that Maven cannot
 # fetch are reported and listed in the file brokers-not-there beside the jars.
 #
-# The jars are stored in $KZC_COMPONENTS, by default target/real-components.
+# The jars are stored in $KZC_COMPONENTS, by default target/real-components. Only packages.sh changes the system.
 set -euo pipefail
 CDPATH="" cd "$(dirname "$0")/.."
 
@@ -17,50 +16,36 @@ export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"
 trap 'rm -rf "$work"' EXIT
 
 main() {
-    local all_brokers=
-    case "${1:-}" in
-    --all-brokers) all_brokers=yes ;;
-    --build | --lints | "") ;;
-    *) fail "usage: tests/setup.sh [--build | --lints | --all-brokers]" ;;
+    case "$*" in
+    --all-brokers) tests/packages.sh all-brokers ;;
+    "") tests/packages.sh servers ;;
+    *) fail "usage: tests/setup.sh [--all-brokers]" ;;
     esac
-
-    debian_package "$(command -v cc)" gcc libc6-dev
-    debian_package "$(test -e /usr/include/gssapi/gssapi.h && echo there)" libkrb5-dev
-    debian_package "$(command -v pkg-config)" pkg-config
-    debian_package "$(compgen -G '/usr/lib/llvm-*/lib/libclang.so')" libclang-dev
-    case "${1:-}" in
-    --build) return ;;
-    --lints)
-        debian_package "$(command -v shellcheck)" shellcheck
-        return
-        ;;
-    esac
-
-    debian_package "$(test -e /usr/share/java/zookeeper.jar && echo there)" libzookeeper-java
-    debian_package "$(command -v java)" default-jre-headless
-    debian_package "$(command -v kcat)" kcat
+    mkdir -p "$components"
     kdc
     duckdb
     : >"$not_there"
-    kafka 0.8.2.2 kafka_2.10 \
+    jars kafka-0.8.2.2 kafka_2.10 \
         1c454a3a560603e00dd763f3f6e11c5fa1a2a2cfe8d8926134e09544bb5ffda5 kafka_2.10-0.8.2.2.jar \
         ecf415d739cf5d4288316004d3f1b7227be5238a56c225ea19d83a4602124bf6 kafka-clients-0.8.2.2.jar \
         8a375a1ef98cbc0e1f6e9dfd0d96d914b74d37ad00b4bf81beb77fa8f34d33ae zookeeper-3.4.6.jar
-    kafka 0.9.0.1 kafka_2.11 \
+    jars kafka-0.9.0.1 kafka_2.11 \
         9a221dc8e247c8ea707d15dcfd39a48561bc92da39ba3d16f39c3b9336d82fc1 kafka_2.11-0.9.0.1.jar \
         4b75aaf899f4dcf04da68f5f199da0d3aa9e0c0aeb828f4b0241c61b1c10dba0 kafka-clients-0.9.0.1.jar \
         8a375a1ef98cbc0e1f6e9dfd0d96d914b74d37ad00b4bf81beb77fa8f34d33ae zookeeper-3.4.6.jar \
         aa44be64442b9cbc5edd521476b9f1c272eec6a53dca104cf3032f42ad20ff89 netty-3.7.0.Final.jar
-    # Most tests need these two versions, so they cannot be skipped like the later ones.
-    [ ! -s "$not_there" ] || fail "the tests need Kafka 0.8.2.2 and 0.9.0.1; check that Maven can reach its repository"
-    kafka 4.4.0 kafka_2.13 \
+    jars zookeeper-3.8.4 zookeeper \
+        2d77b152039e7f85dc5438a9304febff86a2f3e55c88976a8be309af39028e97 zookeeper-3.8.4.jar
+    # Most tests need these, so they cannot be skipped like the later ones.
+    [ ! -s "$not_there" ] || fail "the tests need ZooKeeper and Kafka 0.8.2.2 and 0.9.0.1; check that Maven can reach its repository"
+    jars kafka-4.4.0 kafka_2.13 \
         76d3314f873571677ff98620ab9a431e508e3687f921a3df4f70d692a970475e kafka_2.13-4.4.0.jar \
         1ab07317eb6633241392449d329dbdc5d9251e6ffc4926860f42dd966e88bdf9 kafka-clients-4.4.0.jar \
         5f5456c2976203525080220212639f7033274b94458ceabf44197f4800bd615c kafka-server-4.4.0.jar
-    kafka tools-4.4.0 kafka-tools \
+    jars kafka-tools-4.4.0 kafka-tools \
         4eb9a7fbfd63badfd8d1a677aa2d54b47b2b2d442ff7d68fd223972afea1954c kafka-tools-4.4.0.jar \
         1ab07317eb6633241392449d329dbdc5d9251e6ffc4926860f42dd966e88bdf9 kafka-clients-4.4.0.jar
-    [ -z "$all_brokers" ] || later_brokers
+    [ -z "$*" ] || later_brokers
 }
 
 later_brokers() {
@@ -69,102 +54,91 @@ later_brokers() {
     python_clients
     # Kafka 0.10 and 0.11 need classes that Java 11 removed. ZooKeeper 3.4.14 of Kafka 2.3 cannot connect on Java 14
     # and later (ZOOKEEPER-3779).
-    kafka 0.10.2.2 kafka_2.11 \
+    jars kafka-0.10.2.2 kafka_2.11 \
         4ca720fc6a675a47a14e9c9bdd24a7ac491085ac5762c29f775c5955458e69f4 kafka_2.11-0.10.2.2.jar \
         cc2fb572646786035a64e559102a0c81d42b55ddbf94913adb0ea695561502a4 kafka-clients-0.10.2.2.jar \
         8cb261acc6dd550050039502129751d175990196e7fab98405ad7ea960fff912 zookeeper-3.4.9.jar \
         88b955a0df57880a26a74708bc34f74dcaf8ebf4e78843a28b50eae945732b06 jaxb-api-2.3.1.jar
-    kafka 0.11.0.3 kafka_2.11 \
+    jars kafka-0.11.0.3 kafka_2.11 \
         1b5d2884e2c468039ac9c92483758640e3bac3344e5fad2b1ccb5b246d10c970 kafka_2.11-0.11.0.3.jar \
         41e3ce628ad8cd4bf0a276e9b24d57716ecc23d785b2c04caadac2c2ec4292ad kafka-clients-0.11.0.3.jar \
         caa38ce6b2f52c59c10b80f89abb544cc4279257805fc0c969010cbab1a11079 zookeeper-3.4.10.jar \
         88b955a0df57880a26a74708bc34f74dcaf8ebf4e78843a28b50eae945732b06 jaxb-api-2.3.1.jar
-    kafka 1.1.1 kafka_2.12 \
+    jars kafka-1.1.1 kafka_2.12 \
         d7b77e3b150519724d542dfb5da1584b9cba08fb1272ff1e3b3d735937e22632 kafka_2.12-1.1.1.jar \
         a92dd1c76be061ad40e1d2421c8a6a3f148c6c3b82af2f2259ad40e7c400d7bc kafka-clients-1.1.1.jar \
         caa38ce6b2f52c59c10b80f89abb544cc4279257805fc0c969010cbab1a11079 zookeeper-3.4.10.jar
-    kafka 2.3.1 kafka_2.12 \
+    jars kafka-2.3.1 kafka_2.12 \
         fece60fdccbdd32edf07013bf82bc2cbc9b4415038c214080573b70066459f36 kafka_2.12-2.3.1.jar \
         1426faeb8385f3b2174428fae092260862bfd9b78504d3839e1f84891cad7396 kafka-clients-2.3.1.jar \
         caa38ce6b2f52c59c10b80f89abb544cc4279257805fc0c969010cbab1a11079 zookeeper-3.4.10.jar
-    kafka 2.8.2 kafka_2.13 \
+    jars kafka-2.8.2 kafka_2.13 \
         5e0fcbad2866367a25fc35bf9a0f4ba93fa774746b27de7f47b910427f9c95bc kafka_2.13-2.8.2.jar \
         0351de6b808f551e4c6cf230a83984d653e14776cc0f4621e7a3eab377e2f621 kafka-clients-2.8.2.jar \
         f2418387b8a93c1141f688126535440b57d7d1385289b682c7e79c8466a3b4a6 zookeeper-3.5.9.jar
-    kafka 3.9.2 kafka_2.13 \
+    jars kafka-3.9.2 kafka_2.13 \
         dddf49b18c931301fece0048a76d6b0956c36c8b1d1fc721bfed318aa6ee3e4f kafka_2.13-3.9.2.jar \
         014b4ef36884478a932641818b080c36a8f8e2e92dc771e800c9d2694f4f83d8 kafka-clients-3.9.2.jar \
         2d77b152039e7f85dc5438a9304febff86a2f3e55c88976a8be309af39028e97 zookeeper-3.8.4.jar
-    kafka 4.0.0 kafka_2.13 \
+    jars kafka-4.0.0 kafka_2.13 \
         b23db85319775d6c6a6755daaef8d161bc0d671c50c27273056a20a6074946b0 kafka_2.13-4.0.0.jar \
         8a8ad0ef4f7138b3f5c138ca4a921ba3cce5be64a82e82c370a9a134f31895a2 kafka-clients-4.0.0.jar \
         a19959f9817c326d0ac6d0add512d0c7c57cb542e4006afd1985cae04a9c4eb5 kafka-server-4.0.0.jar
-}
-
-# debian_package EVIDENCE NAME...: installs the packages unless EVIDENCE exists.
-debian_package() {
-    local evidence=$1
-    shift
-    if [ -z "$evidence" ]; then
-        refresh_lists
-        quietly apt-get install -y --no-install-recommends "$@"
-    fi
-    echo "$1: installed"
-}
-
-refresh_lists() {
-    [ -n "${lists_are_fresh:-}" ] || quietly apt-get update
-    lists_are_fresh=yes
 }
 
 # Installs what the static build of kzc needs.
 musl() {
     local target
     target=$(uname -m)-unknown-linux-musl
-    debian_package "$(command -v musl-gcc)" musl-tools
     [ -d "$(rustc --print target-libdir --target "$target")" ] || quietly rustup target add "$target"
 }
 
-# Unpacks only this program, because the package of Debian 12 would start a server.
 promtool() {
-    local package=prometheus folder
-    if [ ! -x "$components/promtool" ]; then
-        quietly apt-get update
-        [ -z "$(apt-cache search --names-only '^promtool$')" ] || package=promtool
-        folder=$(mktemp -d)
-        (cd "$folder" && quietly apt-get download "$package" && dpkg-deb --extract ./*.deb .)
-        mv "$folder/usr/bin/promtool" "$components/promtool"
-        rm -r "$folder"
+    if [ ! -x "$components/promtool" ] && ! link "$components" promtool; then
+        # Debian 12 has it only in the package of the server.
+        unpack promtool || unpack prometheus || fail "$output" "cannot download promtool; install it"
+        mv "$work/usr/bin/promtool" "$components/promtool"
+        rm -r "$work"
     fi
     echo "promtool: $components/promtool"
 }
 
-# Unpacks the programs of the KDC, because their packages would install and start system services.
-# libfaketime gives a client a wrong clock.
 kdc() {
     local target=$components/kdc
-    debian_package "$(command -v kadmin)" krb5-user
-    debian_package "$(compgen -G '/usr/lib/*/libverto-libev.so.1')" libverto1 libverto-libev1
-    if [ ! -d "$target" ]; then
-        refresh_lists
-        mkdir -p "$components"
-        work=$(mktemp -d "$components/unpacking.XXXXXX")
-        (cd "$work" && quietly apt-get download krb5-kdc krb5-admin-server libfaketime)
-        find "$work" -maxdepth 1 -name '*.deb' -exec dpkg-deb --extract {} "$work" \;
-        mkdir "$work/kdc"
-        mv -t "$work/kdc" "$work"/usr/sbin/{krb5kdc,kdb5_util,kadmin.local} \
-            "$work"/usr/lib/*/{krb5/plugins/kdb/db2.so,faketime/libfaketimeMT.so.1}
-        mv "$work/kdc" "$target"
+    mkdir -p "$target"
+    # The last file to arrive proves that the others are there.
+    if [ ! -x "$target/krb5kdc" ] && ! link "$target" kdb5_util kadmin.local krb5kdc; then
+        unpack krb5-kdc krb5-admin-server || fail "$output" "cannot download MIT's KDC; install it"
+        mv -t "$target" "$work"/usr/lib/*/krb5/plugins/kdb/db2.so "$work"/usr/sbin/{kdb5_util,kadmin.local,krb5kdc}
         rm -r "$work"
     fi
     echo "kdc: $target"
+}
+
+# link FOLDER PROGRAM...: links to the programs of the system. Fails unless it has them all.
+link() {
+    local paths
+    paths=$(PATH=$PATH:/usr/sbin:/sbin type -P "${@:2}") || return
+    xargs -d '\n' ln -sft "$1" <<<"$paths"
+}
+
+# Unpacks Debian packages into $work, because their installation would start system services. Needs no root.
+unpack() {
+    rm -rf "$work"
+    work=$(realpath "$(mktemp -d "$components/unpacking.XXXXXX")")
+    if ! attempt env -C "$work" apt-get download "$@"; then
+        # The system's lists can be missing or outdated, and only root can update them.
+        local own_lists=(-o "Dir::State::Lists=$work" -o "Dir::Cache=$work")
+        attempt apt-get "${own_lists[@]}" update || true
+        attempt env -C "$work" apt-get "${own_lists[@]}" download "$@" || return
+    fi
+    find "$work" -maxdepth 1 -name '*.deb' -exec dpkg-deb --extract {} "$work" \;
 }
 
 # Installs the program from the Python package of the DuckDB Foundation, because Debian has none.
 duckdb() {
     local target=$components/duckdb
     if [ ! -x "$target" ]; then
-        debian_package "$(python3 -m pip --version 2>/dev/null)" python3-pip
         work=$(mktemp -d "$components/unpacking.XXXXXX")
         quietly python3 -m pip install --no-deps --only-binary :all: --target "$work" duckdb-cli==2.0.1
         chmod +x "$work/duckdb_cli/duckdb"
@@ -178,7 +152,6 @@ duckdb() {
 python_clients() {
     local target=$components/python-clients
     if [ ! -d "$target" ]; then
-        debian_package "$(python3 -m pip --version 2>/dev/null)" python3-pip
         work=$(mktemp -d "$components/unpacking.XXXXXX")
         quietly python3 -m pip install --only-binary :all: --target "$work" \
             aiokafka==0.15.0 confluent-kafka==2.16.2 kafka-python==3.0.13
@@ -187,46 +160,50 @@ python_clients() {
     echo "python-clients: $target"
 }
 
-# kafka VERSION ARTIFACT (SHA256 JAR)...: installs a Maven artifact and its dependencies.
+# jars NAME-VERSION ARTIFACT (SHA256 JAR)...: installs a Maven artifact and its dependencies.
 # Replaces a folder in which one of the jars is missing or differs.
-kafka() {
-    local version=$1 artifact=$2 target=$components/kafka-$1
+jars() {
+    local name=$1 artifact=$2 target=$components/$1
     shift 2
     if ! verified "$target" "$@"; then
-        if ! resolve "$artifact" "${version#tools-}" "$target"; then
-            printf '%s\n' "kafka-$version: not installed, Maven could not fetch $artifact:" "$(head -n 3 <<<"$output")" >&2
-            echo "$version" >>"$not_there"
+        if ! resolve "$name" "$artifact"; then
+            printf '%s\n' "$name: not installed, Maven could not fetch $artifact:" "$(head -n 3 <<<"$output")" >&2
+            echo "${name#kafka-}" >>"$not_there"
             rm -rf "$work"
             return
         fi
-        verified "$target" "$@" || fail "the jars of $artifact are not those of Kafka $version"
+        verified "$target" "$@" || fail "the jars of $artifact are not those of $name"
     fi
-    echo "kafka-$version: $target"
+    echo "$name: $target"
 }
 
-# Fails with a reason in $output if Maven or the artifact is not available.
+# Fails with a reason in $output if the artifact is not available.
 resolve() {
-    local artifact=$1 version=$2 target=$3
-    command -v mvn >/dev/null || attempt apt-get update || return
-    command -v mvn >/dev/null || attempt apt-get install -y --no-install-recommends maven || return
+    local name=$1 artifact=$2 target=$components/$1
     work=$(mktemp -d "$components/unpacking.XXXXXX")
     cat >"$work/pom.xml" <<POM
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>brokers</groupId><artifactId>of-the-tests</artifactId><version>1</version>
   <dependencies>
-$(dependency org.apache.kafka "$artifact" "$version")
+$(dependency "org.apache.${name%%-*}" "$artifact" "${name##*-}")
 $(
-        case $version in
-        0.1[01].*) dependency javax.xml.bind jaxb-api 2.3.1 ;;
-        2.3.*) dependency org.apache.zookeeper zookeeper 3.4.10 ;;
+        case $name in
+        kafka-0.1[01].*) dependency javax.xml.bind jaxb-api 2.3.1 ;;
+        kafka-2.3.*) dependency org.apache.zookeeper zookeeper 3.4.10 ;;
+        zookeeper-*)
+            dependency io.dropwizard.metrics metrics-core 4.1.12.1
+            dependency org.xerial.snappy snappy-java 1.1.10.5
+            dependency org.slf4j slf4j-reload4j 1.7.36
+            ;;
         esac
     )
   </dependencies>
 </project>
 POM
+    # All JVMs of the tests get a configuration for log4j, so no other logger may take its place.
     attempt timeout --foreground 600 mvn --quiet --batch-mode --file "$work/pom.xml" \
-        dependency:copy-dependencies -DoutputDirectory=jars || return
+        dependency:copy-dependencies -DoutputDirectory=jars -DexcludeGroupIds=ch.qos.logback || return
     # One move, so that an interrupted run leaves no incomplete folder.
     rm -rf "$target"
     mv "$work/jars" "$target"

@@ -1,14 +1,11 @@
 #!/usr/bin/env bash
-# Installs what only the benchmark needs: Debian's packages (as root), and into target librdkafka from conda-forge and franz-go.
+# Installs what only the benchmark needs: system packages, and into target librdkafka from conda-forge and franz-go.
 #
 # Debian 12 has librdkafka 2.0.2, which pauses for up to a second whenever its queue is full.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-if ! type -P ip kcat time zstd >/dev/null; then
-    apt-get update
-    apt-get install -y --no-install-recommends iproute2 kcat time zstd
-fi
+tests/packages.sh bench
 if ! command -v micromamba >/dev/null; then
     echo "micromamba is missing; see https://mamba.readthedocs.io" >&2
     exit 1

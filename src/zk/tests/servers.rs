@@ -74,7 +74,7 @@ macro_rules! scenarios {
         }
         #[cfg(feature = "real-brokers")]
         crate::zk::tests::servers::on_server! {
-            on_3_8, true, Real(crate::support::ZooKeeperVersion::Debian); $($scenarios)*
+            on_3_8, true, Real(crate::support::ZooKeeperVersion::V3_8); $($scenarios)*
         }
     };
 }
@@ -139,7 +139,7 @@ impl TestZooKeeper for support::ZooKeeper {
     fn module(&self) -> &'static str {
         match self.version() {
             support::ZooKeeperVersion::BesideKafka(_) => "on_3_4_6",
-            support::ZooKeeperVersion::Debian => "on_3_8",
+            support::ZooKeeperVersion::V3_8 => "on_3_8",
         }
     }
 

@@ -13,7 +13,7 @@ use crate::support::*;
 #[ignore = "for tests/run.sh --all-brokers"]
 fn brokers_upgraded_from_0_9_0_1_to_3_9_2_lose_nothing() {
     const PARTITIONS: i32 = 2;
-    let zookeeper = ZooKeeper::start_version(ZooKeeperVersion::Debian);
+    let zookeeper = ZooKeeper::start_version(ZooKeeperVersion::V3_8);
     let mut cluster = RealCluster::start_on(zookeeper, KafkaVersion::V0_9_0_1, 2, &[], false);
     cluster.create_topic(TOPIC, PARTITIONS, 2);
     let shell = cluster.shell();

@@ -294,9 +294,13 @@ fn check_clocks(realm: &Realm, address: &str) {
         "{client}{KRB5_FILE}={}\n",
         realm.kdc.write("strict.conf", &text)
     );
+    let library = std::process::Command::new("faketime")
+        .args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"])
+        .output();
+    let library = String::from_utf8(library.unwrap().stdout).unwrap();
     let mut command = realm.consume(&strict);
     command
-        .env("LD_PRELOAD", Components::kdc().join("libfaketimeMT.so.1"))
+        .env("LD_PRELOAD", library.trim())
         .envs([("FAKETIME", "+1h"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]);
     realm.assert_command_fails(command, &["Clock skew", "synchronize the clocks"]);
 }

@@ -24,13 +24,13 @@ fn logins_and_acls_work_on_3_4_6() {
 
 #[test]
 fn tls_logins_and_acls_work_on_3_8() {
-    check_tls(ZooKeeperVersion::Debian);
+    check_tls(ZooKeeperVersion::V3_8);
 }
 
 #[test]
 fn an_ignored_login_fails_on_3_4_6_and_3_8() {
     check_ignored_logins(ZooKeeperVersion::V3_4_6);
-    check_ignored_logins(ZooKeeperVersion::Debian);
+    check_ignored_logins(ZooKeeperVersion::V3_8);
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn old_certificates_work_with_and_without_client_auth() {
              serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n\
              ssl.keyStore.location={keys}\nssl.trustStore.location={trusted}\nssl.hostnameVerification=false\n"
         );
-        let server = start(ZooKeeperVersion::Debian, &lines);
+        let server = start(ZooKeeperVersion::V3_8, &lines);
         let shell = ZooKeeperShell::connect(&server.connect_string());
         let _broker = register_broker(&shell);
         let config = member(&format!("localhost:{port}"))

@@ -18,7 +18,7 @@ fn denied_access_names_node_and_permission_on_3_4_6() {
 #[test]
 #[ignore = "for tests/run.sh --all-brokers"]
 fn denied_access_names_node_and_permission_on_3_8() {
-    denied_access_names_node_and_permission(ZooKeeperVersion::Debian);
+    denied_access_names_node_and_permission(ZooKeeperVersion::V3_8);
 }
 
 fn denied_access_names_node_and_permission(version: ZooKeeperVersion) {
@@ -60,7 +60,7 @@ fn denied_access_names_node_and_permission(version: ZooKeeperVersion) {
 
 #[test]
 fn kzc_consume_reports_a_denied_read_without_v() {
-    let zookeeper = ZooKeeper::start_version(ZooKeeperVersion::Debian);
+    let zookeeper = ZooKeeper::start_version(ZooKeeperVersion::V3_8);
     let root = ZooKeeperShell::connect(&zookeeper.connect_string());
     let broker = r#"{"version":1,"host":"127.0.0.1","port":1}"#;
     root.put("/brokers/ids/0", broker).unwrap();

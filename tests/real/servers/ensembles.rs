@@ -15,7 +15,7 @@ fn isolated_follower_never_has_a_second_owner_on_3_4_6() {
 #[test]
 #[ignore = "for tests/run.sh --all-brokers"]
 fn isolated_follower_never_has_a_second_owner_on_3_8() {
-    isolated_follower_never_has_a_second_owner(ZooKeeperVersion::Debian);
+    isolated_follower_never_has_a_second_owner(ZooKeeperVersion::V3_8);
 }
 
 /// Member `a` knows only the isolated follower. It must stop before `b` claims its partition.

@@ -3,69 +3,49 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
+const ZOOKEEPER: &str = "zookeeper-3.8.4";
+
 /// Jars installed by `tests/setup.sh`.
 pub struct Components;
 
 impl Components {
     /// Class path of Kafka's broker and tools, and of the ZooKeeper released with them.
     pub fn kafka(number: &str) -> String {
-        let folder = root().join(format!("kafka-{number}"));
-        assert_present(&folder);
+        let folder = installed(&format!("kafka-{number}"));
         format!("{}/*", folder.display())
     }
 
     /// The program of Prometheus that checks metrics.
     pub fn promtool() -> PathBuf {
-        let path = root().join("promtool");
-        assert_present(&path);
-        path
+        installed("promtool")
     }
 
     /// The command-line program of DuckDB.
     pub fn duckdb() -> PathBuf {
-        let path = root().join("duckdb");
-        assert_present(&path);
-        path
+        installed("duckdb")
     }
 
     /// The folder with Kafka clients for Python, for `PYTHONPATH`.
     pub fn python_clients() -> PathBuf {
-        let path = root().join("python-clients");
-        assert_present(&path);
-        path
+        installed("python-clients")
     }
 
-    /// The folder with the programs of the KDC, and libfaketime.
+    /// The folder with the programs of the KDC.
     pub fn kdc() -> PathBuf {
-        let path = root().join("kdc");
-        assert_present(&path);
-        path
+        installed("kdc")
     }
 
     /// Logger that Kafka from 1.0 on needs but does not depend on.
     pub fn logger() -> String {
-        debian(&["slf4j-log4j12.jar", "log4j-1.2.jar"])
+        ["slf4j-reload4j-1.7.36.jar", "reload4j-1.2.19.jar"]
+            .map(|jar| installed(ZOOKEEPER).join(jar).display().to_string())
+            .join(":")
     }
 
-    /// Class path of Debian's ZooKeeper 3.8. Its manifest lacks a logger and the codec for TLS.
-    pub fn zookeeper_debian() -> String {
-        format!(
-            "{}:{}",
-            debian(&["zookeeper.jar", "netty-codec.jar"]),
-            Self::logger()
-        )
+    /// Class path of ZooKeeper 3.8.
+    pub fn zookeeper() -> String {
+        format!("{}/*", installed(ZOOKEEPER).display())
     }
-}
-
-fn debian(jars: &[&str]) -> String {
-    let paths: Vec<String> = jars
-        .iter()
-        .map(|jar| format!("/usr/share/java/{jar}"))
-        .collect();
-    for path in &paths {
-        assert_present(Path::new(path));
-    }
-    paths.join(":")
 }
 
 /// `KZC_COMPONENTS`, or `target/real-components`, as in `tests/setup.sh`.
@@ -78,11 +58,13 @@ fn root() -> PathBuf {
 }
 
 #[track_caller]
-fn assert_present(path: &Path) {
+fn installed(name: &str) -> PathBuf {
+    let path = root().join(name);
     assert!(
         path.exists(),
         "{} is missing: run tests/setup.sh, which installs the real components these tests need; with \
          --all-brokers those of the tests on later brokers, too",
         path.display()
     );
+    path
 }

@@ -16,8 +16,7 @@ const START_LIMIT: Duration = Duration::from_secs(180);
 pub enum ZooKeeperVersion {
     /// The version released with this Kafka.
     BesideKafka(KafkaVersion),
-    /// Debian's version, 3.8.
-    Debian,
+    V3_8,
 }
 
 impl ZooKeeperVersion {
@@ -149,7 +148,7 @@ impl ZooKeeper {
 fn launch(version: ZooKeeperVersion, folder: &Path) -> JavaProcess {
     let class_path = match version {
         ZooKeeperVersion::BesideKafka(kafka) => kafka.class_path(),
-        ZooKeeperVersion::Debian => Components::zookeeper_debian(),
+        ZooKeeperVersion::V3_8 => Components::zookeeper(),
     };
     JavaCommand::new(
         "zookeeper",

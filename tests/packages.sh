@@ -1,0 +1,117 @@
+#!/usr/bin/env bash
+# Installs the system packages that the given purposes lack, as root or through sudo. Otherwise lists them, and fails.
+#
+# compiler     a build with the default features, and its tests
+# servers      the tests on real servers
+# all-brokers  those of tests/run.sh --all-brokers
+# lints        .ci/run
+# bench        the benchmark
+set -euo pipefail
+# Some systems give these folders only to root.
+with_sbin=$PATH:/usr/sbin:/sbin
+things=() packages=()
+
+main() {
+    local purpose
+    for purpose in "${@:-}"; do
+        case $purpose in
+        compiler) compiler ;;
+        servers) servers ;;
+        all-brokers)
+            servers
+            program musl-gcc musl-tools
+            has apt-get || program promtool prometheus
+            ;;
+        lints) program shellcheck ;;
+        bench)
+            program ip iproute2
+            program kcat
+            program time
+            program zstd
+            ;;
+        *)
+            echo "usage: tests/packages.sh (compiler | servers | all-brokers | lints | bench)..." >&2
+            exit 2
+            ;;
+        esac
+    done
+    [ ${#packages[@]} -eq 0 ] || install || list
+}
+
+compiler() {
+    has_header stdio.h || lacks "a C compiler" gcc libc6-dev
+}
+
+servers() {
+    compiler
+    program pkg-config
+    pkg-config --exists mit-krb5-gssapi 2>/dev/null || has_header gssapi/gssapi.h || lacks "the GSSAPI headers" libkrb5-dev
+    [ -n "${LIBCLANG_PATH:-}" ] || has_library 'libclang[-0-9]*\.so ' || has clang || lacks libclang libclang-dev
+    program java default-jre-headless
+    program mvn maven
+    python3 -m pip --version &>/dev/null || lacks pip python3-pip
+    program kcat
+    program faketime
+    program kadmin krb5-user
+    if ! PATH=$with_sbin has krb5kdc kdb5_util kadmin.local; then
+        if has apt-get; then
+            # setup.sh unpacks the KDC, because its packages would start system services.
+            has_library 'libverto-libev\.so' || lacks libverto libverto1 libverto-libev1
+        else
+            lacks "MIT's KDC" krb5-kdc krb5-admin-server
+        fi
+    fi
+}
+
+# program NAME [PACKAGE]
+program() {
+    has "$1" || lacks "$1" "${2:-$1}"
+}
+
+has() {
+    type -P "$@" >/dev/null
+}
+
+has_header() {
+    cc -E - <<<"#include <$1>" &>/dev/null
+}
+
+has_library() {
+    [[ $(PATH=$with_sbin ldconfig -p 2>/dev/null) =~ $1 ]]
+}
+
+# lacks THING PACKAGE...
+lacks() {
+    [[ " ${packages[*]:-} " != *" $2 "* ]] || return 0
+    things+=("$1")
+    packages+=("${@:2}")
+}
+
+install() {
+    local output apt=(env DEBIAN_FRONTEND=noninteractive apt-get)
+    has apt-get || return
+    if [ "$(id -u)" != 0 ]; then
+        has sudo || return
+        # Without a terminal, a request for the password would stop the run.
+        [ -t 0 ] || sudo -n true 2>/dev/null || return
+        apt=(sudo "${apt[@]}")
+    fi
+    echo "installing ${packages[*]}"
+    output=$("${apt[@]}" update 2>&1 && "${apt[@]}" install -y --no-install-recommends "${packages[@]}" 2>&1) || {
+        echo "$output" >&2
+        return 1
+    }
+}
+
+list() {
+    local names
+    printf -v names '%s, ' "${things[@]}"
+    cat >&2 <<TEXT
+missing: ${names%, }
+On Debian or Ubuntu, run this as root, and try again:
+    apt-get update && apt-get install -y --no-install-recommends ${packages[*]}
+TEXT
+    exit 1
+}
+
+main "$@"
