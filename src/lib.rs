@@ -78,14 +78,8 @@ mod job;
 // Only for `kzc`, which is a separate crate.
 #[doc(hidden)]
 pub mod json_object;
-/// The guides and examples. Begin with [`migration`](manual::migration) to replace a JVM consumer, or with the
-/// [`tour`](manual::tour) to learn how a consumer works.
-///
-/// This module exists only in the documentation.
 #[cfg(all(doc, not(doctest)))]
-pub mod manual {
-    include!(concat!(env!("OUT_DIR"), "/manual.rs"));
-}
+pub mod manual;
 pub mod net;
 mod offsets;
 mod partition;

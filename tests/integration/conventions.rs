@@ -139,7 +139,6 @@ fn top_level_has_only_known_files() {
         // In an unpacked package.
         "Cargo.toml.orig",
         "Cargo.lock",
-        "build.rs",
         "README.md",
         "LICENSE-APACHE",
         "LICENSE-MIT",

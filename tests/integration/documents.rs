@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::source_tree::{Source, assert_none, markdown, sources, without_visibility};
+use crate::source_tree::{Source, assert_none, files, markdown, sources, without_visibility};
 
 #[test]
 fn markdown_has_one_sentence_per_line() {
@@ -40,6 +40,28 @@ fn tour_and_design_name_only_what_exists() {
         let prose = text.split("```").step_by(2).flat_map(str::lines);
         let missing = prose.flat_map(|line| missing_names(line, &sources));
         violations.extend(missing.map(|name| format!("{page}: {name} does not exist")));
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn rustdoc_gets_each_page_picture_and_example() {
+    let manual = fs::read_to_string(root().join("src/manual.rs")).unwrap();
+    let mut violations = Vec::new();
+    for file in ["md", "rs", "sh"].iter().flat_map(|it| files("docs", it)) {
+        let name = file.file_stem().unwrap().to_str().unwrap();
+        let entry = if file.extension().unwrap() == "md" {
+            let text = fs::read_to_string(&file).unwrap();
+            let pictures = text.split(['(', ')']).filter(|it| it.ends_with(".svg"));
+            let pictures = String::from_iter(pictures.flat_map(|it| [", \"", it, "\""]));
+            format!("{name}, \"{name}.md\"{pictures}")
+        } else {
+            format!("example!({name}")
+        };
+        let is_listed = |end| manual.contains(&format!("{entry}{end}"));
+        if name != "CONTRIBUTING" && !is_listed(')') && !is_listed(',') {
+            violations.push(format!("src/manual.rs lacks {entry}"));
+        }
     }
     assert_none(&violations);
 }

@@ -118,7 +118,7 @@ fn layers_use_only_layers_below_them() {
         let below: Vec<&str> = match LAYERS.iter().find(|(layer, _)| *layer == source.layer) {
             Some((_, below)) => below.split(' ').collect(),
             None if LEAVES.contains(&source.layer.as_str()) => Vec::new(),
-            None if ["cli", "lib", "main"].contains(&source.layer.as_str()) => continue,
+            None if ["cli", "lib", "main", "manual"].contains(&source.layer.as_str()) => continue,
             None => panic!("add `{}` to LAYERS or LEAVES", source.layer),
         };
         for name in source.names() {

@@ -1,0 +1,65 @@
+//! The guides and examples. Begin with [`migration`] to replace a JVM consumer, or with the [`tour`] to learn how a
+//! consumer works.
+//!
+//! This module exists only in the documentation.
+
+/// Makes a module of a page in `docs`. It contains the pictures, because rustdoc copies none.
+macro_rules! page {
+    ($name:ident, $file:literal $(, $picture:literal)*) => {
+        #[doc = concat!(
+            include_str!(concat!("../docs/", $file)),
+            $(
+                "\n<script type='image/svg+xml' id='", $picture, "'>",
+                include_str!(concat!("../docs/", $picture)),
+                "</script>\n",
+            )*
+            "\n<script>\n", include_str!("manual.js"), "</script>",
+        )]
+        pub mod $name {}
+    };
+}
+
+/// Makes a module of a file in `docs/examples`.
+macro_rules! example {
+    ($name:ident) => {
+        example!($name, ".rs", "rust");
+    };
+    ($name:ident, $extension:literal, $language:literal) => {
+        #[doc = concat!(
+                    "The file `", stringify!($name), $extension, "`.\n\n````", $language, "\n",
+                    include_str!(concat!("../docs/examples/", stringify!($name), $extension)),
+                    "````",
+                )]
+        pub mod $name {}
+    };
+}
+
+page!(r#async, "async.md");
+page!(benchmarks, "benchmarks.md", "speed.svg");
+page!(compatibility, "compatibility.md");
+page!(configuration, "configuration.md");
+page!(design, "design.md");
+page!(drills, "drills.md");
+page!(embedded, "embedded.md");
+page!(jobs, "jobs.md");
+page!(kzc, "kzc.md", "top.svg");
+page!(labs, "labs.md");
+page!(migration, "migration.md");
+page!(security, "security.md");
+page!(tour, "tour.md", "threads.svg", "demo.svg");
+page!(upgrading, "upgrading.md");
+
+/// Programs that need no cluster, and a script that moves a topic.
+pub mod examples {
+    example!(batch_job);
+    example!(classic);
+    example!(classic_group);
+    example!(database);
+    example!(exactly_once);
+    example!(metrics);
+    example!(move_topic, ".sh", "sh");
+    example!(rebalance_listener);
+    example!(service);
+    example!(thread_pool);
+    example!(threads);
+}
