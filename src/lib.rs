@@ -46,7 +46,7 @@
 //! | sync a file before each commit | [`set_commit_hook`](ConsumerConnector::set_commit_hook) |
 //! | monitor the consumer | [`events`](ConsumerConnector::events), [`stats`](ConsumerConnector::stats), the `log` crate |
 //! | export metrics | [`prometheus_text`] |
-//! | inspect, reset or delete groups | [`GroupAdmin`] |
+//! | inspect, reset or delete groups | [`admin`] |
 //! | send requests to a single broker | [`net`] |
 //!
 //! The [examples](manual::examples) are programs for thread pools, tokio, databases and batch jobs.
@@ -59,7 +59,7 @@
 // Marks the items that need a feature; docs.rs sets the condition.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-mod admin;
+pub mod admin;
 mod cluster;
 mod config;
 mod consumer;
@@ -123,6 +123,8 @@ extern crate self as kafka_zk_consumer;
 #[cfg(test)]
 use tests::simulation::runtime;
 
+// Former paths.
+#[doc(hidden)]
 pub use admin::{
     ClusterLeaders, GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition,
     GroupType, OffsetChange, PartitionHealth, PartitionLog, PartitionStatus, ResetPlan,

@@ -29,16 +29,7 @@ const TOPOLOGY_AGE: Duration = Duration::from_secs(5);
 ///
 /// `group.coordination` selects the groups in ZooKeeper or those of the brokers. Reading creates no znode or topic.
 /// All methods fail if ZooKeeper, or without it the coordinator, is unreachable or denies access.
-///
-/// ```no_run
-/// use kafka_zk_consumer::{ConsumerConfig, GroupAdmin};
-///
-/// let admin = GroupAdmin::connect(&ConsumerConfig::from_properties_file("consumer.properties")?)?;
-/// for (name, partition) in admin.describe("readers")?.partitions {
-///     println!("{name}: lag {:?}, owner {:?}", partition.lag(), partition.owner);
-/// }
-/// # Ok::<(), kafka_zk_consumer::Error>(())
-/// ```
+/// The [module](crate::admin) has an example.
 pub struct GroupAdmin {
     brokers: Brokers,
     /// `None` if brokers coordinate the groups.

@@ -1,22 +1,40 @@
 //! Groups seen from outside: list, describe, check, reset and delete.
 //!
-//! ```text
-//!  ZooKeeperGroups --+                                        +--> GroupMonitor
-//!  BrokerGroups -----+--> GroupAdmin ---> GroupDescription ---+
-//!  Brokers (logs) ---+                                        +--> ResetPlan
+//! A [`GroupAdmin`] joins no group, so it causes no rebalance. This program prints the lag of a group:
+//!
+//! ```no_run
+//! use kafka_zk_consumer::ConsumerConfig;
+//! use kafka_zk_consumer::admin::GroupAdmin;
+//!
+//! let admin = GroupAdmin::connect(&ConsumerConfig::from_properties_file("consumer.properties")?)?;
+//! for (name, partition) in admin.describe("readers")?.partitions {
+//!     println!("{name}: lag {:?}, owner {:?}", partition.lag(), partition.owner);
+//! }
+//! # Ok::<(), kafka_zk_consumer::Error>(())
 //! ```
 //!
-//! - `group_admin`: the application's handle
-//! - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
-//! - `brokers`: requests the ends of logs, and retries requests to coordinators; `outages` limits those retries
-//! - `group_list`: the groups of all coordinators that respond
-//! - `group_logs`: adds the ends of logs to descriptions
-//! - `cluster_leaders`: the leaders of a topic, for a producer; `last_registered` keeps its brokers without ZooKeeper
-//! - `group_description`: members, owners, offsets and lag at one time
-//! - `group_type`: the protocol of a group
-//! - `group_monitor`: status and rates, from a series of descriptions
-//! - `reset_plan`: finds, checks and writes new offsets
-//! - `topic_selection`: a topic or some of its partitions
+//! | to | use |
+//! |---|---|
+//! | see members, offsets and lag | [`GroupAdmin::describe`], [`GroupDescription`] |
+//! | find partitions that make no progress | [`GroupMonitor`], [`PartitionStatus`] |
+//! | move the offsets of a group | [`ResetPlan`], [`ResetTarget`], [`TopicSelection`] |
+//! | find the leaders of a topic | [`ClusterLeaders`] |
+
+//  ZooKeeperGroups --+                                        +--> GroupMonitor
+//  BrokerGroups -----+--> GroupAdmin ---> GroupDescription ---+
+//  Brokers (logs) ---+                                        +--> ResetPlan
+//
+// - `group_admin`: the application's handle
+// - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
+// - `brokers`: requests the ends of logs, and retries requests to coordinators; `outages` limits those retries
+// - `group_list`: the groups of all coordinators that respond
+// - `group_logs`: adds the ends of logs to descriptions
+// - `cluster_leaders`: the leaders of a topic, for a producer; `last_registered` keeps its brokers without ZooKeeper
+// - `group_description`: members, owners, offsets and lag at one time
+// - `group_type`: the protocol of a group
+// - `group_monitor`: status and rates, from a series of descriptions
+// - `reset_plan`: finds, checks and writes new offsets
+// - `topic_selection`: a topic or some of its partitions
 
 mod broker_groups;
 mod brokers;

@@ -33,3 +33,17 @@ fn names_of_two_modules_are_not_ambiguous() {
         type_name::<Message>()
     );
 }
+
+#[test]
+#[deny(deprecated)]
+fn former_paths_of_admin_name_the_same_types() {
+    macro_rules! compare {
+        ($($name:ident)*) => {
+            $(assert_eq!(type_name::<$name>(), type_name::<admin::$name>());)*
+        };
+    }
+    compare!(
+        ClusterLeaders GroupAdmin GroupDescription GroupMember GroupMonitor GroupPartition GroupType OffsetChange
+        PartitionHealth PartitionLog PartitionStatus ResetPlan ResetTarget TopicSelection
+    );
+}
