@@ -42,7 +42,7 @@ page!(design, "design.md");
 page!(drills, "drills.md");
 page!(embedded, "embedded.md");
 page!(jobs, "jobs.md");
-page!(kzc, "kzc.md", "top.svg");
+page!(kzc, "kzc.md");
 page!(labs, "labs.md");
 page!(migration, "migration.md");
 page!(security, "security.md");
