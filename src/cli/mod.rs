@@ -9,7 +9,8 @@
 //!                                        +--> one thread per stream
 //! ```
 //!
-//! The tool uses only what `lib.rs` exports. Threads wait at most 100 ms at a time, so each notices the end of the run.
+//! The tool uses only what `lib.rs` exports, including hidden helpers such as `quoting` and `json_object`.
+//! A thread notices the end of the run between its waits, so a full pipe or a silent broker can delay the exit.
 //!
 //! - `run`: starts the log and the command, and returns the exit status
 //! - `arguments`, `consume_arguments`, `produce_arguments`, `embedded_arguments`: the command line

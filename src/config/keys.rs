@@ -136,7 +136,7 @@ keys! {
         /// `zookeeper.session.timeout.ms` plus 3 s.
         rebalance_max_retries("rebalance.max.retries"): u32 = "4", at_least(1);
 
-        /// Pause after a failed attempt to rebalance.
+        /// Pause after a failed rebalance, and time until a vanished topic counts as deleted.
         rebalance_backoff("rebalance.backoff.ms"): Duration
             = (zookeeper_sync_time, "`zookeeper.sync.time.ms`"), raised_to(10);
 
