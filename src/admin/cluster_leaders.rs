@@ -39,7 +39,7 @@ impl ClusterLeaders {
     ///
     /// # Errors
     ///
-    /// As [`GroupAdmin::connect`](crate::GroupAdmin::connect) and [`SyncProducer::new`].
+    /// As [`GroupAdmin::connect`](crate::admin::GroupAdmin::connect) and [`SyncProducer::new`].
     pub fn connect(config: &ConsumerConfig, options: SyncProducerOptions) -> Result<Self, Error> {
         let checked = options.clone().checked()?;
         let directory: Arc<dyn BrokerDirectory> = match config.group_coordination() {

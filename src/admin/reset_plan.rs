@@ -35,7 +35,7 @@ pub enum ResetTarget {
     Current,
 }
 
-/// Checked offsets that [`GroupAdmin::reset`](crate::GroupAdmin::reset) can write.
+/// Checked offsets that [`GroupAdmin::reset`](crate::admin::GroupAdmin::reset) can write.
 #[derive(Clone, Debug)]
 pub struct ResetPlan {
     /// The name of the group.
