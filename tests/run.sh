@@ -7,13 +7,16 @@ set -euo pipefail
 CDPATH="" cd "$(dirname "$0")/.."
 source tests/steps.sh
 
+# Tests that only compute, and never wait for the real clock.
+simulated=(checker:: simulated:: damaged_logs::)
+
 main() {
     case "$*" in
     --quick)
         features=()
         step tests/packages.sh compiler
         together build
-        together common_tests checkers
+        together common_tests simulations
         ;;
     --all-brokers | "")
         # All steps use the same features, because each other set would need another build.
@@ -22,7 +25,7 @@ main() {
         # Only a step in the foreground can request the password for sudo.
         step tests/packages.sh servers ${1:+all-brokers}
         together install build
-        together all_tests checkers
+        together common_tests real_tests simulations
         [ -z "${1:-}" ] || together other_versions
         ;;
     *)
@@ -43,23 +46,21 @@ build() {
 
 # Most of these tests wait most of the time, so they get more threads than processors.
 common_tests() {
-    step cargo test "${features[@]}" --lib --bins -- --test-threads=8 --skip checker::
+    step cargo test "${features[@]}" --lib --bins -- --test-threads=8 "${simulated[@]/#/--skip=}"
     step cargo test "${features[@]}" --test integration -- --test-threads=8
     step cargo test "${features[@]}" --test released -- --test-threads=4
     step cargo test "${features[@]}" --example service
     step examples
 }
 
-# The JVMs keep two processors busy, so other tests beside them would gain no time, and would miss their timeouts.
-all_tests() {
+real_tests() {
     step tests/archive_classes.sh
-    common_tests
     installed_brokers --test-threads=4
 }
 
-# The checkers have a simulated clock, so they can take the processor time that the other tests leave.
-checkers() {
-    step nice -n 19 cargo test "${features[@]}" --lib --bins checker::
+# These take the processor time that the other tests leave. At the lowest priority, they would starve on a busy machine.
+simulations() {
+    step nice -n 5 cargo test "${features[@]}" --lib --bins -- "${simulated[@]}"
 }
 
 # Runs a longer random run, the ignored tests except that of tests/readme.sh, and some without the default features.
