@@ -1,4 +1,4 @@
-//! `tests/packages.sh` on a host that has none of the tools, with stand-ins for `id`, `sudo` and `apt-get`.
+//! `tests/packages.sh` on a host that has none of the tools, with fakes of `id`, `sudo` and `apt-get`.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
