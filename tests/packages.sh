@@ -97,7 +97,11 @@ install() {
         apt=(sudo "${apt[@]}")
     fi
     echo "installing ${packages[*]}"
-    output=$("${apt[@]}" update 2>&1 && "${apt[@]}" install -y --no-install-recommends "${packages[@]}" 2>&1) || {
+    output=$(
+        # One broken repository gives status 100, but the others can have the packages. A refusal of sudo gives 1.
+        "${apt[@]}" update 2>&1 || [ $? = 100 ] || exit
+        "${apt[@]}" install -y --no-install-recommends "${packages[@]}" 2>&1
+    ) || {
         echo "$output" >&2
         return 1
     }
@@ -109,7 +113,7 @@ list() {
     cat >&2 <<TEXT
 missing: ${names%, }
 On Debian or Ubuntu, run this as root, and try again:
-    apt-get update && apt-get install -y --no-install-recommends ${packages[*]}
+    apt-get update; apt-get install -y --no-install-recommends ${packages[*]}
 TEXT
     exit 1
 }

@@ -23,6 +23,13 @@ fn root_installs_all_packages_at_once() {
 }
 
 #[test]
+fn a_broken_repository_does_not_stop_the_installation() {
+    let script = "[ $1 != update ] || exit 100; echo apt-get $* >>calls";
+    let outcome = run(&[ROOT, ("apt-get", script)]);
+    assert_eq!(outcome, Ok(format!("{INSTALL}\n")));
+}
+
+#[test]
 fn a_user_installs_through_sudo() {
     let sudo = ("sudo", "[ $1 = -n ] || { printf 'sudo ' >>calls; $*; }");
     let calls = format!("sudo apt-get update\nsudo {INSTALL}\n");
@@ -33,7 +40,7 @@ fn a_user_installs_through_sudo() {
 fn lists_once_what_it_cannot_install() {
     let list = format!(
         "missing: a C compiler, shellcheck\n\
-         On Debian or Ubuntu, run this as root, and try again:\n    apt-get update && {INSTALL}\n"
+         On Debian or Ubuntu, run this as root, and try again:\n    apt-get update; {INSTALL}\n"
     );
     for host in [&[ROOT][..], &[USER, APT], &[USER, APT, ("sudo", "exit 1")]] {
         assert_eq!(run(host), Err(list.clone()), "{host:?}");
