@@ -119,20 +119,27 @@ kdc() {
 link() {
     local paths
     paths=$(PATH=$PATH:/usr/sbin:/sbin type -P "${@:2}") || return
-    xargs -d '\n' ln -sft "$1" <<<"$paths"
+    xargs -d '\n' realpath --no-symlinks <<<"$paths" | xargs -d '\n' ln -sft "$1"
 }
 
 # Unpacks Debian packages into $work, because their installation would start system services. Needs no root.
 unpack() {
+    local package
     rm -rf "$work"
-    work=$(realpath "$(mktemp -d "$components/unpacking.XXXXXX")")
+    work=$(mktemp -d "$(realpath "$components")/unpacking.XXXXXX") || exit
     if ! attempt env -C "$work" apt-get download "$@"; then
         # The system's lists can be missing or outdated, and only root can update them.
         local own_lists=(-o "Dir::State::Lists=$work" -o "Dir::Cache=$work")
         attempt apt-get "${own_lists[@]}" update || true
-        attempt env -C "$work" apt-get "${own_lists[@]}" download "$@" || return
+        local update_output=$output
+        attempt env -C "$work" apt-get "${own_lists[@]}" download "$@" || {
+            output=$update_output$'\n'$output
+            return 1
+        }
     fi
-    find "$work" -maxdepth 1 -name '*.deb' -exec dpkg-deb --extract {} "$work" \;
+    for package in "$work"/*.deb; do
+        quietly dpkg-deb --extract "$package" "$work"
+    done
 }
 
 # Installs the program from the Python package of the DuckDB Foundation, because Debian has none.
