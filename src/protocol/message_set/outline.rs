@@ -14,7 +14,7 @@ pub(super) const BATCH: u8 = 2;
 /// The position of the attributes after the framing in formats 0 and 1.
 const ATTRIBUTES: usize = 5;
 
-/// The maximum size of a message that is decompressed only to count its content.
+/// The maximum size of a message that is decompressed only to find its first offset.
 const MOST_COUNTED: usize = 16 << 20;
 
 /// The offset of a filler: -1.
@@ -153,7 +153,7 @@ impl OuterEntry<'_> {
                 .is_some_and(|first| (log_end..=next).contains(&first))
     }
 
-    /// The first offset. Decompresses a wrapper to count its messages. `None` if it is damaged.
+    /// The first offset. Decompresses a wrapper to find it. `None` if it is damaged.
     pub(crate) fn first_offset(&self) -> Option<i64> {
         if !self.is_compressed() {
             return Some(self.offset);
@@ -172,8 +172,12 @@ impl OuterEntry<'_> {
             .codec
             .decompress(payload, MOST_COUNTED, &mut content);
         decompressed.ok()?;
-        let count = i64::try_from(OuterEntries::new(&content).count()).ok()?;
-        Some(self.offset.saturating_sub(count).saturating_add(1))
+        let offsets = OuterEntries::new(&content).map(|inner| inner.offset);
+        let count = i64::try_from(offsets.clone().count()).ok()?;
+        // Compaction leaves gaps between the messages, so their number is only a lower bound.
+        let ends = offsets.clone().next().zip(offsets.last());
+        let distance = ends.map_or(-1, |(first, last)| last.saturating_sub(first));
+        Some(self.offset.saturating_sub(distance.max(count - 1)))
     }
 
     /// Whether this entry, not the overlapping `next` one, has the damaged offset.

@@ -9,6 +9,7 @@ use std::{env, process};
 use crate::fetch::FetchContext;
 use crate::fetch::tests::{PlannedFetch, unconnected_context};
 use crate::net::Absence;
+use crate::protocol::OuterEntries;
 use crate::support::Random;
 
 use super::*;
@@ -64,6 +65,29 @@ fn job_ends_after_a_large_batch_with_a_damaged_header() {
         assert_eq!(check(&longer, true), Ok(()), "on disk: {is_on_disk}");
         let zeroed = DamagedLog::with_header(|batch| batch[17..=60].fill(0), is_on_disk);
         assert_eq!(check(&zeroed, true), Ok(()), "on disk: {is_on_disk}");
+    }
+}
+
+#[test]
+fn skip_keeps_the_first_message_of_a_compacted_wrapper() {
+    // LZ4 stores message 315 as it is. The bytes after it look like an entry with offset 0, in the place of 316.
+    let compacted: Vec<i64> = [316].into_iter().chain(318..400).collect();
+    let log = DamagedLog::with_cut([vec![313], vec![315], compacted.clone()], 16..19);
+    for is_job in [false, true] {
+        let received = read(&log, is_job, 1 << 19, &mut SmallParts::new(usize::MAX)).unwrap();
+        let offsets: Vec<i64> = received.messages.iter().map(|it| it.0).collect();
+        assert_eq!(offsets, [&[313, 315], &compacted[..]].concat());
+        assert_eq!(received.errors.len(), 1, "{:?}", received.errors);
+    }
+}
+
+#[test]
+fn first_offset_of_a_compacted_entry_allows_for_gaps() {
+    for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
+        let set = MessageSetBuilder::compressed(Codec::Gzip).in_format(format);
+        let set = filled(set, [316, 318, 325]);
+        let entry = OuterEntries::new(set.as_bytes()).next().unwrap();
+        assert_eq!(entry.first_offset(), Some(316), "{format}");
     }
 }
 

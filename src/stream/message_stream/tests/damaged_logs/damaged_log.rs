@@ -1,6 +1,7 @@
 //! A log with one damaged entry, and the responses of its broker.
 
 use std::cell::Cell;
+use std::ops::Range;
 
 use crate::protocol::OuterEntries;
 use crate::support::Random;
@@ -134,6 +135,31 @@ impl DamagedLog {
             is_on_disk,
             notes_high_watermark_first: false,
             entries,
+        }
+    }
+
+    /// Creates three LZ4 wrappers of format 0, and removes the bytes `cut` from the second.
+    pub(super) fn with_cut(offsets: [Vec<i64>; 3], cut: Range<usize>) -> Self {
+        let mut entries = offsets.map(|offsets| {
+            let set = MessageSetBuilder::compressed(Codec::Lz4).in_format(MessageFormat::V0);
+            let bytes = filled(set, offsets.iter().copied()).as_bytes().to_vec();
+            LogEntry { offsets, bytes }
+        });
+        let (size, end) = (entries[1].bytes.len(), entries[2].last() + 1);
+        entries[1].bytes.drain(cut.clone());
+        Self {
+            damaged: 1,
+            damaged_at: cut.start,
+            damage: String::new(),
+            size,
+            gapless_from: end,
+            end,
+            misled_to: Cell::new(None),
+            shown: Cell::new(0),
+            gives_whole_entries: true,
+            is_on_disk: false,
+            notes_high_watermark_first: false,
+            entries: entries.into(),
         }
     }
 
