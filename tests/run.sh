@@ -81,7 +81,8 @@ examples() {
         name=$(basename "$file" .rs)
         echo "$name"
         # With TOPIC, two examples would read from the cluster that other variables name.
-        env -u TOPIC cargo run --quiet "${features[@]}" --example "$name" | grep -o "order [0-9]*" | sort -V | diff - <(seq -f "order %g" 20)
+        (unset TOPIC && cargo run --quiet "${features[@]}" --example "$name") |
+            grep -o "order [0-9]*" | sort -V | diff - <(seq -f "order %g" 20)
     done
 }
 
