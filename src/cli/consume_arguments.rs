@@ -8,6 +8,7 @@ use clap::Args;
 use crate::cli::commands::consume::console_options::ConsoleConsumerOptions;
 use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::commands::consume::output_format::OutputField;
+use crate::cli::headings;
 use crate::cli::value_parsers::{OffsetArgument, millis_from, property, time, within};
 
 // The generated usage would omit ZooKeeper, because --config can replace --zookeeper.
@@ -114,20 +115,20 @@ pub(crate) struct TopicArguments {
     ///
     /// A Java regular expression for the whole name; a comma separates alternatives. Topics that are created later are
     /// read as well.
-    #[arg(long, alias = "include", value_name = "REGEX")]
+    #[arg(long, alias = "include", value_name = "REGEX", help_heading = headings::SELECTION)]
     pub(crate) whitelist: Option<String>,
 
     /// Read all topics whose name does not match
     ///
     /// Kafka's internal topics are left out.
-    #[arg(long, value_name = "REGEX")]
+    #[arg(long, value_name = "REGEX", help_heading = headings::SELECTION)]
     pub(crate) blacklist: Option<String>,
 
     /// Read exactly these offsets: topic,partition,start,end
     ///
     /// A CSV file with one range per line; - is standard input. The end is the offset after the last message. A range
     /// outside the log is an error. The run does not use the group: its offsets are neither read nor changed.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["group", "from_beginning", "from_time", "partition", "offset", "until_time", "exit_at_end"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["group", "from_beginning", "from_time", "partition", "offset", "until_time", "exit_at_end"], help_heading = headings::SELECTION)]
     pub(crate) ranges: Option<PathBuf>,
 }
 
@@ -149,28 +150,28 @@ pub(crate) struct ConsumeArguments {
     ///
     /// A day such as 2026-12-17, today or yesterday, a time such as 2026-12-17T08:30:00+01:00, or milliseconds since
     /// 1970. The default zone is UTC. The run does not use the group: its offsets are neither read nor changed.
-    #[arg(long, value_name = "TIME", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning"], value_parser = time)]
+    #[arg(long, value_name = "TIME", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning"], value_parser = time, help_heading = headings::POSITION)]
     pub(crate) from_time: Option<i64>,
 
     /// End before the first message of this time
     ///
     /// A time as for --from-time. Implies --exit-at-end. Without another start, the run begins at the oldest message.
     /// Requires messages with timestamps.
-    #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time)]
+    #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time, help_heading = headings::POSITION)]
     pub(crate) until_time: Option<i64>,
 
     /// Read this partition of --topic only
     ///
     /// The run does not use the group: its offsets are neither read nor changed. Reading begins after the newest
     /// message, unless --from-beginning, --offset, --from-time or --until-time is given.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "topic", conflicts_with = "group", value_parser = within(0..=i32::MAX))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "topic", conflicts_with = "group", value_parser = within(0..=i32::MAX), help_heading = headings::SELECTION)]
     pub(crate) partition: Option<i32>,
 
     /// First offset of --partition, or -N for the last N
     ///
     /// A number, earliest or latest. Without --partition, -N begins N messages before the end of each partition. The
     /// run does not use the group: its offsets are neither read nor changed.
-    #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning", "from_time"])]
+    #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning", "from_time"], help_heading = headings::POSITION)]
     offset: Option<OffsetArgument>,
 
     /// End after N messages, over all streams
@@ -180,34 +181,34 @@ pub(crate) struct ConsumeArguments {
     /// End after N milliseconds without a message
     ///
     /// By default consumer.timeout.ms, which is never unless configured.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = or_unlimited(millis_from(0)))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = or_unlimited(millis_from(0)), help_heading = headings::JOBS)]
     pub(crate) timeout_ms: Option<Limit<Duration>>,
 
     /// End where the partitions ended at the start
     ///
     /// The run succeeds once the group has read and committed everything up to there, so it waits for other members.
     /// A topic that does not exist is an error, and so is a timeout or a signal before the end.
-    #[arg(long)]
+    #[arg(long, help_heading = headings::JOBS)]
     pub(crate) exit_at_end: bool,
 
     /// Fail if messages have expired unread
     ///
     /// The run first reads and commits all that exists, so the next one succeeds. Without this option it only warns.
     /// Requires --exit-at-end, --until-time or --ranges.
-    #[arg(long)]
+    #[arg(long, help_heading = headings::JOBS)]
     pub(crate) fail_on_data_loss: bool,
 
     /// Write the ranges that were printed, for --ranges
     ///
     /// Requires --exit-at-end, --until-time or --ranges. The file is written before each commit, and also after a
     /// failure or a signal.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = headings::JOBS)]
     pub(crate) ranges_out: Option<PathBuf>,
 
     /// Write the counts, ranges and warnings of the run as JSON
     ///
     /// The file is also written after a failure, with its reasons. Its status is null until the run ends.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = headings::OUTPUT)]
     pub(crate) summary_json: Option<PathBuf>,
 
     /// Print each message as a JSON object
@@ -222,26 +223,27 @@ pub(crate) struct ConsumeArguments {
         value_name = "MODE",
         value_enum,
         requires = "json",
-        conflicts_with = "print"
+        conflicts_with = "print",
+        help_heading = headings::OUTPUT
     )]
     pub(crate) values: Option<ValueForm>,
 
     /// Fields to print, in this order; by default the value
     ///
     /// A tab separates them.
-    #[arg(long, value_name = "FIELD,...", value_delimiter = ',', value_enum)]
+    #[arg(long, value_name = "FIELD,...", value_delimiter = ',', value_enum, help_heading = headings::OUTPUT)]
     pub(crate) print: Vec<OutputField>,
 
     /// Print nothing on standard error unless the run fails
     ///
     /// Messages still go to standard output. A failed run prints its warnings at the end.
-    #[arg(short, long)]
+    #[arg(short, long, help_heading = headings::OUTPUT)]
     pub(crate) quiet: bool,
 
     /// Do not commit offsets
     ///
     /// The next run of the group reads the same messages again. Has no effect on a temporary group.
-    #[arg(long)]
+    #[arg(long, help_heading = headings::JOBS)]
     pub(crate) no_commit: bool,
 
     #[command(flatten)]
@@ -305,20 +307,20 @@ pub(crate) struct PerfArguments {
     /// Print a row for each stream and interval, no summary
     ///
     /// Times are in UTC.
-    #[arg(long)]
+    #[arg(long, help_heading = headings::OUTPUT)]
     pub(crate) show_detailed_stats: bool,
 
     /// Milliseconds between two detailed rows of a stream
-    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "5000", value_parser = millis_from(1))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "5000", value_parser = millis_from(1), help_heading = headings::OUTPUT)]
     pub(crate) reporting_interval: Duration,
 
     /// Do not print the names of the columns
-    #[arg(long)]
+    #[arg(long, help_heading = headings::OUTPUT)]
     pub(crate) hide_header: bool,
 
     /// Print one JSON object
     ///
     /// It also has the CPU time and the memory of the run.
-    #[arg(long, conflicts_with_all = ["show_detailed_stats", "hide_header"])]
+    #[arg(long, conflicts_with_all = ["show_detailed_stats", "hide_header"], help_heading = headings::OUTPUT)]
     pub(crate) json: bool,
 }

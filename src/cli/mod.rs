@@ -43,6 +43,7 @@ mod embedded_arguments;
 mod ending;
 mod exit_error;
 mod files;
+mod headings;
 mod held_lines;
 mod key_decoder;
 mod keyboard;

@@ -12,6 +12,7 @@ use kafka_zk_consumer::protocol::Codec;
 
 use crate::cli::commands::produce::console_options::ConsoleProducerOptions;
 use crate::cli::commands::produce::partitioner::Partitioner;
+use crate::cli::headings;
 use crate::cli::value_parsers::within;
 
 pub(crate) const EXAMPLE: &str = "\
@@ -55,15 +56,15 @@ pub(crate) struct ProduceArguments {
     /// Write each message to the partition that its line names
     ///
     /// Requires --json. The topic must have these partitions.
-    #[arg(long, requires = "json", conflicts_with_all = ["key_separator", "partition", "partitioner"])]
+    #[arg(long, requires = "json", conflicts_with_all = ["key_separator", "partition", "partitioner"], help_heading = headings::PARTITIONING)]
     pub(crate) keep_partitions: bool,
 
     /// Hash that selects the partition of a key; by default hash-code
-    #[arg(long, value_name = "HASH", value_enum)]
+    #[arg(long, value_name = "HASH", value_enum, help_heading = headings::PARTITIONING)]
     pub(crate) partitioner: Option<Partitioner>,
 
     /// Write all messages to this partition
-    #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "partitioner", value_parser = within(0..=i32::MAX))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "partitioner", value_parser = within(0..=i32::MAX), help_heading = headings::PARTITIONING)]
     pub(crate) partition: Option<i32>,
 
     /// Header of every message; can be repeated

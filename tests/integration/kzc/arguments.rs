@@ -61,7 +61,8 @@ fn help_and_version_go_to_standard_output() {
         short.contains("ZooKeeper servers [env: ZOOKEEPER]"),
         "{short}"
     );
-    assert!(short.lines().count() < 40, "{short}");
+    // Each of the four headings after "Options" takes two lines.
+    assert!(short.lines().count() < 40 + 4 * 2, "{short}");
 }
 
 #[test]

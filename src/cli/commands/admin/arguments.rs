@@ -11,6 +11,7 @@ use kafka_zk_consumer::{ConsumerConfig, GroupAdmin, OffsetsStorage, TopicSelecti
 use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::consume_arguments::CommonArguments;
 use crate::cli::exit_error::ExitError;
+use crate::cli::headings;
 use crate::cli::listed_names::exact_names;
 use crate::cli::settings::Settings;
 use crate::cli::value_parsers::{duration_ago, property, reset_time, within};
@@ -145,16 +146,16 @@ pub(crate) struct ResetArguments {
     #[arg(long, group = "scope", conflicts_with = "topic")]
     all_topics: bool,
     /// Move to the oldest message
-    #[arg(long, group = "target")]
+    #[arg(long, group = "target", help_heading = headings::POSITION)]
     pub(super) to_earliest: bool,
     /// Move to the end of the log
-    #[arg(long, group = "target")]
+    #[arg(long, group = "target", help_heading = headings::POSITION)]
     pub(super) to_latest: bool,
     /// Keep each offset; without one, move to the end of the log
-    #[arg(long, group = "target")]
+    #[arg(long, group = "target", help_heading = headings::POSITION)]
     pub(super) to_current: bool,
     /// Move to this offset
-    #[arg(long, group = "target", value_name = "N", allow_negative_numbers = true, value_parser = within(0..=i64::MAX))]
+    #[arg(long, group = "target", value_name = "N", allow_negative_numbers = true, value_parser = within(0..=i64::MAX), help_heading = headings::POSITION)]
     pub(super) to_offset: Option<i64>,
     /// Add N, which may be negative, to each offset
     #[arg(
@@ -162,24 +163,26 @@ pub(crate) struct ResetArguments {
         group = "target",
         value_name = "N",
         allow_negative_numbers = true,
-        value_parser = within(i64::MIN..=i64::MAX)
+        value_parser = within(i64::MIN..=i64::MAX),
+        help_heading = headings::POSITION
     )]
     pub(super) shift_by: Option<i64>,
     /// Move to the first message of this time; UTC by default
-    #[arg(long, group = "target", value_name = "TIME", allow_hyphen_values = true, value_parser = reset_time)]
+    #[arg(long, group = "target", value_name = "TIME", allow_hyphen_values = true, value_parser = reset_time, help_heading = headings::POSITION)]
     pub(super) to_datetime: Option<i64>,
     /// Move to this long before now: PT6H, 6h, "2 days"
-    #[arg(long, group = "target", value_name = "TIME", value_parser = duration_ago)]
+    #[arg(long, group = "target", value_name = "TIME", value_parser = duration_ago, help_heading = headings::POSITION)]
     pub(super) by_duration: Option<i64>,
     /// Read export-offsets or rows of topic,partition,offset; - is standard input
-    #[arg(long, groups = ["target", "scope"], value_name = "FILE")]
+    #[arg(long, groups = ["target", "scope"], value_name = "FILE", help_heading = headings::POSITION)]
     pub(super) from_file: Option<PathBuf>,
     /// Copy the offsets in zookeeper or kafka to the other storage
     #[arg(
         long,
         group = "target",
         value_name = "STORAGE",
-        conflicts_with = "bootstrap_server"
+        conflicts_with = "bootstrap_server",
+        help_heading = headings::POSITION
     )]
     pub(super) from_storage: Option<OffsetsStorage>,
     /// Write even while members run in ZooKeeper

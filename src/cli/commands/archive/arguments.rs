@@ -8,6 +8,7 @@ use kafka_zk_consumer::{Error, TopicFilter};
 use crate::cli::commands::admin::arguments::ClusterOptions;
 use crate::cli::commands::archive::compression::FileCompression;
 use crate::cli::commands::consume::json_lines::ValueForm;
+use crate::cli::headings;
 use crate::cli::value_parsers::{time, within};
 
 pub(crate) const ARCHIVE_EXAMPLE: &str = "\
@@ -57,31 +58,31 @@ pub(crate) struct ArchiveArguments {
     pub(super) topic: Vec<String>,
 
     /// Store all topics whose name matches
-    #[arg(long, group = "action", alias = "include", value_name = "REGEX")]
+    #[arg(long, group = "action", alias = "include", value_name = "REGEX", help_heading = headings::SELECTION)]
     pub(super) whitelist: Option<String>,
 
     /// Store all topics whose name does not match
-    #[arg(long, group = "action", value_name = "REGEX")]
+    #[arg(long, group = "action", value_name = "REGEX", help_heading = headings::SELECTION)]
     pub(super) blacklist: Option<String>,
 
     /// Compression of the files
-    #[arg(long, value_name = "CODEC", value_enum, default_value_t)]
+    #[arg(long, value_name = "CODEC", value_enum, default_value_t, help_heading = headings::FILES)]
     pub(super) compression: FileCompression,
 
     /// Write a folder for each day of the timestamps, in UTC
     ///
     /// All runs of a topic must agree on this option.
-    #[arg(long)]
+    #[arg(long, help_heading = headings::FILES)]
     pub(super) by_day: bool,
 
     /// Form of the values in the lines
     ///
     /// All runs of a topic must agree on this option.
-    #[arg(long, value_name = "FORM", value_enum, default_value = "text")]
+    #[arg(long, value_name = "FORM", value_enum, default_value = "text", help_heading = headings::FILES)]
     pub(super) values: ValueForm,
 
     /// Begin a new file after about this many uncompressed bytes
-    #[arg(long, value_name = "BYTES", allow_negative_numbers = true, default_value = "268435456", value_parser = within(1..=u64::MAX))]
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true, default_value = "268435456", value_parser = within(1..=u64::MAX), help_heading = headings::FILES)]
     pub(super) max_file_bytes: u64,
 
     /// Partitions in work at a time; by default the number of cores
@@ -91,45 +92,45 @@ pub(crate) struct ArchiveArguments {
     /// Begin the first run at the first message of this time
     ///
     /// A time as for kzc consume. Has no effect on topics that the folder already has.
-    #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time)]
+    #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time, help_heading = headings::POSITION)]
     pub(super) from_time: Option<i64>,
 
     /// Begin the first run at the offsets of this group
     ///
     /// The group is not changed. Has no effect on topics that the folder already has.
-    #[arg(long, value_name = "GROUP", conflicts_with = "from_time")]
+    #[arg(long, value_name = "GROUP", conflicts_with = "from_time", help_heading = headings::POSITION)]
     pub(super) from_group: Option<String>,
 
     /// Compare the files with their receipts; needs no broker
     ///
     /// The status is 3 if a file is missing, changed or without a receipt.
-    #[arg(long, group = "action", conflicts_with_all = OF_A_RUN)]
+    #[arg(long, group = "action", conflicts_with_all = OF_A_RUN, help_heading = headings::RESTORE)]
     pub(super) verify: bool,
 
     /// Print the lines of --topic for a restore; needs no broker
     ///
     /// Each partition is in the order of its offsets. A missing or changed file is an error before the first line.
-    #[arg(long, requires = "topic", conflicts_with = "json", conflicts_with_all = OF_A_RUN)]
+    #[arg(long, requires = "topic", conflicts_with = "json", conflicts_with_all = OF_A_RUN, help_heading = headings::RESTORE)]
     pub(super) print: bool,
 
     /// Let --verify and --print accept missing files
-    #[arg(long, requires = "reading", conflicts_with_all = OF_A_RUN)]
+    #[arg(long, requires = "reading", conflicts_with_all = OF_A_RUN, help_heading = headings::RESTORE)]
     pub(super) allow_moved: bool,
 
     /// Print the summary as a JSON object
-    #[arg(long)]
+    #[arg(long, help_heading = headings::OUTPUT)]
     pub(super) json: bool,
 
     /// Write the counts, positions and warnings of the run as JSON
     ///
     /// The file is also written after a failure, with its reasons. Its status is null until the run ends.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = headings::OUTPUT)]
     pub(super) summary_json: Option<PathBuf>,
 
     /// Print no summary and no warnings unless the run fails
     ///
     /// The results of --json and --print still go to standard output. A topic that was deleted or starts again is still reported.
-    #[arg(short, long)]
+    #[arg(short, long, help_heading = headings::OUTPUT)]
     pub(crate) quiet: bool,
 }
 
