@@ -50,7 +50,7 @@ pub(super) fn prepare_folder(
 pub(super) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
     if !root.join(STATE).is_dir() {
         return Err(io::Error::other(format!(
-            "{} is no archive, because it has no folder {STATE}; pass the folder of the runs, or restore {STATE} from its backup",
+            "{} is not an archive, because it has no folder {STATE}; pass the folder of the runs, or restore {STATE} from its backup",
             root.display()
         )));
     }

@@ -11,7 +11,7 @@ use super::fixture::Archive;
 fn names_missing_changed_and_unknown_files() {
     let archive = Archive::new(V0_8_2, 3, 4);
     let (status, text) = archive.verify(&[]);
-    assert!(status == 1 && text.contains("is no archive"), "{text}");
+    assert!(status == 1 && text.contains("is not an archive"), "{text}");
     archive.succeed(&["--compression", "none"]);
     fs::create_dir(archive.root.join("_kzc/.hidden")).unwrap();
     fs::copy(
