@@ -78,7 +78,7 @@ impl<'a> BatchSender<'a> {
             // A signal would not end the wait of a request.
             if !self.await_quota() {
                 return Err(not_appended(
-                    &batch,
+                    batch.len(),
                     "interrupted during the wait for a quota",
                 ));
             }
@@ -93,7 +93,7 @@ impl<'a> BatchSender<'a> {
             let is_last = since.elapsed() >= DELIVERY_TIMEOUT || self.retries == Some(retries);
             let is_hopeless = !failure.kind.is_retriable() || is_last;
             if is_hopeless || !self.ending.pause(BACKOFF) || !self.await_quota() {
-                return Err(not_appended(&batch, &failure.reason));
+                return Err(not_appended(batch.len(), &failure.reason));
             }
             let refreshed = self.producer.refresh().err();
             let refreshed = refreshed.map(|it| format!("cannot find the leaders: {}", chain(&it)));
@@ -174,6 +174,23 @@ impl<'a> BatchSender<'a> {
     }
 }
 
-fn not_appended(batch: &LineBatch<'_>, reason: &str) -> ExitError {
-    ExitError::Runtime(format!("{} messages not appended: {reason}", batch.len()))
+fn not_appended(count: usize, reason: &str) -> ExitError {
+    let noun = if count == 1 { "message" } else { "messages" };
+    ExitError::Runtime(format!("{count} {noun} not appended: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_for_one_message_uses_the_singular() {
+        for (count, expected) in [
+            (1, "1 message not appended: timeout"),
+            (2, "2 messages not appended: timeout"),
+        ] {
+            let error = not_appended(count, "timeout");
+            assert!(matches!(error, ExitError::Runtime(text) if text == expected));
+        }
+    }
 }
