@@ -4,7 +4,7 @@ use clap::{ArgAction, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::cli::commands::admin::arguments as admin;
-use crate::cli::commands::archive::arguments::{ARCHIVE_EXAMPLE, ArchiveArguments};
+use crate::cli::commands::archive::arguments::{ARCHIVE_EXAMPLE, ARCHIVE_USAGE, ArchiveArguments};
 #[cfg(feature = "embedded")]
 use crate::cli::commands::drill::arguments::{DRILL_EXAMPLE, DrillArguments};
 use crate::cli::consume_arguments::{
@@ -78,7 +78,7 @@ pub(crate) enum Command {
     #[command(version, disable_version_flag = true, after_long_help = CONSUME_EXAMPLE, override_usage = CONSUME_USAGE)]
     Consume(Box<ConsumeArguments>),
     /// Store topics in a folder, each message exactly once
-    #[command(after_long_help = ARCHIVE_EXAMPLE)]
+    #[command(after_long_help = ARCHIVE_EXAMPLE, override_usage = ARCHIVE_USAGE)]
     Archive(Box<ArchiveArguments>),
     /// Measure how fast a topic can be read
     #[command(after_long_help = PERF_EXAMPLE, override_usage = PERF_USAGE)]
@@ -205,6 +205,14 @@ mod tests {
         let versions = BrokerVersion::VARIANTS.iter().map(ToString::to_string);
         let versions = versions.collect::<Vec<_>>().join(", ");
         assert!(help.contains(&versions), "no {versions} in {help}");
+    }
+
+    #[test]
+    fn usage_of_print_offers_only_accepted_options() {
+        let words = ["kzc", "archive", "folder", "--print"];
+        let error = Arguments::try_parse_from(words).unwrap_err().to_string();
+        let usage = "kzc archive <DIR> --print --topic <TOPIC> [--allow-moved]\n";
+        assert!(error.contains(usage), "{error}");
     }
 
     #[test]

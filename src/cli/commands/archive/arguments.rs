@@ -11,6 +11,12 @@ use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::headings;
 use crate::cli::value_parsers::{time, within};
 
+// The generated usage would combine --print with options that it rejects.
+pub(crate) const ARCHIVE_USAGE: &str = "\
+kzc archive <DIR> <--topic <TOPIC>|--whitelist <REGEX>|--blacklist <REGEX>> [OPTIONS]
+       kzc archive <DIR> --verify [--topic <TOPIC>] [--allow-moved] [--json]
+       kzc archive <DIR> --print --topic <TOPIC> [--allow-moved]";
+
 pub(crate) const ARCHIVE_EXAMPLE: &str = "\
 Examples:
   kzc archive /data/kafka --zookeeper localhost:2181 --topic orders
