@@ -14,6 +14,7 @@
 //!
 //! - `run`: starts the log and the command, and returns the exit status
 //! - `arguments`, `consume_arguments`, `produce_arguments`, `embedded_arguments`: the command line
+//! - `headings`: the sections of the help
 //! - `value_parsers`: numbers, times, offsets and properties in options
 //! - `exit_error`, `ending`: why a run ends, with its exit status
 //! - `missing_topics`, `time_tip`: add further topics, and the form of a time, to errors
