@@ -21,7 +21,7 @@ Examples:
   kzc produce --broker localhost:9092 --topic orders --key-separator : < lines
   kzc produce --zookeeper localhost:2181 --topic orders    (type, then Ctrl-D)
   kzc produce --broker localhost:9092 --topic copy --json < orders.json
-  find archive/orders -type f -exec zstdcat -f {} + | sort -t: -k4,4n |
+  kzc archive data --print --topic orders |
     kzc produce --broker localhost:9092 --topic copy --json --keep-partitions
 
 The options of kafka-console-producer work too, such as
