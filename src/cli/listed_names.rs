@@ -1,7 +1,8 @@
 //! Accepts the names of groups in the form that `kzc groups list` prints.
 
+use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{ConsumerConfig, Error, GroupAdmin};
+use kafka_zk_consumer::{ConsumerConfig, Error};
 
 /// Replaces each listed form, such as `a%20b`, by the name of its group, unless a group has exactly that name.
 pub(crate) fn exact_names(

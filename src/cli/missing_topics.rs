@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kafka_zk_consumer::{ConsumerConfig, Error, GroupAdmin, PartitionLog, TopicPartition};
+use kafka_zk_consumer::admin::{GroupAdmin, PartitionLog};
+use kafka_zk_consumer::{ConsumerConfig, Error, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 

@@ -4,9 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::{
-    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, GroupAdmin,
-    MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition,
+    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, MessageStream,
+    PartitionStats, StreamError, TopicFilter, TopicPartition,
 };
 
 use crate::cli::ending::Ending;

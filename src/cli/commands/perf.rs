@@ -4,8 +4,9 @@ use std::slice;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
 
+use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::{
-    BatchLimits, ConsumerConnector, GroupAdmin, Message, MessageStream, OnBadMessage, StreamError,
+    BatchLimits, ConsumerConnector, Message, MessageStream, OnBadMessage, StreamError,
 };
 
 use crate::cli::commands::perf_report::{

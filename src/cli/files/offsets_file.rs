@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use kafka_zk_consumer::admin::{ResetTarget, TopicSelection};
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{Error, ResetTarget, TopicPartition, TopicSelection};
+use kafka_zk_consumer::{Error, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::table_line::{SEPARATORS, excerpt, is_title};

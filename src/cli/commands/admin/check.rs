@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::json_object::JsonObject;
-use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{
+use kafka_zk_consumer::admin::{
     GroupAdmin, GroupDescription, GroupMonitor, PartitionHealth, PartitionStatus,
 };
+use kafka_zk_consumer::json_object::JsonObject;
+use kafka_zk_consumer::quoting::encode_name;
 
 use crate::cli::commands::admin::arguments::CheckArguments;
 use crate::cli::commands::admin::changes::{print_note, print_notes};

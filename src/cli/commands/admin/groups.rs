@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_zk_consumer::admin::{
+    GroupAdmin, GroupDescription, GroupMember, GroupPartition, GroupType, TopicSelection,
+};
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{
-    Error, GroupAdmin, GroupCoordination, GroupDescription, GroupMember, GroupPartition, GroupType,
-    TopicPartition, TopicSelection,
-};
+use kafka_zk_consumer::{Error, GroupCoordination, TopicPartition};
 
 use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsCommand};
 use crate::cli::commands::admin::changes::{print_changes, print_note, print_notes, result};

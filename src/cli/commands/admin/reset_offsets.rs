@@ -1,8 +1,9 @@
 //! `kzc groups reset-offsets`: plans new offsets, and writes them with `--execute`.
 
+use kafka_zk_consumer::admin::{GroupAdmin, ResetPlan, ResetTarget};
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{Error, ErrorCode, GroupAdmin, ResetPlan, ResetTarget, TopicPartition};
+use kafka_zk_consumer::{Error, ErrorCode, TopicPartition};
 
 use crate::cli::commands::admin::arguments::ResetArguments;
 use crate::cli::commands::admin::changes::{print_changes, print_notes, result};

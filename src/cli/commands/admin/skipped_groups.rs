@@ -1,7 +1,8 @@
 //! Collects the groups that a command skips, and reports them after the others.
 
+use kafka_zk_consumer::Error;
+use kafka_zk_consumer::admin::{GroupAdmin, GroupDescription};
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{Error, GroupAdmin, GroupDescription};
 
 use crate::cli::exit_error::ExitError;
 

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use console::measure_text_width;
+use kafka_zk_consumer::Error;
+use kafka_zk_consumer::admin::{
+    GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition, PartitionHealth,
+    PartitionStatus,
+};
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{
-    Error, GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition,
-    PartitionHealth, PartitionStatus,
-};
 
 use crate::cli::commands::admin::arguments::TopArguments;
 use crate::cli::commands::admin::groups::check_visible;

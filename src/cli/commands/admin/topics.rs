@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::admin::{GroupAdmin, PartitionLog};
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{GroupAdmin, PartitionLog, TopicPartition};
 
 use crate::cli::commands::admin::arguments::TopicsArguments;
 use crate::cli::commands::admin::table::{print_lines, print_table};

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use kafka_zk_consumer::{Error, GroupAdmin, OffsetTime, TopicPartition};
+use kafka_zk_consumer::admin::GroupAdmin;
+use kafka_zk_consumer::{Error, OffsetTime, TopicPartition};
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::log_mark::LogMark;

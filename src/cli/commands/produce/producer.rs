@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{panic, thread};
 
+use kafka_zk_consumer::admin::ClusterLeaders;
 use kafka_zk_consumer::net::{BrokerAddress, SyncProducer, SyncProducerOptions};
 use kafka_zk_consumer::protocol::{
     MessageFormat, MessageSet, MetadataResponse, ProducePartition, ProduceRequest, ProduceResponse,
     RequiredAcks,
 };
-use kafka_zk_consumer::{ClusterLeaders, ConsumerConfig, Error, ErrorCode, TopicPartition};
+use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode, TopicPartition};
 
 /// The cure for a denied topic.
 pub(super) const GRANT_WRITE: &str = "grant WRITE on the topic to the user of this client";
