@@ -36,6 +36,7 @@ main() {
         esac
     done
     [ ${#packages[@]} -eq 0 ] || install || list
+    [[ $* != *servers* && $* != *all-brokers* ]] || check_java
 }
 
 compiler() {
@@ -61,6 +62,14 @@ servers() {
             lacks "MIT's KDC" krb5-kdc krb5-admin-server
         fi
     fi
+}
+
+# The default package of an older system would not help.
+check_java() {
+    [[ $(java --list-modules 2>&1) =~ jdk\.compiler@([0-9]+) && ${BASH_REMATCH[1]} -ge 17 ]] || {
+        echo "$(type -P java) is older than Java 17 or has no compiler; put a newer JDK first on the PATH" >&2
+        exit 1
+    }
 }
 
 # program NAME [PACKAGE]

@@ -21,8 +21,6 @@ main() {
     "") tests/packages.sh servers ;;
     *) fail "usage: tests/setup.sh [--all-brokers]" ;;
     esac
-    [[ $(java --list-modules 2>&1) =~ jdk\.compiler@([0-9]+) && ${BASH_REMATCH[1]} -ge 17 ]] ||
-        fail "the tests need Java 17 or later with its compiler, which $(type -P java) is not; put such a JDK first on the PATH"
     mkdir -p "$components"
     kdc
     duckdb
