@@ -25,11 +25,9 @@ macro_rules! example {
         example!($name, ".rs", "rust");
     };
     ($name:ident, $extension:literal, $language:literal) => {
-        #[doc = concat!(
-                    "The file `", stringify!($name), $extension, "`.\n\n````", $language, "\n",
-                    include_str!(concat!("../docs/examples/", stringify!($name), $extension)),
-                    "````",
-                )]
+        #[doc = concat!("The file `", stringify!($name), $extension, "`.\n\n````", $language)]
+        #[doc = include_str!(concat!("../docs/examples/", stringify!($name), $extension))]
+        #[doc = "````"]
         pub mod $name {}
     };
 }
