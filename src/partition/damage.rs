@@ -222,9 +222,20 @@ fn after_damaged(set: &[u8], position: i64, end: Option<i64>) -> Option<usize> {
     }
     // The size is damaged, too, so the next entry can begin at any byte.
     let entry_at = |begin| OuterEntries::new(set.get(begin..)?).next();
-    (1..set.len())
+    let (begin, entry) = (1..set.len())
         .filter_map(|begin| Some((begin, entry_at(begin)?)))
         .filter(|(_, entry)| is_wanted(entry.last_offset()))
         .take(MAX_CHECKSUMS)
-        .find_map(|(begin, entry)| entry.check().is_ok().then_some(begin))
+        .find(|(_, entry)| entry.check().is_ok())?;
+    // LZ4 and Snappy can store a message as it is, but not its offset. So this one can be a part of the damaged entry.
+    let rest = known_range(set, begin + entry.size()..);
+    (!entry.is_plain_message() || continues_after(entry.offset, rest)).then_some(begin)
+}
+
+/// Whether `rest` is what a log has after the message at `offset`.
+fn continues_after(offset: i64, rest: &[u8]) -> bool {
+    match OuterEntries::new(rest).next() {
+        Some(next) => next.check().is_ok() && next.first_offset() > Some(offset),
+        None => rest.is_empty() || rest.starts_with(&offset.saturating_add(1).to_be_bytes()),
+    }
 }

@@ -142,6 +142,11 @@ impl OuterEntry<'_> {
         matches!(self.magic(), 0 | 1) && attributes & Codec::MASK != 0
     }
 
+    /// Whether this is an uncompressed message of format 0 or 1.
+    pub(crate) fn is_plain_message(&self) -> bool {
+        self.magic() != BATCH && !self.is_compressed()
+    }
+
     /// Whether the log can contain this entry if `next` is the next offset.
     ///
     /// An entry that ends at `log_end` or later must start there or later, and without a gap.

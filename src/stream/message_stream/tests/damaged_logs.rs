@@ -70,15 +70,19 @@ fn job_ends_after_a_large_batch_with_a_damaged_header() {
 
 #[test]
 fn skip_keeps_the_first_message_of_a_compacted_wrapper() {
-    // LZ4 stores message 315 as it is. The bytes after it look like an entry with offset 0, in the place of 316.
     let compacted: Vec<i64> = [316].into_iter().chain(318..400).collect();
-    let log = DamagedLog::with_cut([vec![313], vec![315], compacted.clone()], 16..19);
-    for is_job in [false, true] {
-        let received = read(&log, is_job, 1 << 19, &mut SmallParts::new(usize::MAX)).unwrap();
-        let offsets: Vec<i64> = received.messages.iter().map(|it| it.0).collect();
-        assert_eq!(offsets, [&[313, 315], &compacted[..]].concat());
-        assert_eq!(received.errors.len(), 1, "{:?}", received.errors);
-    }
+    let offsets = [vec![313], vec![315], compacted.clone()];
+    let log = DamagedLog::of_wrappers(offsets, |it| drop(it.drain(16..19)));
+    assert_reads(&log, 1 << 19, &[&[313], &compacted[..]].concat(), 1);
+}
+
+#[test]
+fn skip_takes_no_offset_from_within_the_damaged_entry() {
+    // LZ4 stores message 1 as it is, and after the cut the bytes before it look like the offset 257.
+    let offsets = [vec![0], vec![1], (2..300).collect()];
+    let log = DamagedLog::of_wrappers(offsets, |it| drop(it.drain(8..43)));
+    let intact: Vec<i64> = [0].into_iter().chain(2..300).collect();
+    assert_reads(&log, 1 << 19, &intact, 1);
 }
 
 #[test]
@@ -88,6 +92,17 @@ fn first_offset_of_a_compacted_entry_allows_for_gaps() {
         let set = filled(set, [316, 318, 325]);
         let entry = OuterEntries::new(set.as_bytes()).next().unwrap();
         assert_eq!(entry.first_offset(), Some(316), "{format}");
+    }
+}
+
+/// Compares the offsets and the number of errors that a member and a job receive.
+#[track_caller]
+fn assert_reads(log: &DamagedLog, fetch_size: usize, offsets: &[i64], errors: usize) {
+    for is_job in [false, true] {
+        let received = read(log, is_job, fetch_size, &mut SmallParts::new(usize::MAX)).unwrap();
+        let delivered: Vec<i64> = received.messages.iter().map(|it| it.0).collect();
+        assert_eq!(delivered, offsets);
+        assert_eq!(received.errors.len(), errors, "{:?}", received.errors);
     }
 }
 

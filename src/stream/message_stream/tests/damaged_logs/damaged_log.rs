@@ -1,7 +1,6 @@
 //! A log with one damaged entry, and the responses of its broker.
 
 use std::cell::Cell;
-use std::ops::Range;
 
 use crate::protocol::OuterEntries;
 use crate::support::Random;
@@ -138,18 +137,18 @@ impl DamagedLog {
         }
     }
 
-    /// Creates three LZ4 wrappers of format 0, and removes the bytes `cut` from the second.
-    pub(super) fn with_cut(offsets: [Vec<i64>; 3], cut: Range<usize>) -> Self {
+    /// Creates three LZ4 wrappers of format 0, and applies `damage` to the second.
+    pub(super) fn of_wrappers(offsets: [Vec<i64>; 3], damage: fn(&mut Vec<u8>)) -> Self {
         let mut entries = offsets.map(|offsets| {
             let set = MessageSetBuilder::compressed(Codec::Lz4).in_format(MessageFormat::V0);
             let bytes = filled(set, offsets.iter().copied()).as_bytes().to_vec();
             LogEntry { offsets, bytes }
         });
         let (size, end) = (entries[1].bytes.len(), entries[2].last() + 1);
-        entries[1].bytes.drain(cut.clone());
+        damage(&mut entries[1].bytes);
         Self {
             damaged: 1,
-            damaged_at: cut.start,
+            damaged_at: 0,
             damage: String::new(),
             size,
             gapless_from: end,
