@@ -30,6 +30,8 @@ pub(super) struct ChunkReader {
     epoch: u64,
     /// The next offset to deliver. The message set may begin before it.
     position: i64,
+    /// The offset of the fetch.
+    start: i64,
     /// The initial position, unless an entry is known to begin there. Messages before it are skipped.
     within_entry: Option<i64>,
     /// The end of the job, or of its present range. `i64::MAX` if there is no end.
@@ -118,6 +120,7 @@ impl ChunkReader {
             info: chunk.info,
             epoch: chunk.ticket.epoch,
             position,
+            start: position,
             within_entry: (!chunk.begins_entry).then_some(position),
             outer: Level::new(buffer, cursor, None),
             inner: Vec::new(),
@@ -332,6 +335,11 @@ impl ChunkReader {
                     self.position = self.position.max(offset.saturating_add(1));
                 }
                 self.charge_for_levels();
+                // The next fetch has followed a damaged offset. Without progress, another fetch would change nothing.
+                let is_misled = left.cursor.claimed_last_offset() >= Some(self.position);
+                if is_misled && self.position > self.start {
+                    return Some(Rest::Again);
+                }
                 Some(Rest::More)
             }
         }

@@ -123,6 +123,14 @@ impl EntryCursor {
         self.position
     }
 
+    /// The offset of the wrapper around the buffer, if that has format 0. Its last message must have the same.
+    pub(crate) fn claimed_last_offset(&self) -> Option<i64> {
+        match self.level {
+            Nesting::Inner(parent) if parent.format == MessageFormat::V0 => Some(parent.offset),
+            _ => None,
+        }
+    }
+
     /// The offset after the last record batch. Negative if there was none.
     ///
     /// The consumer continues there, even if the batch contained no messages for it.

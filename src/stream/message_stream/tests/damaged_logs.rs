@@ -86,6 +86,14 @@ fn skip_takes_no_offset_from_within_the_damaged_entry() {
 }
 
 #[test]
+fn a_high_offset_of_a_wrapper_of_format_0_skips_nothing() {
+    // The response ends with the damaged entry, so no other one contradicts its offset.
+    let log = DamagedLog::of_wrappers([vec![0, 1], vec![2, 3], vec![4, 5]], |it| it[7] = 5);
+    let fetch_size = log.entries[0].bytes.len() + log.entries[1].bytes.len();
+    assert_reads(&log, fetch_size, &[0, 1, 2, 3, 4, 5], 0);
+}
+
+#[test]
 fn first_offset_of_a_compacted_entry_allows_for_gaps() {
     for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
         let set = MessageSetBuilder::compressed(Codec::Gzip).in_format(format);

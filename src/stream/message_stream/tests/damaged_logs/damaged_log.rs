@@ -252,6 +252,8 @@ impl DamagedLog {
         let damaged = &self.entries[self.damaged];
         if self.damaged_at < 8 && last_whole.is_some_and(|last| std::ptr::eq(last, damaged)) {
             let claimed = OuterEntries::new(&damaged.bytes).next();
+            // A wrapper of format 0 has the true offsets inside.
+            let claimed = claimed.filter(|entry| entry.magic() != 0 || entry.is_plain_message());
             let claimed = claimed.map(|entry| entry.last_offset());
             let claimed = claimed.filter(|claimed| *claimed < self.end);
             self.misled_to.set(self.misled_to.get().max(claimed));
