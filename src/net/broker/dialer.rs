@@ -335,8 +335,7 @@ impl Dialer {
         let source = match self.options.address_map.reachable(&self.address) {
             Some(reachable) => io::Error::new(kind, format!("at {reachable}: {source}")),
             None if is_unreachable(kind) => {
-                let cure =
-                    "if this host reaches the broker at another address, set broker.address.map";
+                let cure = "check the address; if this host reaches the broker at another one, set broker.address.map";
                 io::Error::new(kind, format!("{source}; {cure}"))
             }
             None => source,
