@@ -4,7 +4,7 @@
 # With --all-brokers, also installs musl, Python clients and Kafka 0.10 to 4.0. Versions after 0.9 that Maven cannot
 # fetch are reported and listed in the file brokers-not-there beside the jars.
 #
-# The jars are stored in $KZC_COMPONENTS, by default target/real-components. Only packages.sh changes the system.
+# The jars are stored in $KZC_COMPONENTS, by default target/real-components. Only packages.sh can need root.
 set -euo pipefail
 CDPATH="" cd "$(dirname "$0")/.."
 

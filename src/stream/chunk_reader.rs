@@ -335,7 +335,8 @@ impl ChunkReader {
                     self.position = self.position.max(offset.saturating_add(1));
                 }
                 self.charge_for_levels();
-                // The next fetch has followed a damaged offset. Without progress, another fetch would change nothing.
+                // The fetcher continues after the claimed offset, which skips messages if that is too high.
+                // A chunk that has delivered nothing is not fetched again, because that would loop.
                 let is_misled = left.cursor.claimed_last_offset() >= Some(self.position);
                 if is_misled && self.position > self.start {
                     return Some(Rest::Again);
