@@ -32,8 +32,8 @@ pub(super) struct ChunkReader {
     position: i64,
     /// The offset of the fetch.
     start: i64,
-    /// The initial position, unless an entry is known to begin there. Messages before it are skipped.
-    within_entry: Option<i64>,
+    /// Whether an entry is known to begin at `start`. Otherwise, messages before it are skipped.
+    begins_entry: bool,
     /// The end of the job, or of its present range. `i64::MAX` if there is no end.
     end: i64,
     later: LaterRanges,
@@ -121,7 +121,7 @@ impl ChunkReader {
             epoch: chunk.ticket.epoch,
             position,
             start: position,
-            within_entry: (!chunk.begins_entry).then_some(position),
+            begins_entry: chunk.begins_entry,
             outer: Level::new(buffer, cursor, None),
             inner: Vec::new(),
             held: HeldBuffers::default(),
@@ -211,7 +211,7 @@ impl ChunkReader {
             (self.position, self.end, count) = (lender.position, lender.end, lender.count);
             let other = match flow {
                 Continue(other) => other,
-                Break(Stop::Before(_)) if self.within_entry == Some(self.position) => {
+                Break(Stop::Before(_)) if !self.begins_entry && self.position == self.start => {
                     continue;
                 }
                 Break(Stop::Before(_)) if self.later.is_skipping(self.position) => continue,
