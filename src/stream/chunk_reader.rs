@@ -337,7 +337,7 @@ impl ChunkReader {
                 self.charge_for_levels();
                 // The fetcher continues after the claimed offset, which skips messages if that is too high.
                 // A chunk that has delivered nothing is not fetched again, because that would loop.
-                let is_misled = left.cursor.claimed_last_offset() >= Some(self.position);
+                let is_misled = left.cursor.v0_wrapper_offset() >= Some(self.position);
                 if is_misled && self.position > self.start {
                     return Some(Rest::Again);
                 }

@@ -124,7 +124,7 @@ impl EntryCursor {
     }
 
     /// The offset of the wrapper around the buffer, if that has format 0. Its last message must have the same.
-    pub(crate) fn claimed_last_offset(&self) -> Option<i64> {
+    pub(crate) fn v0_wrapper_offset(&self) -> Option<i64> {
         match self.level {
             Nesting::Inner(parent) if parent.format == MessageFormat::V0 => Some(parent.offset),
             _ => None,

@@ -15,7 +15,7 @@ pub(super) const BATCH: u8 = 2;
 const ATTRIBUTES: usize = 5;
 
 /// The maximum size of a message that is decompressed only to find its first offset.
-const MOST_COUNTED: usize = 16 << 20;
+const MAX_INSPECTED_BYTES: usize = 16 << 20;
 
 /// The offset of a filler: -1.
 const FILLER: [u8; 8] = [0xff; 8];
@@ -175,7 +175,7 @@ impl OuterEntry<'_> {
         let mut content = Vec::new();
         let decompressed = wrapper
             .codec
-            .decompress(payload, MOST_COUNTED, &mut content);
+            .decompress(payload, MAX_INSPECTED_BYTES, &mut content);
         decompressed.ok()?;
         let offsets = OuterEntries::new(&content).map(|inner| inner.offset);
         let count = i64::try_from(offsets.clone().count()).ok()?;
