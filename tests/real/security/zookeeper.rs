@@ -123,18 +123,6 @@ mod on_2_8_2 {
     }
 }
 
-mod on_3_9_2 {
-    use super::*;
-
-    #[test]
-    #[ignore = "for tests/run.sh --all-brokers"]
-    fn tls_logins_and_acls_work_on_3_8_4() {
-        let version = ZooKeeperVersion::BesideKafka(KafkaVersion::V3_9_2);
-        check_tls(version);
-        check_ignored_logins(version);
-    }
-}
-
 fn check_tls(version: ZooKeeperVersion) {
     let (port, keys, trusted) = (
         free_port(),
