@@ -38,7 +38,7 @@ pub(crate) fn on_corrupt_entry(
     if state.is_outdated(epoch) {
         return false;
     }
-    if at.resume == position {
+    if at.resume == position && at.damaged.is_none() {
         // Otherwise the next response could begin with this entry, and hide that it overlaps the one before.
         state.damage.set_entry_start(Some(position));
     }

@@ -9,6 +9,7 @@ use crate::error::StreamError;
 use crate::partition::StoppedAt;
 use crate::protocol::{
     CorruptMessage, CorruptReason, Entry, EntryCursor, OuterEntries, RawMessage, RawWrapper,
+    known_range,
 };
 use crate::queue::{BufferPool, Charge, Chunk, Offer, Offers, PartitionTopicInfo};
 use crate::stream::cheap_clock::CheapClock;
@@ -335,15 +336,33 @@ impl ChunkReader {
                     self.position = self.position.max(offset.saturating_add(1));
                 }
                 self.charge_for_levels();
-                // The fetcher continues after the claimed offset, which skips messages if that is too high.
-                // A chunk that has delivered nothing is not fetched again, because that would loop.
-                let is_misled = left.cursor.v0_wrapper_offset() >= Some(self.position);
-                if is_misled && self.position > self.start {
-                    return Some(Rest::Again);
-                }
-                Some(Rest::More)
+                Some(match left.cursor.v0_wrapper_offset() {
+                    Some(claimed) if claimed >= self.position => self.after_high_offset(claimed),
+                    _ => Rest::More,
+                })
             }
         }
+    }
+
+    /// Handles a wrapper that claims an offset after its last message. The fetcher would continue after that offset.
+    #[cold]
+    fn after_high_offset(&mut self, claimed: i64) -> Rest {
+        if self.position > self.start {
+            return Rest::Again;
+        }
+        let set: &[u8] = &self.outer.buffer.bytes;
+        let rest = known_range(set, self.outer.cursor.position()..);
+        if OuterEntries::new(rest).next().is_some() {
+            return Rest::More;
+        }
+        // The broker searches by the claimed offset, so another fetch would return the same.
+        let mut at = StoppedAt::before_damaged(self.position, set);
+        // A skip passes only the first entry of a response. For a later one, it must advance, or it would loop.
+        if OuterEntries::new(set).count() == 1 {
+            at.resume = self.position;
+        }
+        let corrupt = self.corrupt(&out_of_order(claimed, self.position));
+        Rest::Corrupt(CorruptEntry { at, ..corrupt })
     }
 
     fn open(&mut self, wrapper: &RawWrapper) -> Result<(), CorruptMessage> {
@@ -441,7 +460,7 @@ impl Drop for ChunkReader {
     }
 }
 
-/// Returns the error for a message before the position. The offset of its entry is damaged.
+/// Returns the error for an entry whose damaged offset does not fit the position.
 #[cold]
 fn out_of_order(last: i64, expected: i64) -> CorruptMessage {
     CorruptMessage::entry(expected, CorruptReason::Offset { last, expected })

@@ -94,6 +94,19 @@ fn a_high_offset_of_a_wrapper_of_format_0_skips_nothing() {
 }
 
 #[test]
+fn a_high_offset_that_hides_messages_on_disk_is_reported() {
+    let offsets = [vec![0, 1], vec![2, 3], (4..9).collect()];
+    let mut log = DamagedLog::of_wrappers(offsets, |it| it[7] = 6);
+    log.is_on_disk = true;
+    // A fetch at 4 begins with the damaged entry, so the size decides whether it reaches the next one.
+    let (damaged, next) = (log.entries[1].bytes.len(), log.entries[2].bytes.len());
+    for fetch_size in next..damaged + next {
+        assert_reads(&log, fetch_size, &[0, 1, 2, 3, 4, 5, 6, 7, 8], 1);
+    }
+    assert_reads(&log, damaged + next, &[0, 1, 2, 3, 4, 5, 6, 7, 8], 0);
+}
+
+#[test]
 fn first_offset_of_a_compacted_entry_allows_for_gaps() {
     for format in [MessageFormat::V0, MessageFormat::V1, MessageFormat::V2] {
         let set = MessageSetBuilder::compressed(Codec::Gzip).in_format(format);

@@ -27,7 +27,7 @@ pub(super) struct DamagedLog {
     /// Whether the broker returns a whole first entry, even if it is larger than the request (KIP-74).
     gives_whole_entries: bool,
     /// Whether the damage is on the broker's disk, so that the broker searches by the offsets that entries claim.
-    is_on_disk: bool,
+    pub(super) is_on_disk: bool,
     /// Whether the high watermark may be older than the messages, as with brokers from 2.4 on.
     notes_high_watermark_first: bool,
 }
