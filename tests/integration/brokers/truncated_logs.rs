@@ -57,6 +57,19 @@ fn notices_a_truncated_log_after_a_restart_during_a_pause() {
 }
 
 #[test]
+fn notices_a_log_that_has_lost_all_its_messages() {
+    let cluster = cluster();
+    let connector = connect(steady_config(&cluster, "g"));
+    let mut stream = only_stream(&connector, "orders");
+    take(&mut stream, 100);
+    cluster.disturb(0, ConnectionFault::Refuse).unwrap();
+    cluster.truncate("orders", 0, 0).unwrap();
+    produce_numbers(&cluster, "orders", 1, 100..250);
+    cluster.heal(0).unwrap();
+    assert_eq!(value(&next(&mut stream).unwrap()), numbered(0, 100));
+}
+
+#[test]
 fn notices_a_truncation_although_no_request_fails() {
     // The leadership moves away and back while the queue is full.
     let cluster = quick_cluster().version(BrokerVersion::V2_3).brokers(2);

@@ -3,6 +3,7 @@
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
+use crate::embedded::broker_version::BrokerVersion;
 use crate::error::ErrorCode;
 use crate::protocol::{
     EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
@@ -20,7 +21,7 @@ impl RequestHandler {
             self.authorize(AccessRight::DescribeTopic, wanted.topic_partition.topic())?;
             self.shared.read(|state| {
                 let partition = state.known(&wanted.topic_partition)?;
-                end_offset(partition, self.id, wanted)
+                end_offset(partition, self.id, state.version(self.id), wanted)
             })
         };
         let partitions = request.partitions.iter().map(|wanted| {
@@ -42,6 +43,7 @@ impl RequestHandler {
 fn end_offset(
     partition: &Partition,
     broker: i32,
+    version: BrokerVersion,
     wanted: &EpochOfPartition,
 ) -> Result<EpochEndOffset, ErrorCode> {
     partition.check_epoch(wanted.current_leader_epoch)?;
@@ -59,6 +61,10 @@ fn end_offset(
             break;
         }
         found = Some(epoch);
+    }
+    // From Kafka 2.1 on, an epoch before all those of the log ends where the log begins.
+    if version >= BrokerVersion::V2_3 && end.is_some() {
+        found = found.or(Some(wanted.leader_epoch));
     }
     Ok(EpochEndOffset {
         topic_partition: wanted.topic_partition.clone(),
