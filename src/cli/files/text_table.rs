@@ -67,14 +67,17 @@ impl TextTable {
                 "{name}: the file is a workbook or an archive, not text; save the table as CSV"
             )));
         }
+        if bytes.len() > LARGEST << 20 {
+            let count = |end| memchr::memchr_iter(end, bytes).count();
+            let line = count(b'\n').max(count(b'\r')) + 1;
+            return Err(ExitError::Usage(format!(
+                "{name}, line {line}: the file is larger than {LARGEST} MiB; split it"
+            )));
+        }
         let table = Self {
             name: name.to_owned(),
             text: join_quoted_lines(&decode_text(bytes)),
         };
-        if bytes.len() > LARGEST << 20 {
-            let reason = format!("the file is larger than {LARGEST} MiB; split it");
-            return Err(table.error(table.text.lines().count(), reason));
-        }
         for (line, text) in (1..).zip(table.text.lines()) {
             if text.split(SEPARATORS).nth(MOST_CELLS).is_some() {
                 let reason = format!("more than {MOST_CELLS} cells; write one row per line");
