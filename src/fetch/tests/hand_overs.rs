@@ -31,18 +31,12 @@ fn start_failing() -> FetchHarness {
     FetchHarness::start_on(cluster, brokers, &starts, &properties)
 }
 
-/// Fails if `work` does not end in time. Its thread is left running, since it may be deadlocked.
-fn assert_ends(what: &str, work: impl FnOnce() + Send + 'static) {
-    let (end, ended) = bounded::<()>(0);
-    let thread = std::thread::spawn(move || {
-        let _end = end;
-        work();
-    });
-    let outcome = ended.recv_timeout(TIMEOUT);
-    assert!(
-        outcome.is_err_and(|error| error.is_disconnected()),
-        "{what}"
-    );
+/// Fails if `work` neither ends nor reports progress in time. Its thread is left running, since it may be deadlocked.
+fn assert_ends(what: &str, work: impl FnOnce(&dyn Fn()) + Send + 'static) {
+    let (progress, reports) = bounded(1);
+    let thread = std::thread::spawn(move || work(&|| progress.send(()).unwrap()));
+    let end = std::iter::repeat_with(|| reports.recv_timeout(TIMEOUT)).find_map(Result::err);
+    assert!(end.is_some_and(|it| it.is_disconnected()), "{what}");
     thread.join().unwrap();
 }
 
@@ -50,28 +44,35 @@ fn assert_ends(what: &str, work: impl FnOnce() + Send + 'static) {
 fn failures_during_placement_neither_deadlock_nor_lose() {
     // KAFKA-618: the leader finder and a fetcher deadlocked when a broker failed.
     // KAFKA-937: failed partitions were lost between fetcher and leader finder.
-    assert_ends("the finder and the fetchers wait for each other", || {
-        let harness = start_failing();
-        while harness.context.stats().leader_lookups.get() < 100 {
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        harness.cluster.failing.lock().clear();
-        for partition in 0..harness.infos.len() {
-            assert_eq!(harness.next_chunk(partition), 0);
-        }
-    });
+    assert_ends(
+        "the finder and the fetchers wait for each other",
+        |report| {
+            let harness = start_failing();
+            for lookups in 1..=100 {
+                while harness.context.stats().leader_lookups.get() < lookups {
+                    std::thread::sleep(Duration::from_millis(1));
+                }
+                report();
+            }
+            harness.cluster.failing.lock().clear();
+            for partition in 0..harness.infos.len() {
+                assert_eq!(harness.next_chunk(partition), 0);
+            }
+        },
+    );
 }
 
 #[test]
 fn a_stop_while_partitions_are_handed_over_ends_at_once() {
     // KAFKA-916: a stop and a failed partition deadlocked.
-    assert_ends("the stop and a fetcher wait for each other", || {
+    assert_ends("the stop and a fetcher wait for each other", |report| {
         let harness = start_failing();
         for _ in 0..100 {
             harness.await_errors(harness.context.stats().partition_errors.get() + 1);
             harness.manager.stop();
             assert!(harness.context.leaderless.snapshot().is_empty());
             harness.manager.start(harness.infos.clone()).unwrap();
+            report();
         }
     });
 }
