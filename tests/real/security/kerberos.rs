@@ -296,8 +296,10 @@ fn check_clocks(realm: &Realm, address: &str) {
     );
     let library = std::process::Command::new("faketime")
         .args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"])
-        .output();
-    let library = String::from_utf8(library.unwrap().stdout).unwrap();
+        .output()
+        .unwrap();
+    assert!(library.status.success(), "faketime has failed: {library:?}");
+    let library = String::from_utf8(library.stdout).unwrap();
     let mut command = realm.consume(&strict);
     command
         .env("LD_PRELOAD", library.trim())
