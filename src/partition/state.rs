@@ -393,7 +393,10 @@ impl PartitionState {
 
     /// Ends fetching and commits, because the topic was deleted. The stream still returns the queued messages.
     pub(crate) fn on_deleted(&mut self) {
-        self.commits.end_topic(Successor::Missing);
+        // A rebalance may have found the successor already.
+        if !self.commits.is_deleted() {
+            self.commits.end_topic(Successor::Missing);
+        }
         self.stop.set(StopReason::Deleted);
     }
 

@@ -453,3 +453,11 @@ fn no_move_restarts_the_partition_of_a_deleted_topic() {
     state.seek(0);
     assert_eq!(state.next(), Next::Wait);
 }
+
+#[test]
+fn a_late_notice_of_a_deletion_keeps_the_reset_to_0() {
+    let mut state = PartitionState::new(Some(5)).with_limit(Some(10));
+    state.commits.end_topic(crate::partition::Successor::Exists);
+    state.on_deleted();
+    assert_eq!(state.next_commit(), Some(0));
+}
