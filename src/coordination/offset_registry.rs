@@ -77,6 +77,15 @@ impl OffsetRegistry {
         }
     }
 
+    /// Returns a registry whose writes fail after the end of `session`.
+    pub(crate) fn in_session(&self, session: i64) -> Self {
+        Self {
+            zk: self.zk.in_session(session),
+            path: self.path.clone(),
+            owners: Arc::clone(&self.owners),
+        }
+    }
+
     /// Returns the offset node of a partition.
     pub(crate) fn path_of(&self, partition: &TopicPartition) -> String {
         format!("{}/{partition}", self.path)
@@ -147,10 +156,13 @@ impl OffsetRegistry {
             .collect())
     }
 
-    /// Returns the topics that were deleted after the transactions that `created` them.
+    /// Returns for each topic whether it was deleted after the transaction that `created` it.
     ///
     /// Takes one round trip. Omits topics whose node cannot be read.
-    pub(crate) fn deleted_topics<'a>(&self, created: BTreeMap<&'a str, i64>) -> BTreeSet<&'a str> {
+    pub(crate) fn are_deleted<'a>(
+        &self,
+        created: BTreeMap<&'a str, i64>,
+    ) -> BTreeMap<&'a str, bool> {
         let paths: Vec<String> = created
             .keys()
             .copied()
@@ -159,8 +171,15 @@ impl OffsetRegistry {
         created
             .into_iter()
             .zip(self.zk.created_all(&paths))
-            .filter_map(|((topic, before), now)| (now.ok()? != Some(before)).then_some(topic))
+            .filter_map(|((topic, before), now)| Some((topic, now.ok()? != Some(before))))
             .collect()
+    }
+
+    /// Deletes the offsets of `partitions`.
+    pub(crate) fn delete(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        let paths = Vec::from_iter(partitions.iter().map(|it| self.path_of(it)));
+        let mut deleted = self.zk.delete_if(&paths, |_| true).into_iter();
+        Ok(deleted.try_for_each(|it| it.map(drop))?)
     }
 
     /// Returns the topics that have a folder for offsets.
@@ -225,11 +244,7 @@ impl OffsetRegistry {
         session: i64,
         offsets: &[OwnedOffset],
     ) -> Vec<Result<WrittenOffset, Error>> {
-        let owner = Self {
-            zk: self.zk.in_session(session),
-            path: self.path.clone(),
-            owners: Arc::clone(&self.owners),
-        };
+        let owner = self.in_session(session);
         let nodes: Vec<Write> = offsets
             .iter()
             .map(|offset| Write {

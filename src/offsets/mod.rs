@@ -19,6 +19,7 @@
 //! - `starting_positions`: where newly assigned partitions start
 //! - `stored_offsets`: what a store knows of them
 //! - `unstored_starts`: where they have started before, if no commit has stored that
+//! - `unchecked_writes`: undoes commits to ZooKeeper that would apply to a recreated topic
 //! - `offset_store`: the trait of the stores, and `built_in_store`, which chooses one
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`, `memory_offsets`: the stores
 //! - `other_storage`: reports offsets in the store that the member does not use
@@ -37,6 +38,7 @@ mod other_storage;
 pub(crate) mod owned_partitions;
 mod starting_positions;
 mod stored_offsets;
+mod unchecked_writes;
 mod unstored_starts;
 mod zookeeper_directory;
 mod zookeeper_offsets;

@@ -11,6 +11,7 @@ use crate::coordination::{OffsetRegistry, OwnedOffset, SeenNode, SeenOffset};
 use crate::error::Error;
 use crate::events::Event;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
+use crate::offsets::unchecked_writes::UncheckedWrites;
 
 /// The offset store for `offsets.storage=zookeeper`, in `/consumers/<group>/offsets`.
 ///
@@ -21,6 +22,7 @@ pub(crate) struct ZooKeeperOffsets {
     context: Context,
     /// The nodes of the owned partitions, as of the last fetch.
     known: Mutex<HashMap<TopicPartition, KnownNode>>,
+    unchecked: Mutex<UncheckedWrites>,
 }
 
 /// The known state of the node of an offset.
@@ -31,7 +33,7 @@ struct KnownNode {
     offset: Option<i64>,
     /// The offset of a write with an unknown outcome.
     attempted: Option<i64>,
-    /// The transaction that created the topic, as of the last fetch.
+    /// The transaction that created the topic, as of the last fetch. `None` if commits ignore its deletion.
     topic: Option<i64>,
 }
 
@@ -52,29 +54,50 @@ impl ZooKeeperOffsets {
             nodes,
             context,
             known: Mutex::default(),
+            unchecked: Mutex::default(),
         }
     }
 
-    /// Commits offsets of partitions that have no owner node. Skips offsets that are stored already.
-    fn commit_unowned(&self, offsets: &[(TopicPartition, i64)]) -> Results {
-        let stored: Vec<bool> = {
-            let known = self.known.lock();
-            let of = |partition| known.get(partition).and_then(|known| known.offset);
-            let all = offsets.iter();
-            all.map(|(partition, offset)| of(partition) == Some(*offset))
-                .collect()
+    fn known(&self, partition: &TopicPartition) -> KnownNode {
+        let known = self.known.lock().get(partition).copied();
+        known.unwrap_or(KnownNode::UNKNOWN)
+    }
+
+    /// Returns for each offset whether it must be written. Takes one round trip if any has changed.
+    fn are_due(&self, offsets: &[(TopicPartition, i64)], call: &OffsetCall) -> Vec<bool> {
+        let is_forced = call.session().is_none() && call.is_explicit();
+        let is_changed =
+            |(of, offset): &(_, i64)| is_forced || self.known(of).offset != Some(*offset);
+        let changed = offsets.iter().filter(|it| is_changed(it));
+        let topics = changed.filter_map(|(of, _)| Some((of.topic(), self.known(of).topic?)));
+        let is_deleted = self.nodes.are_deleted(topics.collect());
+        // An offset of a deleted topic would skip messages of the next topic with that name.
+        let is_obsolete = |(of, offset): &(TopicPartition, i64)| {
+            *offset > 0 && is_deleted.get(of.topic()) == Some(&true)
         };
-        let changed = offsets.iter().zip(&stored).filter(|(_, stored)| !**stored);
-        let changed: Vec<_> = changed.map(|(offset, _)| offset.clone()).collect();
-        let mut written = self.commit_any(&changed).into_iter();
-        let results = stored.into_iter().map(|is_stored| {
-            if is_stored {
-                Ok(())
-            } else {
-                written.next().unwrap_or_else(|| Err(Error::Closed))
+        Vec::from_iter(offsets.iter().map(|it| is_changed(it) && !is_obsolete(it)))
+    }
+
+    /// Undoes the writes that the replacement of their topic has overtaken.
+    fn check_writes(&self, sent: &[(TopicPartition, i64)], results: &Results, call: &OffsetCall) {
+        // Commits run one at a time, so the requests need no lock.
+        let mut unchecked = std::mem::take(&mut *self.unchecked.lock());
+        for ((of, offset), result) in sent.iter().zip(results) {
+            let may_skip = *offset > 0 && !matches!(result, Err(Error::OffsetFenced { .. }));
+            if let Some(created) = self.known(of).topic.filter(|_| may_skip) {
+                unchecked.add(of, *offset, created);
             }
-        });
-        results.collect()
+        }
+        // A failed commit must not wait for ZooKeeper again.
+        if results.is_empty() || results.iter().any(Result::is_ok) {
+            let fenced = call.session().map(|it| self.nodes.in_session(it));
+            for of in unchecked.undo_late(fenced.as_ref().unwrap_or(&self.nodes)) {
+                if let Some(known) = self.known.lock().get_mut(&of) {
+                    known.node = SeenNode::Absent;
+                }
+            }
+        }
+        *self.unchecked.lock() = unchecked;
     }
 
     /// Commits offsets regardless of the stored ones and of the owners.
@@ -92,6 +115,7 @@ impl ZooKeeperOffsets {
                     },
                     Err(_) => KnownNode {
                         attempted: Some(*offset),
+                        topic: known.topic,
                         ..KnownNode::UNKNOWN
                     },
                 };
@@ -102,51 +126,23 @@ impl ZooKeeperOffsets {
         results
     }
 
-    /// Commits offsets of owned partitions. Skips stored offsets, and those of deleted topics.
+    /// Commits offsets of partitions that `session` owns.
     fn commit_owned(&self, offsets: &[(TopicPartition, i64)], session: i64) -> Results {
-        let known: Vec<KnownNode> = {
-            let known = self.known.lock();
-            let of = |partition| known.get(partition).copied();
-            let all = offsets.iter().map(|(partition, _)| of(partition));
-            all.map(|known| known.unwrap_or(KnownNode::UNKNOWN))
-                .collect()
-        };
-        let topics = offsets
-            .iter()
-            .zip(&known)
-            .filter(|((_, offset), known)| known.offset != Some(*offset))
-            .filter_map(|((partition, _), known)| Some((partition.topic(), known.topic?)));
-        let deleted = self.nodes.deleted_topics(topics.collect());
-        // An offset of a deleted topic would skip messages of the next topic with that name.
-        let is_skipped = |partition: &TopicPartition, known: &KnownNode, offset: i64| {
-            known.offset == Some(offset) || (offset > 0 && deleted.contains(partition.topic()))
-        };
-        let changed: Vec<OwnedOffset> = offsets
-            .iter()
-            .zip(&known)
-            .filter(|((partition, offset), known)| !is_skipped(partition, known, *offset))
-            .map(|((partition, offset), known)| OwnedOffset {
-                partition: partition.clone(),
-                offset: *offset,
-                node: known.node,
-            })
-            .collect();
-        let mut written = self.nodes.store_owned(session, &changed).into_iter();
-        let results = offsets
-            .iter()
-            .zip(&known)
-            .map(|((partition, offset), known)| {
-                if is_skipped(partition, known, *offset) {
-                    return Ok(());
-                }
-                let written = written.next().unwrap_or(Err(Error::Closed));
-                let written = written.map(|written| {
-                    self.report_overwritten(partition, *offset, known, written.replaced);
-                    written.version
-                });
-                self.learn(partition, *offset, known, &written);
-                self.counted(written.map(drop))
+        let owned = Vec::from_iter(offsets.iter().map(|(partition, offset)| OwnedOffset {
+            partition: partition.clone(),
+            offset: *offset,
+            node: self.known(partition).node,
+        }));
+        let written = offsets.iter().zip(self.nodes.store_owned(session, &owned));
+        let results = written.map(|((partition, offset), written)| {
+            let known = self.known(partition);
+            let written = written.map(|written| {
+                self.report_overwritten(partition, *offset, &known, written.replaced);
+                written.version
             });
+            self.learn(partition, *offset, &known, &written);
+            self.counted(written.map(drop))
+        });
         results.collect()
     }
 
@@ -208,8 +204,10 @@ impl OffsetStore for ZooKeeperOffsets {
     fn fetch(
         &self,
         partitions: &[TopicPartition],
-        _call: &OffsetCall,
+        call: &OffsetCall,
     ) -> Result<StoredOffsets, Error> {
+        // Chosen partitions outside a job continue in a recreated topic, without another fetch.
+        let ends_with_topic = call.session().is_some() || self.context.config.stop_at_end();
         let mut stored = StoredOffsets::default();
         let mut all_known = HashMap::new();
         for (partition, seen) in self.nodes.read(partitions)? {
@@ -226,7 +224,7 @@ impl OffsetStore for ZooKeeperOffsets {
                 // The offset of an earlier topic must be replaced even by an equal one.
                 offset: start.and_then(StartOffset::number),
                 attempted: None,
-                topic: seen.topic,
+                topic: seen.topic.filter(|_| ends_with_topic),
             };
             all_known.insert(partition.clone(), known);
             // ZooKeeper shows whether an offset is older than its topic.
@@ -245,19 +243,30 @@ impl OffsetStore for ZooKeeperOffsets {
         }
         // Forget the partitions of earlier assignments, which are not committed any more.
         *self.known.lock() = all_known;
+        *self.unchecked.lock() = UncheckedWrites::default();
         Ok(stored)
     }
 
+    /// Skips stored offsets, and those of deleted topics.
     fn commit(
         &self,
         offsets: &[(TopicPartition, i64)],
         call: &OffsetCall,
     ) -> Result<Results, Error> {
-        Ok(match call.session() {
-            Some(session) => self.commit_owned(offsets, session),
-            None if call.is_explicit() => self.commit_any(offsets),
-            None => self.commit_unowned(offsets),
-        })
+        let is_due = self.are_due(offsets, call);
+        let due = offsets.iter().zip(&is_due).filter(|(_, is_due)| **is_due);
+        let due = Vec::from_iter(due.map(|(it, _)| it.clone()));
+        let results = match call.session() {
+            Some(session) => self.commit_owned(&due, session),
+            None => self.commit_any(&due),
+        };
+        self.check_writes(&due, &results, call);
+        let mut results = results.into_iter();
+        let mut next = || results.next().unwrap_or(Err(Error::Closed));
+        let all = is_due
+            .iter()
+            .map(|is_due| if *is_due { next() } else { Ok(()) });
+        Ok(all.collect())
     }
 
     fn may_expire(&self) -> bool {
@@ -382,6 +391,28 @@ mod tests {
         };
         assert_eq!(bench.events.next_timeout(Duration::ZERO), Some(reported));
         bench.zk.close();
+    }
+
+    #[test]
+    fn the_next_commit_undoes_a_late_write_without_response() {
+        // Offset 9 is from another client.
+        for (found, expected) in [("6", StartOffset::First), ("9", StartOffset::At(9))] {
+            let (bench, topic) = (StoreHarness::new(), "/brokers/topics/orders");
+            bench.other_client.put(topic, "").unwrap();
+            bench.commit(5);
+            for offset in [6, 7] {
+                let failed = vec![Err(Error::Closed)];
+                bench
+                    .store
+                    .check_writes(&[(partition(), offset)], &failed, &bench.call);
+            }
+            bench.zk.delete(topic).unwrap();
+            bench.other_client.put(topic, "").unwrap();
+            bench.put(found);
+            bench.store.commit(&[], &bench.call).unwrap();
+            assert_eq!(bench.fetch(), Some(expected));
+            bench.zk.close();
+        }
     }
 
     #[test]

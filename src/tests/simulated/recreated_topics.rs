@@ -1,8 +1,10 @@
 //! Topics that are replaced in an instant, by a log that has the member's position.
 
+use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::embedded::ResponseFault;
 use crate::error::ErrorCode;
 use crate::tests::simulated::harness::*;
+use crate::tests::simulation::spawn;
 
 const NEW: [&str; 3] = ["a", "b", "c"];
 
@@ -62,6 +64,49 @@ fn a_brief_rejection_of_the_id_causes_no_warning() {
             assert_no_warning(&connector);
         });
     }
+}
+
+#[test]
+fn a_commit_during_the_replacement_skips_no_new_message() {
+    for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
+        for (is_job, is_chosen) in [(false, false), (true, false), (true, true)] {
+            // One in each round trip of the commit, and one after it.
+            for delay in [50, 150, 250, 350] {
+                simulate(move || replace_during_commit(storage, is_job, is_chosen, millis(delay)));
+            }
+        }
+    }
+}
+
+/// Replaces the topic a `delay` after the start of a member's last commit.
+fn replace_during_commit(storage: OffsetsStorage, is_job: bool, is_chosen: bool, delay: Duration) {
+    let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+    cluster.produce(TOPIC, 0, ["2"]).unwrap();
+    let settings = config(&cluster)
+        .offsets_storage(storage)
+        .dual_commit_enabled(storage == OffsetsStorage::Kafka)
+        .auto_commit_enable(false);
+    let connector = connect(settings.clone().stop_at_end(is_job));
+    let mut stream = if is_chosen {
+        let streams = connector.create_message_streams_for([orders(0)], 1);
+        streams.unwrap().remove(0)
+    } else {
+        connector.create_message_stream(TOPIC).unwrap()
+    };
+    assert_eq!(take(&mut stream, 1), ["0"]);
+    stream.commit().unwrap();
+    assert_eq!(take(&mut stream, 1), ["1"]);
+    cluster.sessions.with(|it| it.round_trip = millis(100));
+    let ending = spawn(move || {
+        stream.commit().unwrap();
+        connector.shutdown();
+    });
+    sleep(delay);
+    recreate(&cluster);
+    ending.join().unwrap();
+    let (_next, mut stream) = join(settings.auto_offset_reset(AutoOffsetReset::Largest));
+    let case = (storage, is_job, is_chosen, delay);
+    assert_eq!(take(&mut stream, 1), NEW[..1], "{case:?}");
 }
 
 fn other() -> TopicPartition {

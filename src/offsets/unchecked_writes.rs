@@ -1,0 +1,73 @@
+//! Undoes commits to ZooKeeper that have arrived after their topic was created again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cluster::TopicPartition;
+use crate::coordination::OffsetRegistry;
+use crate::error::Error;
+
+/// Offsets that were sent since the last check of their topics.
+///
+/// A write cannot depend on the creation of another node, so a check must follow it.
+#[derive(Default)]
+pub(super) struct UncheckedWrites {
+    /// The transaction that created each topic.
+    topics: BTreeMap<String, i64>,
+    offsets: BTreeMap<TopicPartition, BTreeSet<i64>>,
+}
+
+impl UncheckedWrites {
+    /// Records an offset of the topic that the transaction `created`.
+    pub(super) fn add(&mut self, of: &TopicPartition, offset: i64, created: i64) {
+        self.topics.insert(of.topic().to_owned(), created);
+        self.offsets.entry(of.clone()).or_default().insert(offset);
+    }
+
+    /// Deletes the offsets that would apply to a new topic, and returns their partitions.
+    ///
+    /// Keeps the writes that it cannot check, for the next call.
+    pub(super) fn undo_late(&mut self, nodes: &OffsetRegistry) -> Vec<TopicPartition> {
+        let topics = self.topics.iter().map(|(name, it)| (name.as_str(), *it));
+        let is_deleted = nodes.are_deleted(topics.collect());
+        self.offsets
+            .retain(|of, _| is_deleted.get(of.topic()) != Some(&false));
+        let suspects = self
+            .offsets
+            .keys()
+            .filter(|it| is_deleted.contains_key(it.topic()));
+        let suspects = Vec::from_iter(suspects.cloned());
+        let undone = self.delete_late(&suspects, nodes).unwrap_or_else(|error| {
+            log::warn!(
+                "offsets of a deleted topic may apply to a new one: {}; correct them with `kzc groups reset-offsets`",
+                error.chain()
+            );
+            Vec::new()
+        });
+        if self.offsets.is_empty() {
+            self.topics.clear();
+        }
+        undone
+    }
+
+    /// Unlike offset 0, a missing node lets the next owner report the new topic.
+    fn delete_late(
+        &mut self,
+        suspects: &[TopicPartition],
+        nodes: &OffsetRegistry,
+    ) -> Result<Vec<TopicPartition>, Error> {
+        let seen = nodes.read(suspects)?;
+        let is_late = |of: &&TopicPartition| {
+            seen.get(*of)
+                .zip(self.offsets.get(*of))
+                .is_some_and(|(seen, sent)| {
+                    let is_ours = matches!(seen.stored, Ok(Some(it)) if sent.contains(&it));
+                    let is_new = seen.topic > self.topics.get(of.topic()).copied();
+                    is_ours && is_new && !seen.is_of_earlier_topic
+                })
+        };
+        let late = Vec::from_iter(suspects.iter().filter(is_late).cloned());
+        nodes.delete(&late)?;
+        self.offsets.retain(|of, _| !seen.contains_key(of));
+        Ok(late)
+    }
+}
