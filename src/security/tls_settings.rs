@@ -50,6 +50,9 @@ impl TlsSettings {
         if let Some(client_keys) = client_keys {
             config.client_auth_cert_resolver = Arc::new(client_keys);
         }
+        // The first call seeds the generator, which can take seconds on a busy machine.
+        // That must not count against the timeout of a handshake. The handshake reports any error.
+        let _ = provider().secure_random.fill(&mut [0]);
         let with_sni = Arc::new(config.clone());
         config.enable_sni = false;
         Ok(Self {
