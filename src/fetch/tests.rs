@@ -472,19 +472,24 @@ fn the_leader_finder_gets_partitions_missing_in_a_response() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn a_moved_leader_is_followed_and_the_position_kept() {
-    let cluster = Arc::new(ScriptedCluster::default());
-    let brokers = [scripted(&cluster).start(), scripted(&cluster).start()];
-    *cluster.brokers.lock() = vec![brokers[0].as_broker(0), brokers[1].as_broker(1)];
-    let script = vec![Ok(messages(0..2)), Err(ErrorCode::NotLeaderOrFollower)];
-    cluster.scripts.lock().insert(0, script);
-    cluster.leaders.lock().insert(0, 0);
-    let harness = FetchHarness::start_on(Arc::clone(&cluster), brokers.into(), &[Some(0)], &[]);
-    assert_eq!(harness.next_chunk(0), 0);
-    cluster.leaders.lock().insert(0, 1);
-    harness
-        .await_event(|event| matches!(event, Event::FetchingFrom { broker, .. } if broker.id == 1));
-    assert_eq!(harness.next_chunk(0), 2);
+    // The leader must move within the backoff, because the old one rejects only one fetch.
+    simulate(|| {
+        let cluster = Arc::new(ScriptedCluster::default());
+        let brokers = [scripted(&cluster).start(), scripted(&cluster).start()];
+        *cluster.brokers.lock() = vec![brokers[0].as_broker(0), brokers[1].as_broker(1)];
+        let script = vec![Ok(messages(0..2)), Err(ErrorCode::NotLeaderOrFollower)];
+        cluster.scripts.lock().insert(0, script);
+        cluster.leaders.lock().insert(0, 0);
+        let harness = FetchHarness::start_on(Arc::clone(&cluster), brokers.into(), &[Some(0)], &[]);
+        assert_eq!(harness.next_chunk(0), 0);
+        cluster.leaders.lock().insert(0, 1);
+        harness.await_event(
+            |event| matches!(event, Event::FetchingFrom { broker, .. } if broker.id == 1),
+        );
+        assert_eq!(harness.next_chunk(0), 2);
+    });
 }
 
 #[test]
