@@ -1,0 +1,104 @@
+//! Denied, missing and unreachable groups, seen from outside.
+
+use crate::cluster::OFFSETS_TOPIC;
+use crate::embedded::AccessRight::{DescribeGroup, DescribeTopic};
+use crate::tests::simulated::harness::*;
+use crate::{Error, GroupAdmin, GroupMonitor, ResetTarget};
+
+#[test]
+fn an_unlisted_group_is_denied_or_missing() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().topic(TOPIC, 1, 1));
+        cluster.set_denied(DescribeGroup, "hidden", true);
+        let admin = admin(&cluster);
+        let text = admin.delete("hidden", None).unwrap_err().to_string();
+        assert!(
+            text.contains("deny access to group hidden") && text.contains("grant DELETE"),
+            "{text}"
+        );
+        assert!(matches!(
+            admin.describe("gone"),
+            Err(Error::UnknownGroup { .. })
+        ));
+        admin.topics(&[OFFSETS_TOPIC.into()]).unwrap_err();
+    });
+}
+
+#[test]
+fn offsets_of_a_hidden_topic_do_not_count_as_deleted() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let admin = admin(&cluster);
+        create(&admin, GROUP);
+        cluster.set_denied(DescribeTopic, TOPIC, true);
+        assert!(matches!(
+            admin.delete(GROUP, Some(TOPIC)),
+            Err(Error::TopicDenied { .. })
+        ));
+    });
+}
+
+#[test]
+fn the_monitor_distinguishes_denied_and_missing_topics() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (admin, _member) = (admin(&cluster), join(config(&cluster)));
+        let mut monitor = GroupMonitor::new(seconds(1), seconds(1));
+        let mut reason = || {
+            monitor
+                .sample(&admin.describe(GROUP).unwrap(), now())
+                .remove(0)
+                .reason
+        };
+        cluster.set_denied(DescribeTopic, TOPIC, true);
+        assert_eq!(reason().unwrap(), "topic-denied");
+        cluster.set_denied(DescribeTopic, TOPIC, false);
+        assert_eq!(reason(), None);
+        cluster.delete_topic(TOPIC).unwrap();
+        assert_eq!(reason().unwrap(), "no-topic");
+    });
+}
+
+#[test]
+fn groups_of_an_unreachable_broker_share_one_wait() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().brokers(2));
+        cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
+        cluster
+            .create_assigned_topic(OFFSETS_TOPIC, &[vec![0], vec![1]])
+            .unwrap();
+        let (admin, names) = (
+            admin(&cluster),
+            Vec::from_iter(('a'..='j').map(String::from)),
+        );
+        names.iter().for_each(|it| create(&admin, it));
+        cluster.disturb(1, ConnectionFault::Refuse).unwrap();
+        let (listed, failures) = admin.reachable_groups().unwrap();
+        assert_eq!(listed.concat(), "bdfhj");
+        assert!(
+            matches!(failures[..], [Error::Broker { .. }]),
+            "{failures:?}"
+        );
+        let (results, took) = timed(|| admin.describe_each(&names).unwrap());
+        assert_eq!(
+            Vec::from_iter(results.into_iter().flatten().map(|it| it.name)),
+            listed
+        );
+        assert!(took < seconds(10), "{took:?}");
+        assert!(matches!(
+            admin.describe("l"),
+            Err(Error::UnknownGroup { .. })
+        ));
+    });
+}
+
+fn admin(cluster: &EmbeddedCluster) -> GroupAdmin {
+    GroupAdmin::connect(&config(cluster).build().unwrap()).unwrap()
+}
+
+fn create(admin: &GroupAdmin, group: &str) {
+    let target = ResetTarget::Offsets([(orders(0), 0)].into());
+    admin
+        .reset(&admin.plan_reset(group, &[], &target, false).unwrap())
+        .unwrap();
+}

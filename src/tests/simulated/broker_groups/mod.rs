@@ -1,0 +1,15 @@
+//! Groups that a broker coordinates.
+//!
+//! - `coordinator_faults`: failures of the coordinator and of the network
+//! - `denied_members`: members that lack a right on a topic or on their group
+//! - `pending_offsets`: an open transaction holds an offset of the group
+//! - `rebalances`: rebalances that wait for a member or a timer
+//! - `refused_joins`: members that cannot join their group
+//! - `replaced_coordinators`: coordinators that do not know of their replacement
+
+mod coordinator_faults;
+mod denied_members;
+mod pending_offsets;
+mod rebalances;
+mod refused_joins;
+mod replaced_coordinators;

@@ -1,0 +1,68 @@
+//! Consumers of brokers that fail.
+
+use crate::embedded::{Api, ConnectionFault, EmbeddedCluster, ResponseFault};
+use crate::tests::simulated::members::*;
+
+/// Reads while `disturb` affects broker 0, and checks that each message arrives once and in order.
+fn assert_undisturbed(disturb: impl FnOnce(&EmbeddedCluster)) {
+    let cluster = SimulatedCluster::start(quick_cluster().brokers(2).topic("orders", 4, 2));
+    produce_numbers(&cluster, "orders", 4, 0..10);
+    let connector = connect(steady_config(&cluster, "g").socket_timeout(millis(500)));
+    let reading = Reader::start(streams(&connector, "orders", 2));
+    reading.until_numbers(4, 10);
+    disturb(&cluster);
+    produce_numbers(&cluster, "orders", 4, 10..30);
+    reading.until_numbers(4, 30);
+    reading.assert_once_in_order(4, 30);
+    shut_down(&connector);
+}
+
+/// Damages responses to one kind of request, one after the other.
+fn spoil(cluster: &EmbeddedCluster, api: Api, faults: &[ResponseFault]) {
+    for fault in faults {
+        cluster.spoil_response(0, api, *fault).unwrap();
+        wait_until(LIMIT, "a damaged response", || {
+            cluster.responses_to_spoil(0).unwrap() == 0
+        });
+    }
+}
+
+#[test]
+fn retries_after_damaged_fetch_responses() {
+    simulate(|| {
+        assert_undisturbed(|cluster| {
+            let damages = [
+                ResponseFault::HalfFrame,
+                ResponseFault::WrongCorrelationId,
+                ResponseFault::NoResponse,
+            ];
+            let lengths = [-1, 0, 3, 20, 1 << 20, i32::MAX].map(ResponseFault::WrongLength);
+            spoil(cluster, Api::Fetch, &damages);
+            spoil(cluster, Api::Fetch, &lengths);
+            cluster.cut_connections(0).unwrap();
+        });
+    });
+}
+
+#[test]
+fn reconnects_to_a_silent_broker() {
+    simulate(|| {
+        assert_undisturbed(|cluster| {
+            cluster.disturb(0, ConnectionFault::Silence).unwrap();
+            // Longer than the socket timeout.
+            sleep(millis(800));
+            cluster.heal(0).unwrap();
+        });
+    });
+}
+
+#[test]
+fn reconnects_to_a_broker_that_refused_connections() {
+    simulate(|| {
+        assert_undisturbed(|cluster| {
+            cluster.disturb(0, ConnectionFault::Refuse).unwrap();
+            sleep(millis(300));
+            cluster.heal(0).unwrap();
+        });
+    });
+}

@@ -1,0 +1,192 @@
+//! Empty responses before the end of a log: gaps, tiered storage and high watermarks that lag.
+
+use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
+use crate::tests::simulated::members::*;
+use crate::{ConsumerConfigBuilder, ConsumerConnector, Event};
+
+/// A remote read that no fetch waits for.
+const ENDLESS: Duration = seconds(3600);
+
+#[test]
+fn job_ends_at_a_gap_on_every_version() {
+    simulate(|| {
+        for version in BrokerVersion::ALL {
+            let cluster = cluster_of(version, 3);
+            for (partition, offsets) in [(0, 6..10), (1, 0..10), (2, 3..9)] {
+                cluster.compact("orders", partition, offsets).unwrap();
+            }
+            let connector = connect(config(&cluster, version).stop_at_end(true));
+            let job = Reader::read_to_the_end(streams(&connector, "orders", 1));
+            assert_eq!(job.errors(), [], "{version}");
+            assert_eq!(job.offsets("orders", 0), [0, 1, 2, 3, 4, 5], "{version}");
+            assert_eq!(job.offsets("orders", 1), [0; 0], "{version}");
+            assert_eq!(job.offsets("orders", 2), [0, 1, 2, 9], "{version}");
+            connector.shutdown();
+            assert_eq!(committed(&connector), [Some(10); 3], "{version}");
+            assert!(
+                !events_so_far(&connector).any(|it| is_stall(&it)),
+                "{version}"
+            );
+        }
+    });
+}
+
+#[test]
+fn job_waits_for_tiered_storage_and_skips_nothing() {
+    simulate(|| {
+        let cluster = cluster_of(BrokerVersion::V4_4, 2);
+        cluster.slow_remote_reads("orders", 0, 6, ENDLESS).unwrap();
+        cluster.compact("orders", 1, 8..10).unwrap();
+        let connector = connect(config(&cluster, BrokerVersion::V4_4).stop_at_end(true));
+        let job = Reader::start(streams(&connector, "orders", 1));
+        let text = await_stall(&connector);
+        let start = "no messages from orders/0 at offset 0: tiered storage is slow";
+        assert!(text.starts_with(start), "{text}");
+        // The gap in the local log does not wait for the other partition.
+        wait_until(LIMIT, "the commits", || {
+            committed(&connector) == [Some(0), Some(10)]
+        });
+        assert!(!job.has_ended());
+
+        cluster
+            .slow_remote_reads("orders", 0, 6, Duration::ZERO)
+            .unwrap();
+        job.until("the end of the job", Reader::has_ended);
+        assert_eq!(job.errors(), []);
+        assert_eq!(job.values("orders", 0), values(0, 0..10));
+        assert!(!events_so_far(&connector).any(|it| is_stall(&it)));
+    });
+}
+
+#[test]
+fn job_without_evidence_is_incomplete_and_keeps_its_offset() {
+    simulate(|| {
+        let cluster = cluster_of(BrokerVersion::V4_4, 1);
+        cluster.slow_remote_reads("orders", 0, 6, ENDLESS).unwrap();
+        let settings = config(&cluster, BrokerVersion::V4_4).stop_at_end(true);
+        let connector = connect(settings.stop_wait(seconds(3)));
+        let errors = Reader::read_to_the_end(streams(&connector, "orders", 1)).errors();
+        let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        assert!(
+            matches!(&texts[..], [text] if text.contains("tiered storage")),
+            "{texts:?}"
+        );
+        connector.shutdown();
+        assert_eq!(
+            coordinated_offsets(&cluster.servers(), "g", "orders", 1),
+            [Some(0)]
+        );
+    });
+}
+
+#[test]
+fn member_reads_tiered_storage_slower_than_its_wait() {
+    simulate(|| {
+        let cluster = cluster_of(BrokerVersion::V4_4, 1);
+        let time = millis(400);
+        cluster.slow_remote_reads("orders", 0, 6, time).unwrap();
+        let (connector, reader) = join(config(&cluster, BrokerVersion::V4_4), &["orders"]);
+        reader.until_count("orders", 10);
+        assert_eq!(reader.leave(&connector), values(0, 0..10));
+    });
+}
+
+#[test]
+fn busy_partition_does_not_starve_one_in_tiered_storage() {
+    // Each response has one message of the local partition, so none is complete.
+    simulate(|| {
+        let cluster = cluster_of(BrokerVersion::V4_4, 2);
+        for _ in 0..500 {
+            cluster.produce("orders", 1, ["x".repeat(2000)]).unwrap();
+        }
+        let time = millis(200);
+        cluster.slow_remote_reads("orders", 0, 6, time).unwrap();
+        let settings = config(&cluster, BrokerVersion::V4_4).fetch_message_max_bytes(3000);
+        let connector = connect(settings);
+        let messages = only_stream(&connector, "orders").map(Result::unwrap);
+        let local = messages.take_while(|it| it.partition() == 1).count();
+        assert!(local < 500, "{local} local messages came first");
+    });
+}
+
+#[test]
+fn member_checks_a_gap_once_and_continues() {
+    simulate(|| {
+        let cluster = cluster_of(BrokerVersion::V4_4, 1);
+        cluster.compact("orders", 0, 6..10).unwrap();
+        let (connector, reader) = join(config(&cluster, BrokerVersion::V4_4), &["orders"]);
+        reader.until_count("orders", 6);
+        let mut requests = Vec::new();
+        let count = |all: &[(Api, String)], api| all.iter().filter(|it| it.0 == api).count();
+        wait_until(LIMIT, "20 fetches", || {
+            requests.extend(cluster.take_requests());
+            count(&requests, Api::Fetch) >= 20
+        });
+        // One finds the start, and two belong to the check.
+        assert_eq!(count(&requests, Api::ListOffsets), 3);
+        produce_numbers(&cluster, "orders", 1, 10..11);
+        reader.until_count("orders", 7);
+        assert!(!events_so_far(&connector).any(|it| is_stall(&it)));
+        reader.leave(&connector);
+    });
+}
+
+#[test]
+fn job_waits_for_a_high_watermark_that_lags() {
+    simulate(|| {
+        let cluster = cluster_of(BrokerVersion::V4_4, 1);
+        let connector = connect(config(&cluster, BrokerVersion::V4_4).stop_at_end(true));
+        let mut stream = only_stream(&connector, "orders");
+        take(&mut stream, 1);
+        cluster.lower_high_watermark("orders", 0, 5).unwrap();
+        connector.seek(&orders(0), 2).unwrap();
+        let job = Reader::start([stream]);
+        let text = await_stall(&connector);
+        assert!(text.contains("the log ends at 5, before 10"), "{text}");
+        produce_numbers(&cluster, "orders", 1, 10..11);
+        job.until("the end of the job", Reader::has_ended);
+        assert_eq!(job.errors(), []);
+        assert_eq!(job.all_values(), values(0, 2..10));
+    });
+}
+
+#[test]
+fn old_brokers_have_no_slow_remote_reads() {
+    simulate(|| {
+        let cluster = cluster_of(BrokerVersion::V2_3, 1);
+        let error = cluster.slow_remote_reads("orders", 0, 6, ENDLESS);
+        let text = error.unwrap_err().to_string();
+        assert!(text.contains("Kafka 2.3 has no tiered storage"), "{text}");
+    });
+}
+
+/// Starts a broker with ten messages in each partition of `orders`.
+fn cluster_of(version: BrokerVersion, partitions: i32) -> SimulatedCluster {
+    let cluster = quick_cluster().version(version);
+    let cluster = SimulatedCluster::start(cluster.topic("orders", partitions, 1));
+    produce_numbers(&cluster, "orders", partitions, 0..10);
+    cluster
+}
+
+fn config(cluster: &EmbeddedCluster, version: BrokerVersion) -> ConsumerConfigBuilder {
+    match version {
+        BrokerVersion::V4_4 => broker_config(&cluster.servers(), "g"),
+        _ => steady_config(cluster, "g"),
+    }
+    .fetch_wait_max(millis(20))
+}
+
+fn committed(connector: &ConsumerConnector) -> Vec<Option<i64>> {
+    let partitions = connector.stats().partitions.into_iter();
+    partitions.map(|partition| partition.committed).collect()
+}
+
+fn is_stall(event: &Event) -> bool {
+    matches!(event, Event::FetchStalled { .. })
+}
+
+fn await_stall(connector: &ConsumerConnector) -> String {
+    find_event(&connector.events(), "stall", |event| {
+        is_stall(event).then(|| event.to_string())
+    })
+}

@@ -1,0 +1,25 @@
+//! What happens when brokers fail, move or change?
+//!
+//! - `connections`: how many connections and round trips a client needs
+//! - `cut_off_leaders`: old leaders that do not know of their successors
+//! - `failing_brokers`: consumers of brokers that fail
+//! - `further_fetchers`: backlogs on connections with a limited window
+//! - `gaps`: empty responses before the end of a log: gaps, tiered storage and high watermarks that lag
+//! - `idle_members`: members whose fetchers send long polls
+//! - `log_identity`: logs that are replaced while a member gets no error
+//! - `lost_connections`: connections that are closed, or dropped in silence
+//! - `quotas`: consumers that exceed the quota of a broker
+//! - `recreated_topics`: topics that are replaced in an instant
+//! - `second_broker`: decisions that need a second broker, because the first one is cut off
+
+mod connections;
+mod cut_off_leaders;
+mod failing_brokers;
+mod further_fetchers;
+mod gaps;
+mod idle_members;
+mod log_identity;
+mod lost_connections;
+mod quotas;
+mod recreated_topics;
+mod second_broker;

@@ -1,0 +1,81 @@
+//! Decisions that need a second broker, because the first one is cut off.
+
+use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
+use crate::protocol::OffsetTime;
+use crate::tests::simulated::members::*;
+use crate::{ConsumerConnector, Event};
+
+/// Clients choose the first broker at random.
+const ROUNDS: usize = 6;
+
+/// Starts two brokers. Broker 0 is cut off, and still leads `orders` with 2 of its 5 messages.
+fn split(version: BrokerVersion) -> SimulatedCluster {
+    let builder = quick_cluster().version(version).offsets_topic(1, 1);
+    let cluster = SimulatedCluster::start(builder.brokers(2));
+    for (topic, replicas) in [("__consumer_offsets", vec![1]), (TOPIC, vec![0, 1])] {
+        cluster.create_assigned_topic(topic, &[replicas]).unwrap();
+    }
+    cluster.produce(TOPIC, 0, values(0, 0..2)).unwrap();
+    cluster.set_isolated(0, true).unwrap();
+    cluster.produce(TOPIC, 0, values(0, 2..5)).unwrap();
+    cluster
+}
+
+/// Returns the end of the log for a client that starts at broker 0.
+fn end(cluster: &EmbeddedCluster, timeout: Duration) -> Result<i64, crate::Error> {
+    let config = broker_config(&cluster.servers()[..1], GROUP).socket_timeout(timeout);
+    let connector = ConsumerConnector::connect_without_group(config.build()?)?;
+    Ok(connector.offsets_for_times([(orders(0), OffsetTime::Latest)])?[0].1)
+}
+
+#[test]
+fn lookups_use_the_real_leader_also_without_epochs() {
+    simulate(|| {
+        for version in [
+            BrokerVersion::V0_9_0,
+            BrokerVersion::V2_3,
+            BrokerVersion::V4_4,
+        ] {
+            let cluster = split(version);
+            for _ in 0..ROUNDS {
+                assert_eq!(end(&cluster, LIMIT).unwrap(), 5, "{version}");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_lookup_fails_while_the_other_broker_is_silent() {
+    simulate(|| {
+        let cluster = split(BrokerVersion::V4_4);
+        cluster.disturb(1, ConnectionFault::Silence).unwrap();
+        let error = end(&cluster, seconds(1)).unwrap_err();
+        assert!(error.to_string().contains("a second broker"), "{error:?}");
+        // A broker that refuses connections is dead, and leads nothing.
+        cluster.disturb(1, ConnectionFault::Refuse).unwrap();
+        assert_eq!(end(&cluster, LIMIT).unwrap(), 2);
+    });
+}
+
+#[test]
+fn an_old_topic_id_discards_no_offset() {
+    simulate(|| {
+        let cluster = split(BrokerVersion::V4_4);
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_assigned_topic(TOPIC, &[vec![1]]).unwrap();
+        cluster.produce(TOPIC, 0, values(0, 0..1)).unwrap();
+        run_job_on(broker_config(&cluster.servers()[1..], GROUP), TOPIC);
+        for number in (1..).take(ROUNDS) {
+            let next = values(0, number..number + 1);
+            cluster.produce(TOPIC, 0, &next).unwrap();
+            // Not a job, which would confirm its leaders first.
+            let connector = connect(broker_config(&cluster.servers(), GROUP));
+            let mut stream = only_stream(&connector, TOPIC);
+            assert_eq!(take(&mut stream, 1), next);
+            stream.commit().unwrap();
+            connector.shutdown();
+            let is_recreated = |it: &Event| matches!(it, Event::TopicRecreated { .. });
+            assert!(!connector.events().any(|it| is_recreated(&it)));
+        }
+    });
+}

@@ -1,0 +1,13 @@
+//! How do members join, share partitions and leave?
+//!
+//! - `in_flight`: rebalances and shutdowns while the application is processing messages
+//! - `last_commits`: a coordinator goes silent just before a shutdown
+//! - `listeners`: rebalance listeners during a slow shutdown
+//! - `other_members`: members that delay or disturb their group
+//! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
+
+mod in_flight;
+mod last_commits;
+mod listeners;
+mod other_members;
+mod zookeeper_groups;

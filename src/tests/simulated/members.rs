@@ -1,0 +1,74 @@
+//! The members and checks of `tests/support/members`, on a simulated cluster.
+
+// The other test binaries use the rest.
+#![allow(dead_code)]
+
+#[path = "../../../tests/support/members/blocking_listener.rs"]
+mod blocking_listener;
+#[path = "../../../tests/support/members/broker_group.rs"]
+mod broker_group;
+#[path = "../../../tests/support/members/embedded.rs"]
+mod embedded;
+#[path = "../../../tests/support/members/events.rs"]
+mod events;
+#[path = "../../../tests/support/members/job_cluster.rs"]
+pub(super) mod job_cluster;
+#[path = "../../../tests/support/members/journal.rs"]
+mod journal;
+#[path = "../../../tests/support/members/member.rs"]
+mod member;
+#[path = "../../../tests/support/members/numbers.rs"]
+mod numbers;
+#[path = "../../../tests/support/members/one_coordinator.rs"]
+pub(super) mod one_coordinator;
+#[path = "../../../tests/support/members/owners.rs"]
+mod owners;
+#[path = "../../../tests/support/members/producer.rs"]
+mod producer;
+#[path = "../../../tests/support/members/reader.rs"]
+mod reader;
+#[path = "../../../tests/support/members/settings.rs"]
+mod settings;
+#[path = "../../../tests/support/members/watch.rs"]
+mod watch;
+
+pub(super) use std::time::Duration;
+
+pub(super) use crossbeam_channel::unbounded;
+
+pub(super) use self::blocking_listener::*;
+pub(super) use self::broker_group::*;
+pub(super) use self::embedded::*;
+pub(super) use self::events::*;
+pub(super) use self::journal::*;
+pub(super) use self::member::*;
+pub(super) use self::numbers::*;
+pub(super) use self::owners::*;
+pub(super) use self::producer::*;
+pub(super) use self::reader::*;
+pub(super) use self::settings::*;
+pub(super) use self::watch::*;
+pub(super) use super::harness::{millis, seconds};
+use crate::embedded::ClusterBuilder;
+pub(super) use crate::runtime::{now, receive_within, scope, sleep, spawn};
+pub(super) use crate::support::{Cluster, LIMIT, POLL, wait_until};
+pub(super) use crate::tests::simulation::{SimulatedCluster, simulate};
+
+/// The pause between two messages of a [`BrokerGroup`]. Each message costs CPU time.
+const PAUSE: Duration = millis(150);
+
+type Servers = SimulatedCluster;
+
+fn start_servers(builder: ClusterBuilder) -> Servers {
+    SimulatedCluster::start(builder)
+}
+
+/// Reads a node of ZooKeeper.
+pub(super) fn node(cluster: &SimulatedCluster, path: &str) -> Option<String> {
+    Some(cluster.sessions.with(|it| it.node(path))?.0)
+}
+
+/// Offset of the group `g` for a partition of `orders`.
+pub(super) fn stored(cluster: &SimulatedCluster, partition: i32) -> Option<i64> {
+    node(cluster, &offset_path(GROUP, TOPIC, partition)).map(|it| it.parse().unwrap())
+}

@@ -1,0 +1,196 @@
+//! Commits and lookups of offsets while a server does not respond.
+
+use std::time::Duration;
+
+use crate::embedded::{
+    Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster, ResponseFault,
+};
+use crate::tests::simulated::members::*;
+use crate::{ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, Event, OffsetsStorage};
+
+/// Longer than any test.
+const LONG: Duration = seconds(3600);
+
+/// These versions differ in the requests to coordinators or in the errors while loading.
+const VERSIONS: [BrokerVersion; 4] = [
+    BrokerVersion::V0_8_2,
+    BrokerVersion::V0_9_0,
+    BrokerVersion::V0_10_2,
+    BrokerVersion::V2_3,
+];
+
+#[test]
+fn loading_coordinator_causes_no_reset() {
+    // Kafka 0.8.2.2: an error of the coordinator was read as a missing offset.
+    // Kafka 0.8.2.2: a rebalance failed while the coordinator moved.
+    simulate(|| {
+        for version in VERSIONS {
+            let cluster =
+                SimulatedCluster::start(cluster(2).version(version).offsets_load_time(millis(700)));
+            produce_numbers(&cluster, "orders", 1, 0..10);
+            for round in 0..3 {
+                let connector = connect(in_kafka(&cluster));
+                assert_eq!(read_some_of(&connector, 2), 2 * round);
+                let failed = events_so_far(&connector)
+                    .find(|event| matches!(event, Event::RebalanceAttemptFailed { .. }));
+                assert_eq!(failed, None, "in round {round} of {version}");
+                let other = 1 - coordinator(&cluster);
+                cluster.move_leader("__consumer_offsets", 0, other).unwrap();
+            }
+        }
+    });
+}
+
+#[test]
+fn shutdown_does_not_wait_for_a_coordinator() {
+    // Kafka 0.8.2.2: the search for the coordinator never ended.
+    simulate(|| {
+        let cluster = SimulatedCluster::start(cluster(1));
+        produce_numbers(&cluster, "orders", 1, 0..10);
+        let no_coordinator = ResponseFault::Error(ErrorCode::CoordinatorNotAvailable);
+        cluster
+            .spoil_response(0, Api::FindCoordinator, no_coordinator)
+            .unwrap();
+        let connector = connect(in_kafka(&cluster).offsets_channel_backoff(LONG));
+        let offsets = [(orders(0), 1)];
+        scope(|scope| {
+            let commit = scope.spawn(|| connector.commit_offsets_for(offsets));
+            wait_until(LIMIT, "a pause between two requests", || {
+                cluster.responses_to_spoil(0).unwrap() == 0
+            });
+            connector.shutdown();
+            let ended = commit.join().unwrap().unwrap_err();
+            assert!(
+                matches!(ended, Error::Closed | Error::Coordinator { .. }),
+                "{ended}"
+            );
+        });
+
+        let connector = connect(
+            in_kafka(&cluster)
+                .auto_commit_enable(true)
+                .auto_commit_interval(LONG),
+        );
+        let mut stream = only_stream(&connector, "orders");
+        next(&mut stream).unwrap();
+        consume(&mut stream);
+        cluster.disturb(0, ConnectionFault::Silence).unwrap();
+        let begun = now();
+        connector.shutdown();
+        // The limit is 3 s, which the ZooKeeper in memory checks every 250 ms.
+        assert!(now() - begun <= millis(3300), "{:?}", now() - begun);
+    });
+}
+
+#[test]
+fn commit_waits_no_longer_than_the_ownership_lease() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(cluster(1));
+        produce_numbers(&cluster, "orders", 1, 0..10);
+        let connector = connect(
+            in_kafka(&cluster)
+                .offsets_channel_socket_timeout(LONG)
+                .zookeeper_session_timeout(SHORT_SESSION),
+        );
+        let mut stream = only_stream(&connector, "orders");
+        next(&mut stream).unwrap();
+        consume(&mut stream);
+        cluster.disturb(0, ConnectionFault::Silence).unwrap();
+        scope(|scope| {
+            let commit = scope.spawn(|| connector.commit_offsets());
+            cluster.sessions.with(|it| it.disconnect(0, 60_000, 60_000));
+            let (committed, took) = timed(|| commit.join().unwrap());
+            // No partitions remain to be committed after the revocation.
+            assert_eq!(committed.unwrap_or_default(), []);
+            assert!(took <= SHORT_SESSION, "{took:?}");
+        });
+        wait_until(LIMIT, "the release of the partitions", || {
+            connector.owned_partitions().is_empty()
+        });
+
+        cluster.heal(0).unwrap();
+    });
+}
+
+/// Creates `orders` and the offsets topic with one partition each.
+fn cluster(brokers: i32) -> ClusterBuilder {
+    let replicas = usize::try_from(brokers).unwrap();
+    let cluster = quick_cluster().brokers(brokers);
+    let cluster = cluster.topic("orders", 1, replicas);
+    cluster.offsets_topic(1, replicas)
+}
+
+/// Stores offsets in Kafka only, without auto-commit.
+fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    dual(cluster).dual_commit_enabled(false)
+}
+
+/// Stores offsets in Kafka and ZooKeeper, without auto-commit.
+fn dual(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    steady_config(cluster, "g")
+        .offsets_storage(OffsetsStorage::Kafka)
+        .offsets_channel_backoff(millis(100))
+        .offsets_commit_max_retries(50)
+        .auto_commit_enable(false)
+}
+
+fn coordinator(cluster: &EmbeddedCluster) -> i32 {
+    let description = cluster.describe();
+    let offsets = description.partition("__consumer_offsets", 0);
+    offsets.unwrap().leader.expect("a coordinator")
+}
+
+fn read_some_of(connector: &ConsumerConnector, count: i64) -> i64 {
+    let mut stream = only_stream(connector, "orders");
+    let first = next(&mut stream).unwrap().offset();
+    for _ in 1..count {
+        next(&mut stream).unwrap();
+    }
+    consume(&mut stream);
+    let of = orders(0);
+    assert_eq!(connector.commit_offsets().unwrap(), [(of, first + count)]);
+    first
+}
+
+#[test]
+fn does_not_store_an_unknown_position() {
+    // Kafka 0.8.2.2: -1 was stored as an offset.
+    simulate(|| {
+        let cluster = SimulatedCluster::start(quick_cluster().topic("orders", 2, 1));
+        cluster.disturb(0, ConnectionFault::Silence).unwrap();
+        let connector = connect(steady_config(&cluster, "g").auto_commit_enable(true));
+        let _streams = streams(&connector, "orders", 1);
+        assert_eq!(connector.owned_partitions().len(), 2);
+        assert_eq!(connector.commit_offsets().unwrap(), []);
+        connector.shutdown();
+        assert_eq!(stored(&cluster, 0), None);
+        assert_eq!(stored(&cluster, 1), None);
+    });
+}
+
+#[test]
+fn failed_commit_returns_an_error() {
+    // Kafka 0.8.2.2: a failed commit was only logged.
+    simulate(|| {
+        let cluster = cluster_with_orders(1, 5);
+        let by_hand = steady_config(&cluster, "g")
+            .auto_commit_enable(false)
+            .zookeeper_session_timeout(SHORT_SESSION)
+            .offsets_commit_max_retries(0);
+        let connector = connect(by_hand);
+        let mut stream = only_stream(&connector, "orders");
+        next(&mut stream).unwrap();
+        consume(&mut stream);
+        cluster.sessions.with(|it| it.disconnect(0, 0, 10_000));
+        let begun = now();
+        connector.commit_offsets().unwrap_err();
+        assert!(now() - begun <= SHORT_SESSION, "{:?}", now() - begun);
+
+        assert_eq!(stored(&cluster, 0), None);
+        wait_until(LIMIT, "a successful commit", || {
+            let _ = stream.next_batch(Duration::ZERO);
+            stream.commit().is_ok_and(|all| !all.is_empty())
+        });
+        assert!(stored(&cluster, 0).is_some());
+    });
+}

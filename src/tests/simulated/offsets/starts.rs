@@ -1,0 +1,163 @@
+//! Partitions without a stored offset.
+
+use crate::embedded::ResponseFault;
+use crate::error::ErrorCode;
+use crate::tests::simulated::harness::*;
+use crate::tests::simulation::spawn;
+use crate::{
+    AutoOffsetReset, GroupCoordination, ListenerResult, OffsetsStorage, RebalanceListener,
+};
+
+#[test]
+fn a_kept_partition_returns_to_its_first_start() {
+    with_and_without_zookeeper(|cluster| {
+        let manual = |id| largest(cluster).consumer_id(id).auto_commit_enable(false);
+        let (first, mut stream) = join(manual("a"));
+        sleep(seconds(1));
+        for partition in 0..2 {
+            cluster.produce(TOPIC, partition, ["2"]).unwrap();
+        }
+        let _second = join(manual("b"));
+        assert_eq!(take(&mut stream, 1), ["2"]);
+        let offsets = vec![(orders(1 - first.owned_partitions()[0].partition()), 2)];
+        assert_eq!(warnings(&first), [Event::StartNotStored { offsets }]);
+        stream.commit().unwrap();
+        first.shutdown();
+        assert_no_warning(&first);
+    });
+}
+
+#[test]
+fn a_shutdown_reports_the_starts_that_no_listener_chose() {
+    struct Seek;
+    impl RebalanceListener for Seek {
+        fn on_assign(
+            &mut self,
+            connector: &ConsumerConnector,
+            _: &[TopicPartition],
+        ) -> ListenerResult {
+            Ok(connector.seek(&orders(0), 1)?)
+        }
+    }
+    with_and_without_zookeeper(|cluster| {
+        for seek in [None, Some(1)] {
+            let connector = connect(largest(cluster).auto_commit_enable(false));
+            connector.set_rebalance_listener(Seek).unwrap();
+            let _stream = connector.create_message_stream(TOPIC).unwrap();
+            sleep(seconds(1));
+            if let Some(offset) = seek {
+                connector.seek(&orders(1), offset).unwrap();
+            }
+            connector.shutdown();
+            let offsets = vec![(orders(1), seek.unwrap_or(2))];
+            assert_eq!(warnings(&connector), [Event::StartNotStored { offsets }]);
+        }
+    });
+}
+
+#[test]
+fn offsets_in_the_other_storage_fail_a_job_or_warn() {
+    use OffsetsStorage::{Kafka, ZooKeeper};
+    for (storage, used, coordination) in [
+        (Kafka, ZooKeeper, GroupCoordination::ZooKeeper),
+        (ZooKeeper, Kafka, GroupCoordination::ZooKeeper),
+        (ZooKeeper, Kafka, GroupCoordination::Kafka),
+    ] {
+        simulate(move || {
+            let version = match coordination {
+                GroupCoordination::Kafka => BrokerVersion::V4_4,
+                _ => BrokerVersion::V0_8_2,
+            };
+            let cluster = start(modern().version(version), 1);
+            let single = || {
+                largest(&cluster)
+                    .zookeeper_connect(cluster.connect_string())
+                    .dual_commit_enabled(false)
+            };
+            let offsets = vec![(orders(0), 1)];
+            let earlier = connect(single().offsets_storage(storage));
+            earlier.commit_offsets_for(offsets.clone()).unwrap();
+            let wrong = single()
+                .offsets_storage(used)
+                .bootstrap_servers(cluster.bootstrap()[0].to_string())
+                .group_coordination(coordination);
+            let job = connect(wrong.clone().stop_at_end(true).fail_on_data_loss(true));
+            let error = job.create_message_stream(TOPIC).err().unwrap().to_string();
+            assert!(error.contains("orders/0 at 1"), "{error}");
+            assert!(
+                error.contains("to ignore them, run once without"),
+                "{error}"
+            );
+            job.shutdown();
+            // After a commit of the job, the member would not search.
+            let (member, _stream) = join(wrong);
+            assert_eq!(
+                warnings(&member),
+                [Event::OffsetsInOtherStorage { storage, offsets }]
+            );
+        });
+    }
+}
+
+#[test]
+fn a_group_with_some_offsets_warns_of_the_other_partitions() {
+    with_and_without_zookeeper(|cluster| {
+        cluster.produce(TOPIC, 1, ["2", "3"]).unwrap();
+        cluster.set_log_start(TOPIC, 1, 1).unwrap();
+        for (group, commits) in [("automatic", true), ("manual", false)] {
+            let config = largest(cluster).group_id(group).auto_commit_enable(commits);
+            connect(config.clone())
+                .commit_offsets_for([(orders(0), 1)])
+                .unwrap();
+            let (connector, _stream) = join(config);
+            sleep(seconds(3));
+            let counts = vec![(orders(1), 3)];
+            assert_eq!(warnings(&connector), [Event::BacklogSkipped { counts }]);
+        }
+    });
+}
+
+#[test]
+fn members_of_a_new_group_do_not_warn() {
+    with_and_without_zookeeper(|cluster| {
+        network(|it| it.round_trip = millis(20));
+        let joins = [largest(cluster), largest(cluster)].map(|it| spawn(move || join(it)));
+        let members = joins.map(|it| it.join().unwrap());
+        sleep(seconds(10));
+        for (connector, _stream) in &members {
+            connector.shutdown();
+            assert_no_warning(connector);
+        }
+    });
+}
+
+#[test]
+fn a_failed_search_of_the_other_storage_is_repeated() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
+        let (storage, offsets) = (OffsetsStorage::Kafka, vec![(orders(0), 1)]);
+        let single = || largest(&cluster).dual_commit_enabled(false);
+        connect(single().offsets_storage(storage))
+            .commit_offsets_for(offsets.clone())
+            .unwrap();
+        for _ in 0..3 {
+            let fault = ResponseFault::Error(ErrorCode::CoordinatorNotAvailable);
+            cluster.spoil_response(0, Api::OffsetFetch, fault).unwrap();
+        }
+        let (member, _stream) = join(single().offsets_storage(OffsetsStorage::ZooKeeper));
+        assert_eq!(
+            warnings(&member),
+            [Event::OffsetsInOtherStorage { storage, offsets }]
+        );
+    });
+}
+
+fn with_and_without_zookeeper(test: fn(&SimulatedCluster)) {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        simulate(move || test(&start(modern().version(version), 2)));
+    }
+}
+
+fn largest(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    config(cluster).auto_offset_reset(AutoOffsetReset::Largest)
+}

@@ -1,0 +1,31 @@
+//! Streams of chosen partitions.
+
+use crate::tests::simulated::members::*;
+
+#[test]
+fn chosen_partitions_start_at_stored_offsets_or_a_seek() {
+    simulate(|| {
+        let cluster = cluster_with_orders(2, 10);
+        let first = connect(steady_config(&cluster, "g").auto_commit_enable(false));
+        first.commit_offsets_for([(orders(0), 6)]).unwrap();
+        let mut stream = first
+            .create_message_streams_for([orders(0)], 1)
+            .unwrap()
+            .remove(0);
+        assert_eq!(value(&next(&mut stream).unwrap()), numbered(0, 6));
+        next(&mut stream).unwrap();
+        assert_eq!(first.commit_offsets().unwrap(), [(orders(0), 7)]);
+        assert_eq!(stored(&cluster, 0), Some(7));
+        first.shutdown();
+        assert!(stream.next().is_none());
+
+        let second = connect(steady_config(&cluster, "g"));
+        let mut streams = second
+            .create_message_streams_for([orders(0), orders(1)], 3)
+            .unwrap();
+        second.seek(&orders(1), 8).unwrap();
+        assert_eq!(value(&next(&mut streams[0]).unwrap()), numbered(0, 7));
+        assert_eq!(value(&next(&mut streams[1]).unwrap()), numbered(1, 8));
+        assert_silent(&mut streams[2]);
+    });
+}

@@ -1,0 +1,13 @@
+//! Which messages does a stream return, and where does it start and end?
+//!
+//! - `ack_waits`: streams that wait for an acknowledgement or a seek
+//! - `bad_messages`: damaged and oversized messages, after which a partition stays silent
+//! - `batches`: batches that wait for their timeout
+//! - `chosen`: streams of chosen partitions
+//! - `positions`: partitions that must stay silent until a seek or a resume
+
+mod ack_waits;
+mod bad_messages;
+mod batches;
+mod chosen;
+mod positions;
