@@ -353,6 +353,7 @@ impl Delivery {
             first_topics: self.first_topics.get(),
             begun_topics: self.begun_topics.get(),
             is_job: self.job().is_some(),
+            has_listener: self.listener.is_set(),
             last_ids: &mut self.last_ids.lock(),
         };
         (

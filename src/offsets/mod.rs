@@ -18,7 +18,7 @@
 //! - `group_session`: the session under which they are owned
 //! - `starting_positions`: where newly assigned partitions start
 //! - `stored_offsets`: what a store knows of them
-//! - `unstored_starts`: where they have started before, if no commit has stored that
+//! - `unstored_starts`: where they have started and stopped before, if no commit has stored that
 //! - `unchecked_writes`: undoes commits to ZooKeeper that would apply to a recreated topic
 //! - `offset_store`: the trait of the stores, and `built_in_store`, which chooses one
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`, `memory_offsets`: the stores

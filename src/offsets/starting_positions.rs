@@ -34,6 +34,7 @@ pub(crate) struct StartingPositions<'a> {
     /// The topics in which the group had offsets before the member joined. `None` if they are unknown.
     pub(crate) begun_topics: Option<&'a BTreeSet<String>>,
     pub(crate) is_job: bool,
+    pub(crate) has_listener: bool,
     /// The ids of the topics that the member has released.
     pub(crate) last_ids: &'a mut BTreeMap<String, TopicId>,
 }
@@ -68,12 +69,18 @@ impl StartingPositions<'_> {
                 Some(StartOffset::Unusable) => (None, Some(AutoOffsetReset::None)),
                 None => (None, self.rule_without_offset(&partition, stored)),
             };
-            let origin = stored.origins.get(&partition).copied().unwrap_or_default();
-            let mut state = PartitionState::new(offset).with_origin(origin, rule);
             let earlier = unstored.take(&partition).filter(|_| !is_renewed);
+            let earlier = earlier.filter(|_| start.is_none()).unwrap_or_default();
+            let mut origin = stored.origins.get(&partition).copied().unwrap_or_default();
+            let mut state = PartitionState::new(offset);
+            // A job has its own rule, and a listener can have discarded the results of uncommitted messages.
+            if earlier.position.is_some() && !self.is_job && !self.has_listener {
+                (state, origin.leader_epoch) = (state.at(earlier.position), earlier.leader_epoch);
+            }
+            let mut state = state.with_origin(origin, rule);
             if start.is_none() && !stored.added.contains(&partition) {
                 let report = self.skip_report(partition.topic(), &with_offsets);
-                let first = state.first_start.insert(earlier.unwrap_or_default());
+                let first = state.first_start.insert(earlier.first.unwrap_or_default());
                 first.report = report.filter(|_| rule == Some(AutoOffsetReset::Largest));
             }
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);

@@ -1,4 +1,4 @@
-//! Passes the starts that no commit has stored on to the next assignment.
+//! Passes the starts and positions that no commit has stored on to the next assignment.
 
 use std::collections::BTreeMap;
 
@@ -9,35 +9,48 @@ use crate::events::Event;
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::FirstStart;
 
-/// The first starts of released partitions that have no stored offset.
+/// The released partitions that have no stored offset.
+pub(crate) struct UnstoredStarts(BTreeMap<TopicPartition, Unstored>);
+
+/// What the member knows of such a partition.
 #[derive(Default)]
-pub(crate) struct UnstoredStarts(BTreeMap<TopicPartition, FirstStart>);
+pub(super) struct Unstored {
+    /// `None` if the next owner finds the same start without it.
+    pub(super) first: Option<FirstStart>,
+    /// The consumed offset.
+    pub(super) position: Option<i64>,
+    /// The leader epoch of the message before it.
+    pub(super) leader_epoch: Option<i32>,
+}
 
 impl UnstoredStarts {
     /// Collects the starts of a `released` assignment.
     pub(crate) fn of(released: &OwnedPartitions, context: &Context) -> Self {
-        if context.config.auto_offset_reset() != AutoOffsetReset::Largest {
-            return Self::default();
-        }
+        let is_largest = context.config.auto_offset_reset() == AutoOffsetReset::Largest;
         let starts = released.former.iter().filter_map(|info| {
             let start = info.update(|state| {
                 let is_needed = state.commits.stored().is_none() && !state.commits.is_deleted();
-                state.first_start.filter(|_| is_needed)
+                let position = state.committable();
+                is_needed.then(|| Unstored {
+                    first: state.first_start.filter(|_| is_largest),
+                    position,
+                    leader_epoch: position.and_then(|it| state.origin(it).leader_epoch),
+                })
             });
             Some((info.topic_partition().clone(), start?))
         });
         Self(starts.collect())
     }
 
-    /// Removes the start of a partition that the member keeps.
-    pub(super) fn take(&mut self, of: &TopicPartition) -> Option<FirstStart> {
+    /// Removes a partition that the member keeps.
+    pub(super) fn take(&mut self, of: &TopicPartition) -> Option<Unstored> {
         self.0.remove(of)
     }
 
     /// Reports the remaining partitions, which the member gives up.
     pub(crate) fn report(self, context: &Context) {
         let all = self.0.into_iter();
-        let offsets = Vec::from_iter(all.filter_map(|(of, it)| Some((of, it.unstored()?))));
+        let offsets = Vec::from_iter(all.filter_map(|(of, it)| Some((of, it.first?.unstored()?))));
         if !offsets.is_empty() {
             context.events.send(Event::StartNotStored { offsets });
         }

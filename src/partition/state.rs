@@ -144,13 +144,17 @@ impl PartitionState {
 
     /// Creates the state of a partition whose stored offset is `start`.
     pub(crate) fn new(start: Option<i64>) -> Self {
-        Self {
-            fetched: start,
-            returned: start,
-            consumed: start,
+        let state = Self {
             commits: CommitHistory::new(start),
             ..Self::default()
-        }
+        };
+        state.at(start)
+    }
+
+    /// Starts at `position` instead of the stored offset.
+    pub(crate) fn at(mut self, position: Option<i64>) -> Self {
+        (self.fetched, self.returned, self.consumed) = (position, position, position);
+        self
     }
 
     /// Records the log to which the stored offset belongs, and the `rule` that applies while there is no offset.

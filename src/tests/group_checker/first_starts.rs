@@ -33,12 +33,21 @@ impl StartLedger {
         }
     }
 
-    /// Checks the `start` that `largest` has led to. Only the first one may skip messages.
-    pub(super) fn on_start(&mut self, partition: usize, start: i64, ledger: &mut Ledger) {
-        let first = *self.0.entry(partition).or_insert(start);
-        if start != first {
+    /// Checks the `start` of a partition without a stored offset. Only the first one may skip messages.
+    ///
+    /// `position` is where the process must continue a kept partition, unless it returns to its first start.
+    pub(super) fn on_start(
+        &mut self,
+        partition: usize,
+        start: i64,
+        position: Option<i64>,
+        ledger: &mut Ledger,
+    ) {
+        let expected = self.0.get(&partition).map(|it| position.unwrap_or(*it));
+        self.0.entry(partition).or_insert(start);
+        if let Some(expected) = expected.filter(|it| *it != start) {
             ledger.fail(format!(
-                "partition {partition} starts at {start} instead of {first}"
+                "partition {partition} starts at {start} instead of {expected}"
             ));
         }
         ledger.processed[partition] = ledger.processed[partition].max(start);

@@ -4,7 +4,8 @@
 //! 2. A stored offset never goes back.
 //! 3. A stored offset is never ahead of the messages that the members have processed.
 //! 4. When the faults end, every partition gets an owner, and a shutdown stores the owner's position.
-//! 5. Before its first commit, a kept partition returns to its first start, and a lost one is reported with it.
+//! 5. Before its first commit, a kept partition continues, or with a listener returns to its first start.
+//!    A lost one is reported with that start.
 //!
 //! ```text
 //!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Committer, ZkClient

@@ -1,5 +1,6 @@
 //! One member, with a model of its fetchers and its application.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ struct ProcessState {
     is_leaving: bool,
     has_crashed: bool,
     starts: StartLedger,
+    /// The last assignment of each partition.
+    infos: BTreeMap<usize, Arc<PartitionTopicInfo>>,
     /// The number of running threads.
     running: usize,
     threads: Vec<JoinHandle<()>>,
@@ -111,6 +114,9 @@ impl Process {
         let store = Arc::new(ZooKeeperOffsets::new(context.clone(), group.offsets));
         let fetchers = Arc::new(ModelFetchers(Arc::downgrade(self)));
         let delivery = Arc::new(Delivery::new(context, self.zk.clone(), store, fetchers));
+        if self.member == 0 && history.is_manual {
+            delivery.listener.set(Box::new(|_, _| Ok(())));
+        }
         let _ = self.delivery.set(Arc::clone(&delivery));
         let topic_count = TopicCount::fixed(topics).unwrap();
         let member = Member::new(self.id(), topic_count, &self.zk, delivery);
@@ -236,16 +242,21 @@ impl Process {
     fn find_start(&self, info: &Arc<PartitionTopicInfo>) -> i64 {
         let partition = number(info.topic_partition());
         let end = self.ledger.lock().processed[partition] + 3;
-        let (is_lookup, start) = info.update(|state| {
-            let is_largest = state.rule(AutoOffsetReset::None) == AutoOffsetReset::Largest;
-            let is_lookup = is_largest && state.on_start(state.ticket(), end);
-            (is_lookup, state.committable().unwrap_or(0))
+        let (is_unstored, start) = info.update(|state| {
+            if state.rule(AutoOffsetReset::None) == AutoOffsetReset::Largest {
+                state.on_start(state.ticket(), end);
+            }
+            let is_unstored = state.commits.stored().is_none();
+            (is_unstored, state.committable())
         });
-        if is_lookup {
+        let earlier = self.state.lock().infos.insert(partition, Arc::clone(info));
+        let earlier = earlier.filter(|_| !self.delivery().listener.is_set());
+        let position = earlier.and_then(|it| it.update(|state| state.committable()));
+        if let (true, Some(start)) = (is_unstored, start) {
             let starts = &mut self.state.lock().starts;
-            starts.on_start(partition, start, &mut self.ledger.lock());
+            starts.on_start(partition, start, position, &mut self.ledger.lock());
         }
-        start
+        start.unwrap_or(0)
     }
 
     fn forget_readers(&self) {

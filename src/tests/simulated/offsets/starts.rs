@@ -9,7 +9,7 @@ use crate::{
 };
 
 #[test]
-fn a_kept_partition_returns_to_its_first_start() {
+fn a_kept_partition_skips_nothing_before_its_first_commit() {
     with_and_without_zookeeper(|cluster| {
         let manual = |id| largest(cluster).consumer_id(id).auto_commit_enable(false);
         let (first, mut stream) = join(manual("a"));
@@ -24,6 +24,40 @@ fn a_kept_partition_returns_to_its_first_start() {
         stream.commit().unwrap();
         first.shutdown();
         assert_no_warning(&first);
+    });
+}
+
+#[test]
+fn only_a_listener_makes_a_kept_partition_start_again() {
+    struct Passive;
+    impl RebalanceListener for Passive {}
+    with_and_without_zookeeper(|cluster| {
+        for (group, rule, has_listener) in [
+            ("largest", AutoOffsetReset::Largest, false),
+            ("smallest", AutoOffsetReset::Smallest, false),
+            ("listener", AutoOffsetReset::Largest, true),
+        ] {
+            let manual = config(cluster).group_id(group).auto_commit_enable(false);
+            let manual = manual
+                .auto_offset_reset(rule)
+                .set("consumer.timeout.ms", "9000");
+            let first = connect(manual.clone().consumer_id("a"));
+            if has_listener {
+                first.set_rebalance_listener(Passive).unwrap();
+            }
+            let mut stream = first.create_message_stream(TOPIC).unwrap();
+            sleep(seconds(1));
+            let mut count_after_writing = || {
+                for partition in 0..2 {
+                    cluster.produce(TOPIC, partition, ["new"]).unwrap();
+                }
+                stream.by_ref().map_while(Result::ok).count()
+            };
+            assert!(count_after_writing() >= 2);
+            let second = spawn(move || join(manual.consumer_id("b")));
+            let _second = second.join().unwrap();
+            assert_eq!(count_after_writing(), 1 + usize::from(has_listener));
+        }
     });
 }
 
