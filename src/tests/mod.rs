@@ -1,5 +1,6 @@
 //! Tests across all layers.
 //!
+//! - `main_checker`: histories of whole connectors, on a simulated cluster and network
 //! - `checker`: searches the orders of one member's operations and threads
 //! - `group_checker`: histories of a group, on a ZooKeeper in memory
 //! - `memory_bound`: the memory formula of `queued.max.bytes`
@@ -12,6 +13,8 @@
 mod checker;
 #[cfg(feature = "embedded")]
 mod group_checker;
+#[cfg(feature = "embedded")]
+mod main_checker;
 #[cfg(all(feature = "embedded", feature = "zstd"))]
 mod memory_bound;
 pub(crate) mod mutated_bytes;

@@ -1,6 +1,43 @@
 //! The seeds of the checkers, and the shrinking of a failure.
 
+use std::fmt::Display;
 use std::ops::Range;
+use std::time::Instant;
+
+use crate::support::Random;
+
+/// Orders of threads to try for each shorter history, because the same seed chooses another order there.
+const ORDERS: u64 = 8;
+
+/// Runs random histories. `run` returns the first broken rule of a history, in the order of a seed.
+#[cfg_attr(not(feature = "embedded"), allow(dead_code))]
+pub(super) fn search<H: Clone + Display, S: Clone>(
+    count: u64,
+    random_history: fn(&mut Random) -> H,
+    steps_of: fn(&mut H) -> &mut Vec<S>,
+    run: fn(&H, u64) -> Option<String>,
+) {
+    let (began, seeds) = (Instant::now(), seeds(count));
+    for seed in seeds.clone() {
+        // The scheduler draws from the same seed.
+        let mut history = random_history(&mut Random::new(!seed));
+        let Some(mut failure) = run(&history, seed) else {
+            continue;
+        };
+        let (time, mut order, mut shorter) = (began.elapsed(), seed, history.clone());
+        let steps = steps_of(&mut history);
+        *steps = shrink(steps.clone(), |steps| {
+            *steps_of(&mut shorter) = steps.to_vec();
+            let found = (order..order + ORDERS).find_map(|it| Some((it, run(&shorter, it)?)));
+            found.map(|found| (order, failure) = found).is_some()
+        });
+        panic!(
+            "seed {seed}, after {time:.1?}: {failure}\nin the order of seed {order}:\n{history}"
+        );
+    }
+    let count = seeds.count();
+    println!("{count} histories in {:.1?}", began.elapsed());
+}
 
 /// Returns `count` seeds, times `KZC_CHECKER_FACTOR`, from `KZC_CHECKER_SEED` on.
 pub(super) fn seeds(count: u64) -> Range<u64> {

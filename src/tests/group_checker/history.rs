@@ -6,7 +6,7 @@ use crate::support::Random;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
 /// The members are numbered in the order in which they get partitions.
-pub(super) const MEMBERS: usize = 3;
+pub(crate) const MEMBERS: usize = 3;
 
 const BACKOFF: u64 = 150;
 
@@ -136,7 +136,7 @@ fn joined(steps: &[Step], random: &mut Random) -> usize {
     pick(random, &joined.collect::<Vec<_>>())
 }
 
-pub(super) fn trap(random: &mut Random) -> Trap {
+pub(crate) fn trap(random: &mut Random) -> Trap {
     use Target::*;
     let target = pick(random, &[Any, Any, Get, Stat, Create, Set, Delete]);
     let (silence, outage) = interruption(random);
@@ -159,14 +159,14 @@ pub(super) fn trap(random: &mut Random) -> Trap {
 }
 
 /// Returns a silence and an outage. Together they end within the lease, after it, or after the session.
-pub(super) fn interruption(random: &mut Random) -> (u64, u64) {
+pub(crate) fn interruption(random: &mut Random) -> (u64, u64) {
     (
         pick(random, &[0, 0, 200]),
         pick(random, &[0, 10, 120, 300, 500, 700]),
     )
 }
 
-pub(super) fn pick<T: Copy>(random: &mut Random, from: &[T]) -> T {
+pub(crate) fn pick<T: Copy>(random: &mut Random, from: &[T]) -> T {
     *random.choice(from).unwrap()
 }
 

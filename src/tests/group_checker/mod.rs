@@ -20,15 +20,13 @@
 //! - `group`: runs the steps
 //! - `process`: one member, with a model of its fetchers and its application
 //! - `examples`: histories with a name
-//! - `jobs`: the same search for batch jobs, with its own rules and with whole connectors
 //!
 //! The fetchers, the sockets, the restoration of watches and the supervisor of a session are models.
 
 mod examples;
 mod first_starts;
 mod group;
-mod history;
-mod jobs;
+pub(super) mod history;
 mod process;
 mod rules;
 mod search;

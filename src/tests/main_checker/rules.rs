@@ -7,13 +7,13 @@ use crate::cluster::TopicPartition;
 use crate::error::{Error, IncompleteReason, StreamError};
 use crate::offsets::Offsets;
 use crate::stream::Message;
-use crate::tests::group_checker::jobs::history::{History, Streams};
-use crate::tests::group_checker::jobs::topics::{FOREIGN, Log, Topic, Topics, number};
+use crate::tests::main_checker::history::{History, Streams};
+use crate::tests::main_checker::topics::{FOREIGN, Log, Topic, Topics, number};
 use crate::tests::simulation::now;
 
 /// The facts of one history, as the applications and the servers see them.
 #[derive(Debug)]
-pub(crate) struct Ledger {
+pub(super) struct Ledger {
     history: History,
     pub(super) topics: Topics,
     /// By the number of the process.
@@ -31,7 +31,7 @@ pub(crate) struct Ledger {
     /// Whether a fault has waited for its request in vain.
     pub(super) has_unused_faults: bool,
     /// Differs between almost any two runs with another order of events.
-    pub(crate) fingerprint: u64,
+    pub(super) fingerprint: u64,
     /// The first broken rule.
     pub(super) failure: Option<String>,
 }

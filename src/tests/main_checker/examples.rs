@@ -1,10 +1,10 @@
 //! Histories of jobs with a name. Each runs in several orders of threads, and must keep all rules.
 
 use crate::embedded::{AccessRight, Api};
-use crate::tests::group_checker::jobs::cluster::run;
-use crate::tests::group_checker::jobs::history::Step::{self, *};
-use crate::tests::group_checker::jobs::history::{BrokerFault, History, Outage, Streams};
-use crate::tests::group_checker::jobs::layout::Layout;
+use crate::tests::main_checker::cluster::run;
+use crate::tests::main_checker::history::Step::{self, *};
+use crate::tests::main_checker::history::{BrokerFault, History, Outage, Streams};
+use crate::tests::main_checker::layout::Layout;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
 const ORDERS: u64 = 3;

@@ -9,19 +9,19 @@ use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::tests::group_checker::history::MEMBERS;
-use crate::tests::group_checker::jobs::history::{History, Step};
-use crate::tests::group_checker::jobs::requests::Requests;
-use crate::tests::group_checker::jobs::rules::Ledger;
-use crate::tests::group_checker::jobs::servers::Servers;
-use crate::tests::group_checker::jobs::topics::number;
-use crate::tests::group_checker::jobs::worker::Worker;
+use crate::tests::main_checker::history::{History, Step};
+use crate::tests::main_checker::requests::Requests;
+use crate::tests::main_checker::rules::Ledger;
+use crate::tests::main_checker::servers::Servers;
+use crate::tests::main_checker::topics::number;
+use crate::tests::main_checker::worker::Worker;
 use crate::tests::simulation::{
     FOREVER, NetworkFault, Route, network, now, simulate_seed, sleep, wait_for,
 };
 use crate::zk::tests::in_memory::Server;
 
 /// Runs a history in the order of threads that `seed` chooses. Fails with the first broken rule.
-pub(crate) fn run(history: &History, seed: u64) -> Result<Ledger, String> {
+pub(super) fn run(history: &History, seed: u64) -> Result<Ledger, String> {
     let history = history.clone();
     let body = move || {
         let mut cluster = Cluster::new(history.clone());

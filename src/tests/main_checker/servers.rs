@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicId, TopicPartition};
 use crate::embedded::{AccessRight, BrokerVersion, ClusterBuilder, EmbeddedCluster};
-use crate::tests::group_checker::jobs::history::{History, Outage};
-use crate::tests::group_checker::jobs::rules::Ledger;
-use crate::tests::group_checker::jobs::topics::{FOREIGN, Log, NAMES, number};
+use crate::tests::main_checker::history::{History, Outage};
+use crate::tests::main_checker::rules::Ledger;
+use crate::tests::main_checker::topics::{FOREIGN, Log, NAMES, number};
 use crate::tests::simulation::{FOREVER, NetworkFault, Route, SimulatedCluster, network};
 use crate::thread::Stopper;
 

@@ -11,9 +11,9 @@ use crate::coordination::TopicFilter;
 use crate::error::Error;
 use crate::events::Event;
 use crate::stream::{BatchLimits, MessageStream};
-use crate::tests::group_checker::jobs::history::{History, Streams};
-use crate::tests::group_checker::jobs::rules::Ledger;
-use crate::tests::group_checker::jobs::servers::Servers;
+use crate::tests::main_checker::history::{History, Streams};
+use crate::tests::main_checker::rules::Ledger;
+use crate::tests::main_checker::servers::Servers;
 use crate::tests::simulation::{FOREVER, JoinHandle, now, set_host, sleep, sleep_until, spawn};
 
 /// How long an application that polls waits for a batch.

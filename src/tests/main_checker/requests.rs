@@ -12,10 +12,10 @@ use crate::cluster::{LogOrigin, TopicId};
 use crate::embedded::{Api, ResponseFault};
 use crate::error::ErrorCode;
 use crate::protocol::{FullCommitRequest, FullCommitResponse, ListOffsetsRequest, OffsetTime};
-use crate::tests::group_checker::jobs::history::BrokerFault;
-use crate::tests::group_checker::jobs::rules::Ledger;
-use crate::tests::group_checker::jobs::servers::Servers;
-use crate::tests::group_checker::jobs::topics::number;
+use crate::tests::main_checker::history::BrokerFault;
+use crate::tests::main_checker::rules::Ledger;
+use crate::tests::main_checker::servers::Servers;
+use crate::tests::main_checker::topics::number;
 use crate::tests::simulation::{RequestTap, host, set_tap, sleep};
 use crate::zk::tests::in_memory::Server;
 

@@ -1,4 +1,4 @@
-//! Runs jobs and plain members on a simulated cluster and network, and searches their histories for a broken rule.
+//! The main search: runs whole jobs and plain members on a simulated cluster and network, and searches their histories for a broken rule.
 //!
 //! | rule | what must hold |
 //! |---|---|
@@ -33,6 +33,7 @@
 //! There are no transactions, and `auto.offset.reset` is `smallest`.
 //! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.
 //!
+//! - `search`: the tests of random histories
 //! - `rules`: what the workers have received and stored, and the rules
 //! - `history`: the steps of a history, and their random choice
 //! - `cluster`: runs the steps
@@ -48,9 +49,7 @@ mod history;
 mod layout;
 mod requests;
 mod rules;
+mod search;
 mod servers;
 mod topics;
 mod worker;
-
-pub(crate) use cluster::run;
-pub(crate) use history::History;

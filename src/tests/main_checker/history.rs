@@ -7,13 +7,13 @@ use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{AccessRight, Api};
 use crate::support::Random;
 use crate::tests::group_checker::history::{MEMBERS, interruption, pick, trap};
-use crate::tests::group_checker::jobs::layout::Layout;
-use crate::tests::group_checker::jobs::topics::NAMES;
+use crate::tests::main_checker::layout::Layout;
+use crate::tests::main_checker::topics::NAMES;
 use crate::zk::tests::in_memory::Trap;
 
 /// What happens to the workers of a job. Afterwards, the faults end and the workers read on.
 #[derive(Clone, Debug)]
-pub(crate) struct History {
+pub(super) struct History {
     /// Whether ZooKeeper or the broker coordinates the group and stores its offsets.
     pub(super) has_zookeeper: bool,
     /// `stop.at.end`. Without it, the workers are plain members with one stream each.
@@ -41,7 +41,7 @@ pub(crate) struct History {
     pub(super) later_runs: usize,
     /// A fault that lasts for a whole further run, after all others.
     pub(super) bad_part: Option<Step>,
-    pub(crate) steps: Vec<Step>,
+    pub(super) steps: Vec<Step>,
 }
 
 /// The streams of a worker. One thread reads them in turn.
@@ -57,7 +57,7 @@ pub(super) enum Streams {
 ///
 /// Times are in milliseconds, times the pace. Steps without a `Wait` between them run at the same time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Step {
+pub(super) enum Step {
     Join(usize),
     Leave(usize),
     Crash(usize),
@@ -106,7 +106,7 @@ pub(crate) enum Step {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum BrokerFault {
+pub(super) enum BrokerFault {
     LostRequest,
     LostResponse,
     /// The request arrives this many milliseconds late.
@@ -115,7 +115,7 @@ pub(crate) enum BrokerFault {
 
 /// How a broker fails. Its partitions get other leaders, unless it is only unreachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outage {
+pub(super) enum Outage {
     /// It refuses connections.
     Stopped,
     /// It is silent.
@@ -152,12 +152,12 @@ impl History {
     }
 
     /// Returns a history on a fast network.
-    pub(crate) fn near(random: &mut Random) -> Self {
+    pub(super) fn near(random: &mut Random) -> Self {
         Self::random(Layout::near(random), random)
     }
 
     /// Returns a history on a slow network, with faults of connections and brokers.
-    pub(crate) fn far(random: &mut Random) -> Self {
+    pub(super) fn far(random: &mut Random) -> Self {
         Self::random(Layout::far(random), random)
     }
 

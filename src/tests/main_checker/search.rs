@@ -1,0 +1,29 @@
+//! Searches random histories.
+
+use crate::support::Random;
+use crate::tests::main_checker::cluster::run;
+use crate::tests::main_checker::history::History;
+use crate::tests::search::{search, seeds};
+
+#[test]
+fn random_jobs_keep_the_rules() {
+    search(350, History::near, |it| &mut it.steps, failure);
+}
+
+#[test]
+fn random_networks_keep_the_rules() {
+    search(60, History::far, |it| &mut it.steps, failure);
+}
+
+#[test]
+fn a_seed_replays_its_network() {
+    for seed in seeds(3) {
+        let history = History::far(&mut Random::new(!seed));
+        let replay = || run(&history, seed).map(|it| it.fingerprint);
+        assert_eq!(replay(), replay(), "seed {seed}:\n{history}");
+    }
+}
+
+fn failure(history: &History, seed: u64) -> Option<String> {
+    run(history, seed).err()
+}
