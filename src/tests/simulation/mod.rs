@@ -8,12 +8,14 @@
 //! - `sockets`, `wire`: the sockets of `sync`, and the bytes between two of them
 //! - `runtime`: the clock, threads and sockets of test code
 //! - `network`: names, distance and faults
+//! - `shared_link`: the rate and the queue of that network
 //! - `simulated_cluster`: an embedded cluster in that network
 
 mod network;
 mod primitives;
 pub(crate) mod runtime;
 mod scheduler;
+mod shared_link;
 #[cfg(feature = "embedded")]
 mod simulated_cluster;
 mod sockets;
@@ -33,5 +35,6 @@ pub(crate) use sockets::{TcpListener, TcpStream};
 pub(crate) use {
     network::{FOREVER, NetworkFault, Route, in_network, network, simulate_seed},
     scheduler::{host, set_host, sleep_until},
+    shared_link::SharedLink,
     simulated_cluster::{RequestTap, SimulatedCluster, set_tap, tap},
 };

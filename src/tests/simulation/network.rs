@@ -17,6 +17,7 @@ use crate::cluster::BrokerAddress;
 use crate::cluster::address_order::Ranks;
 use crate::tests::search::seeds;
 use crate::tests::simulation::scheduler::{explore, host, now, sleep};
+use crate::tests::simulation::shared_link::SharedLink;
 use crate::tests::simulation::wire::{CLIENT, SERVER, Wire};
 
 /// Longer than any simulation.
@@ -38,6 +39,8 @@ pub(crate) struct Network {
     pub(crate) round_trip: Duration,
     /// The most bytes that an end of a connection sends in a round trip, as with `socket.send.buffer.bytes`.
     pub(crate) window: Option<usize>,
+    /// The line that all responses share, also those of ZooKeeper. `None` has no limit.
+    pub(crate) link: Option<SharedLink>,
     /// `max.connections.per.ip`. A server closes further connections of a host at once.
     pub(crate) limit: Option<usize>,
     /// Whether a connection over the limit gets no response, as at `max.connections`.
@@ -73,6 +76,8 @@ pub(crate) enum NetworkFault {
     Close(usize),
     /// New connections reach the server of this port.
     Redirect(u16),
+    /// A round trip of each packet takes this much longer.
+    Distance(Duration),
 }
 
 /// Runs a named test with sockets in memory, in a few orders of its threads.
@@ -185,12 +190,44 @@ impl Network {
 
     /// Returns when a packet arrives that is sent now.
     pub(super) fn arrival(&self, wire: &Wire) -> Instant {
-        self.silent_until(wire).unwrap_or_else(now) + self.round_trip / 2
+        self.silent_until(wire).unwrap_or_else(now) + self.round_trip_of(wire) / 2
     }
 
-    /// Sends `bytes` from an end of `wire`, one window in each round trip.
-    pub(super) fn send(&self, wire: &Wire, from: usize, mut bytes: &[u8]) -> io::Result<()> {
-        let earliest = self.arrival(wire);
+    /// Returns how long a response that is sent now waits in the queue of the link.
+    pub(crate) fn queue_time(&self) -> Duration {
+        self.link.map_or(Duration::ZERO, |it| it.queue_time())
+    }
+
+    /// Sends the first of `bytes` from an end of `wire`. Returns their number, and how long the sender must wait.
+    pub(super) fn write(
+        &mut self,
+        wire: &Wire,
+        from: usize,
+        bytes: &[u8],
+    ) -> io::Result<(usize, Duration)> {
+        let arrival = self.arrival(wire);
+        let is_carried = from == SERVER && self.silent_until(wire).is_none();
+        let Some(link) = self.link.as_mut().filter(|_| is_carried) else {
+            self.send(wire, from, bytes, arrival)?;
+            return Ok((bytes.len(), Duration::ZERO));
+        };
+        // The rest of an abandoned response must not use the link.
+        if !wire.is_open_at(CLIENT) {
+            return Err(ErrorKind::BrokenPipe.into());
+        }
+        let (count, pause) = link.carry(bytes.len());
+        self.send(wire, from, &bytes[..count], arrival + self.queue_time())?;
+        Ok((count, pause))
+    }
+
+    /// Sends one window of `bytes` in each round trip, from the time `earliest` on.
+    fn send(
+        &self,
+        wire: &Wire,
+        from: usize,
+        mut bytes: &[u8],
+        earliest: Instant,
+    ) -> io::Result<()> {
         let Some(window) = self.window else {
             return wire.send(from, bytes, earliest);
         };
@@ -230,7 +267,7 @@ impl Network {
                 _ if *end <= now() || !route.has(wire) => {}
                 NetworkFault::Close(count @ 1..) => (*count, is_closed) = (*count - 1, true),
                 NetworkFault::Redirect(other) => port = *other,
-                NetworkFault::Close(_) | NetworkFault::Silence => {}
+                NetworkFault::Close(_) | NetworkFault::Silence | NetworkFault::Distance(_) => {}
             }
         }
         if is_closed {
@@ -240,6 +277,14 @@ impl Network {
         }
         self.wires.push(Arc::clone(wire));
         Ok(())
+    }
+
+    fn round_trip_of(&self, wire: &Wire) -> Duration {
+        let distances = self.faults.iter().map(|(route, fault, end)| match fault {
+            NetworkFault::Distance(time) if now() < *end && route.has(wire) => *time,
+            _ => Duration::ZERO,
+        });
+        self.round_trip + distances.sum::<Duration>()
     }
 
     fn silent_until(&self, wire: &Wire) -> Option<Instant> {
@@ -283,6 +328,6 @@ pub(super) fn dial(
     while network(|it| it.silent_until(&wire)).is_some() {
         wait(RETRANSMISSION)?;
     }
-    wait(network(|it| it.round_trip))?;
+    wait(network(|it| it.round_trip_of(&wire) + it.queue_time()))?;
     network(|it| it.admit(&wire)).map(|()| wire)
 }

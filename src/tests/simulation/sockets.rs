@@ -11,13 +11,13 @@ use parking_lot::Mutex;
 use socket2::Socket;
 
 use crate::tests::simulation::network::{Backlog, FOREVER, dial, in_network, network};
-use crate::tests::simulation::scheduler::{host, now, set_host, sleep_while};
+use crate::tests::simulation::scheduler::{host, now, set_host, sleep, sleep_while};
 use crate::tests::simulation::wire::{CLIENT, SERVER, Wire};
 
 #[derive(Debug)]
 pub(crate) enum TcpStream {
     Real(net::TcpStream),
-    /// Writes never block.
+    /// Writes block only at a full link.
     Memory(Arc<MemorySocket>),
 }
 
@@ -146,7 +146,11 @@ impl Write for &TcpStream {
             TcpStream::Real(socket) => (&mut &*socket).write(bytes),
             TcpStream::Memory(_) if bytes.is_empty() => Ok(0),
             TcpStream::Memory(socket) => {
-                network(|it| it.send(&socket.wire, socket.end, bytes)).map(|()| bytes.len())
+                let (count, pause) = network(|it| it.write(&socket.wire, socket.end, bytes))?;
+                if !pause.is_zero() {
+                    sleep(pause);
+                }
+                Ok(count)
             }
         }
     }

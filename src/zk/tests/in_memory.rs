@@ -15,7 +15,7 @@ use crate::embedded::zookeeper::{
     Database, EmbeddedServer, EventSink, LocalEvents, Operation, WatchType, WriteOutcome,
 };
 use crate::embedded::{CreateMode, EmbeddedZooKeeper, LocalEvent, NodeError, Stat};
-use crate::tests::simulation::{now, sleep, sleep_until, switch};
+use crate::tests::simulation::{in_network, now, sleep, sleep_until, switch};
 use crate::thread::ShutdownableThread;
 use crate::zk::link::{Link, Pipeline};
 use crate::zk::request::{Outcome, ZkRequest, ZkResponse};
@@ -123,6 +123,8 @@ struct Peer {
     generation: u64,
     /// When the server last received something.
     heard: Instant,
+    /// When the last `sync` was sent, and when its response arrives.
+    probe: Option<(Instant, Instant)>,
     state: PeerState,
     traps: Vec<Trap>,
     /// Pipelines whose callers wait until the client notices the break.
@@ -259,7 +261,7 @@ impl MemoryZooKeeper {
             seen
         };
         match state {
-            PeerState::Connected => client.contact(session, now()),
+            PeerState::Connected => self.renew_lease(number, &client, session),
             PeerState::Silent { noticed, back } if noticed <= now() => {
                 self.with(|server| server.peers[number].change(PeerState::Disconnected { back }));
                 client.withdraw();
@@ -272,6 +274,35 @@ impl MemoryZooKeeper {
             }
             _ => {}
         }
+    }
+
+    /// Sends a `sync`, whose response waits in the queue of the link. Abandons a server that is too slow.
+    fn renew_lease(&self, number: usize, client: &ZkSession, session: i64) {
+        let (delay, timeout, probe) = {
+            let server = self.server.lock();
+            let peer = &server.peers[number];
+            (server.delay(), peer.timeout, peer.probe)
+        };
+        match probe {
+            Some((_, due)) if now() < due => return,
+            Some((sent, _)) => client.contact(session, sent),
+            None => {}
+        }
+        self.server.lock().peers[number].probe = None;
+        if delay < timeout / 8 {
+            return client.contact(session, now() - delay);
+        }
+        let patience = (client.lease_ends() - now()).min(timeout * 2 / 5);
+        let millis = |time: Duration| time.as_millis().try_into().unwrap();
+        self.with(|server| {
+            if delay < patience {
+                server.peers[number].probe = Some((now(), now() + delay));
+            } else {
+                // The server still hears the client, and the new connection waits in the same queue.
+                server.disconnect(number, millis(patience), millis(delay));
+                server.peers[number].heard += patience;
+            }
+        });
     }
 
     fn reconnect(self: &Arc<Self>, peer: usize, client: &ZkSession, session: i64) {
@@ -410,6 +441,7 @@ impl Server {
             events: Arc::new(LocalEvents::new()),
             generation: 0,
             heard: now(),
+            probe: None,
             state: PeerState::Connected,
             traps: Vec::new(),
             unanswered: Vec::new(),
@@ -433,6 +465,11 @@ impl Server {
         self.embedded.database()
     }
 
+    /// Returns the time from a request to its response.
+    fn delay(&self) -> Duration {
+        self.round_trip + in_network(|it| it.queue_time()).unwrap_or_default()
+    }
+
     fn is_open(&self, session: i64) -> bool {
         self.database().sessions.contains_key(&session)
     }
@@ -448,6 +485,7 @@ impl Server {
             };
             [
                 step,
+                peer.probe.map(|it| it.1),
                 self.is_open(peer.session)
                     .then(|| peer.heard + peer.timeout),
             ]
@@ -528,7 +566,7 @@ impl Server {
 impl Peer {
     fn change(&mut self, state: PeerState) {
         if self.state != PeerState::Gone {
-            self.state = state;
+            (self.state, self.probe) = (state, None);
             self.unanswered.clear();
         }
     }
@@ -637,7 +675,7 @@ impl Link for MemoryLink {
 
     fn send(self: Arc<Self>, pipeline: Pipeline) {
         let zookeeper = self.zookeeper.upgrade().unwrap();
-        let round_trip = zookeeper.server.lock().round_trip;
+        let round_trip = zookeeper.server.lock().delay();
         if !round_trip.is_zero() {
             sleep(round_trip);
         }
