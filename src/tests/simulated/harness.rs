@@ -7,15 +7,14 @@ pub(super) use crate::config::SecurityProtocol;
 pub(super) use crate::embedded::{
     Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster,
 };
+use crate::tests::simulated::members::events_so_far;
+pub(super) use crate::tests::simulated::members::{GROUP, TOPIC, connect, orders, take, timed};
 pub(super) use crate::tests::simulation::{
     FOREVER, NetworkFault, Route, SimulatedCluster, network, now, simulate, sleep,
 };
 pub(super) use crate::{
     ConsumerConfigBuilder, ConsumerConnector, Event, MessageStream, TopicPartition,
 };
-
-pub(super) const GROUP: &str = "g";
-pub(super) const TOPIC: &str = "orders";
 
 /// Clear text, and TLS with a login.
 pub(super) const PROTOCOLS: &[SecurityProtocol] = &[
@@ -68,31 +67,10 @@ pub(super) fn config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
         .consumer_timeout(Some(seconds(60)))
 }
 
-pub(super) fn connect(config: ConsumerConfigBuilder) -> ConsumerConnector {
-    ConsumerConnector::connect(config.build().unwrap()).unwrap()
-}
-
 pub(super) fn join(config: ConsumerConfigBuilder) -> (ConsumerConnector, MessageStream) {
     let connector = connect(config);
     let stream = connector.create_message_stream(TOPIC).unwrap();
     (connector, stream)
-}
-
-pub(super) fn orders(partition: i32) -> TopicPartition {
-    TopicPartition::new(TOPIC, partition)
-}
-
-/// Reads the next `count` values.
-pub(super) fn take(stream: &mut MessageStream, count: usize) -> Vec<String> {
-    let messages = (0..count).map(|_| stream.next().unwrap().unwrap());
-    messages
-        .map(|it| String::from_utf8_lossy(it.value().unwrap()).into_owned())
-        .collect()
-}
-
-pub(super) fn timed<T>(call: impl FnOnce() -> T) -> (T, Duration) {
-    let began = now();
-    (call(), now() - began)
 }
 
 /// Counts the connections of all clients so far.
@@ -111,7 +89,7 @@ pub(super) fn requests(cluster: &EmbeddedCluster, api: Api) -> usize {
 
 /// Takes the events so far.
 pub(super) fn events(connector: &ConsumerConnector) -> Vec<Event> {
-    std::iter::from_fn(|| connector.events().next_timeout(Duration::ZERO)).collect()
+    events_so_far(connector).collect()
 }
 
 /// Takes the events so far, and returns the warnings and errors.

@@ -49,7 +49,8 @@ pub(super) use self::reader::*;
 pub(super) use self::settings::*;
 pub(super) use self::watch::*;
 pub(super) use super::harness::{millis, seconds};
-use crate::embedded::ClusterBuilder;
+use crate::cluster::OFFSETS_TOPIC;
+use crate::embedded::{BrokerVersion, ClusterBuilder};
 pub(super) use crate::runtime::{now, receive_within, scope, sleep, spawn};
 pub(super) use crate::support::{Cluster, LIMIT, POLL, wait_until};
 pub(super) use crate::tests::simulation::{SimulatedCluster, simulate};
@@ -61,6 +62,30 @@ type Servers = SimulatedCluster;
 
 fn start_servers(builder: ClusterBuilder) -> Servers {
     SimulatedCluster::start(builder)
+}
+
+/// Starts a cluster with the topic `orders`, and writes the numbers below `end` to each partition.
+pub(super) fn with_numbers(builder: ClusterBuilder, partitions: i32, end: i32) -> SimulatedCluster {
+    let cluster = SimulatedCluster::start(builder.topic(TOPIC, partitions, 1));
+    produce_numbers(&cluster, TOPIC, partitions, 0..end);
+    cluster
+}
+
+/// Starts two brokers, of which one coordinates all groups. `orders` has one empty partition on `replicas`.
+pub(super) fn on_replicas(
+    version: BrokerVersion,
+    coordinator: i32,
+    replicas: &[i32],
+) -> SimulatedCluster {
+    let builder = quick_cluster().version(version).offsets_topic(1, 1);
+    let cluster = SimulatedCluster::start(builder.brokers(2));
+    for (topic, replicas) in [
+        (OFFSETS_TOPIC, vec![coordinator]),
+        (TOPIC, replicas.to_vec()),
+    ] {
+        cluster.create_assigned_topic(topic, &[replicas]).unwrap();
+    }
+    cluster
 }
 
 /// Reads a node of ZooKeeper.

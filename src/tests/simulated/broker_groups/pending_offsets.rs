@@ -86,8 +86,7 @@ fn a_reset_names_the_transaction() {
 
 /// Writes five messages. The group has the offset 1, and 3 in the returned transaction.
 fn with_pending_offset() -> (SimulatedCluster, TransactionId) {
-    let cluster = SimulatedCluster::start(kafka_4().topic(TOPIC, 1, 1));
-    produce_numbers(&cluster, TOPIC, 1, 0..5);
+    let cluster = with_numbers(kafka_4(), 1, 5);
     let outside = connect(broker_config(&cluster.servers(), GROUP));
     outside.commit_offsets_for([(orders(0), 1)]).unwrap();
     let id = cluster.begin_transaction().unwrap();

@@ -162,10 +162,7 @@ fn old_brokers_have_no_slow_remote_reads() {
 
 /// Starts a broker with ten messages in each partition of `orders`.
 fn cluster_of(version: BrokerVersion, partitions: i32) -> SimulatedCluster {
-    let cluster = quick_cluster().version(version);
-    let cluster = SimulatedCluster::start(cluster.topic("orders", partitions, 1));
-    produce_numbers(&cluster, "orders", partitions, 0..10);
-    cluster
+    with_numbers(quick_cluster().version(version), partitions, 10)
 }
 
 fn config(cluster: &EmbeddedCluster, version: BrokerVersion) -> ConsumerConfigBuilder {

@@ -6,18 +6,7 @@ use crate::{ConsumerConfigBuilder, Event};
 
 /// Starts Kafka 4.4 with `orders` on these brokers. Broker 0 coordinates all groups.
 fn cluster_on(replicas: &[i32]) -> SimulatedCluster {
-    let cluster = quick_cluster()
-        .version(BrokerVersion::V4_4)
-        .brokers(2)
-        .offsets_topic(1, 1);
-    let cluster = SimulatedCluster::start(cluster);
-    cluster
-        .create_assigned_topic("__consumer_offsets", &[vec![0]])
-        .unwrap();
-    cluster
-        .create_assigned_topic(TOPIC, &[replicas.to_vec()])
-        .unwrap();
-    cluster
+    on_replicas(BrokerVersion::V4_4, 0, replicas)
 }
 
 fn settings(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {

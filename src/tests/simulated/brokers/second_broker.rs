@@ -10,11 +10,7 @@ const ROUNDS: usize = 6;
 
 /// Starts two brokers. Broker 0 is cut off, and still leads `orders` with 2 of its 5 messages.
 fn split(version: BrokerVersion) -> SimulatedCluster {
-    let builder = quick_cluster().version(version).offsets_topic(1, 1);
-    let cluster = SimulatedCluster::start(builder.brokers(2));
-    for (topic, replicas) in [("__consumer_offsets", vec![1]), (TOPIC, vec![0, 1])] {
-        cluster.create_assigned_topic(topic, &[replicas]).unwrap();
-    }
+    let cluster = on_replicas(version, 1, &[0, 1]);
     cluster.produce(TOPIC, 0, values(0, 0..2)).unwrap();
     cluster.set_isolated(0, true).unwrap();
     cluster.produce(TOPIC, 0, values(0, 2..5)).unwrap();

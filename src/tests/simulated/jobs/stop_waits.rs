@@ -5,6 +5,7 @@ use crate::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
 use crate::protocol::NewMessage;
 use crate::tests::simulated::members::job_cluster::*;
+use crate::tests::simulated::members::one_coordinator::kafka_4;
 use crate::tests::simulated::members::*;
 use crate::{ConsumedOn, ConsumerConnector, MessageStream};
 
@@ -169,10 +170,7 @@ fn another_member_need_not_commit_the_last_markers() {
             (1, ReadUncommitted, false),
             (0, ReadCommitted, false),
         ] {
-            let servers = quick_cluster()
-                .version(BrokerVersion::V4_4)
-                .offsets_topic(1, 1);
-            let servers = SimulatedCluster::start(servers.topic(TOPIC, 6, 1));
+            let servers = SimulatedCluster::start(kafka_4().topic(TOPIC, 6, 1));
             for end in [
                 EmbeddedCluster::commit_transaction,
                 EmbeddedCluster::abort_transaction,

@@ -6,7 +6,10 @@ use crate::embedded::{
     Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster, ResponseFault,
 };
 use crate::tests::simulated::members::*;
-use crate::{ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, Event, OffsetsStorage};
+use crate::{
+    ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, Event, MessageStream,
+    OffsetsStorage,
+};
 
 /// Longer than any test.
 const LONG: Duration = seconds(3600);
@@ -71,9 +74,7 @@ fn shutdown_does_not_wait_for_a_coordinator() {
                 .auto_commit_enable(true)
                 .auto_commit_interval(LONG),
         );
-        let mut stream = only_stream(&connector, "orders");
-        next(&mut stream).unwrap();
-        consume(&mut stream);
+        let _stream = consume_first(&connector);
         cluster.disturb(0, ConnectionFault::Silence).unwrap();
         let begun = now();
         connector.shutdown();
@@ -92,9 +93,7 @@ fn commit_waits_no_longer_than_the_ownership_lease() {
                 .offsets_channel_socket_timeout(LONG)
                 .zookeeper_session_timeout(SHORT_SESSION),
         );
-        let mut stream = only_stream(&connector, "orders");
-        next(&mut stream).unwrap();
-        consume(&mut stream);
+        let _stream = consume_first(&connector);
         cluster.disturb(0, ConnectionFault::Silence).unwrap();
         scope(|scope| {
             let commit = scope.spawn(|| connector.commit_offsets());
@@ -140,6 +139,14 @@ fn coordinator(cluster: &EmbeddedCluster) -> i32 {
     offsets.unwrap().leader.expect("a coordinator")
 }
 
+/// Joins, and consumes one message.
+fn consume_first(connector: &ConsumerConnector) -> MessageStream {
+    let mut stream = only_stream(connector, "orders");
+    next(&mut stream).unwrap();
+    consume(&mut stream);
+    stream
+}
+
 fn read_some_of(connector: &ConsumerConnector, count: i64) -> i64 {
     let mut stream = only_stream(connector, "orders");
     let first = next(&mut stream).unwrap().offset();
@@ -178,9 +185,7 @@ fn failed_commit_returns_an_error() {
             .zookeeper_session_timeout(SHORT_SESSION)
             .offsets_commit_max_retries(0);
         let connector = connect(by_hand);
-        let mut stream = only_stream(&connector, "orders");
-        next(&mut stream).unwrap();
-        consume(&mut stream);
+        let mut stream = consume_first(&connector);
         cluster.sessions.with(|it| it.disconnect(0, 0, 10_000));
         let begun = now();
         connector.commit_offsets().unwrap_err();

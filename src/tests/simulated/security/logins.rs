@@ -5,6 +5,7 @@ use crate::embedded::BrokerVersion::{V2_3, V4_4};
 use crate::embedded::{Api, BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use crate::net::{SyncProducer, SyncProducerOptions};
 use crate::protocol::ProduceRequest;
+use crate::tests::simulated::harness::requests;
 use crate::tests::simulated::members::*;
 use crate::{ConsumerConfigBuilder, ConsumerConnector, SecurityProtocol};
 
@@ -63,7 +64,7 @@ fn a_member_keeps_its_lease_after_a_change_of_its_password() {
         cluster.take_requests();
         let mut checks = 0;
         wait_until(LIMIT, "the checks of a whole lease", || {
-            let requests = requests(&cluster).into_iter();
+            let requests = cluster.take_requests().into_iter().map(|(api, _)| api);
             checks += requests.filter(|it| *it == Api::FindCoordinator).count();
             checks > 4
         });
@@ -81,9 +82,7 @@ fn secure(version: BrokerVersion, protocol: SecurityProtocol) -> ClusterBuilder 
 }
 
 fn start(builder: ClusterBuilder) -> SimulatedCluster {
-    let cluster = SimulatedCluster::start(builder.topic(TOPIC, 2, 1).offsets_topic(1, 1));
-    produce_numbers(&cluster, TOPIC, 2, 0..5);
-    cluster
+    with_numbers(builder.offsets_topic(1, 1), 2, 5)
 }
 
 fn member(cluster: &EmbeddedCluster, version: BrokerVersion) -> ConsumerConfigBuilder {
@@ -102,19 +101,8 @@ fn producer(cluster: &EmbeddedCluster, config: ConsumerConfigBuilder) -> SyncPro
     SyncProducer::new(cluster.bootstrap().remove(0), options).unwrap()
 }
 
-fn requests(cluster: &EmbeddedCluster) -> Vec<Api> {
-    cluster
-        .take_requests()
-        .into_iter()
-        .map(|(api, _)| api)
-        .collect()
-}
-
 fn logins(cluster: &EmbeddedCluster) -> usize {
-    requests(cluster)
-        .iter()
-        .filter(|api| **api == Api::SaslHandshake)
-        .count()
+    requests(cluster, Api::SaslHandshake)
 }
 
 fn wait_for_text(connector: &ConsumerConnector, text: &str) {
