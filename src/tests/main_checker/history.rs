@@ -184,6 +184,13 @@ impl History {
         if !history.is_job {
             (history.streams, history.later_runs) = (pick(random, &[Names, Filter]), 0);
             history.fails_on_loss = false;
+        } else if random.is_one_in(16) {
+            // An earlier run has read a topic that its filter then loses.
+            (history.streams, history.topics) = (Filter, 2);
+            let run = [Step::Join(0), Step::Consume(0, 99), Step::Wait(1500)];
+            history
+                .steps
+                .extend(run.into_iter().chain([Step::Delete("u")]));
         }
         if layout.is_far() && random.is_one_in(3) {
             history.add_network_fault(random);

@@ -3,6 +3,7 @@
 //! | rule | what must hold |
 //! |---|---|
 //! | success | a topic without an error is read and committed up to the ends of the logs that existed at the worker's start |
+//! | right | a job that meets no fault and no loss succeeds, and repeats nothing |
 //! | limit | no worker delivers a message that was written after its start, also not one of a recreated topic |
 //! | ahead | no commit passes a message that the log has and no worker has processed |
 //! | gap | no commit passes an unread message that was deleted after the start of its worker |

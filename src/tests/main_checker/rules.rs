@@ -8,7 +8,7 @@ use crate::error::{Error, IncompleteReason, StreamError};
 use crate::offsets::Offsets;
 use crate::stream::Message;
 use crate::tests::main_checker::history::{History, Streams};
-use crate::tests::main_checker::topics::{FOREIGN, Log, Topic, Topics, number};
+use crate::tests::main_checker::topics::{FOREIGN, Topic, Topics, number};
 use crate::tests::simulation::now;
 
 /// The facts of one history, as the applications and the servers see them.
@@ -154,7 +154,10 @@ impl Ledger {
             .processed
             .insert(offset);
         let is_exact = self.history.auto_commits && !self.is_disturbed;
-        if (!is_new && is_exact) || (before > Some(offset) && !may_repeat) {
+        let first = self.workers[process].first.log_at(index, partition);
+        let is_stored = first.is_some_and(|it| it.stored > Some(offset));
+        let may_repeat = may_repeat && !(self.history.is_job && self.is_calm(process));
+        if is_stored || (!is_new && is_exact) || (before > Some(offset) && !may_repeat) {
             self.fail(format!("repeat: {delivery} again"));
         }
     }
@@ -242,13 +245,12 @@ impl Ledger {
     pub(super) fn on_failed_start(&mut self, process: usize, error: &Error, is_leaving: bool) {
         self.errors.push(error.chain());
         let is_missing = |name: &&str| self.is_replaced(process, name);
-        let is_calm = self
-            .calm_since
-            .is_some_and(|it| it <= self.workers[process].began);
-        if (is_calm || !self.had_outage)
-            && !is_leaving
-            && !self.history.names().iter().any(is_missing)
-        {
+        let mut names = self.history.names().iter();
+        let lacks_topic = match self.history.streams {
+            Streams::Filter => names.all(is_missing) || self.has_met_deletion(process),
+            Streams::Names | Streams::ByTopic => names.any(is_missing),
+        };
+        if (self.is_calm(process) || !self.had_outage) && !is_leaving && !lacks_topic {
             self.fail(format!(
                 "cause: worker {process} does not start: {}",
                 error.chain()
@@ -285,6 +287,12 @@ impl Ledger {
         // A worker that has failed does not wait for the other members, and reports their partitions, too.
         let has_failed = errors.iter().any(|it| self.is_data_lost(process, it));
         let has_waited = now() >= self.workers[process].began + self.history.layout.stop_wait();
+        let has_no_fault = self.is_calm(process) || !(self.had_outage || has_waited);
+        if has_no_fault && !is_leaving && !errors.is_empty() && !self.has_met_loss(process) {
+            self.fail(format!(
+                "right: worker {process} has lost nothing, but fails with {errors:?}"
+            ));
+        }
         for error in &errors {
             let has_cause = match error.incomplete_reason() {
                 Some(IncompleteReason::ShutDown) => is_leaving,
@@ -383,18 +391,42 @@ impl Ledger {
         let Some(of) = partition_of(error) else {
             return false;
         };
-        let first = self.workers[process].first.log(of);
-        let (start, stored) = first.map_or((0, None), |it| (it.start, it.stored));
-        let start = if self.history.fails_on_loss { 0 } else { start };
-        let has_gap = |it: &Log| it.start > start.max(stored.unwrap_or(0));
         let is_replaced = self.is_replaced(process, of.topic());
         match error.incomplete_reason() {
             Some(IncompleteReason::TopicDeleted) => is_replaced,
             Some(IncompleteReason::MissingMessages) => {
-                is_replaced || self.topics.log(of).is_some_and(has_gap)
+                is_replaced || self.has_gap(process, of.topic(), number(of))
             }
             _ => false,
         }
+    }
+
+    /// Returns whether a log has lost offsets that the worker had to read, or with `fail.on.data.loss` to report.
+    fn has_gap(&self, process: usize, name: &str, partition: usize) -> bool {
+        let log = |topics: &Topics| {
+            let log = topics.find(name)?.logs.get(partition)?;
+            Some((log.start, log.stored))
+        };
+        let (start, stored) = log(&self.workers[process].first).unwrap_or_default();
+        let start = if self.history.fails_on_loss { 0 } else { start };
+        log(&self.topics).is_some_and(|it| it.0 > start.max(stored.unwrap_or(0)))
+    }
+
+    /// Returns whether the worker can know of a loss. A topic that was deleted before its start is only a possible one.
+    fn has_met_loss(&self, process: usize) -> bool {
+        let has_gap = |it: &Topic| (0..it.logs.len()).any(|at| self.has_gap(process, it.name, at));
+        self.has_met_deletion(process) || self.topics.existing().any(has_gap)
+    }
+
+    fn has_met_deletion(&self, process: usize) -> bool {
+        let deleted = |topics: &Topics| topics.0.iter().filter(|it| it.is_deleted).count();
+        deleted(&self.topics) > deleted(&self.workers[process].first)
+    }
+
+    /// Returns whether the worker has started after the last fault.
+    fn is_calm(&self, process: usize) -> bool {
+        let began = self.workers[process].began;
+        self.calm_since.is_some_and(|it| it <= began)
     }
 
     /// Returns whether a topic has been missing at any time since the start of the worker.

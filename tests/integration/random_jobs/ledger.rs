@@ -8,8 +8,11 @@
 //! - No committed offset is ahead of the messages that were written or reported.
 //! - No committed offset falls, unless a worker reports a recreated topic or the group was idle for a week.
 //! - `--ranges-out` lists only printed messages, and all that the worker has committed, also after a kill.
-//! - A worker that is neither blocked nor stopped ends within its timers, and one without faults succeeds.
+//! - A worker that is neither blocked nor stopped ends within its timers.
+//! - A worker without faults repeats nothing, and succeeds unless offsets of its group have expired.
 //! - The reason of a failure is true, and `--summary-json` agrees with the status and the outputs.
+
+use std::collections::BTreeSet;
 
 use crate::random_jobs::accounts::{Accounts, identify, mistaken_log};
 use crate::random_jobs::log::{FUTURE, Log, Message, covers};
@@ -53,7 +56,12 @@ impl<'a> Ledger<'a> {
     pub(super) fn violations(&self) -> Vec<String> {
         let mut all = Vec::new();
         for run in &self.history.runs {
-            let mut verdicts = vec![check_status(run), check_summary(run), self.check_lines(run)];
+            let mut verdicts = vec![
+                check_status(run, self.meets_loss(run)),
+                check_summary(run),
+                self.check_lines(run),
+                self.check_repeats(run),
+            ];
             for log in self.history.logs.iter().filter(|it| run.has_end_in(it)) {
                 verdicts.push(self.check_ranges(run, log));
                 verdicts.push(self.check_reasons(run, log));
@@ -106,6 +114,28 @@ impl<'a> Ledger<'a> {
             };
             let offset = message.offset;
             return Err(format!("has printed {offset} of {log}, which {fault}"));
+        }
+        Ok(())
+    }
+
+    /// Returns whether a run must report offsets that had expired before the group committed them.
+    fn meets_loss(&self, run: &Run) -> bool {
+        let has_gap = |it: &Log| {
+            let commit = self.accounts.own_commit_at(it, run.started);
+            it.exists_at(run.started) && it.start_at(run.ended) > commit.unwrap_or(0)
+        };
+        self.setup.fails_on_loss && !run.options.is_idle && self.history.logs.iter().any(has_gap)
+    }
+
+    fn check_repeats(&self, run: &Run) -> Verdict {
+        let mut printed = BTreeSet::new();
+        let lines = run.lines.iter().filter(|_| run.options.must_succeed);
+        for (log, message) in lines.filter_map(|it| identify(&self.history.logs, &it.1)) {
+            let offset = message.offset;
+            let commit = self.accounts.own_commit_at(log, run.started);
+            if !printed.insert((log.id, offset)) || Some(offset) < commit {
+                return Err(format!("has repeated {offset} of {log} without a fault"));
+            }
         }
         Ok(())
     }

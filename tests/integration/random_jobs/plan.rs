@@ -199,6 +199,9 @@ impl<'a> Planner<'a> {
         self.change(Change::CommitTransaction);
         self.change(Change::AbortHeldOffsets);
         self.create_missing();
+        if self.setup.subscription[0] != "--topic" && self.random.is_one_in(2) {
+            self.delete("b");
+        }
         // The second run has nothing to do, and must keep the offsets alive all the same.
         for is_idle in [false, true] {
             let options = Options {
@@ -314,8 +317,7 @@ impl<'a> Planner<'a> {
                 self.change(Change::MoveStart(place, percent));
             }
             Theme::Deletion => {
-                self.change(Change::Delete(place.0));
-                self.places.retain(|it| it.0 != place.0);
+                self.delete(place.0);
                 if !self.random.is_one_in(4) {
                     self.create_missing();
                 }
@@ -340,6 +342,11 @@ impl<'a> Planner<'a> {
         if self.random.is_one_in(2) {
             self.fill(&[place]);
         }
+    }
+
+    fn delete(&mut self, topic: &'static str) {
+        self.change(Change::Delete(topic));
+        self.places.retain(|it| it.0 != topic);
     }
 
     fn create_missing(&mut self) {
