@@ -128,6 +128,9 @@ impl Cluster {
                 });
             }
             Step::SilenceAddress => {}
+            Step::Distance(broker) => self.servers.move_away(broker),
+            Step::Fill => self.change().fill(),
+            Step::Watch => self.watch(),
             Step::Wait(time) => sleep(millis(time)),
         }
     }
@@ -144,7 +147,7 @@ impl Cluster {
         drop(faults);
         let is_armed = self.in_zookeeper(Server::disarm) == Some(true);
         self.ledger.lock().has_unused_faults = has_traps || is_armed;
-        network(|it| it.heal(Route::All));
+        network(|it| (it.heal(Route::All), it.link = None));
         self.servers.grant();
         let is_needed = |of: &TopicPartition| self.history.is_job || of.topic() == OFFSETS_TOPIC;
         if self.servers.by_reach().1.iter().any(is_needed) {
@@ -205,6 +208,23 @@ impl Cluster {
         self.wait_until(|it| it.state.lock().has_ended);
         self.ledger.lock().check_parts(&all, &bad, cause);
         self.live().for_each(Worker::leave);
+    }
+
+    /// Lets the first worker read its backlog while the faults last.
+    fn watch(&self) {
+        let started = now() + self.history.layout.recovery();
+        let reads = |it: &&Arc<Worker>| it.state.lock().credit > 0;
+        let Some(worker) = self.live().find(reads) else {
+            return;
+        };
+        while !worker.has_started() && now() < started {
+            sleep(Duration::from_millis(100));
+        }
+        let (since, (mut healthy, _)) = (now(), self.servers.by_reach());
+        healthy.retain(|of| !self.ledger.lock().denied.contains(&of.topic()));
+        while self.ledger.lock().check_shares(&healthy, since) {
+            sleep(Duration::from_millis(250));
+        }
     }
 
     /// Lets all workers read to the end.

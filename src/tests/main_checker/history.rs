@@ -8,6 +8,7 @@ use crate::embedded::{AccessRight, Api};
 use crate::support::Random;
 use crate::tests::group_checker::history::{MEMBERS, interruption, pick, trap};
 use crate::tests::main_checker::layout::Layout;
+use crate::tests::main_checker::load::Load;
 use crate::tests::main_checker::topics::NAMES;
 use crate::zk::tests::in_memory::Trap;
 
@@ -37,6 +38,8 @@ pub(super) struct History {
     /// Whether the application accepts empty batches. Each counts as a message in [`Step::Consume`].
     pub(super) polls: bool,
     pub(super) layout: Layout,
+    /// `None` for a few short messages, which need no time.
+    pub(super) load: Option<Load>,
     /// How many single workers follow at the end, each four days after the last run.
     pub(super) later_runs: usize,
     /// A fault that lasts for a whole further run, after all others.
@@ -102,6 +105,12 @@ pub(super) enum Step {
     CloseNext,
     /// The first of several addresses goes silent.
     SilenceAddress,
+    /// This broker moves farther away.
+    Distance(i32),
+    /// Each log gets the backlog of a load.
+    Fill,
+    /// Waits until the backlogs on healthy leaders are read, and checks that each gets its share.
+    Watch,
     Wait(u64),
 }
 
@@ -126,6 +135,8 @@ pub(super) enum Outage {
     CutOff,
     /// A broker of another cluster has its address.
     Foreign,
+    /// It responds to all requests except fetches.
+    Holding,
 }
 
 impl History {
@@ -144,6 +155,7 @@ impl History {
             is_round_robin: false,
             polls: false,
             layout: Layout::NEAR,
+            load: None,
             is_job: true,
             later_runs: 0,
             bad_part: None,
@@ -161,6 +173,49 @@ impl History {
         Self::random(Layout::far(random), random)
     }
 
+    /// Returns a history of one worker with a backlog, beside a fault that lasts.
+    pub(super) fn loaded(random: &mut Random) -> Self {
+        use Outage::{Dead, Holding, Stopped, Unreachable};
+        let (is_job, broker) = (random.is_one_in(2), pick(random, &[1, 2]));
+        let outage = pick(random, &[Holding, Holding, Unreachable, Dead, Stopped]);
+        let topic = pick(random, &NAMES);
+        let right = pick(
+            random,
+            &[AccessRight::ReadTopic, AccessRight::DescribeTopic],
+        );
+        let faults = [
+            Step::Fail(broker, outage),
+            Step::Deny(right, topic),
+            Step::Distance(broker),
+            Step::Wait(0),
+        ];
+        let mut steps = vec![Step::Join(0), Step::Consume(0, usize::MAX)];
+        let fault = pick(random, &faults);
+        if random.is_one_in(2) {
+            steps.insert(0, fault);
+        } else {
+            steps.extend([Step::Wait(pick(random, &[100, 600])), fault, Step::Wait(20)]);
+        }
+        let is_early = is_job || random.is_one_in(2);
+        steps.insert(if is_early { 0 } else { steps.len() }, Step::Fill);
+        steps.push(Step::Watch);
+        Self {
+            has_zookeeper: random.is_one_in(2),
+            is_job,
+            streams: Streams::Names,
+            topics: 2,
+            messages: 0,
+            layout: Layout {
+                round_trip: 1000 * pick(random, &[2, 20]),
+                // A session of ZooKeeper has its default timeout.
+                pace: 10,
+                ..Layout::NEAR
+            },
+            load: Some(Load::random(random)),
+            ..Self::new(pick(random, &[3, 6]), &steps)
+        }
+    }
+
     fn random(layout: Layout, random: &mut Random) -> Self {
         use Streams::{ByTopic, Filter, Names};
         let mut history = Self {
@@ -176,6 +231,7 @@ impl History {
             is_round_robin: random.is_one_in(4),
             polls: random.is_one_in(6),
             layout,
+            load: None,
             is_job: !random.is_one_in(if layout.is_far() { 2 } else { 8 }),
             later_runs: pick(random, &[0, 0, 0, 1, 2]),
             bad_part: None,

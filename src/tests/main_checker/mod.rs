@@ -14,6 +14,7 @@
 //! | parts | beside an unreachable leader or a denied topic, a job commits all other partitions, and its errors name that cause |
 //! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, also after a deletion or beside an ended stream |
 //! | flow | within `Layout::recovery` after the last fault, members read each partition whose leader they can reach |
+//! | share | *while* a fault or a thin link lasts, each partition with a backlog and a healthy leader gets a message within `Load::patience`: three turns of the others |
 //! | lease | distance, a limit on connections, a new leader or one loss of connections costs no lease, and fails no start |
 //! | foreign | no message of another cluster is delivered |
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
@@ -30,7 +31,7 @@
 //!
 //! The whole `ConsumerConnector` is real, with all its threads, TLS and logins. So is the embedded cluster, which
 //! emulates Kafka 2.3 with ZooKeeper and 4.4 without.
-//! The application, the sockets and the supervisor of a ZooKeeper session are models, and ZooKeeper has no distance.
+//! The application, the sockets and the supervisor of a ZooKeeper session are models.
 //! There are no transactions, and `auto.offset.reset` is `smallest`.
 //! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.
 //!
@@ -41,6 +42,7 @@
 //! - `worker`: one connector and its application
 //! - `topics`: the logs, and what has happened to their messages
 //! - `layout`: the brokers and the network of a history
+//! - `load`: its backlog, its slow application and its thin link
 //! - `servers`, `requests`: the changes of topics and brokers, and the faults of single requests
 //! - `examples`: histories with a name
 
@@ -48,6 +50,7 @@ mod cluster;
 mod examples;
 mod history;
 mod layout;
+mod load;
 mod requests;
 mod rules;
 mod search;

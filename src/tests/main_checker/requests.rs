@@ -71,7 +71,15 @@ impl Requests {
 }
 
 impl RequestTap for Requests {
-    fn before(&self, api: Api, request: &dyn Any) -> ControlFlow<(), Option<ResponseFault>> {
+    fn before(
+        &self,
+        broker: i32,
+        api: Api,
+        request: &dyn Any,
+    ) -> ControlFlow<(), Option<ResponseFault>> {
+        if api == Api::Fetch && self.servers.holds_fetches(broker) {
+            return ControlFlow::Continue(Some(ResponseFault::NoResponse));
+        }
         match self.spring_trap(api) {
             Some(BrokerFault::LostRequest) => return ControlFlow::Break(()),
             Some(BrokerFault::LostResponse) => {

@@ -1,13 +1,14 @@
 //! What the workers have received and stored, and the rules for it.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::error::{Error, IncompleteReason, StreamError};
 use crate::offsets::Offsets;
 use crate::stream::Message;
 use crate::tests::main_checker::history::{History, Streams};
+use crate::tests::main_checker::load::DISTANCE;
 use crate::tests::main_checker::topics::{FOREIGN, Topic, Topics, number};
 use crate::tests::simulation::now;
 
@@ -56,7 +57,7 @@ impl Ledger {
             topics: Topics::default(),
             workers: Vec::new(),
             is_disturbed: false,
-            had_outage: false,
+            had_outage: history.load.is_some_and(|it| it.ends_leases()),
             denied: Vec::new(),
             calm_since: None,
             errors: Vec::new(),
@@ -117,6 +118,29 @@ impl Ledger {
         }
     }
 
+    /// Checks the `healthy` partitions, which have waited at most `since`. Returns whether one has a backlog left.
+    pub(super) fn check_shares(&mut self, healthy: &[TopicPartition], since: Instant) -> bool {
+        let History { load, layout, .. } = self.history;
+        let logs = self.topics.existing().map(|it| it.logs.len()).sum();
+        let round_trip = Duration::from_micros(layout.round_trip) + DISTANCE;
+        let patience = load.unwrap().patience(logs, round_trip);
+        let waiting = healthy.iter().filter_map(|of| {
+            let log = self.topics.log(of).filter(|it| it.has_backlog())?;
+            Some((log.served.unwrap_or(since).max(since), of))
+        });
+        let Some((served, of)) = waiting.min() else {
+            return false;
+        };
+        if now() > served + patience {
+            let counts = self.topics.existing().flat_map(|it| &it.logs);
+            let counts = Vec::from_iter(counts.map(|it| it.processed.len()));
+            self.fail(format!(
+                "share: {of} gets nothing for {patience:.1?}; all have {counts:?}"
+            ));
+        }
+        self.failure.is_none()
+    }
+
     /// Records that a worker has lost its partitions, or may have.
     pub(super) fn on_lost_lease(&mut self, process: usize) {
         if !self.had_outage {
@@ -150,9 +174,9 @@ impl Ledger {
         }
         let consumed = &mut self.workers[process].consumed;
         let before = consumed.insert((index, partition), offset + 1);
-        let is_new = self.topics.0[index].logs[partition]
-            .processed
-            .insert(offset);
+        let log = &mut self.topics.0[index].logs[partition];
+        log.served = Some(now());
+        let is_new = log.processed.insert(offset);
         let is_exact = self.history.auto_commits && !self.is_disturbed;
         let first = self.workers[process].first.log_at(index, partition);
         let is_stored = first.is_some_and(|it| it.stored > Some(offset));

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use crate::cluster::{OFFSETS_TOPIC, TopicId, TopicPartition};
 use crate::embedded::{AccessRight, BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use crate::tests::main_checker::history::{History, Outage};
+use crate::tests::main_checker::load::{BACKLOG, DISTANCE, MESSAGE};
 use crate::tests::main_checker::rules::Ledger;
 use crate::tests::main_checker::topics::{FOREIGN, Log, NAMES, number};
 use crate::tests::simulation::{FOREVER, NetworkFault, Route, SimulatedCluster, network};
@@ -25,6 +26,7 @@ pub(super) struct Servers {
     outage: Mutex<Option<(i32, Outage)>>,
     foreign: OnceLock<EmbeddedCluster>,
     builder: ClusterBuilder,
+    message_size: usize,
 }
 
 impl Servers {
@@ -32,6 +34,7 @@ impl Servers {
         let layout = history.layout;
         let addresses = network(|it| {
             (it.round_trip, it.limit) = (Duration::from_micros(layout.round_trip), layout.limit);
+            it.link = history.load.and_then(|it| it.link);
             it.add_name("localhost", 1);
             it.add_name("kafka", layout.addresses)
         });
@@ -42,6 +45,10 @@ impl Servers {
         #[cfg(feature = "security")]
         let builder = builder.listener(layout.protocol).user("alice", "secret");
         let cluster = SimulatedCluster::start(builder.clone().brokers(layout.brokers));
+        if layout.is_far() {
+            let round_trip = network(|it| it.round_trip);
+            cluster.sessions.with(|it| it.round_trip = round_trip);
+        }
         let replicas = vec![
             layout.coordinator,
             (layout.coordinator + 1) % layout.brokers,
@@ -75,6 +82,7 @@ impl Servers {
             outage: Mutex::default(),
             foreign: OnceLock::new(),
             builder,
+            message_size: history.load.map_or(1, |_| MESSAGE),
         }
     }
 
@@ -121,6 +129,24 @@ impl Servers {
         }
     }
 
+    /// Writes the backlog of a load to each log.
+    pub(super) fn fill(&self) {
+        let topics = self.ledger.lock().topics.clone();
+        for topic in topics.existing() {
+            for partition in 0..topic.logs.len() {
+                (0..BACKLOG).for_each(|_| self.append(topic.name, partition));
+            }
+        }
+    }
+
+    pub(super) fn move_away(&self, broker: i32) {
+        let (route, fault) = (
+            self.cluster.route_to(broker),
+            NetworkFault::Distance(DISTANCE),
+        );
+        network(|it| it.disturb(route, fault, FOREVER));
+    }
+
     pub(super) fn trim(&self, name: &str, partition: usize, count: i64) {
         if let Some(log) = self.ledger.lock().topics.log_mut(name, partition) {
             log.start = log.end.min(log.start + count);
@@ -147,14 +173,18 @@ impl Servers {
         match outage {
             Outage::Stopped | Outage::Foreign => self.cluster.stop(broker).unwrap(),
             Outage::CutOff | Outage::Dead => self.cluster.set_isolated(broker, true).unwrap(),
-            Outage::Unreachable => {}
+            Outage::Unreachable | Outage::Holding => {}
         }
         let fault = match outage {
             Outage::Dead | Outage::Unreachable => NetworkFault::Silence,
             Outage::Foreign => NetworkFault::Redirect(self.foreign().bootstrap()[0].port),
-            Outage::Stopped | Outage::CutOff => return,
+            Outage::Stopped | Outage::CutOff | Outage::Holding => return,
         };
         network(|it| it.disturb(self.cluster.route_to(broker), fault, FOREVER));
+    }
+
+    pub(super) fn holds_fetches(&self, broker: i32) -> bool {
+        *self.outage.lock() == Some((broker, Outage::Holding))
     }
 
     pub(super) fn recover(&self) {
@@ -165,7 +195,7 @@ impl Servers {
         match outage {
             Outage::Stopped | Outage::Foreign => self.cluster.restart(broker).unwrap(),
             Outage::CutOff | Outage::Dead => self.cluster.set_isolated(broker, false).unwrap(),
-            Outage::Unreachable => {}
+            Outage::Unreachable | Outage::Holding => {}
         }
     }
 
@@ -231,7 +261,7 @@ impl Servers {
         let value = u8::try_from(self.ledger.lock().topics.find(name).unwrap().index).unwrap();
         for _ in 0..count {
             self.cluster
-                .produce(name, id(partition), [[value]])
+                .produce(name, id(partition), [vec![value; self.message_size]])
                 .unwrap();
         }
     }

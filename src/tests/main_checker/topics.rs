@@ -1,6 +1,7 @@
 //! The topics of a cluster, also the deleted ones, and what has happened to their messages.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 
@@ -30,6 +31,8 @@ pub(super) struct Log {
     /// The group's offset, unless its metadata names an earlier topic.
     pub(super) stored: Option<i64>,
     pub(super) processed: BTreeSet<i64>,
+    /// When a worker has last received one of its messages.
+    pub(super) served: Option<Instant>,
     /// The deleted messages that a commit has passed unread, with the worker of that commit.
     pub(super) skipped: BTreeMap<i64, usize>,
 }

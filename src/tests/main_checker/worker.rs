@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::stream::{BatchLimits, MessageStream};
 use crate::tests::main_checker::history::{History, Streams};
+use crate::tests::main_checker::load::FETCH;
 use crate::tests::main_checker::rules::Ledger;
 use crate::tests::main_checker::servers::Servers;
 use crate::tests::simulation::{FOREVER, JoinHandle, now, set_host, sleep, sleep_until, spawn};
@@ -76,6 +77,12 @@ impl Worker {
     pub(super) fn has_ends(&self) -> bool {
         let job = self.connector.get().and_then(|it| it.core.delivery.job());
         job.is_some_and(|it| it.has_ends() && it.remaining().is_some())
+    }
+
+    /// Returns whether the worker has had an assignment.
+    pub(super) fn has_started(&self) -> bool {
+        let connector = self.connector.get();
+        connector.is_some_and(|it| it.core.delivery.owned().generation > 0)
     }
 
     pub(super) fn describe(&self) -> String {
@@ -179,7 +186,8 @@ impl Worker {
 
     fn work(self: &Arc<Self>) {
         let mut state = self.state.lock();
-        let time = std::mem::take(&mut state.work);
+        let least = self.history.load.map_or(Duration::ZERO, |it| it.handler);
+        let time = std::mem::take(&mut state.work).max(least);
         state.credit = state.credit.saturating_sub(1);
         state.was_slow |= time
             >= self
@@ -291,10 +299,15 @@ impl Worker {
             ("fail.on.data.loss", &history.fails_on_loss.to_string()),
             ("rebalance.max.retries", "1000"),
             ("offsets.commit.max.retries", "2"),
-            ("fetch.message.max.bytes", "1000"),
-            // One message in each response.
-            ("fetch.max.bytes", "1"),
         ];
+        let sizes = match history.load {
+            Some(load) => [
+                ("fetch.message.max.bytes", FETCH),
+                ("queued.max.bytes", load.room * FETCH),
+            ],
+            // One message in each response.
+            None => [("fetch.message.max.bytes", 1000), ("fetch.max.bytes", 1)],
+        };
         // Only this timer shows an added partition to a member, and a leader that is cut off to any worker.
         let needs_timer = !history.is_job || history.layout.is_far();
         let times = [
@@ -314,6 +327,7 @@ impl Worker {
         ConsumerConfig::builder()
             .properties(servers.properties.clone())
             .properties(properties)
+            .properties(sizes.map(|(key, bytes)| (key, bytes.to_string())))
             .properties(times.map(|(key, time)| (key, (time * history.layout.pace).to_string())))
             .build()
             .unwrap()

@@ -25,7 +25,12 @@ pub(crate) struct SimulatedCluster {
 /// Sees the decoded requests of all brokers, in a thread with the host of the client.
 pub(crate) trait RequestTap {
     /// Returns the fault of the response. A break closes the connection before the request has an effect.
-    fn before(&self, api: Api, request: &dyn Any) -> ControlFlow<(), Option<ResponseFault>>;
+    fn before(
+        &self,
+        broker: i32,
+        api: Api,
+        request: &dyn Any,
+    ) -> ControlFlow<(), Option<ResponseFault>>;
 
     fn after(&self, request: &dyn Any, response: &dyn Any);
 }

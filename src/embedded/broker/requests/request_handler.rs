@@ -242,10 +242,11 @@ impl RequestHandler {
         self.shared.log_request(api, client_id.to_owned());
         let fault = self.faults.take_response(api);
         #[cfg(test)]
-        let fault = match crate::tests::simulation::tap().map(|it| it.before(api, &request)) {
-            Some(std::ops::ControlFlow::Break(())) => return Reaction::Close,
-            tapped => fault.or(tapped.and_then(|it| it.continue_value()?)),
-        };
+        let fault =
+            match crate::tests::simulation::tap().map(|it| it.before(self.id, api, &request)) {
+                Some(std::ops::ControlFlow::Break(())) => return Reaction::Close,
+                tapped => fault.or(tapped.and_then(|it| it.continue_value()?)),
+            };
         let context = RequestContext {
             version,
             client_id,
