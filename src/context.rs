@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::config::ConsumerConfig;
-use crate::events::EventSender;
+use crate::events::{Event, EventSender};
 use crate::stats::Stats;
 
 /// The configuration, counters and events of a connector.
@@ -12,6 +12,19 @@ pub(crate) struct Context {
     pub(crate) config: Arc<ConsumerConfig>,
     pub(crate) stats: Arc<Stats>,
     pub(crate) events: EventSender,
+}
+
+impl Context {
+    /// Reports that messages may be lost. With `fail.on.data.loss`, the log record has a target of its own.
+    pub(crate) fn report_possible_loss(&self, event: Event) {
+        if self.config.fail_on_data_loss() {
+            // `kzc` prints the records of this target despite `--quiet`.
+            log::warn!(target: "kafka_zk_consumer::events::possible_loss", "{event}");
+            self.events.send_unlogged(event);
+        } else {
+            self.events.send(event);
+        }
+    }
 }
 
 #[cfg(test)]

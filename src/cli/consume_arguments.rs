@@ -236,7 +236,8 @@ pub(crate) struct ConsumeArguments {
 
     /// Print nothing on standard error unless the run fails
     ///
-    /// Messages still go to standard output. A failed run prints its warnings at the end.
+    /// Messages still go to standard output. A failed run prints its warnings at the end. With --fail-on-data-loss, a
+    /// possible loss is printed too, such as a topic that was deleted since the last run.
     #[arg(short, long, help_heading = headings::OUTPUT)]
     pub(crate) quiet: bool,
 

@@ -14,6 +14,9 @@ use crate::cli::message_progress::suspend_bar;
 use crate::cli::printable::printable;
 use crate::cli::warnings;
 
+/// The target of the library's warnings that neither the status nor a later run shows.
+const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
+
 /// Logs one printable line per record, without damage to the progress bar.
 struct TerminalLog(env_logger::Logger);
 
@@ -28,6 +31,9 @@ impl Log for TerminalLog {
             warnings::record(&text);
         }
         suspend_bar(|| {
+            if record.target() == POSSIBLE_LOSS {
+                held_lines::release();
+            }
             self.0.log(
                 &Record::builder()
                     .metadata(record.metadata().clone())

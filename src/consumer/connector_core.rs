@@ -10,7 +10,7 @@ use crate::consumer::chosen_partitions::ChosenPartitions;
 use crate::consumer::chosen_ranges::ChosenRanges;
 use crate::consumer::cluster_logs::{ClusterLogs, JobSelection};
 use crate::consumer::group_backend::{GroupBackend, StoreChoice};
-use crate::consumer::lost_topics::LostTopics;
+use crate::consumer::lost_topics::report_lost_topics;
 use crate::consumer::time_warnings::TimeWarnings;
 use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
@@ -141,21 +141,18 @@ impl ConnectorCore {
             });
         }
         self.config().check_assignors()?;
-        let mut lost = None;
         self.start(queues, |backend| {
             let selection = JobSelection::Topics {
                 topic_count: topic_count.clone(),
                 ignores_missing: ending == StreamEnding::Bounded,
             };
             let job = self.job(selection, Proof::GroupCommitted, queues, ending)?;
-            if let Some(new) = job.as_ref().filter(|_| ending == StreamEnding::Configured) {
-                lost = LostTopics::find(&new.job, backend, &topic_count, &self.delivery)?;
+            if job.is_some() && ending == StreamEnding::Configured {
+                report_lost_topics(backend, &topic_count, &self.delivery)?;
             }
             let (id, delivery) = (self.member_id.clone(), Arc::clone(&self.delivery));
             Ok((backend.rebalancer(id, topic_count, delivery), job))
-        })?;
-        lost.inspect(LostTopics::mark);
-        Ok(())
+        })
     }
 
     /// Starts to fetch partitions without joining the group. Fails unless they exist, and have the `ranges`.

@@ -335,6 +335,15 @@ events! {
                to continue there, stop the group, and copy them with kzc groups reset-offsets --from-storage {storage}",
         Truncated(&positions(offsets));
 
+    /// The filter of a job matches a deleted topic that the group has read before. It may have had unread messages.
+    ///
+    /// One run with `fail.on.data.loss` reports it, if the offsets are in ZooKeeper. The job continues.
+    #[non_exhaustive]
+    TopicDeleted {
+        /// The name of the topic.
+        topic: String,
+    } = Warn, "topic {topic} was deleted, with any messages since the last run";
+
     /// A topic was deleted and created again. The member reads it from its first message.
     ///
     /// `auto.offset.reset` and the offsets of the earlier topic have no effect.

@@ -25,7 +25,7 @@ pub(super) enum Fate {
     Open(LogEnds),
     /// An ACL has hidden the topic since its ends were found. The job continues if it gets the right back.
     Hidden(LogEnds),
-    /// The topic was hidden or deleted before the job, which only reports that. The error names partition 0.
+    /// The topic was hidden before the job, which only reports that. The error names partition 0.
     Omitted,
     /// The topic was deleted. Later offsets belong to another topic.
     Deleted(Option<LogEnds>),

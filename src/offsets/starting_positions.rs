@@ -92,8 +92,7 @@ impl StartingPositions<'_> {
         if !renewed.is_empty() {
             let partitions = renewed;
             self.context
-                .events
-                .send(Event::TopicRecreated { partitions });
+                .report_possible_loss(Event::TopicRecreated { partitions });
         }
         owned
     }

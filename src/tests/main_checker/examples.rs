@@ -100,7 +100,7 @@ fn a_late_goal_does_not_make_workers_wait_for_each_other() {
 }
 
 #[test]
-fn a_filter_reports_each_deletion_of_a_topic_once() {
+fn a_filter_warns_once_of_each_deletion_of_a_topic() {
     let run = |member| [Join(member), Consume(member, ALL), Wait(1500)];
     let (delete, create) = ([Delete("u")], [Create("u", 1, 3)]);
     let steps = [
@@ -120,7 +120,7 @@ fn a_filter_reports_each_deletion_of_a_topic_once() {
         later_runs: 1,
         ..History::new(1, &steps)
     };
-    expect(history, &[("u/0", DELETED), ("u/0", DELETED)]);
+    expect(history, &[("topic u", "was deleted, with"); 2]);
 }
 
 #[test]
@@ -422,7 +422,7 @@ fn expect_in_both_modes(history: History, expected: &[(&str, &str)]) {
     }
 }
 
-/// Checks the beginning and a part of each error that the applications get.
+/// Checks the beginning and a part of each error that the applications get, and of each deletion.
 #[track_caller]
 fn expect(history: History, expected: &[(&str, &str)]) {
     for seed in 0..ORDERS {

@@ -27,7 +27,7 @@ pub(super) struct Ledger {
     pub(super) denied: Vec<&'static str>,
     /// Since when nothing keeps the workers from their goals. `None` until the faults end.
     pub(super) calm_since: Option<Instant>,
-    /// The errors of the starts, of the streams, and of the application's commits.
+    /// The errors of the starts, of the streams, and of the application's commits. Also each `TopicDeleted`.
     pub(super) errors: Vec<String>,
     /// Whether a fault has waited for its request in vain.
     pub(super) has_unused_faults: bool,

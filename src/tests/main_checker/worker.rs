@@ -232,9 +232,13 @@ impl Worker {
             || has_lost
             || self.state.lock().was_slow;
         while let Some(event) = self.connector().events().next_timeout(Duration::ZERO) {
-            if let (Event::RebalanceFinished { owned, .. }, true) = (event, may_repeat) {
-                let mut ledger = self.ledger.lock();
-                owned.iter().for_each(|of| ledger.rewind(self.process, of));
+            let mut ledger = self.ledger.lock();
+            match event {
+                Event::RebalanceFinished { owned, .. } if may_repeat => {
+                    owned.iter().for_each(|of| ledger.rewind(self.process, of));
+                }
+                Event::TopicDeleted { .. } => ledger.errors.push(event.to_string()),
+                _ => {}
             }
         }
         may_repeat

@@ -29,6 +29,53 @@ fn quiet_prints_warnings_only_after_a_failure() {
 }
 
 #[test]
+fn a_quiet_job_warns_once_of_a_deleted_topic_and_succeeds() {
+    let cluster = cluster_with_orders(1, 3);
+    let mut job = Vec::from_iter(
+        "consume --whitelist orders|old --group nightly --from-beginning".split(' '),
+    );
+    let address = cluster.connect_string();
+    job.extend([
+        "--zookeeper",
+        &address,
+        "--exit-at-end",
+        "--fail-on-data-loss",
+        "--quiet",
+    ]);
+    let warnings = || {
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_kzc"))
+            .args(&job)
+            .output()
+            .unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success(), "{stderr}");
+        Vec::from_iter(
+            stderr
+                .lines()
+                .filter_map(|it| Some(it.strip_prefix("warning: ")?.to_owned())),
+        )
+    };
+    let create = || {
+        cluster.create_topic("old", 1, 1).unwrap();
+        cluster.produce("old", 0, ["a"]).unwrap();
+    };
+    create();
+    assert_eq!(warnings(), [""; 0]);
+    cluster.delete_topic("old").unwrap();
+    create();
+    assert_eq!(
+        warnings(),
+        ["topic was deleted and created again: reading old/0 from the first message"]
+    );
+    cluster.delete_topic("old").unwrap();
+    assert_eq!(
+        warnings(),
+        ["topic old was deleted, with any messages since the last run"]
+    );
+    assert_eq!(warnings(), [""; 0]);
+}
+
+#[test]
 fn the_summary_has_counts_ranges_reasons_and_warnings() {
     let cluster = cluster_with_orders(2, 10);
     cluster.corrupt("orders", 0, 6).unwrap();
