@@ -308,12 +308,12 @@ keys! {
         /// streams fails if a topic does not exist.
         stop_at_end("stop.at.end"): bool = (stop_at_time.is_some(), "`false`; `true` with `stop.at.time`");
 
-        /// Makes a job fail if unread messages have expired, or its offsets are in the other storage.
+        /// Makes a job fail if it passes over unread messages, such as expired ones.
         ///
         /// The job first reads and commits all that exists, so the next run succeeds. Without this key, it only warns.
         /// The key also applies to a seek to a time before the log. If the offsets of the group are only in the other
-        /// `offsets.storage`, the job fails before it reads, also with `smallest`. To ignore those offsets, run once
-        /// without this key and commit.
+        /// `offsets.storage`, a job with `largest` fails before it reads. To ignore those offsets, run once without
+        /// this key and commit.
         fail_on_data_loss("fail.on.data.loss"): bool = "false";
 
         /// Time without progress of the group after which a waiting stream of a job fails.

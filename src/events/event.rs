@@ -324,7 +324,7 @@ events! {
 
     /// Partitions have an offset only in the storage that this member does not use, so `auto.offset.reset` applies.
     ///
-    /// With `fail.on.data.loss`, the rebalance fails instead.
+    /// With `fail.on.data.loss` and `largest`, the rebalance fails instead.
     #[non_exhaustive]
     OffsetsInOtherStorage {
         /// The storage that has the offsets.

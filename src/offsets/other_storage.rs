@@ -125,7 +125,7 @@ struct ComparedOffsets<S> {
 }
 
 impl<S> ComparedOffsets<S> {
-    /// Reports the other offsets of `partitions`. With `fail.on.data.loss`, fails instead.
+    /// Reports the other offsets of `partitions`. With `fail.on.data.loss`, fails if the member would skip messages.
     fn search(&self, partitions: &[TopicPartition], call: &OffsetCall) -> Result<(), Error> {
         let (config, storage) = (&self.context.config, self.other.name());
         let skips = config.auto_offset_reset() == AutoOffsetReset::Largest;
@@ -162,7 +162,7 @@ impl<S> ComparedOffsets<S> {
             }
         };
         let event = Event::OffsetsInOtherStorage { storage, offsets };
-        if config.fail_on_data_loss() {
+        if skips && config.fail_on_data_loss() {
             return Err(Error::InvalidConfig {
                 key: "offsets.storage".into(),
                 reason: format!(
@@ -170,7 +170,8 @@ impl<S> ComparedOffsets<S> {
                 ),
             });
         }
-        self.context.events.send(event);
+        // Messages after those offsets can have expired.
+        self.context.report_possible_loss(event);
         Ok(())
     }
 }

@@ -124,11 +124,18 @@ fn offsets_in_the_other_storage_fail_a_job_or_warn() {
             );
             job.shutdown();
             // After a commit of the job, the member would not search.
-            let (member, _stream) = join(wrong);
-            assert_eq!(
-                warnings(&member),
-                [Event::OffsetsInOtherStorage { storage, offsets }]
+            let reader = wrong.clone().auto_offset_reset(AutoOffsetReset::Smallest);
+            let (job, stream) = join(
+                reader
+                    .stop_at_end(true)
+                    .fail_on_data_loss(true)
+                    .auto_commit_enable(false),
             );
+            assert_eq!(stream.map(Result::unwrap).count(), 2);
+            let expected = [Event::OffsetsInOtherStorage { storage, offsets }];
+            assert_eq!(warnings(&job)[..1], expected);
+            let (member, _stream) = join(wrong);
+            assert_eq!(warnings(&member), expected);
         });
     }
 }
