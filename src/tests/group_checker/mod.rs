@@ -26,7 +26,9 @@
 mod examples;
 mod first_starts;
 mod group;
-pub(super) mod history;
+mod history;
 mod process;
 mod rules;
 mod search;
+
+pub(super) use history::{MEMBERS, interruption, pick, trap};

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
-use crate::tests::group_checker::history::MEMBERS;
+use crate::tests::group_checker::MEMBERS;
 use crate::tests::main_checker::history::{History, Step};
 use crate::tests::main_checker::requests::Requests;
 use crate::tests::main_checker::rules::Ledger;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{AccessRight, Api};
 use crate::support::Random;
-use crate::tests::group_checker::history::{MEMBERS, interruption, pick, trap};
+use crate::tests::group_checker::{MEMBERS, interruption, pick, trap};
 use crate::tests::main_checker::layout::Layout;
 use crate::tests::main_checker::load::Load;
 use crate::tests::main_checker::topics::NAMES;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::config::SecurityProtocol::{self, Plaintext, SaslPlaintext, SaslSsl, Ssl};
 use crate::support::Random;
-use crate::tests::group_checker::history::pick;
+use crate::tests::group_checker::pick;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Layout {

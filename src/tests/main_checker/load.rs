@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::Random;
-use crate::tests::group_checker::history::pick;
+use crate::tests::group_checker::pick;
 use crate::tests::simulation::SharedLink;
 
 /// The bytes of a message. A fetch returns one for each partition, which is a *turn*.
