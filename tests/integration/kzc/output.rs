@@ -171,6 +171,30 @@ fn appending_to_half_a_line_ends_it_with_a_warning() {
     assert_eq!(stored(&cluster, 0), Some(1));
 }
 
+/// The text is from a killed run of a loop, or a label. Only a commit would make a joined message final.
+#[cfg(target_os = "linux")]
+#[test]
+fn only_a_run_that_commits_ends_the_line_of_its_script() {
+    let cluster = cluster(1);
+    cluster.produce(TOPIC, 0, ["whole"]).unwrap();
+    let (_folder, file) = ranges_file("");
+    let script = format!(r#"{{ printf who; "$0" "$@"; }} > {file}"#);
+    for (more, expected) in [
+        ("--from-beginning", "whowhole\n"),
+        ("--from-beginning --group g --no-commit", "whowhole\n"),
+        ("--from-beginning --group g", "who\nwhole\n"),
+    ] {
+        let more = Vec::from_iter(more.split(' ').chain(["--exit-at-end"]));
+        let words = words(&cluster, "consume", &more);
+        let words = Vec::from_iter(words.iter().map(String::as_str));
+        assert_eq!(
+            Running::start_within(&["sh", "-c", &script], &words).end(),
+            0
+        );
+        assert_eq!(fs::read_to_string(&file).unwrap(), expected);
+    }
+}
+
 /// Starts a command with a redirection of the shell.
 fn redirected(cluster: &EmbeddedCluster, command: &str, more: &[&str], to: &str) -> Running {
     let words = words(cluster, command, more);

@@ -58,9 +58,10 @@ fn run(
     let ranges_out = arguments.ranges_out.as_deref();
     let ranges_out = ranges_out.map(|it| RangesOut::check(it, arguments.common.config.as_deref()));
     let ranges_out = ranges_out.transpose()?;
-    let file = prepare_file(&sink, &format).map_err(|error| standard_output::failure(&error))?;
     // The offsets of a temporary group end with the run, so no file must outlast them.
     let moves_group = !settings.is_temporary && config.auto_commit_enable();
+    let file = prepare_file(&sink, &format, moves_group);
+    let file = file.map_err(|error| standard_output::failure(&error))?;
     if (moves_group || config.stop_at_end()) && standard_output::may_have_been_closed(&sink) {
         log::warn!("{DISCARDED}");
     }
@@ -99,10 +100,14 @@ fn run(
 }
 
 /// Returns the output if it is a regular file, and ends a line that a killed run has left there.
-fn prepare_file(sink: &File, format: &OutputFormat) -> io::Result<Option<OutputFile>> {
+fn prepare_file(
+    sink: &File,
+    format: &OutputFormat,
+    moves_group: bool,
+) -> io::Result<Option<OutputFile>> {
     let file = OutputFile::of(sink)?;
     if let Some(file) = &file {
-        file.end_last_line(format.line_end())?;
+        file.end_last_line(format.line_end(), moves_group)?;
     }
     Ok(file)
 }

@@ -1,7 +1,7 @@
 //! Standard output, if it is a regular file.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 
@@ -18,13 +18,15 @@ impl OutputFile {
         is_file.then(|| output.try_clone().map(Self)).transpose()
     }
 
-    /// Adds `line_end` to an incomplete last line, if the file is open for appending.
+    /// Adds `line_end` to an incomplete last line, if the next write would continue it.
     ///
-    /// In any other file, the caller has just written that text, for example as a label.
-    pub(super) fn end_last_line(&self, line_end: &[u8]) -> io::Result<()> {
+    /// Without `>>`, that text can be a label of the script. It stays unless the run `moves_group`, because a
+    /// committed message must not be joined to half a line of a killed run.
+    pub(super) fn end_last_line(&self, line_end: &[u8], moves_group: bool) -> io::Result<()> {
         let mut file = &self.0;
         let length = file.metadata()?.len();
-        let appends = fcntl_getfl(file)?.contains(OFlags::APPEND);
+        let appends = fcntl_getfl(file)?.contains(OFlags::APPEND)
+            || (moves_group && file.stream_position()? == length);
         if length == 0 || !appends || line_end.is_empty() {
             return Ok(());
         }
@@ -73,28 +75,34 @@ impl OutputFile {
 #[cfg(target_os = "linux")]
 mod tests {
     use std::fs;
-    use std::io::{Seek, SeekFrom};
+    use std::io::SeekFrom;
 
     use super::*;
 
     #[test]
-    fn ends_an_incomplete_line_only_in_append_mode() {
+    fn ends_an_incomplete_line_that_is_not_a_label() {
         let path = tempfile::NamedTempFile::new().unwrap();
-        for (before, line_end, appends, after) in [
-            ("a\nb", "\n", true, "a\nb\n"),
-            ("a\n", "\n", true, "a\n"),
-            ("", "\n", true, ""),
-            ("a\nb", "\n", false, "a\nb"),
-            ("a\0", "\0", true, "a\0"),
-            ("title\n", "\0", true, "title\n"),
-            ("a", "--", true, "a--"),
-            ("a", "", true, "a"),
+        for (before, line_end, redirection, moves_group, after) in [
+            ("a\nb", "\n", ">>", false, "a\nb\n"),
+            ("a\n", "\n", ">>", false, "a\n"),
+            ("", "\n", ">>", false, ""),
+            ("a\nb", "\n", ">", false, "a\nb"),
+            ("a\nb", "\n", ">", true, "a\nb\n"),
+            ("a\nb", "\n", "<>", true, "a\nb"),
+            ("a\0", "\0", ">>", false, "a\0"),
+            ("title\n", "\0", ">>", false, "title\n"),
+            ("a", "--", ">>", false, "a--"),
+            ("a", "", ">>", false, "a"),
         ] {
             fs::write(&path, before).unwrap();
+            let appends = redirection == ">>";
             let file = File::options().write(true).append(appends).open(&path);
             let file = OutputFile(file.unwrap());
-            (&file.0).seek(SeekFrom::End(0)).unwrap();
-            file.end_last_line(line_end.as_bytes()).unwrap();
+            if redirection == ">" {
+                (&file.0).seek(SeekFrom::End(0)).unwrap();
+            }
+            file.end_last_line(line_end.as_bytes(), moves_group)
+                .unwrap();
             assert_eq!(fs::read_to_string(&path).unwrap(), after);
         }
     }
