@@ -27,6 +27,22 @@ fn denied_groups_do_not_hide_the_others() {
 }
 
 #[test]
+fn an_export_of_named_groups_prints_all_or_nothing() {
+    let (cluster, kzc) = three_groups();
+    let whole = kzc.groups("export-offsets a b --csv");
+    assert_eq!(whole, "a,orders,0,4\nb,orders,0,4\n");
+    cluster.set_denied(DescribeGroup, "a", true);
+    for command in [
+        "export-offsets",
+        "reset-offsets --all-topics --to-current --export",
+    ] {
+        for (names, cause) in [("a b", "deny access"), ("b typo", "typo does not exist")] {
+            assert_eq!(kzc.reports(&format!("{command} {names}"), 1, cause), "");
+        }
+    }
+}
+
+#[test]
 fn changes_skip_only_the_denied_group() {
     let (cluster, kzc) = three_groups();
     cluster.set_denied(DescribeGroup, "a", true);
@@ -101,6 +117,7 @@ fn a_stopped_coordinator_hides_only_its_groups() {
     assert_eq!(kzc.reports("list --names", 1, cause), "b\n");
     let table = kzc.reports("describe a b", 1, "no coordinator for group a");
     assert_eq!(columns(&table, &[0, 3]), ["b 4"]);
+    assert_eq!(kzc.reports("export-offsets a b", 1, "group a"), "");
 }
 
 /// Broker 0 has the topic and the group `b`, and broker 1 the groups `a` and `c`.

@@ -67,6 +67,8 @@ pub(crate) enum GroupsCommand {
         format: Format,
     },
     /// Print offsets in the format of Kafka's ExportZkOffsets
+    ///
+    /// Prints nothing if one of the named groups cannot be exported whole.
     ExportOffsets {
         #[command(flatten)]
         groups: GroupArguments,
@@ -122,7 +124,7 @@ pub(crate) struct GroupArguments {
     group: Vec<String>,
     /// Use all groups instead of group.id
     #[arg(long, hide = true, conflicts_with_all = ["positional", "group"])]
-    all_groups: bool,
+    pub(super) all_groups: bool,
     #[command(flatten)]
     cluster: ClusterOptions,
 }

@@ -70,9 +70,7 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             let rows = groups.iter().flat_map(|it| rows(it, topic.is_empty()));
             print_table(DESCRIBE, &Vec::from_iter(rows), *format)
         }),
-        GroupsCommand::ExportOffsets { groups, csv } => {
-            describe(groups, &[], |it| export(it, *csv))
-        }
+        GroupsCommand::ExportOffsets { groups, csv } => export(groups, *csv),
         GroupsCommand::ResetOffsets(arguments) => reset_offsets(arguments),
         GroupsCommand::Check(arguments) => check(arguments, ending),
         GroupsCommand::Delete {
@@ -239,7 +237,25 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
     lines
 }
 
-fn export(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError> {
+fn export(arguments: &GroupArguments, csv: bool) -> Result<(), ExitError> {
+    let (config, names) = arguments.resolve()?;
+    let mut skipped = SkippedGroups::default();
+    let groups = skipped.describe(&GroupAdmin::connect(&config)?, &names)?;
+    for group in &groups {
+        print_notes(&group.name, &group.notes());
+    }
+    let gaps = Vec::from_iter(groups.iter().filter_map(gap_in_export));
+    // A pipe hides the status, so `reset-offsets` would import a part of the named groups with success.
+    let is_printed = names.is_empty() || (skipped.is_empty() && gaps.is_empty());
+    skipped.after(&groups, || {
+        if is_printed {
+            print_offsets(&groups, csv)?;
+        }
+        ExitError::all(gaps)
+    })
+}
+
+fn print_offsets(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError> {
     // An offset in ZooKeeper may be older than the unknown one in Kafka.
     let known = groups.iter().filter(|it| it.kafka_failure.is_none());
     let offsets = known.flat_map(|group| {
@@ -251,17 +267,18 @@ fn export(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError> {
     } else {
         format_znodes(offsets)?
     };
-    write(&text)?;
-    ExitError::all(groups.iter().filter_map(|group| {
-        let lacks_topics =
-            group.group_type != GroupType::ZooKeeper && !group.denied_topics.is_empty();
-        let denial = lacks_topics.then_some("the brokers deny access to some of its topics");
-        let reason = printable(group.kafka_failure.as_deref().or(denial)?);
-        let name = encode_name(&group.name);
-        Some(ExitError::Runtime(format!(
-            "cannot export all offsets of {name}: {reason}"
-        )))
-    }))
+    write(&text).map(drop)
+}
+
+/// Returns the error for a group of which some offsets are unknown.
+fn gap_in_export(group: &GroupDescription) -> Option<ExitError> {
+    let lacks_topics = group.group_type != GroupType::ZooKeeper && !group.denied_topics.is_empty();
+    let denial = lacks_topics.then_some("the brokers deny access to some of its topics");
+    let reason = printable(group.kafka_failure.as_deref().or(denial)?);
+    let name = encode_name(&group.name);
+    Some(ExitError::Runtime(format!(
+        "cannot export all offsets of {name}: {reason}"
+    )))
 }
 
 fn delete(

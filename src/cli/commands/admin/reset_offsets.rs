@@ -123,7 +123,9 @@ fn plan(
             Err(error) => skipped.add(group, &error, explain(group, &error)),
         }
     }
-    if skipped.has_mistake {
+    // As with `export-offsets`, a pipe would import a part of the named groups with success.
+    let exports_names = arguments.export && !arguments.groups.all_groups;
+    if skipped.has_mistake || (exports_names && !skipped.is_empty()) {
         plans.clear();
     }
     Ok((admin, plans))
