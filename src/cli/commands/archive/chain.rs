@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use kafka_zk_consumer::TopicPartition;
 
 use crate::cli::commands::archive::disk::Disk;
+use crate::cli::commands::archive::file_name::CODEC_ENDINGS;
 use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
 use crate::cli::commands::archive::sealed::{RESTORE, read_sealed, seal};
 
@@ -225,8 +226,7 @@ impl<D: Disk> Chain<D> {
             .files
             .iter()
             .filter_map(|it| it.name.rsplit_once(".jsonl"));
-        let names =
-            names.flat_map(|(it, _)| ["", ".gz", ".zst"].map(|end| format!("{it}.jsonl{end}")));
+        let names = names.flat_map(|(it, _)| CODEC_ENDINGS.map(|end| format!("{it}.jsonl{end}")));
         for path in names.map(|it| self.root.join(it)) {
             if self.disk.exists(&path)? && !self.is_overtaken() {
                 return Err(without_receipt(&path));

@@ -12,6 +12,7 @@
 //! - `spill`: keeps the lines of the days that have no open file
 //! - `receipt`, `log_mark`, `sealed`: the stored format, and the identity of a log
 //! - `starts`: where the first run of each topic has started
+//! - `file_name`: the names of visible files and their folders
 //! - `stray_files`: finds visible files that are newer than the receipts
 //! - `disk`, `local_disk`: the file operations
 //! - `checker`: searches for a broken guarantee, on a file system in memory
@@ -42,6 +43,7 @@ mod checker;
 mod command;
 mod compression;
 mod disk;
+mod file_name;
 mod first_run;
 mod folder;
 mod leftovers;

@@ -2,25 +2,17 @@
 
 use std::io;
 
-use jiff::Timestamp;
 use uuid::Uuid;
 
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::compression::FileCompression;
 use crate::cli::commands::archive::disk::Disk;
+use crate::cli::commands::archive::file_name::{UNDATED, day_folder, day_of, file_stem};
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::{LineOptions, Receipt, ReceiptFile};
 use crate::cli::commands::archive::spill::Spill;
 use crate::cli::commands::archive::staged_file::StagedFile;
 use crate::cli::commands::consume::record::Record;
-
-/// The folder of messages without a usable timestamp.
-pub(super) const UNDATED: &str = "day=__HIVE_DEFAULT_PARTITION__/";
-
-const DAY_MILLIS: i64 = 86_400_000;
-
-/// Days since 1970 with a date of four digits.
-const DAYS: std::ops::Range<i64> = -719_162..2_932_896;
 
 /// How a run writes its files.
 #[derive(Clone, Copy, Debug)]
@@ -148,7 +140,7 @@ impl<D: Disk> Stage<D> {
 
     fn day(&self, record: &Record<'_>) -> Option<i64> {
         let timestamp = record.timestamp.filter(|_| self.rules.lines.by_day)?;
-        Some(timestamp.millis.div_euclid(DAY_MILLIS)).filter(|it| DAYS.contains(it))
+        day_of(timestamp.millis)
     }
 
     fn place(&self, day: Option<i64>) -> Option<usize> {
@@ -163,11 +155,12 @@ impl<D: Disk> Stage<D> {
             ..
         } = &self.receipt;
         let (place, codec) = (self.receipt.files.len(), self.rules.compression);
-        let folder = self.rules.lines.by_day.then(|| day_folder(day));
+        let folder = self.rules.lines.by_day.then(|| day_folder(day) + "/");
         let (folder, extension) = (folder.unwrap_or_default(), codec.extension());
+        let stem = file_stem(*partition, *start);
         let entry = ReceiptFile {
             staged: format!("{}-{place}.part", self.receipt.stem()),
-            name: format!("{topic}/{folder}{partition}-{start:020}.{extension}"),
+            name: format!("{topic}/{folder}{stem}.{extension}"),
             count: 0,
             size: 0,
             checksum: 0,
@@ -176,24 +169,5 @@ impl<D: Disk> Stage<D> {
         let file = StagedFile::create(&chain.disk, chain.staged(&entry), codec)?;
         self.receipt.files.push(entry);
         Ok(file)
-    }
-}
-
-fn day_folder(day: Option<i64>) -> String {
-    match day.and_then(|it| Timestamp::from_millisecond(it * DAY_MILLIS).ok()) {
-        Some(time) => format!("day={}/", time.strftime("%Y-%m-%d")),
-        None => String::from(UNDATED),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_day_in_the_range_has_a_date() {
-        assert_eq!(day_folder(Some(DAYS.start)), "day=0001-01-01/");
-        assert_eq!(day_folder(Some(-1)), "day=1969-12-31/");
-        assert_eq!(day_folder(Some(DAYS.end - 1)), "day=9999-12-30/");
     }
 }

@@ -8,6 +8,7 @@ use kafka_zk_consumer::TopicPartition;
 
 use crate::cli::commands::archive::chain::{Chain, STATE};
 use crate::cli::commands::archive::disk::Disk;
+use crate::cli::commands::archive::file_name::{is_day_folder, origin};
 use crate::cli::printable::printable;
 
 /// An error with a printable line for each file.
@@ -21,13 +22,12 @@ pub(super) fn refuse_stray_files<D: Disk + Clone>(
     root: &Path,
     topic: &str,
 ) -> io::Result<()> {
-    let (mut folders, mut lines) = (vec![root.join(topic)], Vec::new());
+    let top = root.join(topic);
+    let (mut folders, mut lines) = (vec![top.clone()], Vec::new());
     let mut ends = BTreeMap::new();
     while let Some(folder) = folders.pop() {
         let names = disk.list(&folder)?;
-        let days = names
-            .iter()
-            .filter(|it| it.starts_with("day=") && !it.contains('.'));
+        let days = names.iter().filter(|it| folder == top && is_day_folder(it));
         folders.extend(days.map(|it| folder.join(it)));
         let files = || names.iter().filter_map(|it| Some((it, origin(it)?)));
         let is_past = |ends: &BTreeMap<i32, i64>, (number, start): (i32, i64)| {
@@ -56,10 +56,4 @@ pub(super) fn refuse_stray_files<D: Disk + Clone>(
          of the archive; a run then stores their messages again, so keep the files if it reports a loss"
     ));
     Err(io::Error::other(StrayFiles(lines.join("\n"))))
-}
-
-/// Returns the partition and the start in the name of a visible file.
-fn origin(name: &str) -> Option<(i32, i64)> {
-    let (partition, start) = name.split_once(".jsonl")?.0.split_once('-')?;
-    partition.parse().ok().zip(start.parse().ok())
 }

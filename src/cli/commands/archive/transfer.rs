@@ -13,12 +13,13 @@ use parking_lot::Mutex;
 use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
 use crate::cli::commands::archive::backlog::Setback;
 use crate::cli::commands::archive::chain::Chain;
+use crate::cli::commands::archive::file_name::UNDATED;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::log_mark::{LastMessage, LogMark};
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::report::{LostRange, Totals};
 use crate::cli::commands::archive::source::Fetching;
-use crate::cli::commands::archive::stage::{FileRules, Stage, UNDATED};
+use crate::cli::commands::archive::stage::{FileRules, Stage};
 use crate::cli::commands::consume::record::Record;
 use crate::cli::ending::Ending;
 use crate::cli::limits::batch_limits;
@@ -231,7 +232,7 @@ impl<'a> Transfer<'a> {
         let topic = &receipt.topic;
         if self.stage.has_undated() && self.context.undated.lock().insert(topic.clone()) {
             log::warn!(
-                "topic {topic} has messages without a usable timestamp, which --by-day stores in {topic}/{UNDATED}; \
+                "topic {topic} has messages without a usable timestamp, which --by-day stores in {topic}/{UNDATED}/; \
                  timestamps need the message format of Kafka 0.10"
             );
         }

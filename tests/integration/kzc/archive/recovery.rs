@@ -34,6 +34,29 @@ fn all_files_that_are_newer_than_a_backup_are_named() {
 }
 
 #[test]
+fn other_files_of_the_owner_stop_no_run_and_no_restore() {
+    let archive = Archive::new(V4_4, 1, 2);
+    archive.succeed(&[]);
+    let later = "0-00000000000000000009.jsonl";
+    shell(
+        &archive,
+        &format!(
+            "cd orders; mkdir day=old; touch 2026-11.jsonl.gz 0-9.jsonl day=list {later}.md5 day=old/{later}"
+        ),
+    );
+    archive.add(0, 2..3);
+    assert_eq!(archive.succeed(&[]), 1);
+    let (status, stdout, stderr) = archive.print(TOPIC, &[]);
+    assert_eq!((status, stdout.lines().count(), &*stderr), (0, 3, ""));
+    // A query of the folder reads them too, so the check lists them.
+    let (status, text) = archive.verify(&[]);
+    assert!(
+        status == 3 && text.contains("without a receipt: orders/2026-11"),
+        "{text}"
+    );
+}
+
+#[test]
 fn the_commands_of_the_error_start_a_topic_again() {
     for (version, is_truncated) in [(V0_8_2, false), (V4_4, false), (V4_4, true)] {
         let mut archive = Archive::new(version, 1, 5);
