@@ -15,7 +15,7 @@ pub(crate) fn archived_files(archive: &Path) -> Vec<String> {
             let name = path.strip_prefix(archive).unwrap().to_str().unwrap();
             if path.is_file() {
                 names.push(name.to_owned());
-            } else if name != "_kzc" {
+            } else if name != "_kzc" && !name.starts_with("_until-") {
                 folders.push(path);
             }
         }

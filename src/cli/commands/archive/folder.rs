@@ -64,11 +64,13 @@ pub(super) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the commands that move the folders of `topic` to an archive beside this one.
+/// Returns the commands that move the folders of `topic` to another archive.
+///
+/// That is a hidden folder within `root`, because the parent can be read-only, or outside the volume of a container.
 pub(super) fn restart_advice(root: &Path, topic: &str) -> String {
     let root = root.components().as_path().display();
     let old = format!(
-        "{root}-until-{}",
+        "{root}/_until-{}",
         Timestamp::now().strftime("%Y%m%dT%H%M%S")
     );
     let mut commands = vec![format!(

@@ -1,6 +1,7 @@
 //! After an incident, the error shows a way to continue in the same folder.
 
 use std::fs;
+use std::path::Path;
 
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 
@@ -81,8 +82,12 @@ fn the_commands_of_the_error_start_a_topic_again() {
         assert_eq!((archive.succeed(&filter), archive.verify(&[]).0), (0, 0));
         assert_eq!(archive.offsets(0), [2, 3, 4, 5, 6]);
 
-        archive.root = commands.split('\'').nth(1).unwrap().into();
-        archive.root.pop();
+        // The folder can be a mount point, which the files must not leave.
+        let old = Path::new(commands.split('\'').nth(1).unwrap())
+            .parent()
+            .unwrap();
+        assert_eq!(old.parent(), Some(&*archive.root));
+        archive.root = old.into();
         assert_eq!(archive.verify(&[]).0, 0);
         assert_eq!(archive.print(TOPIC, &[]).1.lines().count(), 5);
     }
