@@ -24,7 +24,7 @@ use crate::cli::commands::produce::produce;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
-use crate::cli::status_line::print_status;
+use crate::cli::status_line::print_status_lines;
 use crate::cli::terminal_log::start_log;
 use crate::cli::time_tip::with_time_tip;
 use crate::cli::{held_lines, standard_output};
@@ -47,7 +47,7 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             held_lines::release();
-            print_status(&format!("kzc: {}", failure.text()));
+            print_status_lines(&format!("kzc: {}", failure.text()));
             ExitCode::from(failure.status())
         }
     }
@@ -70,7 +70,7 @@ fn print_refusal(error: &clap::Error) {
         // The output can be closed.
         let _ = error.print();
     } else {
-        print_status(text.trim_end());
+        print_status_lines(text.trim_end());
     }
 }
 

@@ -373,7 +373,7 @@ fn address(
     // The library's error ends with a hint about a mistyped key.
     let error = builder.build().err().map(|error| error.to_string());
     let hint = error.as_deref().and_then(|text| text.split_once("; "));
-    let hint = hint.map_or_else(String::new, |(_, hint)| format!("; {hint}"));
+    let hint = hint.map_or_else(String::new, |(_, hint)| format!("; {}", printable(hint)));
     Err(ExitError::Usage(format!(
         "no address: pass --zookeeper or --bootstrap-server, or set $ZOOKEEPER, or {ZOOKEEPER} or \
          {BOOTSTRAP} {place}{hint}"

@@ -8,6 +8,7 @@ use kafka_zk_consumer::{
 
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 use crate::cli::value_parsers::OffsetArgument;
 
 /// Moves the partitions of `connector` to `--offset` or `--from-time`, before their streams are read.
@@ -36,7 +37,7 @@ pub(crate) fn seek(
         connector.seek(&partition, offset).map_err(|error| {
             ExitError::Runtime(format!(
                 "cannot move to the start offsets: {}; run the command again",
-                error.chain()
+                printable(&error.chain())
             ))
         })?;
     }

@@ -4,10 +4,15 @@ use std::io::Write;
 
 use crate::cli::held_lines::StandardError;
 use crate::cli::message_progress::suspend_bar;
-use crate::cli::printable::printable_lines;
+use crate::cli::printable::{printable, printable_lines};
 
-/// Prints a line on standard error. Unlike `eprintln`, it does not panic if that is closed.
+/// Prints one line on standard error. Unlike `eprintln`, it does not panic if that is closed.
 pub(crate) fn print_status(line: &str) {
-    let line = format!("{}\n", printable_lines(line));
-    let _ = suspend_bar(|| StandardError.write_all(line.as_bytes()));
+    print_status_lines(&printable(line));
+}
+
+/// As [`print_status`], but keeps line breaks, so each name in `lines` must be [`printable`].
+pub(crate) fn print_status_lines(lines: &str) {
+    let text = format!("{}\n", printable_lines(lines));
+    let _ = suspend_bar(|| StandardError.write_all(text.as_bytes()));
 }

@@ -13,7 +13,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 use crate::cli::standard_output;
-use crate::cli::status_line::print_status;
+use crate::cli::status_line::print_status_lines;
 
 /// Default number of replicas, if there are enough brokers.
 const REPLICAS: i32 = 3;
@@ -43,7 +43,7 @@ pub(crate) fn dev_cluster(
         Some(folder) => format!("all data is in {}", printable(&folder.to_string_lossy())),
         None => String::from("all data is in memory"),
     };
-    print_status(&format!(
+    print_status_lines(&format!(
         "kzc: {kept}; Ctrl-C ends the cluster. In other terminals:\n\
          \x20 kzc produce {produce} {topic}\n\
          \x20 kzc consume {consume} {topic} --from-beginning"
@@ -123,7 +123,7 @@ fn start(arguments: &DevClusterArguments) -> Result<EmbeddedCluster, ExitError> 
     for topic in &arguments.topics {
         let replicas = topic.replicas.unwrap_or(arguments.brokers.min(REPLICAS));
         if replicas > arguments.brokers {
-            let (name, brokers) = (&topic.name, arguments.brokers);
+            let (name, brokers) = (printable(&topic.name), arguments.brokers);
             let text = format!("--topic {name}: {replicas} replicas, but --brokers is {brokers}");
             return Err(ExitError::Usage(text));
         }

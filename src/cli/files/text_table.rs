@@ -180,6 +180,7 @@ impl TextTable {
     pub(crate) fn locate(&self, line: usize, reason: impl Display) -> String {
         let text = self.text.lines().nth(line.saturating_sub(1));
         let text = excerpt(&text.unwrap_or_default().replace(['\t', CELL_BREAK], " "));
+        let reason = printable(&reason.to_string());
         format!("{}, line {line}: {reason}\n  {text}", self.name)
     }
 

@@ -40,6 +40,21 @@ fn errors_encode_a_line_break_in_a_path_or_value() {
 }
 
 #[test]
+fn errors_encode_a_line_break_in_a_key_or_topic() {
+    for words in [
+        "consume --topic t --property bootstrap.server\ns=a",
+        #[cfg(feature = "embedded")]
+        "dev-cluster --topic a\ns:1:3",
+    ] {
+        let stderr = refused(&Vec::from_iter(words.split(' ')), &[]);
+        assert!(
+            stderr.contains("%0As") && stderr.lines().count() == 1,
+            "{stderr}"
+        );
+    }
+}
+
+#[test]
 fn help_and_version_go_to_standard_output() {
     let (status, stdout, _) = kzc(&["--version"], &[]);
     assert_eq!(status, 0);

@@ -5,8 +5,10 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use kafka_zk_consumer::embedded::{CreateMode, EmbeddedCluster};
+use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode, EmbeddedCluster};
 
+use super::kzc;
+use super::running::Running;
 use crate::members::*;
 use crate::support::{Cluster, LIMIT};
 
@@ -40,6 +42,22 @@ fn a_znode_cannot_add_lines_to_the_log() {
         .put("/consumers/g/ids/x", registration)
         .unwrap();
     Consumer::start(&cluster, &["--topic", "orders"]).wait_for(1, "`a%0Ab%1B`");
+}
+
+#[test]
+fn the_name_of_a_group_cannot_add_lines_to_a_note() {
+    let cluster = quick_cluster()
+        .version(BrokerVersion::V4_4)
+        .offsets_topic(1, 1);
+    let cluster = cluster.topic("orders", 1, 1).start().unwrap();
+    cluster.produce("orders", 0, ["a"]).unwrap();
+    let words = format!(
+        "consume --bootstrap-server {} --topic orders --group a\nb --from-beginning",
+        cluster.servers()[0]
+    );
+    let words = Vec::from_iter(words.split(' '));
+    assert_eq!(kzc(&[&words[..], &["--exit-at-end"]].concat(), "").0, 0);
+    Running::start(&words).wait_for_error("group a%0Ab has offsets");
 }
 
 #[test]

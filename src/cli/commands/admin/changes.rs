@@ -48,5 +48,5 @@ pub(super) fn print_notes(group: &str, notes: &[String]) {
 }
 
 pub(super) fn print_note(group: &str, note: &str) {
-    print_status(&format!("{}: {}", encode_name(group), printable(note)));
+    print_status(&format!("{}: {note}", encode_name(group)));
 }

@@ -247,7 +247,7 @@ impl<'a> Preparation<'a> {
 /// Reports each start, because lost receipts would otherwise repeat all messages unnoticed.
 fn announce(arguments: &ArchiveArguments, starts: &Starts, new: &[String]) {
     if starts.is_empty() {
-        let folder = printable(&arguments.folder.to_string_lossy());
+        let folder = arguments.folder.display();
         print_status(&format!("kzc: this run begins a new archive in {folder}"));
     }
     for topic in new.iter().filter(|it| starts.listed(it).is_some()) {

@@ -12,6 +12,7 @@ use crate::cli::commands::produce::send_window::SendWindow;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::message_progress::MessageProgress;
+use crate::cli::printable::printable;
 
 /// How long a batch is retried without any acknowledgement. Far longer than the session of a killed broker.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -176,7 +177,10 @@ impl<'a> BatchSender<'a> {
 
 fn not_appended(count: usize, reason: &str) -> ExitError {
     let noun = if count == 1 { "message" } else { "messages" };
-    ExitError::Runtime(format!("{count} {noun} not appended: {reason}"))
+    ExitError::Runtime(format!(
+        "{count} {noun} not appended: {}",
+        printable(reason)
+    ))
 }
 
 #[cfg(test)]
