@@ -48,6 +48,12 @@ impl Log for TerminalLog {
     }
 }
 
+/// Reports possibly lost, delayed or repeated messages, which the status does not show.
+pub(crate) fn warn_despite_quiet(text: &str) {
+    held_lines::release();
+    log::warn!("{text}");
+}
+
 /// Starts the log. `RUST_LOG` replaces the levels, and adds times and modules.
 pub(crate) fn start_log(arguments: &Arguments) {
     let level = match arguments.verbose {

@@ -27,7 +27,9 @@ Examples:
 
 Each run stores what is new since the last one. Any number of runs can work
 on one folder at the same time, and each can be killed at any moment.
-Status 0 proves that every message that existed at the start is stored.";
+Status 0 proves that every message that existed at the start is stored,
+up to the first open transaction of each partition. A warning names such a
+transaction, and a later run stores the messages from there on.";
 
 /// The options that only a run has. `--verify` must not be mistaken for a run with a check.
 const OF_A_RUN: [&str; 14] = [
@@ -135,7 +137,7 @@ pub(crate) struct ArchiveArguments {
 
     /// Print no summary and no warnings unless the run fails
     ///
-    /// The results of --json and --print still go to standard output. A topic that was deleted or starts again is still reported.
+    /// The results of --json and --print still go to standard output. A run still reports a topic that was deleted or starts again, and an open transaction that keeps it from storing anything of a partition.
     #[arg(short, long, help_heading = headings::OUTPUT)]
     pub(crate) quiet: bool,
 }

@@ -13,6 +13,7 @@ use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
+use crate::cli::terminal_log::warn_despite_quiet;
 
 #[derive(Debug)]
 pub(super) struct Backlog {
@@ -103,15 +104,6 @@ impl Backlog {
 
     /// Records a response of the leader. The first one sets the goal.
     pub(super) fn on_log(&mut self, log: LogExtent) {
-        if self.first_log.is_none() && log.end < log.high_watermark {
-            log::warn!(
-                "{} is archived up to offset {} instead of {}, because a transaction is open; \
-                 the next run continues there",
-                self.partition(),
-                log.end,
-                log.high_watermark
-            );
-        }
         self.unreachable_since = None;
         self.first_log.get_or_insert(log);
     }
@@ -156,6 +148,7 @@ impl Backlog {
 
     /// Reports the position, the losses and the error of a partition that the run leaves.
     pub(super) fn close(&self, error: Option<String>, report: &mut RunReport) {
+        self.warn_of_transaction();
         let (partition, losses) = (self.partition(), self.chain.losses(self.earlier));
         for receipt in losses.iter().flatten() {
             for lost in receipt.lost.iter().map(|it| LostRange::new(partition, it)) {
@@ -183,6 +176,27 @@ impl Backlog {
         report
             .errors
             .extend(error.map(|text| format!("{partition}: {text}")));
+    }
+
+    /// A busy producer nearly always has an open transaction, so `--quiet` hides one that lets the run store messages.
+    fn warn_of_transaction(&self) {
+        let is_held = |it: &LogExtent| it.end < it.high_watermark && self.has_reached(Some(it));
+        let Some(log) = self.first_log.filter(is_held) else {
+            return;
+        };
+        let text = format!(
+            "{} is archived up to offset {} instead of {}, because a transaction is open; \
+             a later run continues there, once its producer has committed or aborted it",
+            self.partition(),
+            log.end,
+            log.high_watermark
+        );
+        let added = self.chain.last().filter(|it| it.number >= self.earlier);
+        if added.is_some_and(|it| !it.files.is_empty()) {
+            log::warn!("{text}");
+        } else {
+            warn_despite_quiet(&text);
+        }
     }
 }
 

@@ -21,9 +21,9 @@ use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::exit_error::ExitError;
-use crate::cli::held_lines;
 use crate::cli::printable::printable;
 use crate::cli::status_line::print_status;
+use crate::cli::terminal_log::warn_despite_quiet;
 
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;
@@ -260,10 +260,4 @@ fn announce(arguments: &ArchiveArguments, starts: &Starts, new: &[String]) {
     if has_start && new.is_empty() && io::stderr().is_terminal() {
         log::warn!("the folder already has a position, so the run ignores its start option");
     }
-}
-
-/// Reports possibly lost or repeated messages, which neither the status nor a later run shows.
-fn warn_despite_quiet(text: &str) {
-    held_lines::release();
-    log::warn!("{text}");
 }

@@ -20,7 +20,8 @@ fn an_open_transaction_differs_from_an_idle_partition() {
         .unwrap();
     for messages in [2, 0] {
         let (summary, output) = run(&archive, &["--property", "isolation.level=read_committed"]);
-        assert_eq!((&summary["messages"], &*output), (&json!(messages), ""));
+        assert_eq!(summary["messages"], messages);
+        assert_eq!(output.is_empty(), messages > 0, "{output}");
         let keys = ["position", "stable_end", "log_end", "last_timestamp"];
         let found = [0, 1].map(|it| keys.map(|key| &summary["partitions"][it][key]));
         assert_eq!(
@@ -29,6 +30,35 @@ fn an_open_transaction_differs_from_an_idle_partition() {
         );
         assert!(summary["warnings"].to_string().contains("transaction"));
     }
+}
+
+/// The first run has no receipt, the second passes only aborted messages, and the third stays at its position.
+#[test]
+fn a_quiet_run_that_a_transaction_holds_back_warns() {
+    let archive = Archive::new(V4_4, 1, 0);
+    let cluster = &archive.cluster;
+    let begin = || {
+        let id = cluster.begin_transaction().unwrap();
+        let messages = [NewMessage::default()];
+        cluster
+            .produce_in_transaction(id, TOPIC, 0, messages)
+            .unwrap();
+        id
+    };
+    let assert_held = |offsets: &str| {
+        let (summary, output) = run(&archive, &[]);
+        assert_eq!([&summary["status"], &summary["messages"]], [0, 0]);
+        assert_eq!(output.matches(offsets).count(), 1, "{output}");
+    };
+    let first = begin();
+    assert_held("up to offset 0 instead of 1");
+    cluster.abort_transaction(first).unwrap();
+    let second = begin();
+    archive.add(0, 3..5);
+    (0..2).for_each(|_| assert_held("up to offset 2 instead of 5"));
+    cluster.commit_transaction(second).unwrap();
+    let (summary, output) = run(&archive, &[]);
+    assert_eq!((&summary["messages"], &*output), (&json!(3), ""));
 }
 
 #[test]
