@@ -7,12 +7,14 @@ use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::{Error, OffsetTime, TopicPartition};
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
+use crate::cli::commands::archive::backlog::LogExtent;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
+use crate::cli::terminal_log::warn_despite_quiet;
 
 /// Returns the starts of the `new` topics.
 pub(super) fn first_run(
@@ -45,9 +47,10 @@ pub(super) fn first_run(
         let is_later = is_known && starts.listed(name).is_none();
         for partition in topic.partitions.iter().filter(|_| !is_later) {
             let log = logs.get(partition);
-            let chosen = chosen
-                .get(partition)
-                .map(|&it| log.map_or(it, |log| log.end.min(it)));
+            let chosen = chosen.get(partition).map(|&offset| match log {
+                Some(log) if start.from_time.is_some() => start_at_time(partition, offset, log),
+                _ => log.map_or(offset, |it| it.end.min(offset)),
+            });
             match chosen.or(log.map(|it| it.start).filter(|_| start.from_time.is_none())) {
                 Some(0) => {}
                 Some(offset) => _ = start.offsets.insert(partition.partition(), offset),
@@ -57,6 +60,17 @@ pub(super) fn first_run(
         topics.insert(name.clone(), start);
     }
     Ok(topics)
+}
+
+/// Returns the start for the offset that was `found` for `--from-time`, and warns of a possible loss.
+pub(super) fn start_at_time(partition: &TopicPartition, found: i64, log: &LogExtent) -> i64 {
+    if log.start > 0 && found <= log.start {
+        warn_despite_quiet(&format!(
+            "{partition} has no message from before --from-time, so retention may have deleted later ones too; \
+             the archive begins at offset {found}"
+        ));
+    }
+    found.min(log.end)
 }
 
 fn chosen_offsets(

@@ -125,7 +125,7 @@ impl<'a> Preparation<'a> {
         if let Some((filter, error)) = filter.zip(self.source.unmatched.as_ref()) {
             self.fail(filter.to_owned(), printable(&error.chain()));
         }
-        if is_new && self.source.absent.values().any(is_missing) {
+        if is_new && filter.is_none() && self.source.absent.values().any(is_missing) {
             return Err(self.refusal());
         }
         Ok(())

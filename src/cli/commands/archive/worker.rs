@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use kafka_zk_consumer::{IncompleteReason, Message, OffsetTime, StreamError, TopicPartition};
 
 use crate::cli::commands::archive::backlog::{Backlog, LogExtent, Setback};
+use crate::cli::commands::archive::first_run::start_at_time;
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
 use crate::cli::commands::archive::source::{LogRanges, Source, TopicSetback};
@@ -214,10 +215,8 @@ impl Worker<'_> {
             let found = self
                 .source
                 .offsets(&partitions, OffsetTime::Timestamp(time))?;
-            start = found
-                .into_values()
-                .next()
-                .map_or(start, |it| it.min(log.end));
+            let found = found.get(backlog.partition());
+            start = found.map_or(start, |it| start_at_time(backlog.partition(), *it, &log));
         }
         let chain = &mut backlog.chain;
         let has_won =

@@ -43,6 +43,41 @@ fn expired_messages_fail_one_run_after_the_rest_is_stored() {
     );
 }
 
+/// The messages are from the days 0, 7 and 14, and the first one can have expired.
+#[test]
+fn a_start_time_before_the_log_warns_once_despite_quiet() {
+    for (log_start, time, warnings) in [
+        (0, "1970-01-01", 0),
+        (1, "1970-01-10", 0),
+        (1, "1970-01-05", 1),
+    ] {
+        let archive = Archive::new(V4_4, 1, 0);
+        archive.add_days(0, 3, 100);
+        archive.cluster.set_log_start(TOPIC, 0, log_start).unwrap();
+        for warnings in [warnings, 0] {
+            let (status, _, stderr) = archive.run(&["--from-time", time, "--quiet"]);
+            assert_eq!((status, stderr.is_empty()), (0, warnings == 0), "{stderr}");
+            assert_eq!(stderr.matches("may have deleted").count(), warnings);
+        }
+    }
+}
+
+/// The first run was killed after it had recorded the start of each topic.
+#[test]
+fn a_topic_that_is_deleted_after_a_killed_first_run_warns() {
+    let (archive, filter) = (Archive::new(V4_4, 1, 0), ["--whitelist", "o.*"]);
+    archive.cluster.create_topic("others", 1, 1).unwrap();
+    archive.succeed(&filter);
+    std::fs::remove_file(archive.root.join("_kzc/+0.start")).unwrap();
+    archive.cluster.delete_topic("others").unwrap();
+    let (status, _, stderr) = archive.run(&filter);
+    assert!(
+        status == 0 && stderr.contains("others was deleted"),
+        "{stderr}"
+    );
+    archive.succeed(&filter);
+}
+
 #[test]
 fn a_bad_message_stops_its_partition_or_is_recorded() {
     let archive = Archive::new(V0_8_2, 2, 5);
