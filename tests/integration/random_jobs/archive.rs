@@ -4,6 +4,7 @@
 //! It runs a few jobs of one to three workers, verifies the folder after each, and ends with two runs without faults.
 //! Workers differ in their options, get signals, and reach a limit on the size of files. A user moves files away.
 //! Topics grow, gain partitions, change their leaders, expire, and are compacted, truncated and created again.
+//! A topic of a filter can also be deleted for good, as daily topics are.
 //!
 //! ```text
 //!   plan             the steps that follow from a seed

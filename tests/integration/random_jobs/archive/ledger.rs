@@ -9,6 +9,9 @@ use crate::random_jobs::archive::worker::Worker;
 use crate::random_jobs::log::{Log, Message};
 use crate::random_jobs::{Tick, Verdict};
 
+/// Part of the warning about a deleted topic.
+const DELETED: &str = "was deleted, with any messages";
+
 /// A topic, a partition and an offset.
 type Position<'a> = (&'a str, i32, i64);
 
@@ -30,6 +33,8 @@ pub(super) struct Totals {
     signalled: usize,
     failed_writes: usize,
     replaced_logs: usize,
+    right_runs: usize,
+    deleted_topics: usize,
 }
 
 impl<'a> Ledger<'a> {
@@ -56,7 +61,12 @@ impl<'a> Ledger<'a> {
                 .map(|it| self.check_history(it)),
         );
         for (number, worker) in self.round.workers.iter().enumerate() {
-            let rules = [Self::check_status, Self::check_success, Self::check_report];
+            let rules = [
+                Self::check_status,
+                Self::check_success,
+                Self::check_report,
+                Self::check_right_run,
+            ];
             let named = |text| format!("worker {number} {text}");
             verdicts.extend(rules.map(|rule| rule(self, worker).map_err(named)));
         }
@@ -75,6 +85,8 @@ impl<'a> Ledger<'a> {
             totals.signalled += usize::from(it.is_signalled);
             totals.failed_writes += usize::from(it.stderr.contains("File too large"));
             totals.replaced_logs += usize::from(it.stderr.contains("new folder"));
+            totals.right_runs += usize::from(self.must_succeed(it));
+            totals.deleted_topics += usize::from(it.stderr.contains(DELETED));
         }
     }
 
@@ -179,9 +191,7 @@ impl<'a> Ledger<'a> {
 
     /// A reported loss is recorded, and no earlier worker has ended with it.
     fn check_report(&self, worker: &Worker) -> Verdict {
-        let workers = self.round.workers.iter();
-        let earlier = workers.filter(|it| it.ended < worker.started && it.status.code() == Some(1));
-        let old = BTreeSet::from_iter(earlier.flat_map(|it| lost_in(&it.summary)));
+        let old = self.reported_before(worker);
         let is_wrong = |it: &Position| old.contains(it) || !self.lost.contains(it);
         match lost_in(&worker.summary).into_iter().find(is_wrong) {
             Some(position) => Err(format!(
@@ -189,6 +199,56 @@ impl<'a> Ledger<'a> {
             )),
             None => Ok(()),
         }
+    }
+
+    /// Without a loss or a fault, a worker succeeds and repeats nothing. It warns only once of a deleted topic.
+    fn check_right_run(&self, worker: &Worker) -> Verdict {
+        let (logs, workers) = (&self.round.topics.logs, &self.round.workers);
+        let is_new = |it: &&Vec<(Tick, &Value)>| (worker.started..=worker.ended).contains(&it[0].0);
+        let new = self.lines.values().filter(is_new).count();
+        let deleted = logs
+            .iter()
+            .find(|it| it.deleted.is_some_and(|it| it < worker.started));
+        let since = deleted.and_then(|it| it.deleted).unwrap_or(Tick::MAX);
+        let others = Vec::from_iter(workers.iter().filter(|it| {
+            (since..worker.ended).contains(&it.started) && it.started != worker.started
+        }));
+        let is_stored = deleted.is_some_and(|log| self.lines.keys().any(|it| it.0 == log.place.0));
+        let is_reported = others
+            .iter()
+            .any(|it| it.status.success() && it.ended < worker.started);
+        let is_held =
+            |log: &Log| (worker.started..=worker.ended).any(|it| log.first_open_at(it).is_some());
+        let warns = worker.stderr.contains(DELETED);
+        Err(String::from(match worker.summary["messages"].as_u64() {
+            _ if !self.must_succeed(worker) => return Ok(()),
+            _ if !worker.status.success() => "has failed, although nothing was lost",
+            count if count > u64::try_from(new).ok() => "has repeated messages",
+            _ if warns && (deleted.is_none() || is_reported) => "has warned of no new deletion",
+            _ if !warns && is_stored && others.is_empty() => "has not warned of a deleted topic",
+            _ if warns || logs.iter().any(is_held) => return Ok(()),
+            _ if worker.options.is_quiet && !worker.stderr.is_empty() => "was not quiet",
+            _ => return Ok(()),
+        }))
+    }
+
+    /// Returns whether no fault, replaced log or new loss precedes the end of a worker.
+    fn must_succeed(&self, worker: &Worker) -> bool {
+        let is_replaced = |log: &Log| {
+            log.deleted.is_some_and(|it| it < worker.ended) && self.logs(&at(log, 0)).count() > 1
+        };
+        let old = self.reported_before(worker);
+        let has_expired =
+            |it: &Position| self.logs(it).any(|log| it.2 < log.start_at(worker.ended));
+        !worker.may_fail()
+            && !self.round.topics.logs.iter().any(is_replaced)
+            && !self.lost.difference(&old).any(has_expired)
+    }
+
+    fn reported_before(&self, worker: &Worker) -> BTreeSet<Position<'a>> {
+        let workers = self.round.workers.iter();
+        let earlier = workers.filter(|it| it.ended < worker.started && it.status.code() == Some(1));
+        earlier.flat_map(|it| lost_in(&it.summary)).collect()
     }
 
     /// After status 0, each message that existed at the start of the worker has been in a visible file.

@@ -50,6 +50,7 @@ pub(super) struct Options {
     pub(super) blocks: Option<usize>,
     /// Whether `stop.wait.ms` outlasts a stall of the machine. Otherwise the worker soon ignores a lock, and may fail.
     pub(super) is_patient: bool,
+    pub(super) is_quiet: bool,
     /// Whether the run before it has archived everything.
     pub(super) is_idle: bool,
 }
@@ -103,7 +104,7 @@ impl Plan {
             places: Vec::new(),
             time: FIRST_TIME,
         };
-        let steps = planner.round();
+        let steps = planner.round(!setup.subscription.starts_with("--topic"));
         Self { setup, steps }
     }
 }
@@ -120,25 +121,35 @@ struct Planner {
 }
 
 impl Planner {
-    fn round(mut self) -> Vec<Step> {
+    fn round(mut self, has_filter: bool) -> Vec<Step> {
         TOPICS.into_iter().for_each(|it| self.create(it));
         for _ in 0..2 + self.random.below(2) {
             self.job();
+            if has_filter && self.random.is_one_in(3) {
+                self.retire(TOPICS[1]);
+                // Only the next run notices the deletion, and most workers of a job may fail.
+                if !self.random.is_one_in(3) {
+                    self.run_without_faults(false);
+                }
+            }
             self.fill(&self.places.clone());
             (0..self.random.below(4)).for_each(|_| self.disturb_cluster());
         }
         self.change(Change::CommitTransaction);
-        for is_idle in [false, true] {
-            let options = Options {
-                blocks: None,
-                is_patient: true,
-                is_idle,
-                ..self.options()
-            };
-            self.steps.extend([Step::Start(options), Step::AwaitEnds]);
-        }
+        self.run_without_faults(false);
+        self.run_without_faults(true);
         self.steps.push(Step::Verify);
         self.steps
+    }
+
+    fn run_without_faults(&mut self, is_idle: bool) {
+        let options = Options {
+            blocks: None,
+            is_patient: true,
+            is_idle,
+            ..self.options()
+        };
+        self.steps.extend([Step::Start(options), Step::AwaitEnds]);
     }
 
     fn job(&mut self) {
@@ -181,6 +192,7 @@ impl Planner {
             streams: 1 + random.below(3),
             blocks: random.is_one_in(6).then(|| pick(random, &[0, 1, 4])),
             is_patient: random.is_one_in(2),
+            is_quiet: !random.is_one_in(3),
             is_idle: false,
         }
     }
@@ -220,10 +232,16 @@ impl Planner {
                 self.fill(&[place, place]);
             }
             Theme::Deletion => {
-                self.change(Change::Delete(place.0));
-                self.places.retain(|it| it.0 != place.0);
+                self.retire(place.0);
                 self.create(place.0);
             }
+        }
+    }
+
+    fn retire(&mut self, topic: &'static str) {
+        if self.places.iter().any(|it| it.0 == topic) {
+            self.change(Change::Delete(topic));
+            self.places.retain(|it| it.0 != topic);
         }
     }
 

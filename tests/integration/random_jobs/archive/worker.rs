@@ -54,6 +54,7 @@ impl Worker {
             .args(address)
             .args(setup.subscription.split(' '))
             .args(setup.is_by_day.then_some("--by-day"))
+            .args(options.is_quiet.then_some("--quiet"))
             .arg(format!("--compression={}", options.compression))
             .arg(format!("--max-file-bytes={}", options.max_file_bytes))
             .arg(format!("--streams={}", options.streams))

@@ -9,6 +9,7 @@
 //! 4. Each loss in a receipt is reported by a run that reaches its end.
 //! 5. With `_kzc` from an older backup, a run names exactly the newer files, and continues once they are removed.
 //! 6. After its two folders are moved away, a topic starts again, and a worker from before commits nothing.
+//! 7. Without a fault, runs succeed beside each other and beside a file of the user, and report only new losses.
 //!
 //! - `memory`: the file system, and what a power loss leaves of it
 //! - `faulty_disk`: the operations of one worker, with their faults

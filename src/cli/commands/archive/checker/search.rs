@@ -77,18 +77,11 @@ fn history(seed: u64, shortcut: Option<Shortcut>) -> Option<String> {
     config.failure_persistence = shuttle::FailurePersistence::None;
     let shared = Arc::clone(&world);
     shuttle::Runner::new(RandomScheduler::new_from_seed(seed, 1), config).run(move || {
-        let start = |worker| {
-            let world = Arc::clone(&shared);
-            shuttle::thread::spawn(move || {
-                for number in 0..RUNS_OF_A_WORKER {
-                    let _ = run(&world, format!("worker {worker}, run {number}"), seed);
-                }
-            })
-        };
-        for worker in Vec::from_iter((0..WORKERS).map(start)) {
-            worker.join().unwrap();
-        }
+        run_workers(&shared, move |world, name| _ = run(world, name, seed));
         recover(&shared, seed);
+        if shortcut.is_none() && seed.is_multiple_of(5) {
+            run_without_faults(&shared, seed);
+        }
         if shortcut.is_none() && seed % 5 == 1 {
             restore_backup(&shared, seed);
         }
@@ -97,6 +90,24 @@ fn history(seed: u64, shortcut: Option<Shortcut>) -> Option<String> {
         }
     });
     world.lock().broken.take()
+}
+
+/// Lets each worker call `run` several times, with the name of the run.
+fn run_workers(
+    world: &Arc<Mutex<World>>,
+    run: impl Fn(&Arc<Mutex<World>>, String) + Copy + Send + 'static,
+) {
+    let start = |worker| {
+        let world = Arc::clone(world);
+        shuttle::thread::spawn(move || {
+            for number in 0..RUNS_OF_A_WORKER {
+                run(&world, format!("worker {worker}, run {number}"));
+            }
+        })
+    };
+    for worker in Vec::from_iter((0..WORKERS).map(start)) {
+        worker.join().unwrap();
+    }
 }
 
 /// Checks rules 3 and 4, and that the result survives a power loss.
@@ -165,8 +176,31 @@ fn restart_topic(world: &Arc<Mutex<World>>, seed: u64) {
     recover(world, seed);
 }
 
-/// Archives up to the end of the log, which grows first. Each worker cuts elsewhere.
-fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
+/// Checks rule 7.
+fn run_without_faults(world: &Arc<Mutex<World>>, seed: u64) {
+    // The last power loss can have brought the marks of reported losses back.
+    run(world, String::from("run after the power loss"), seed).unwrap();
+    let (user, folder) = (
+        FaultyDisk::new(world, String::from("user")),
+        Path::new(VISIBLE),
+    );
+    user.create_folder(folder).unwrap();
+    user.store(&folder.join("2026-11.jsonl.gz"), b"{}\n")
+        .unwrap();
+    world.lock().has_locks = true;
+    let settled = world.lock().end;
+    run_workers(world, move |world, name| {
+        match run(world, name.clone(), seed) {
+            Ok(lost) if lost.iter().all(|it| is_lost(*it) && *it >= settled) => {}
+            result => world
+                .lock()
+                .fail(format!("{name} has no fault, and returns {result:?}")),
+        }
+    });
+}
+
+/// Archives up to the end of the log, which grows first. Each worker cuts elsewhere. Returns the reported losses.
+fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<Vec<i64>> {
     let disk = FaultyDisk::new(world, name);
     let mut state = world.lock();
     state.end += i64::try_from(state.below(3)).unwrap();
@@ -177,8 +211,7 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
     chain.refresh(0)?;
     let earlier = chain.count();
     refuse_stray_files(&disk, Path::new(ROOT), "t")?;
-    // The lock usually prevents this while another worker is alive.
-    if world.lock().below(4) == 0 {
+    if !world.lock().has_locks && world.lock().below(4) == 0 {
         chain.evict()?;
     }
     loop {
@@ -189,17 +222,17 @@ fn run(world: &Arc<Mutex<World>>, name: String, seed: u64) -> io::Result<()> {
         }
     }
     let losses = chain.losses(earlier)?;
+    let lost = Vec::from_iter(losses.iter().flat_map(|it| it.lost.clone()).flatten());
     if disk.is_alive() {
         let mut world = world.lock();
         world.proven = world.proven.max(goal);
-        world
-            .reported
-            .extend(losses.iter().flat_map(|it| it.lost.clone()).flatten());
+        world.reported.extend(&lost);
         world.check();
     }
-    losses
-        .iter()
-        .try_for_each(|it| disk.remove(&chain.reminder(it)))
+    for receipt in &losses {
+        disk.remove(&chain.reminder(receipt))?;
+    }
+    Ok(lost)
 }
 
 fn rules(seed: u64, max_bytes: u64) -> FileRules {

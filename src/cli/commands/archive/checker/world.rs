@@ -33,8 +33,10 @@ pub(super) enum Shortcut {
 pub(super) struct World {
     pub(super) memory: Memory,
     pub(super) shortcut: Option<Shortcut>,
-    /// One in this many operations has a fault. `None` in the last run.
+    /// One in this many operations has a fault. `None` in the last runs.
     pub(super) fault_rate: Option<u64>,
+    /// Whether the locks keep a starting worker from evicting the files of a live one.
+    pub(super) has_locks: bool,
     /// The number of power losses. Each ends all workers.
     pub(super) boot: u32,
     /// The number of further operations for which the disk is full.
@@ -69,6 +71,7 @@ impl World {
             memory: Memory::new(Path::new(ROOT)),
             shortcut,
             fault_rate: Some([15, 40, 100][usize::try_from(seed % 3).unwrap()]),
+            has_locks: false,
             boot: 0,
             full_for: 0,
             end: 0,
