@@ -48,6 +48,7 @@ examples!(f04287a4: batch_job, classic);
 // `threads` only adds a key that the others have too, and a process can set its signal handler only once.
 #[cfg(feature = "async")]
 examples!(e5fa48e2: batch_job, classic, classic_group, database, rebalance_listener, service, thread_pool);
+// The examples of 3955cc92 are identical to those of e5fa48e2.
 
 fn run(main: fn() -> ExitCode) {
     let (sender, status) = mpsc::channel();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 /// The released commits. Each has a folder in `tests/released`.
-pub(crate) const RELEASES: [&str; 4] = ["07693a1", "fc53fac", "f04287a4", "e5fa48e2"];
+pub(crate) const RELEASES: [&str; 5] = ["07693a1", "fc53fac", "f04287a4", "e5fa48e2", "3955cc92"];
 
 /// Returns the text of a listing of a release.
 pub(crate) fn read(release: &str, file: &str) -> String {

@@ -7,13 +7,14 @@ use std::time::Duration;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::OffsetFetchRequest;
-use kafka_zk_consumer::{OffsetsStorage, TopicPartition};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, OffsetsStorage, TopicPartition};
 use tempfile::TempDir;
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
+pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
 
 const WITH_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V2_3, "f04287a4/data-dir-2.3");
 const WITHOUT_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V4_4, "f04287a4/data-dir-4.4");
+pub(crate) const WITH_IDS: (BrokerVersion, &str) = (BrokerVersion::V4_4, "3955cc92/data-dir-4.4");
 
 const IN_KAFKA: &str = "--group in-kafka --property offsets.storage=kafka";
 
@@ -123,6 +124,32 @@ fn stored_topic_id_reveals_a_recreated_topic() {
 }
 
 #[test]
+fn data_folder_keeps_the_id_of_a_topic() {
+    let (_folder, cluster) = open(WITH_IDS);
+    let config = ConsumerConfig::builder()
+        .bootstrap_servers(cluster.bootstrap()[0].to_string())
+        .group_id("new");
+    let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
+    let topics = connector.describe_topics(vec![String::from("orders")]);
+    let id = format!("{:032x}", topics.unwrap()["orders"].id.unwrap());
+    let start = read("3955cc92/archive/_kzc/orders/start");
+    assert!(start.contains(&format!("\"topic_id\":\"{id}\"")), "{id}");
+}
+
+/// The group has offsets of two deleted topics, and only `refunds` has the mark.
+#[test]
+fn stored_mark_prevents_a_second_report_of_a_deleted_topic() {
+    let (_folder, cluster) = open((BrokerVersion::V2_3, "3955cc92/data-dir-2.3"));
+    let job =
+        "consume --whitelist .* --group nightly --from-beginning --exit-at-end --fail-on-data-loss";
+    let stderr = String::from_utf8(command(&cluster, job).output().unwrap().stderr).unwrap();
+    assert!(
+        stderr.contains("returns") && !stderr.contains("refunds"),
+        "{stderr}"
+    );
+}
+
+#[test]
 fn ranges_files_select_the_same_messages() {
     let (_folder, cluster) = open(WITH_ZOOKEEPER);
     for (file, expected) in [
@@ -154,12 +181,12 @@ fn csv_export_can_be_imported() {
     assert_eq!(kzc(&cluster, "groups export-offsets --csv"), read(file));
 }
 
-fn read(file: &str) -> String {
+pub(crate) fn read(file: &str) -> String {
     fs::read_to_string(Path::new(FIXTURES).join(file)).unwrap()
 }
 
 /// Starts a cluster on a copy of a data folder.
-fn open((version, name): (BrokerVersion, &str)) -> (TempDir, EmbeddedCluster) {
+pub(crate) fn open((version, name): (BrokerVersion, &str)) -> (TempDir, EmbeddedCluster) {
     let folder = data_folder(name);
     let cluster = start(version, &folder);
     (folder, cluster)
@@ -231,6 +258,11 @@ fn commits(cluster: &EmbeddedCluster, group: &str) -> [(i64, String); 2] {
 
 /// Runs `kzc` successfully in the folder of the fixtures. Returns its standard output.
 fn kzc(cluster: &EmbeddedCluster, words: &str) -> String {
+    let run = command(cluster, words).assert().success();
+    String::from_utf8(run.get_output().stdout.clone()).unwrap()
+}
+
+pub(crate) fn command(cluster: &EmbeddedCluster, words: &str) -> assert_cmd::Command {
     let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
     command
         .args(words.split(' '))
@@ -240,6 +272,5 @@ fn kzc(cluster: &EmbeddedCluster, words: &str) -> String {
     if cluster.describe().brokers[0].version == BrokerVersion::V4_4 {
         command.args(["--bootstrap-server", &cluster.bootstrap()[0].to_string()]);
     }
-    let run = command.assert().success();
-    String::from_utf8(run.get_output().stdout.clone()).unwrap()
+    command
 }
