@@ -93,7 +93,7 @@ keys! {
         fetch_min_bytes("fetch.min.bytes"): i32 = "1";
 
         /// Maximum time to collect `fetch.min.bytes`; must not exceed `socket.timeout.ms`.
-        /// Unless it is set, an idle member without paused partitions waits 500 ms, which delays no new message.
+        /// A seek or a resume can wait as long for the end of the current fetch.
         ///
         /// With 0 the broker responds at once. After an empty response, the next fetch then waits 10 ms.
         fetch_wait_max("fetch.wait.max.ms"): Duration = "100";

@@ -17,7 +17,6 @@ use crate::fetch::checks::{GapChecks, Lookup, Lookups};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::record_cause;
 use crate::fetch::leader_connection::LeaderConnection;
-use crate::fetch::long_polls::{LONG_POLL, LongPolls};
 use crate::fetch::request::{FetchRound, Plan};
 use crate::fetch::response::ResponseSink;
 use crate::fetch::scaling::LoadMeter;
@@ -40,7 +39,6 @@ pub(crate) struct Fetcher {
     /// Receives a token when there may be more to request, and at the stop.
     woken: Receiver<()>,
     session: FetchSession,
-    long_polls: LongPolls,
     /// `None` if the number of fetchers is fixed.
     meter: Option<LoadMeter>,
     /// Whether the last step was a verification.
@@ -96,7 +94,6 @@ impl Fetcher {
         idle_pause: Option<Duration>,
         stop: &StopSignal,
     ) -> Pause {
-        self.begin_long_poll(&mut request);
         log::trace!("{}", self.describe(&request));
         let meter = self.meter.as_ref().and_then(|it| it.begin(&mut request));
         let mut sink = ResponseSink::new(&self.round, &self.context).measured_by(meter);
@@ -139,15 +136,6 @@ impl Fetcher {
         }
     }
 
-    /// Makes `request` a long poll if all partitions have been idle for a while.
-    fn begin_long_poll(&mut self, request: &mut FetchRequest) {
-        // Brokers that are too old for sessions may not end the wait when a partition gets another leader.
-        let is_idle = self.session.is_incremental() && self.round.lock().is_idle();
-        if self.long_polls.on_request(is_idle, sync::now()) {
-            request.max_wait = LONG_POLL;
-        }
-    }
-
     /// Creates a fetcher without partitions. Returns it, and the table for its partitions.
     pub(crate) fn new(
         broker: Broker,
@@ -162,7 +150,6 @@ impl Fetcher {
             round: Arc::clone(&round),
             woken,
             session: FetchSession::new(),
-            long_polls: LongPolls::new(context.config()),
             meter: None,
             has_verified: false,
             context,

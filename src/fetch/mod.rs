@@ -16,7 +16,6 @@
 //! - `leaders`: the leader finder, which gives each partition to the fetcher of its leader
 //! - `fetcher_thread`: the fetch loop
 //! - `scaling`: further fetchers for a distant broker with a backlog
-//! - `long_polls`: when an idle fetcher lets the broker wait for longer
 //! - `request`: the partitions of a fetcher, and the next request for them
 //! - `response`: checks and queues the message sets of a response
 //! - `checks`: the requests between two fetches, for start offsets, topic ids, leader epochs and gaps
@@ -34,7 +33,6 @@ mod fetcher_manager;
 mod fetcher_thread;
 mod leader_connection;
 mod leaders;
-mod long_polls;
 mod request;
 mod response;
 mod scaling;

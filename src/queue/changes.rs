@@ -28,10 +28,6 @@ impl Changes {
         })
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.partitions.lock().is_empty()
-    }
-
     pub(crate) fn take(&self) -> Vec<TopicPartition> {
         mem::take(&mut self.partitions.lock())
     }

@@ -403,11 +403,6 @@ impl FetchRound {
         all
     }
 
-    /// Whether all partitions are idle. A paused one is not, because its resume would wait for a long poll.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.slots.are_idle() && self.changes.is_empty()
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.slots.all().next().is_none()
     }

@@ -74,10 +74,6 @@ impl Slots {
         slot.place = place;
     }
 
-    pub(super) fn are_idle(&self) -> bool {
-        self.idle.count() == self.slots.len()
-    }
-
     /// Adds a due partition after all others. Replaces an earlier slot.
     pub(super) fn insert(&mut self, info: Arc<PartitionTopicInfo>, seen: LastSeen) {
         let partition = info.topic_partition().clone();

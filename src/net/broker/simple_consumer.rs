@@ -41,7 +41,7 @@ const FIRST_WITHOUT_CONVERSION: i16 = 4;
 const ONE_MESSAGE: usize = 256 * 1024 * 1024;
 
 /// The shortest time in which a broker can restart.
-pub(crate) const SHORTEST_RESTART: Duration = Duration::from_secs(1);
+const SHORTEST_RESTART: Duration = Duration::from_secs(1);
 
 /// The version of OffsetCommit and OffsetFetch that uses ZooKeeper.
 const IN_ZOOKEEPER: RangeInclusive<i16> = 0..=0;

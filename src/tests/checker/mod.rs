@@ -18,7 +18,7 @@
 //! | error | no valid message is reported as bad |
 //! | refetch | no queued message is dropped without a seek, a pause, a rebalance, a bad message or `next` after a cancelled batch |
 //! | stall | when the faults end, every message arrives |
-//! | wake | no thread needs a timer to notice what another one has done, and no change waits for two long polls |
+//! | wake | no thread needs a timer to notice what another one has done, and no change waits for two fetches of an idle member |
 //! | leak | in the end, no bytes are in a queue, and no message is in flight |
 //!
 //! `Fetcher`, `MessageStream`, `PolledStream`, `Committer`, `Delivery`, `Job` and everything between them are real, including unpacking ahead.

@@ -354,7 +354,7 @@ impl LeaderConnection for ModelBroker {
             // Without a round trip, a request that does not wait would stop the clock.
             simulation::sleep(request.max_wait + Duration::from_micros(100));
             *self.servers.long_polls.lock() +=
-                usize::from(request.max_wait == Duration::from_millis(500));
+                usize::from(request.max_wait == Duration::from_millis(100));
         }
         reach(Point::Response);
         let size = body.len();

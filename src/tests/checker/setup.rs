@@ -50,7 +50,7 @@ pub(super) struct Settings {
     pub(super) waits: bool,
     /// Whether the topic has an id, and Kafka stores each offset with its origin.
     pub(super) has_origins: bool,
-    /// Whether `fetch.wait.max.ms` has its default, which allows long polls.
+    /// Whether `fetch.wait.max.ms` has its default, and the steps begin when the member is idle.
     pub(super) polls_long: bool,
 }
 

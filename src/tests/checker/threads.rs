@@ -332,7 +332,7 @@ impl Scenario {
     }
 }
 
-/// The shortest timer of the member, except for long polls.
+/// The shortest timer of the member, and the default wait of a fetch.
 const TIMER: Duration = Duration::from_millis(100);
 
 fn run(scenario: &Scenario, seed: u64) -> Checked {
@@ -630,8 +630,8 @@ impl Run {
         let has_timers = setup.partitions > setup.streams || reading.fills();
         let is_failure = |step: &Step| matches!(step.action, Action::Expire(_) | Action::Move(_));
         let can_fail = self.scenario.steps.iter().any(is_failure);
-        // A long poll takes five timers, and any other fetch then takes one.
-        let timers = if setup.settings.polls_long { 10 } else { 1 };
+        // A fetch then takes a timer, and each step can wait for one.
+        let timers = if setup.settings.polls_long { 6 } else { 1 };
         let is_prompt = sync::now() - began < timers * TIMER;
         servers.require(
             is_prompt || has_timers || can_fail || may_time_out,

@@ -1,20 +1,14 @@
-//! Members whose partitions are all idle, and whose fetchers send long polls.
+//! Members whose partitions are all idle.
 
 use crate::tests::simulated::harness::*;
 
 #[test]
-fn an_idle_fetcher_waits_500_ms_unless_a_partition_is_paused() {
+fn an_idle_fetcher_sends_ten_requests_a_second() {
     for &protocol in PROTOCOLS {
-        with_idle_member(protocol, |cluster, connector, _| {
-            let fetches = || {
-                cluster.take_requests();
-                sleep(seconds(2));
-                requests(cluster, Api::Fetch)
-            };
-            assert_eq!(fetches(), 4);
-            connector.pause(&[orders(0)]).unwrap();
+        with_idle_member(protocol, |cluster, _, _| {
+            cluster.take_requests();
             sleep(seconds(2));
-            assert_eq!(fetches(), 20);
+            assert_eq!(requests(cluster, Api::Fetch), 20);
         });
     }
 }
@@ -34,13 +28,16 @@ fn a_long_poll_returns_a_message_over_the_same_connection() {
 }
 
 #[test]
-fn a_seek_waits_for_the_long_poll_and_keeps_its_connection() {
+fn a_seek_waits_100_ms_at_most_and_keeps_its_connection() {
     idle(|_, connector, stream| {
         let before = connections();
-        connector.seek(&orders(0), 0).unwrap();
-        let (values, took) = timed(|| take(stream, 2));
-        assert_eq!(values, ["0", "1"]);
-        assert!(took <= millis(500), "{took:?}");
+        for round in 0..10 {
+            sleep(millis(2000 + 55 * round));
+            connector.seek(&orders(0), 0).unwrap();
+            let (values, took) = timed(|| take(stream, 2));
+            assert_eq!(values, ["0", "1"]);
+            assert!(took <= millis(100), "{took:?}");
+        }
         assert_eq!(connections(), before);
         assert_no_warning(connector);
     });

@@ -5,7 +5,7 @@
 //! - `failing_brokers`: consumers of brokers that fail
 //! - `further_fetchers`: backlogs on connections with a limited window
 //! - `gaps`: empty responses before the end of a log: gaps, tiered storage and high watermarks that lag
-//! - `idle_members`: members whose fetchers send long polls
+//! - `idle_members`: members whose partitions have no new messages
 //! - `log_identity`: logs that are replaced while a member gets no error
 //! - `lost_connections`: connections that are closed, or dropped in silence
 //! - `quotas`: consumers that exceed the quota of a broker
