@@ -40,7 +40,7 @@ impl FetchNeeds {
                 .is_none_or(|end| end > ticket.offset),
             least_wait: state.gap.least_wait(ticket),
             leader_epoch: state.leaders.epoch(),
-            topic_id: state.identity.id(),
+            topic_id: state.identity.id_for_fetch(),
         })
     }
 }

@@ -13,6 +13,8 @@ pub(crate) struct TopicIdentity {
     partitions: Option<i32>,
     /// Whether the leader must confirm the id before the next fetch.
     is_doubted: bool,
+    /// Whether the leader has reported no id, as with an `inter.broker.protocol.version` below 2.8.
+    is_unreported: bool,
 }
 
 impl TopicIdentity {
@@ -26,6 +28,11 @@ impl TopicIdentity {
 
     pub(crate) fn id(&self) -> Option<TopicId> {
         self.id
+    }
+
+    /// Returns the id for a fetch. A leader that reports none would reject it.
+    pub(super) fn id_for_fetch(&self) -> Option<TopicId> {
+        self.id.filter(|_| !self.is_unreported)
     }
 
     /// Sets the id if the stored offset has not, so that the fetcher detects another topic.
@@ -44,7 +51,7 @@ impl TopicIdentity {
 
     /// Records the id that the leader reports. Returns whether it belongs to another topic.
     pub(super) fn differs_from(&mut self, id: Option<TopicId>) -> bool {
-        self.is_doubted = false;
+        (self.is_doubted, self.is_unreported) = (false, id.is_none());
         TopicId::differ(self.id, id)
     }
 

@@ -103,7 +103,7 @@ impl FetchSession {
     /// Sets the topic id with which the next requests name a partition. Call it for all partitions or for none.
     pub(crate) fn identify(&mut self, of: &TopicPartition, id: Option<TopicId>) {
         match id {
-            Some(_) if self.request.topics.id(of) == id => {}
+            Some(_) if self.request.topics.id(of) == id && !self.without_id.contains(of) => {}
             Some(id) if Arc::make_mut(&mut self.request.topics).insert(of, id) => {
                 self.without_id.remove(of);
                 // The broker would keep the partition under its old id, too.

@@ -67,6 +67,26 @@ fn a_brief_rejection_of_the_id_causes_no_warning() {
 }
 
 #[test]
+fn fetches_by_name_while_the_leader_reports_no_id() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = member(&cluster, true, false);
+        let view = cluster.handler(0).shared;
+        view.change(|state| state.topics.get_mut(TOPIC).unwrap()[0].topic_id = None);
+        sleep(seconds(1));
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        assert_eq!(take(&mut stream, 1), ["2"]);
+        assert_no_warning(&connector);
+        // The next topic has an id.
+        connector.pause(&[orders(0)]).unwrap();
+        sleep(seconds(2));
+        recreate(&cluster);
+        connector.resume(&[orders(0)]).unwrap();
+        assert_eq!(take(&mut stream, 3), NEW);
+    });
+}
+
+#[test]
 fn a_commit_during_the_replacement_skips_no_new_message() {
     for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
         for (is_job, is_chosen) in [(false, false), (true, false), (true, true)] {
