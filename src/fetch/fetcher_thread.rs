@@ -109,7 +109,7 @@ impl Fetcher {
         if let Some(meter) = meter {
             meter.on_response(response.took, &self.round);
         }
-        let out_of_range = self.round.lock().finish();
+        let resets = self.round.lock().finish(response.has_data);
         let has_failed = self.release_failed();
         if !response.gap_steps.is_empty() {
             let checks = GapChecks {
@@ -120,8 +120,8 @@ impl Fetcher {
             };
             checks.run(response.gap_steps);
         }
-        if !out_of_range.is_empty() {
-            self.look_up(&Lookup::Resets(out_of_range), stop)
+        if let Some(resets) = resets {
+            self.look_up(&resets, stop)
         } else if response.has_data || has_failed {
             Pause::None
         } else {
@@ -189,20 +189,24 @@ impl Fetcher {
             stop,
         }
         .send(lookup);
+        let took = sync::now() - began;
         if let Lookup::Ids(_) = lookup {
-            self.round.lock().record_ids(sync::now() - began);
+            self.round.lock().record_ids(took);
         }
         if failed.is_empty() {
             return Pause::None;
         }
-        match self.further_meter() {
-            Some(meter) if self.consumer.needs_connection() => meter.on_lost(),
-            _ => {
-                self.round.lock().fail(failed);
-                self.release_failed();
-            }
+        if let Some(meter) = self.further_meter()
+            && self.consumer.needs_connection()
+        {
+            meter.on_lost();
+            return Pause::Backoff(self.backoff());
         }
-        Pause::Backoff(self.backoff())
+        self.round.lock().postpone(lookup, took);
+        self.round.lock().fail(failed);
+        self.release_failed();
+        // The leader finder pauses between the attempts of the failed partitions. The others must not wait for that.
+        Pause::None
     }
 
     /// Passes all partitions to the leader finder, after a failed request.

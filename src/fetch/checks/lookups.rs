@@ -34,20 +34,6 @@ pub(crate) enum Lookup {
     Verify(Wanted<UnverifiedPosition>),
 }
 
-impl Lookup {
-    /// Returns the first lookup that has partitions.
-    pub(crate) fn first_of(
-        starts: Wanted<LookupTicket>,
-        unverified: Wanted<UnverifiedPosition>,
-    ) -> Option<Self> {
-        if !starts.is_empty() {
-            Some(Self::Starts(starts))
-        } else {
-            (!unverified.is_empty()).then_some(Self::Verify(unverified))
-        }
-    }
-}
-
 /// Sends lookups to a leader, and applies the responses.
 pub(crate) struct Lookups<'a> {
     pub(crate) leader: &'a dyn LeaderConnection,

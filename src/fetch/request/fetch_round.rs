@@ -13,6 +13,7 @@ use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::fetch::checks::{Lookup, Wanted};
 use crate::fetch::fetch_failure::{Failures, FetchFailure};
+use crate::fetch::request::failed_lookups::FailedLookups;
 use crate::fetch::request::id_timer::{IdTimer, LastSeen};
 use crate::fetch::request::place::{PartitionResult, Place};
 use crate::fetch::request::request_builder::{RequestBuilder, RequestedPartition};
@@ -36,6 +37,7 @@ pub(crate) struct FetchRound {
     slots: Slots,
     changes: Arc<Changes>,
     id_timer: IdTimer,
+    failed_lookups: FailedLookups,
     /// The number of the current request.
     number: u64,
 }
@@ -67,6 +69,7 @@ impl FetchRound {
             slots: Slots::default(),
             changes: Changes::new(wake),
             id_timer: IdTimer::new(sync::now()),
+            failed_lookups: FailedLookups::default(),
             number: 0,
         }
     }
@@ -89,25 +92,41 @@ impl FetchRound {
         self.number += 1;
         self.line_up(&mut draft);
         self.slots.update_session(draft.session);
-        // A reservation uses up the turn of a partition, even if a lookup then replaces the request.
-        let looks_up = draft.needs_ids || !draft.starts.is_empty() || !draft.unverified.is_empty();
-        let idle = if looks_up {
-            0
-        } else {
-            self.serve_lines(&mut draft)
-        };
+        // Before any reservation, which uses up the turn of its partition.
+        if let Some(lookup) = self.next_lookup(&mut draft) {
+            return Plan::LookUp(lookup);
+        }
+        let idle = self.serve_lines(&mut draft);
         let now = draft.request.now;
-        let fetch = draft.request.build(idle);
-        if fetch.is_some() && self.id_timer.on_request(now) {
+        let Some((request, idle_pause)) = draft.request.build(idle) else {
+            let awaits_room = !self.slots.lines().queues().is_empty();
+            self.failed_lookups.on_turn(awaits_room, now);
+            return self
+                .next_lookup(&mut draft)
+                .map_or(Plan::Wait, Plan::LookUp);
+        };
+        if self.id_timer.on_request(now) {
             draft.has_paused |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
-        draft.needs_ids |= draft.has_paused && !draft.session.checks_ids();
-        let ids = draft.needs_ids.then(|| Lookup::Ids(self.positions()));
-        let Some(lookup) = ids.or_else(|| Lookup::first_of(draft.starts, draft.unverified)) else {
-            return fetch.map_or(Plan::Wait, |(request, pause)| Plan::Fetch(request, pause));
-        };
-        self.slots.take_requests().for_each(drop);
-        Plan::LookUp(lookup)
+        if draft.has_paused && !draft.session.checks_ids() {
+            self.slots.take_requests().for_each(drop);
+            return Plan::LookUp(Lookup::Ids(self.positions()));
+        }
+        Plan::Fetch(request, idle_pause)
+    }
+
+    /// Takes the first lookup that partitions need, unless it is postponed.
+    fn next_lookup(&self, draft: &mut Draft) -> Option<Lookup> {
+        let is_allowed = |kind| self.failed_lookups.allows(&kind);
+        if draft.needs_ids && is_allowed(Lookup::Ids(Vec::new())) {
+            Some(Lookup::Ids(self.positions()))
+        } else if !draft.starts.is_empty() && is_allowed(Lookup::Starts(Vec::new())) {
+            Some(Lookup::Starts(mem::take(&mut draft.starts)))
+        } else if !draft.unverified.is_empty() && is_allowed(Lookup::Verify(Vec::new())) {
+            Some(Lookup::Verify(mem::take(&mut draft.unverified)))
+        } else {
+            None
+        }
     }
 
     /// Puts the due partitions that can be fetched into the lines of their queues.
@@ -237,6 +256,11 @@ impl FetchRound {
         self.id_timer.on_check(all, took, sync::now());
     }
 
+    /// Records that `lookup` has failed for a partition, which `took` this long.
+    pub(crate) fn postpone(&mut self, lookup: &Lookup, took: Duration) {
+        self.failed_lookups.add(lookup, took, sync::now());
+    }
+
     /// Records that the broker has held the last request for this `time`.
     pub(crate) fn record_wait(&mut self, time: Duration) {
         self.id_timer.on_wait(time);
@@ -326,11 +350,11 @@ impl FetchRound {
         fetched.map(|slot| slot.info.topic_partition())
     }
 
-    /// Orders the next request, after a response. Returns the partitions whose offset is outside their log.
+    /// Orders the next request, after a response. Returns the lookup for offsets that are outside their logs.
     ///
     /// Omitted partitions come first, and those with messages last. Both the room of a queue and `fetch.max.bytes` go
     /// to the first partitions of a request, and only this order can share the latter.
-    pub(crate) fn finish(&mut self) -> Wanted<LookupTicket> {
+    pub(crate) fn finish(&mut self, has_data: bool) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.place().has_request()));
         self.slots.rank_requested();
         let out_of_range = |slot: &Slot| match slot.place().result()? {
@@ -339,7 +363,10 @@ impl FetchRound {
             }
             PartitionResult::Nothing | PartitionResult::Delivered => None,
         };
-        self.slots.due().filter_map(out_of_range).collect()
+        self.failed_lookups.on_turn(has_data, sync::now());
+        let wanted: Vec<_> = self.slots.due().filter_map(out_of_range).collect();
+        let resets = (!wanted.is_empty()).then_some(Lookup::Resets(wanted));
+        resets.filter(|it| self.failed_lookups.allows(it))
     }
 
     pub(crate) fn fail(&mut self, failed: Failures) {

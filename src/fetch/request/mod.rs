@@ -12,8 +12,10 @@
 //! - `lines`: the partitions of this fetcher that wait for room
 //! - `idle_partitions`: the partitions at the end of their logs, until a response or `queue::Changes` ends that
 //! - `request_builder`: reserves the room, and chooses the wait
+//! - `failed_lookups`: when a lookup is repeated
 //! - `id_timer`: when topic ids need a check
 
+mod failed_lookups;
 mod fetch_round;
 mod id_timer;
 mod idle_partitions;

@@ -113,7 +113,7 @@ impl<'a> RequestBuilder<'a> {
     /// Returns the request, which also serves `idle` partitions. `None` if it would serve no partition.
     ///
     /// Also returns the pause after an empty response, if the broker does not delay that itself.
-    pub(super) fn build(mut self, idle: usize) -> Option<(FetchRequest, Option<Duration>)> {
+    pub(super) fn build(&mut self, idle: usize) -> Option<(FetchRequest, Option<Duration>)> {
         let requested = self.partitions.len() + idle;
         if requested == 0 {
             return None;
@@ -129,7 +129,7 @@ impl<'a> RequestBuilder<'a> {
             min_bytes: self.config.fetch_min_bytes(),
             max_bytes: self.config.fetch_max_bytes(),
             isolation: self.config.isolation_level(),
-            partitions: self.partitions.into_iter().map(|(_, it)| it).collect(),
+            partitions: self.partitions.drain(..).map(|(_, it)| it).collect(),
             ..FetchRequest::default()
         };
         let responds_at_once = self.config.fetch_wait_max().is_zero() || request.min_bytes < 1;

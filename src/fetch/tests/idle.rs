@@ -254,7 +254,7 @@ impl Rounds {
             }
         }
         sink.finish(Some(absence));
-        self.round.lock().finish();
+        self.round.lock().finish(true);
     }
 
     /// Applies the next request to the session of the broker.
