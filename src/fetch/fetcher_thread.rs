@@ -81,7 +81,14 @@ impl Fetcher {
             .lock()
             .plan(self.context.config(), &mut self.session);
         match plan {
-            Plan::Fetch(request, idle_pause) => self.fetch(request, idle_pause, stop),
+            Plan::Fetch {
+                request,
+                idle_pause,
+                check,
+            } => {
+                let pause = check.and_then(|it| self.check_ids(&it, stop));
+                pause.unwrap_or_else(|| self.fetch(request, idle_pause, stop))
+            }
             Plan::LookUp(lookup) => self.look_up(&lookup, stop),
             Plan::Wait => Pause::Idle(self.backoff().clamp(Duration::from_millis(1), TURN_RENEWAL)),
         }
@@ -175,6 +182,19 @@ impl Fetcher {
         if !mem::take(&mut self.has_verified) && self.consumer.needs_connection() {
             self.round.lock().record_new_leader();
         }
+    }
+
+    /// Checks the topic ids before a planned request. Returns the pause if that must not be sent.
+    fn check_ids(&mut self, check: &Lookup, stop: &StopSignal) -> Option<Pause> {
+        let pause = self.look_up(check, stop);
+        self.has_verified = false;
+        let mut round = self.round.lock();
+        if pause == Pause::None && !stop.is_stopped() && !round.is_empty() {
+            return None;
+        }
+        // Releases the room.
+        round.take_missing();
+        Some(pause)
     }
 
     /// Requests offsets that partitions need before their next fetch.

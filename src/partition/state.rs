@@ -291,6 +291,8 @@ impl PartitionState {
         }
         if self.end.is_wanted() {
             self.on_deleted();
+            // The response to a request that is planned already would have messages of the new topic.
+            self.leaders.add();
             self.marker = self.fetched.map(Marker::Reposition);
             return false;
         }

@@ -44,8 +44,13 @@ pub(crate) struct FetchRound {
 
 /// The next request of a fetcher.
 pub(crate) enum Plan {
-    /// With the pause after an empty response, if the broker does not delay that itself.
-    Fetch(FetchRequest, Option<Duration>),
+    Fetch {
+        request: FetchRequest,
+        /// The pause after an empty response, if the broker does not delay that itself.
+        idle_pause: Option<Duration>,
+        /// A check of topic ids that must precede the request.
+        check: Option<Lookup>,
+    },
     LookUp(Lookup),
     /// No partition can be requested.
     Wait,
@@ -108,11 +113,13 @@ impl FetchRound {
         if self.id_timer.on_request(now) {
             draft.has_paused |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
-        if draft.has_paused && !draft.session.checks_ids() {
-            self.slots.take_requests().for_each(drop);
-            return Plan::LookUp(Lookup::Ids(self.positions()));
+        // The request keeps its room during the check. Otherwise other brokers would take it, and cause the next pause.
+        let needs_check = draft.has_paused && !draft.session.checks_ids();
+        Plan::Fetch {
+            request,
+            idle_pause,
+            check: needs_check.then(|| Lookup::Ids(self.positions())),
         }
-        Plan::Fetch(request, idle_pause)
     }
 
     /// Takes the first lookup that partitions need, unless it is postponed.

@@ -46,7 +46,7 @@ fn partitions_at_an_open_transaction_use_long_polls() {
         rounds.infos.iter().for_each(|it| _ = it.seek(position));
         (0..20).for_each(|_| rounds.fetch());
         let wait = rounds.context.config().fetch_wait_max();
-        assert!(matches!(rounds.plan(), Plan::Fetch(request, _) if request.max_wait == wait));
+        assert!(matches!(rounds.plan(), Plan::Fetch { request, .. } if request.max_wait == wait));
         assert_eq!(rounds.infos[0].queue().bytes(), 0, "no room is reserved");
         rounds.ends[9] = 5;
         rounds.fetch();
@@ -120,7 +120,7 @@ fn idle_partitions_of_a_full_queue_cause_no_request() {
     rounds.fetch();
     assert!(matches!(rounds.plan(), Plan::Wait));
     assert_eq!(rounds.take().len(), 2);
-    assert!(matches!(rounds.plan(), Plan::Fetch(..)));
+    assert!(matches!(rounds.plan(), Plan::Fetch { .. }));
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn lookups_use_up_no_turns() {
         assert!(matches!(rounds.plan(), Plan::LookUp(_)));
     }
     rounds.round.lock().remove(&of);
-    assert!(matches!(rounds.plan(), Plan::Fetch(..)));
+    assert!(matches!(rounds.plan(), Plan::Fetch { .. }));
 }
 
 /// Returns how often `work` has locked the state of a partition.
@@ -229,7 +229,10 @@ impl Rounds {
     }
 
     fn fetch(&mut self) {
-        let Plan::Fetch(wanted, _) = self.plan() else {
+        let Plan::Fetch {
+            request: wanted, ..
+        } = self.plan()
+        else {
             panic!("nothing to fetch");
         };
         let absence = self.receive(&wanted);

@@ -72,7 +72,8 @@ impl<'a> PlannedFetch<'a> {
                 info.update(|state| state.on_verified(position.ticket));
             }
         }
-        let Plan::Fetch(request, _) = round.plan(context.config(), &mut FetchSession::new()) else {
+        let Plan::Fetch { request, .. } = round.plan(context.config(), &mut FetchSession::new())
+        else {
             panic!("nothing to fetch");
         };
         let round = sync::Mutex::new(round);
