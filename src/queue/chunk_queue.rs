@@ -123,7 +123,9 @@ impl ChunkQueue {
         bytes: usize,
         waiter: &Sender<()>,
     ) -> Result<Charge, Full> {
-        self.charge(bytes, waiter, |room| room.reserve(bytes, sync::now()))
+        self.charge(bytes, waiter, |room| {
+            room.reserve(bytes, false, sync::now())
+        })
     }
 
     fn charge(

@@ -66,8 +66,16 @@ impl Room {
     }
 
     /// Reserves room for a message set of at most `bytes`. An empty queue always has room.
-    pub(super) fn reserve(&mut self, bytes: usize, now: Instant) -> Result<(), Full> {
-        let has_room = |in_use| self.chunks < self.max_chunks && self.fits(in_use, bytes);
+    ///
+    /// The limit on message sets does not apply if the partition `is_overtaken`.
+    pub(super) fn reserve(
+        &mut self,
+        bytes: usize,
+        is_overtaken: bool,
+        now: Instant,
+    ) -> Result<(), Full> {
+        let is_open = self.chunks < self.max_chunks || is_overtaken;
+        let has_room = |in_use| is_open && self.fits(in_use, bytes);
         if has_room(self.bytes) {
             self.bytes += bytes;
             self.reserved += bytes;
@@ -87,16 +95,16 @@ impl Room {
         bytes: usize,
         now: Instant,
     ) -> Result<(), Full> {
+        let is_open = self.chunks < self.max_chunks;
         let reserved = if self.turns.is_next(partition, now) {
-            self.reserve(bytes, now)
+            self.reserve(bytes, !is_open && self.turns.is_overtaken(partition), now)
         } else {
             Err(Full::Reserved)
         };
         match reserved {
             // Fetchers may have left out other partitions because of this one.
-            Ok(()) => self.has_changed |= self.turns.serve(partition),
-            Err(_) if has_backlog => self.turns.refuse(partition, now),
-            Err(_) => {}
+            Ok(()) => self.has_changed |= self.turns.serve(partition, is_open),
+            Err(_) => self.turns.refuse(partition, has_backlog, now),
         }
         reserved
     }
@@ -183,12 +191,17 @@ impl Room {
 /// While a partition waits, every other one gets room at most once more. Without this rule, short message sets always
 /// take the room that a long one needs. This orders the fetchers and requests that share a queue; the order within
 /// one request is that of its `FetchRound`.
+///
+/// The others do not wait for a partition without a known backlog, or whose fetcher is busy. Such a partition can miss
+/// each moment at which the queue is below its limit on message sets. So once it is overtaken, it may exceed that limit.
 #[derive(Debug, Default)]
 struct Turns {
     /// Numbers the events below.
     clock: u64,
+    /// When a partition last got room within the limit on message sets.
+    opened: u64,
     partitions: HashMap<TopicPartition, Turn>,
-    /// By the number of the first refusal. With the time of the last one.
+    /// The partitions for which others wait, by the number of the first refusal. With the time of the last one.
     waiting: BTreeMap<u64, (TopicPartition, Instant)>,
 }
 
@@ -212,27 +225,36 @@ impl Turns {
             if now.duration_since(*last_refused) < TURN_TIMEOUT {
                 return false;
             }
-            let (gone, _) = first.remove();
-            self.partitions.remove(&gone);
+            first.remove();
         }
         true
     }
 
-    /// Records that the partition got room. Returns whether it had waited.
-    fn serve(&mut self, partition: &TopicPartition) -> bool {
+    fn is_overtaken(&self, partition: &TopicPartition) -> bool {
+        let refused = self.partitions.get(partition).and_then(|it| it.refused);
+        refused.is_some_and(|since| since < self.opened)
+    }
+
+    /// Records that the partition got room. Returns whether others have waited for it.
+    fn serve(&mut self, partition: &TopicPartition, is_open: bool) -> bool {
         let tick = self.tick();
+        if is_open {
+            self.opened = tick;
+        }
         let turn = self.partitions.entry(partition.clone()).or_default();
         turn.served = tick;
         let refused = turn.refused.take();
         refused.is_some_and(|since| self.waiting.remove(&since).is_some())
     }
 
-    /// Records that the partition got no room and waits.
-    fn refuse(&mut self, partition: &TopicPartition, now: Instant) {
+    /// Records that the partition got no room.
+    fn refuse(&mut self, partition: &TopicPartition, has_backlog: bool, now: Instant) {
         let tick = self.tick();
         let turn = self.partitions.entry(partition.clone()).or_default();
         let since = *turn.refused.get_or_insert(tick);
-        self.waiting.insert(since, (partition.clone(), now));
+        if has_backlog {
+            self.waiting.insert(since, (partition.clone(), now));
+        }
     }
 
     fn tick(&mut self) -> u64 {
@@ -249,19 +271,40 @@ mod tests {
     fn no_partition_is_served_twice_while_another_waits() {
         let [large, small, other] = [0, 1, 2].map(|n| TopicPartition::new("t", n));
         let (mut turns, now) = (Turns::default(), Instant::now());
-        turns.serve(&small);
-        turns.refuse(&large, now);
+        turns.serve(&small, true);
+        turns.refuse(&large, true, now);
         for partition in [&small, &other] {
             assert!(turns.is_next(partition, now));
-            turns.serve(partition);
-            turns.refuse(partition, now);
+            turns.serve(partition, true);
+            turns.refuse(partition, true, now);
             assert!(
                 !turns.is_next(partition, now),
                 "{partition} was served already"
             );
         }
         assert!(turns.is_next(&large, now));
-        assert!(turns.serve(&large), "it had waited");
+        assert!(turns.serve(&large, true), "it had waited");
         assert!(turns.is_next(&small, now));
+    }
+
+    #[test]
+    fn an_overtaken_partition_exceeds_the_chunk_limit_once() {
+        // Its fetcher is in another request during each moment at which the queue has room.
+        for (has_backlog, absence) in [(false, Duration::ZERO), (true, TURN_TIMEOUT)] {
+            let [absent, busy] = [0, 1].map(|n| TopicPartition::new("t", n));
+            let (mut room, mut now) = (Room::new(1, 100), Instant::now());
+            room.add_chunk(now);
+            assert!(room.reserve_in_turn(&absent, has_backlog, 1, now).is_err());
+            now += absence;
+            for _ in 0..2 {
+                room.remove_entry(true);
+                assert_eq!(room.reserve_in_turn(&busy, true, 1, now), Ok(()));
+                room.add_chunk(now);
+            }
+            assert_eq!(room.reserve_in_turn(&absent, has_backlog, 1, now), Ok(()));
+            for partition in [&absent, &busy, &absent, &busy] {
+                assert!(room.reserve_in_turn(partition, true, 1, now).is_err());
+            }
+        }
     }
 }
