@@ -9,8 +9,8 @@
 //! ```
 //!
 //! A fetcher omits partitions that have messages and no room, and pushing never blocks. So a stream that is not read
-//! delays its own partitions only. If a set exceeds its reservation and has no room, the fetcher drops it and fetches
-//! it again.
+//! delays its own partitions only. If a set has no room, because it exceeds its reservation or another fetcher has taken
+//! that after a second, the fetcher drops it and fetches it again.
 //!
 //! - `fetcher_manager`: starts and stops the leader finder
 //! - `leaders`: the leader finder, which gives each partition to the fetcher of its leader

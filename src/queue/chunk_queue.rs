@@ -22,6 +22,8 @@ use crate::sync::{self, AtomicU64, Condvar, Mutex, MutexGuard};
 ///
 /// A fetcher reserves room before it sends a request, and leaves out partitions whose queue is full. So a slow stream
 /// holds back only its own partitions. The chunk limit can be exceeded by one chunk for each partition.
+///
+/// A reservation keeps other fetchers waiting for one second at most. So a slow broker, too, delays only its own.
 #[derive(Debug)]
 pub(crate) struct ChunkQueue {
     state: Mutex<QueueState>,
@@ -111,7 +113,7 @@ impl ChunkQueue {
         waiter: &Sender<()>,
         now: Instant,
     ) -> Result<Charge, Full> {
-        self.charge(bytes, waiter, |room| {
+        self.charge(bytes, waiter, now, |room| {
             room.reserve_in_turn(partition, has_backlog, bytes, now)
         })
     }
@@ -123,34 +125,31 @@ impl ChunkQueue {
         bytes: usize,
         waiter: &Sender<()>,
     ) -> Result<Charge, Full> {
-        self.charge(bytes, waiter, |room| {
-            room.reserve(bytes, false, sync::now())
-        })
+        let now = sync::now();
+        self.charge(bytes, waiter, now, |room| room.reserve(bytes, false, now))
     }
 
     fn charge(
         self: &Arc<Self>,
         bytes: usize,
         waiter: &Sender<()>,
+        now: Instant,
         reserve: impl FnOnce(&mut Room) -> Result<(), Full>,
     ) -> Result<Charge, Full> {
         let mut state = self.state.lock();
         let reserved = state.change_room(reserve);
         reserved.inspect_err(|_| state.add_waiting(waiter))?;
-        Ok(self.reservation(bytes))
+        Ok(self.reservation(bytes, now))
     }
 
     /// Returns the charge for a message set that was requested without room.
     pub(crate) fn empty_reservation(self: &Arc<Self>) -> Charge {
-        self.reservation(0)
+        self.reservation(0, sync::now())
     }
 
-    fn reservation(self: &Arc<Self>, bytes: usize) -> Charge {
-        let (queue, is_reservation) = (Arc::clone(self), true);
-        let used = UsedBytes {
-            bytes,
-            is_reservation,
-        };
+    fn reservation(self: &Arc<Self>, bytes: usize, now: Instant) -> Charge {
+        let (queue, reserved_at) = (Arc::clone(self), Some(now));
+        let used = UsedBytes { bytes, reserved_at };
         Charge { queue, used }
     }
 
@@ -429,31 +428,19 @@ impl Charge {
     /// Raises a reservation to at least `bytes`. Returns `false`, without effect, if there is no room for them.
     pub(crate) fn extend(&mut self, bytes: usize) -> bool {
         let bytes = bytes.max(self.used.bytes);
-        self.replace(UsedBytes { bytes, ..self.used }, Room::allows)
+        self.replace(UsedBytes { bytes, ..self.used }, true)
     }
 
     /// Sets the charge to the `bytes` of a response. Returns `false`, without effect, if there is no room for them.
     pub(crate) fn settle(&mut self, bytes: usize) -> bool {
-        let is_reservation = false;
-        self.replace(
-            UsedBytes {
-                bytes,
-                is_reservation,
-            },
-            Room::allows,
-        )
+        let reserved_at = None;
+        self.replace(UsedBytes { bytes, reserved_at }, true)
     }
 
     /// Sets the charge to the bytes in use: fewer than reserved, or more after decompression.
     pub(crate) fn resize(&mut self, bytes: usize) {
-        let is_reservation = false;
-        self.replace(
-            UsedBytes {
-                bytes,
-                is_reservation,
-            },
-            |_, _, _| true,
-        );
+        let reserved_at = None;
+        self.replace(UsedBytes { bytes, reserved_at }, false);
     }
 
     #[cfg(test)]
@@ -461,10 +448,10 @@ impl Charge {
         self.used.bytes
     }
 
-    fn replace(&mut self, by: UsedBytes, allows: fn(&Room, UsedBytes, usize) -> bool) -> bool {
+    fn replace(&mut self, by: UsedBytes, needs_room: bool) -> bool {
         // Locked for both the check and the change, because several fetchers receive responses at the same time.
         let mut state = self.queue.state.lock();
-        let is_allowed = allows(&state.room, self.used, by.bytes);
+        let is_allowed = !needs_room || state.room.allows(self.used, by.bytes, sync::now());
         if is_allowed {
             state.change_room(|room| room.replace(&mut self.used, by));
         }

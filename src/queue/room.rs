@@ -1,11 +1,14 @@
 //! Counts the room in a stream's queue, and decides which partition gets it next.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 
-/// How long a partition keeps its turn without a new request for room. Its fetcher may wait for a silent broker.
+/// How long a reservation, or a turn without a new request for room, keeps other partitions waiting.
+///
+/// Its fetcher may wait for a silent broker, or for a response that arrives slowly.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Longest pause between two requests for room. Keeps the turn from expiring while the application is slow.
@@ -20,8 +23,10 @@ pub(super) struct Room {
     chunks: usize,
     /// Bytes that are reserved, queued, or held by the stream. Includes decompressed ones.
     bytes: usize,
-    /// The part of `bytes` that current requests have reserved.
-    reserved: usize,
+    /// The part of `bytes` that current requests have reserved, by the time of the request.
+    reserved: BTreeMap<Instant, usize>,
+    /// Whether `bytes` is above the limit because another request has taken the room of an overdue one.
+    is_overbooked: bool,
     full_since: Option<Instant>,
     turns: Turns,
     /// Whether a refused partition may get room now.
@@ -32,8 +37,8 @@ pub(super) struct Room {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct UsedBytes {
     pub(super) bytes: usize,
-    /// Whether the bytes are an estimate for a response.
-    pub(super) is_reservation: bool,
+    /// When the bytes were reserved. `None` unless they are an estimate for a response.
+    pub(super) reserved_at: Option<Instant>,
 }
 
 /// Why the queue has no room for a partition.
@@ -75,12 +80,15 @@ impl Room {
         now: Instant,
     ) -> Result<(), Full> {
         let is_open = self.chunks < self.max_chunks || is_overtaken;
-        let has_room = |in_use| is_open && self.fits(in_use, bytes);
-        if has_room(self.bytes) {
-            self.bytes += bytes;
-            self.reserved += bytes;
+        let reserved_at = Some(now);
+        let mut used = UsedBytes {
+            bytes: 0,
+            reserved_at,
+        };
+        if is_open && self.allows_more(used, bytes, now) {
+            self.replace(&mut used, UsedBytes { bytes, reserved_at });
             Ok(())
-        } else if has_room(self.bytes.saturating_sub(self.reserved)) {
+        } else if is_open && self.fits(self.received(), bytes) {
             Err(Full::Reserved)
         } else {
             Err(Full::Since(*self.full_since.get_or_insert(now)))
@@ -110,22 +118,54 @@ impl Room {
     }
 
     /// Whether `used` can become `bytes`. An otherwise empty queue always has room.
-    pub(super) fn allows(&self, used: UsedBytes, bytes: usize) -> bool {
-        bytes <= used.bytes || self.fits(self.bytes.saturating_sub(used.bytes), bytes)
+    ///
+    /// A reservation is void if the room is overbooked and the queue is full. A single message set does not count as
+    /// full, or a broker whose sets each fill the queue would starve a slow one.
+    pub(super) fn allows(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
+        if bytes > used.bytes {
+            return self.allows_more(used, bytes, now);
+        }
+        !self.is_overbooked || self.chunks <= 1 || self.received() <= self.max_bytes
+    }
+
+    /// Whether `bytes` fit in place of `used`, if necessary into the room of overdue requests.
+    fn allows_more(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
+        let others = self.bytes.saturating_sub(used.bytes);
+        if self.fits(others, bytes) {
+            return true;
+        }
+        let is_overdue = |since: &Instant| now.duration_since(*since) >= TURN_TIMEOUT;
+        let overdue = self.reserved.iter().take_while(|it| is_overdue(it.0));
+        let overdue: usize = overdue.map(|(_, bytes)| bytes).sum();
+        let own = used
+            .reserved_at
+            .filter(is_overdue)
+            .map_or(0, |_| used.bytes);
+        let fits = self.fits((others + own).saturating_sub(overdue), bytes);
+        self.is_overbooked |= fits;
+        fits
     }
 
     /// Replaces the bytes of a message set.
     pub(super) fn replace(&mut self, used: &mut UsedBytes, by: UsedBytes) {
-        let reserved = |it: UsedBytes| if it.is_reservation { it.bytes } else { 0 };
         debug_assert!(used.bytes <= self.bytes, "bytes are released twice");
-        debug_assert!(reserved(*used) <= self.reserved && self.reserved <= self.bytes);
         let others = self.bytes.saturating_sub(used.bytes);
         self.bytes = others.saturating_add(by.bytes);
-        let others = self.reserved.saturating_sub(reserved(*used));
-        self.reserved = others.saturating_add(reserved(by));
-        if used.is_reservation {
+        self.is_overbooked &= self.bytes > self.max_bytes;
+        if let Some(since) = by.reserved_at {
+            let reserved = self.reserved.entry(since).or_default();
+            *reserved = reserved.saturating_add(by.bytes);
+        }
+        if let Some(since) = used.reserved_at {
+            if let Entry::Occupied(mut reserved) = self.reserved.entry(since) {
+                debug_assert!(used.bytes <= *reserved.get(), "more than was reserved");
+                match reserved.get().saturating_sub(used.bytes) {
+                    0 => _ = reserved.remove(),
+                    rest => _ = reserved.insert(rest),
+                }
+            }
             // The stream has taken nothing, so a full queue stays full.
-            self.has_changed |= !by.is_reservation;
+            self.has_changed |= by.reserved_at.is_none();
         } else if by.bytes < used.bytes {
             self.made_room();
         }
@@ -164,15 +204,20 @@ impl Room {
     /// Returns the bytes in use, and the reserved ones among them.
     #[cfg(test)]
     pub(super) fn bytes(&self) -> (usize, usize) {
-        (self.bytes, self.reserved)
+        (self.bytes, self.bytes - self.received())
     }
 
     pub(super) fn stream_pace(&self) -> StreamPace {
         match self.chunks {
-            0 if self.bytes == self.reserved => StreamPace::Waiting,
+            0 if self.received() == 0 => StreamPace::Waiting,
             0 => StreamPace::Reading,
             _ => StreamPace::Lagging,
         }
+    }
+
+    /// Returns the bytes in use without the reserved ones.
+    fn received(&self) -> usize {
+        self.bytes.saturating_sub(self.reserved.values().sum())
     }
 
     fn fits(&self, in_use: usize, bytes: usize) -> bool {
@@ -306,5 +351,27 @@ mod tests {
                 assert!(room.reserve_in_turn(partition, true, 1, now).is_err());
             }
         }
+    }
+
+    #[test]
+    fn an_overdue_reservation_yields_and_the_limit_holds() {
+        let (mut room, start) = (Room::new(2, 100), Instant::now());
+        let late = start + TURN_TIMEOUT;
+        let mut sets = Vec::new();
+        for now in [start, late] {
+            for _ in 0..10 {
+                assert_eq!(room.reserve(10, false, now), Ok(()));
+                let (bytes, reserved_at) = (10, Some(now));
+                sets.push(UsedBytes { bytes, reserved_at });
+            }
+            assert_eq!(room.reserve(10, false, now), Err(Full::Reserved));
+        }
+        for mut used in sets {
+            let fits = room.allows(used, 10, late);
+            let (bytes, reserved_at) = (if fits { 10 } else { 0 }, None);
+            room.replace(&mut used, UsedBytes { bytes, reserved_at });
+            room.chunks += usize::from(fits);
+        }
+        assert_eq!(room.bytes(), (110, 0));
     }
 }

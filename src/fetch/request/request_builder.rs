@@ -146,7 +146,7 @@ impl<'a> RequestBuilder<'a> {
             return reserve();
         }
         let enlarged = self.enlarged.entry(queue.id()).or_default();
-        // If the broker falls silent, the partitions of other brokers still need room.
+        // Otherwise the brokers would respond one after the other, because each request would take all room.
         if *enlarged >= queue.max_bytes() / 2 {
             return Err(Full::Reserved);
         }
