@@ -65,7 +65,7 @@ keys! {
         /// Client name in each request, for the logs and quotas of the brokers.
         client_id("client.id"): String = (group_id, "`group.id`"), id(zookeeper_connect.is_some());
 
-        /// Time limit for connecting to a broker, and for each complete response.
+        /// Time limit for connecting to a broker, and for a response; each 4 KiB of the response restart it.
         socket_timeout("socket.timeout.ms"): Duration = "30000", at_least(1);
 
         /// Receive buffer (`SO_RCVBUF`) of connections that fetch; with -1 the kernel adapts it to the connection.
@@ -161,7 +161,7 @@ keys! {
         /// Pause before offsets are read or committed again, and between coordinator searches.
         offsets_channel_backoff("offsets.channel.backoff.ms"): Duration = "1000", raised_to(10);
 
-        /// Time limit for connecting to the offset coordinator, and for each complete response.
+        /// Time limit for connecting to the offset coordinator, and for a response; each 4 KiB of the response restart it.
         ///
         /// Also applies to requests that search for the coordinator. Has no effect with offsets in ZooKeeper only.
         offsets_channel_socket_timeout("offsets.channel.socket.timeout.ms"): Duration = "10000", at_least(1);

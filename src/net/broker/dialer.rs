@@ -224,7 +224,7 @@ impl Dialer {
         let handshake = sync::now() - began;
         let socket = Arc::new(socket.map_err(|source| self.not_connected(source))?);
         let mut socket = DeadlineSocket::new(socket, began + turn);
-        socket.extend_at_each_byte(timeout, began + timeout.max(self.handshake_time));
+        socket.extend_after_each(1, timeout, Some(began + timeout.max(self.handshake_time)));
         if !socket.pass_to(&self.canceller, &self.silence) {
             return Err(Error::Closed);
         }

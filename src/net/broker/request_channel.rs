@@ -30,6 +30,11 @@ const QUOTA_CHECK: Duration = Duration::from_millis(250);
 /// A third of the socket timeout applies if that is shorter, but at least half of this time.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
 
+/// The bytes of a response that restart the socket timeout.
+///
+/// A thin link needs any time for a large response. But a response that trickles in must end.
+const LEAST_PROGRESS: usize = 4096;
+
 /// The requests of one client to one broker.
 ///
 /// Any failure closes the connection. Another thread can end a call with the [`Canceller`].
@@ -215,7 +220,12 @@ impl RequestChannel {
             if Q::IS_PROMPT && connection.used.is_some() {
                 self.replace_if_silent(&mut connection, &mut sent, &mut deadline)?;
             }
-            connection.stream.socket().set_deadline(deadline);
+            let (socket, timeout) = (
+                connection.stream.socket(),
+                self.dialer.options.socket_timeout,
+            );
+            socket.set_deadline(deadline);
+            socket.extend_after_each(LEAST_PROGRESS, timeout + self.throttle.delay(), None);
             let decode = |body: &mut ResponseBody<'_>| Ok((decode(body)?, body.throttle_time()));
             connection
                 .stream

@@ -23,12 +23,23 @@ pub(in crate::net) struct DeadlineSocket {
     canceller: Canceller,
     silence: SilenceTimer,
     deadline: Instant,
-    /// How far each byte moves the deadline, and the latest one.
-    extension: Option<(Duration, Instant)>,
+    extension: Option<Extension>,
     /// An earlier deadline for one wait.
     pub(crate) interim: Option<Instant>,
     /// The timeout set on the socket for reads and writes.
     timeout: Option<Duration>,
+}
+
+/// How received bytes move a deadline.
+struct Extension {
+    /// The time from each step to the deadline.
+    gap: Duration,
+    /// The bytes of a step.
+    step: usize,
+    /// The bytes since the last step.
+    received: usize,
+    /// The latest deadline.
+    end: Option<Instant>,
 }
 
 impl DeadlineSocket {
@@ -55,9 +66,14 @@ impl DeadlineSocket {
         (self.deadline, self.extension) = (deadline, None);
     }
 
-    /// Makes each received byte move the deadline to `gap` later, but not beyond `end`.
-    pub(crate) fn extend_at_each_byte(&mut self, gap: Duration, end: Instant) {
-        self.extension = Some((gap, end));
+    /// Moves the deadline to `gap` later whenever `step` more bytes have arrived, but not beyond `end`.
+    pub(crate) fn extend_after_each(&mut self, step: usize, gap: Duration, end: Option<Instant>) {
+        self.extension = Some(Extension {
+            gap,
+            step,
+            received: 0,
+            end,
+        });
     }
 
     /// Returns the conditions that also end a wait for something other than the broker.
@@ -92,6 +108,19 @@ impl DeadlineSocket {
         Ok(())
     }
 
+    fn on_received(&mut self, bytes: usize) {
+        self.silence.restart();
+        let Some(extension) = &mut self.extension else {
+            return;
+        };
+        extension.received += bytes;
+        if extension.received >= extension.step {
+            let deadline = sync::now() + extension.gap;
+            self.deadline = extension.end.map_or(deadline, |end| end.min(deadline));
+            extension.received = 0;
+        }
+    }
+
     fn can_retry(&self, error: &io::Error) -> bool {
         is_temporary(error) && !self.canceller.is_cancelled()
     }
@@ -107,10 +136,7 @@ impl Read for DeadlineSocket {
                 }
                 Err(error) if self.can_retry(&error) => {}
                 Ok(read) => {
-                    self.silence.restart();
-                    if let Some((gap, end)) = self.extension {
-                        self.deadline = end.min(sync::now() + gap);
-                    }
+                    self.on_received(read);
                     return Ok(read);
                 }
                 error => return error,
