@@ -30,7 +30,12 @@ pub(crate) trait FetchSink {
         size: usize,
     ) -> ArrivingSet;
 
-    /// Receives an incomplete `message_set` that has reached its [`part_size`](ArrivingSet::part_size).
+    /// Returns whether the next [`part`](Self::part) is due before it has its size. Called after each read.
+    fn is_part_due(&mut self) -> bool {
+        false
+    }
+
+    /// Receives an incomplete `message_set` that has reached its [`part_size`](ArrivingSet::part_size), or is due.
     ///
     /// The sink can split off its front, or raise the size. Otherwise the next call is [`partition`](Self::partition).
     fn part(&mut self, _: &str, _: i32, _: &PartitionHeader, _message_set: &mut ArrivingSet) {}
@@ -90,16 +95,24 @@ impl ArrivingSet {
         (missing > 0).then_some(missing)
     }
 
-    /// Reads and checks the next `size` bytes.
-    fn read<R: Read>(&mut self, body: &mut Reader<R>, size: usize) -> Result<(), DecodeError> {
+    /// Reads and checks the next `size` bytes, or fewer once a part `is_due`. Returns their number.
+    fn read<R: Read>(
+        &mut self,
+        body: &mut Reader<R>,
+        size: usize,
+        mut is_due: impl FnMut() -> bool,
+    ) -> Result<usize, DecodeError> {
         let Range { start, end } = &mut self.range;
+        let before = *end;
         self.bytes.resize(self.bytes.len().max(*end), 0);
         let mut check = |front: &[u8]| {
             if let Some(arrival) = &mut self.arrival {
                 arrival.advance(known_range(front, *start..));
             }
+            !is_due()
         };
-        body.fill_from(end, "message_set", size, &mut self.bytes, Some(&mut check))
+        body.fill_from(end, "message_set", size, &mut self.bytes, Some(&mut check))?;
+        Ok(*end - before)
     }
 }
 
@@ -190,16 +203,17 @@ fn read_partition<R: Read>(
     }
     let mut left = size;
     if size > limit.most {
-        set.read(body, size.min(FRAMING))?;
-        left = size.saturating_sub(FRAMING);
+        left -= set.read(body, size.min(FRAMING), || false)?;
         limit.allow_larger(set.received(), size)?;
     }
-    while let Some(missing) = set.missing_in_part().filter(|missing| *missing < left) {
-        set.read(body, missing)?;
-        left -= missing;
+    loop {
+        let wanted = set.missing_in_part().map_or(left, |it| it.min(left));
+        left -= set.read(body, wanted, || sink.is_part_due())?;
+        if left == 0 {
+            break;
+        }
         sink.part(topic, partition, &header, &mut set);
     }
-    set.read(body, left)?;
     sink.partition(topic, partition, header, set);
     body.tags()
 }

@@ -18,8 +18,8 @@ const LEAST_GROWTH: usize = 8 * 1024;
 /// Reads are often shorter. `SO_RCVLOWAT` would prevent that, but needs `unsafe`: `socket2` and `rustix` lack it.
 const SHORT_READ: usize = 256 * 1024;
 
-/// Receives the front of a buffer after each read into it.
-type Received<'a> = &'a mut dyn FnMut(&[u8]);
+/// Receives the front of a buffer after each read into it. Returns whether to continue.
+type Received<'a> = &'a mut dyn FnMut(&[u8]) -> bool;
 
 /// The name of the field in which any response reports a quota.
 pub(super) const THROTTLE_TIME: &str = "throttle_time";
@@ -221,7 +221,7 @@ impl<R: Read> Reader<R> {
     /// Keeps the old content after them, because zeroing memory again would slow down the next use of the buffer.
     ///
     /// After each read, passes the received front of `bytes` to `received`. Such reads are short, so that the new bytes
-    /// are still in the CPU's cache.
+    /// are still in the CPU's cache. If it ends the call early, the other bytes remain to be read.
     pub(super) fn fill_from(
         &mut self,
         position: &mut usize,
@@ -235,20 +235,21 @@ impl<R: Read> Reader<R> {
         let (read, outcome) = self.overwrite(*position, end, bytes, received);
         *position = read;
         match outcome {
-            Ok(()) if read == end => Ok(()),
-            Ok(()) => Err(ended(field)),
-            Err(source) => Err(DecodeError::Io { field, source }),
+            Ok(true) => return Err(ended(field)),
+            Ok(false) => self.remaining += end - read,
+            Err(source) => return Err(DecodeError::Io { field, source }),
         }
+        Ok(())
     }
 
-    /// Overwrites `bytes` from position `read` to `length`. Returns the position reached at the end or an error.
+    /// Overwrites `bytes` from position `read` to `length`. Returns the position reached, and whether the stream ended.
     fn overwrite(
         &mut self,
         mut read: usize,
         length: usize,
         bytes: &mut Vec<u8>,
         mut received: Option<Received<'_>>,
-    ) -> (usize, io::Result<()>) {
+    ) -> (usize, io::Result<bool>) {
         let most = received.as_ref().map_or(usize::MAX, |_| SHORT_READ);
         while read < length {
             if read == bytes.len() {
@@ -262,18 +263,20 @@ impl<R: Read> Reader<R> {
                 .stream
                 .read(bytes.get_mut(read..end).unwrap_or_default())
             {
-                Ok(0) => break,
+                Ok(0) => return (read, Ok(true)),
                 Ok(more) => {
                     read = read.saturating_add(more);
-                    if let Some(received) = &mut received {
-                        received(bytes.get(..read).unwrap_or_default());
+                    if let Some(received) = &mut received
+                        && !received(bytes.get(..read).unwrap_or_default())
+                    {
+                        break;
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return (read, Err(error)),
             }
         }
-        (read, Ok(()))
+        (read, Ok(false))
     }
 
     /// Reads a length or count without a check. Null is -1.

@@ -1,7 +1,8 @@
 //! Splits a large message set into parts, while it arrives.
 //!
 //! A stream that keeps up returns each buffer before much more has arrived. So a large fetch needs only a few buffers,
-//! which stay in the CPU's cache.
+//! which stay in the CPU's cache. A set that arrives slowly has *early* parts, which are smaller. They keep the timers
+//! of the application from expiring, and survive a broken connection or a rebalance.
 
 use std::sync::Arc;
 
@@ -74,15 +75,29 @@ impl SetParts {
         pool: &Arc<BufferPool>,
     ) -> Option<(PooledBuffer, i64)> {
         let size = set.received().len();
+        let is_early = size < set.part_size?;
+        let least = if is_early {
+            1
+        } else {
+            size - size / COPIED_FRACTION
+        };
         let arrival = set.arrival.as_mut()?;
-        let Some(front) = arrival.split_front(size - size / COPIED_FRACTION, self.rest) else {
-            set.part_size = Some(size.saturating_mul(2));
+        let Some(mut front) = arrival.split_front(least, self.rest) else {
+            if !is_early {
+                set.part_size = Some(size.saturating_mul(2));
+            }
             return None;
         };
         arrival.reuse(pool.take_hints());
         self.rest = self.rest.saturating_sub(front.bytes);
         let buffer = pool.take(PADDING + size.min(self.rest));
-        let (bytes, range) = set.split_off(front.bytes, buffer);
+        let (mut bytes, range) = set.split_off(front.bytes, buffer);
+        if is_early {
+            // Otherwise each one would keep the memory of a whole part.
+            bytes.truncate(range.end);
+            bytes.shrink_to_fit();
+            front.checked.shrink();
+        }
         let buffer = PooledBuffer::new(bytes, range, pool);
         Some((buffer.with_checked(front.checked), front.next))
     }

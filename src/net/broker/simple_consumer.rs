@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, iter};
 
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
@@ -42,6 +42,9 @@ const ONE_MESSAGE: usize = 256 * 1024 * 1024;
 
 /// The shortest time in which a broker can restart.
 const SHORTEST_RESTART: Duration = Duration::from_secs(1);
+
+/// The longest time between two parts of a message set. A thin link needs minutes for a part of the usual size.
+const PART_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The version of OffsetCommit and OffsetFetch that uses ZooKeeper.
 const IN_ZOOKEEPER: RangeInclusive<i16> = 0..=0;
@@ -222,6 +225,7 @@ impl SimpleConsumer {
             sink,
             has_received: &has_received,
             names_follower: false,
+            next_part: None,
         };
         self.with_retry(
             wanted.max_wait,
@@ -527,6 +531,8 @@ struct ObservedSink<'a> {
     has_received: &'a Cell<bool>,
     /// Whether the leader has redirected to a follower.
     names_follower: bool,
+    /// When the next part is due. `None` until the first read after a part.
+    next_part: Option<Instant>,
 }
 
 impl FetchSink for ObservedSink<'_> {
@@ -540,6 +546,11 @@ impl FetchSink for ObservedSink<'_> {
         self.sink.buffer(topic, partition, header, size)
     }
 
+    fn is_part_due(&mut self) -> bool {
+        let now = sync::now();
+        now >= *self.next_part.get_or_insert(now + PART_INTERVAL)
+    }
+
     fn part(
         &mut self,
         topic: &str,
@@ -548,6 +559,7 @@ impl FetchSink for ObservedSink<'_> {
         message_set: &mut ArrivingSet,
     ) {
         self.has_received.set(true);
+        self.next_part = None;
         self.sink.part(topic, partition, header, message_set);
     }
 

@@ -63,6 +63,11 @@ impl Checked {
         Hint::bytes_of(self.hints.capacity())
     }
 
+    /// Frees the memory for further hints.
+    pub(crate) fn shrink(&mut self) {
+        self.hints.shrink_to_fit();
+    }
+
     /// Whether the entry at `position` has the correct checksum.
     #[inline]
     pub(super) fn covers(&self, position: usize) -> bool {
