@@ -71,7 +71,10 @@ impl StreamEnd for Job {
         if (!is_waiting || shared.starting.is_some()) && now < deadline {
             return Verdict::Wait(deadline);
         }
-        if let Some(queue) = self
+        if now >= deadline {
+            // A slow response can still be arriving, also with the messages of other streams first.
+            shared.refresh();
+        } else if let Some(queue) = self
             .queues
             .get(stream)
             .filter(|_| shared.state.phase == JobPhase::Assigned)

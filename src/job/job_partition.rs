@@ -1,5 +1,7 @@
 //! What a job knows of one partition, also if another member owns it.
 
+use std::time::Instant;
+
 use crate::cluster::TopicPartition;
 use crate::error::{Shortfall, StreamError};
 use crate::job::fate::Fate;
@@ -33,6 +35,8 @@ pub(super) struct JobPartition {
     is_rewinding: bool,
     /// The highest offset so far, up to the limit. Only a higher one restarts the timer.
     reached: Option<i64>,
+    /// The same for incomplete message sets, so that a response that always breaks does not keep the job alive.
+    arrived: Option<(i64, usize)>,
 }
 
 impl JobPartition {
@@ -110,6 +114,14 @@ impl JobPartition {
         self.stored = self.stored.filter(|_| !progress.is_unconfirmed);
         self.progress = progress;
         self.reach(position)
+    }
+
+    /// Returns when the last progress has received bytes of the log, if no earlier one had them.
+    pub(super) fn take_arrival(&mut self) -> Option<Instant> {
+        let arrived = self.progress.arrived?;
+        let is_further = Some(arrived.position) > self.arrived;
+        self.arrived = self.arrived.max(Some(arrived.position));
+        is_further.then_some(arrived.time)
     }
 
     /// Records the end of the ownership, after the last progress. `returned` is the end of the messages in flight.

@@ -40,7 +40,7 @@ pub(super) struct JobState {
     proof: Proof,
     streams: Vec<JobStream>,
     timer: StallTimer,
-    /// When an offset has last come closer to its end.
+    /// When an offset has last come closer to its end, or more of a message set has arrived.
     moved: Instant,
 }
 
@@ -228,6 +228,9 @@ impl JobState {
         if partition.on_progress(progress) {
             self.moved = now;
         }
+        self.moved = self
+            .moved
+            .max(partition.take_arrival().unwrap_or(self.moved));
     }
 
     /// Records the group's offset of a partition that this worker does not own.

@@ -67,7 +67,7 @@ pub(crate) use first_start::{FirstStart, SkipReport};
 pub(crate) use gap::{EmptyResponse, Finding, GapStep};
 pub(crate) use leaders::UnverifiedPosition;
 pub(crate) use offset_ranges::OffsetRanges;
-pub(crate) use progress::Progress;
+pub(crate) use progress::{Arrived, Progress};
 pub(crate) use state::{Next, PartitionState};
 pub(crate) use statistics::statistics;
 pub(crate) use stop::{REPORT_INTERVAL, StoppedAt};

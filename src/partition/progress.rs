@@ -1,5 +1,7 @@
 //! How far a job has come in a partition.
 
+use std::time::Instant;
+
 use crate::config::AutoOffsetReset;
 use crate::error::Shortfall;
 use crate::partition::jobs;
@@ -32,6 +34,15 @@ pub(crate) struct Progress {
     pub(crate) is_cut_back: bool,
     /// What keeps the partition from its end, if that is known.
     pub(crate) obstacle: Option<Shortfall>,
+    pub(crate) arrived: Option<Arrived>,
+}
+
+/// How far an incomplete message set has last arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Arrived {
+    /// The fetch offset, and the bytes after it.
+    pub(crate) position: (i64, usize),
+    pub(crate) time: Instant,
 }
 
 impl Progress {
@@ -52,6 +63,7 @@ impl Progress {
             goes_back: state.commits.goes_back(position),
             is_deleted: state.commits.is_deleted(),
             is_cut_back: state.end.is_cut_back,
+            arrived: state.arrived,
             obstacle: obstacle(state).filter(|_| !is_read),
         }
     }

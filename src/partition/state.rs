@@ -22,6 +22,7 @@ use crate::partition::first_start::FirstStart;
 use crate::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
 use crate::partition::identity::TopicIdentity;
 use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
+use crate::partition::progress::Arrived;
 use crate::partition::reset::Reset;
 use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
 use crate::partition::stream_view::{Marker, Ownership, StreamView};
@@ -50,6 +51,7 @@ pub(crate) struct PartitionState {
 
     /// Why the last request has failed, or there is no leader. `None` after a response without an error.
     pub(crate) failure: Option<Box<Shortfall>>,
+    pub(crate) arrived: Option<Arrived>,
 
     pub(crate) acks: Unacknowledged,
     pub(crate) commits: CommitHistory,

@@ -13,7 +13,7 @@ use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
 use crate::fetch::scaling::LoadMeter;
 use crate::net::Absence;
 use crate::partition::{
-    EmptyResponse, FullSet, GapStep, SetSize, SetStart, StoppedAt, StreamProgress, Ticket,
+    Arrived, EmptyResponse, FullSet, GapStep, SetSize, SetStart, StoppedAt, StreamProgress, Ticket,
     bad_messages,
 };
 use crate::protocol::{
@@ -327,6 +327,15 @@ impl<'a> ResponseSink<'a> {
         }
     }
 
+    /// Records that `bytes` of an incomplete message set have arrived, for the timer of a job.
+    fn record_arrival(&self, topic: &str, partition: i32, bytes: usize) {
+        if let Some(requested) = self.round.lock().request(topic, partition) {
+            let (position, time) = ((requested.ticket.offset, bytes), sync::now());
+            let arrived = Some(Arrived { position, time });
+            requested.info.update(|state| state.arrived = arrived);
+        }
+    }
+
     fn record_size(&self, info: &Arc<PartitionTopicInfo>, size: SetSize) {
         info.update(|state| state.size.on_response(size, self.context.config()));
     }
@@ -412,6 +421,7 @@ impl FetchSink for ResponseSink<'_> {
         header: &PartitionHeader,
         set: &mut ArrivingSet,
     ) {
+        self.record_arrival(topic, partition, set.received().len());
         let is_first = !self.parts.is_split();
         let Some((part, next)) = self.parts.split_front(set, &self.context.pool) else {
             return;
