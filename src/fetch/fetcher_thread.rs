@@ -263,7 +263,8 @@ impl Fetcher {
                 by_reason.entry(reason).or_default().push(of.clone());
             }
         }
-        for (reason, partitions) in by_reason {
+        for (reason, mut partitions) in by_reason {
+            partitions.sort();
             self.context.report(Event::FetchFailed {
                 address: self.broker.address.clone(),
                 partitions,

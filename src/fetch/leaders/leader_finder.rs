@@ -120,11 +120,13 @@ impl LeaderFinder {
                 }
             }
         }
-        for (broker, partitions) in placed {
+        for (broker, mut partitions) in placed {
+            partitions.sort();
             self.context
                 .report(Event::FetchingFrom { broker, partitions });
         }
-        for (reason, partitions) in missing {
+        for (reason, mut partitions) in missing {
+            partitions.sort();
             self.context.report(Event::NoLeader { partitions, reason });
         }
         outcome

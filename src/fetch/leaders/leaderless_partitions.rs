@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use indexmap::IndexMap;
 
 use crate::cluster::TopicPartition;
 use crate::events::ReportedReasons;
@@ -24,7 +25,8 @@ pub(crate) struct LeaderlessPartitions {
 
 #[derive(Debug, Default)]
 struct LeaderlessState {
-    partitions: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
+    /// In the order of their arrival, which becomes that of their next request.
+    partitions: IndexMap<TopicPartition, Arc<PartitionTopicInfo>>,
     /// Partitions that have not been fetched since they failed.
     failures: BTreeMap<TopicPartition, Outage>,
     is_nudged: bool,
@@ -73,7 +75,7 @@ impl LeaderlessPartitions {
             .get(info.topic_partition())
             .is_some_and(|present| Arc::ptr_eq(present, info));
         if wanted {
-            partitions.remove(info.topic_partition());
+            partitions.swap_remove(info.topic_partition());
         }
         wanted
     }

@@ -368,7 +368,7 @@ impl FetchRound {
             PartitionResult::OutOfRange(it) => {
                 Some((Arc::clone(&slot.info), it.at(Some(it.offset))))
             }
-            PartitionResult::Nothing | PartitionResult::Delivered => None,
+            _ => None,
         };
         self.failed_lookups.on_turn(has_data, sync::now());
         let wanted: Vec<_> = self.slots.due().filter_map(out_of_range).collect();
@@ -383,9 +383,13 @@ impl FetchRound {
         }
     }
 
+    /// Fails all partitions after a failed request. They return in this order, so the next request begins with others.
     pub(crate) fn fail_all(&mut self, reason: &str) {
-        let all = self.partitions().into_iter();
-        self.fail(all.map(|info| (info, reason.into())).collect());
+        self.slots.rank_requested();
+        let mut all = Vec::from_iter(self.slots.all());
+        all.sort_unstable_by_key(|slot| slot.rank());
+        let failed = all.iter().map(|it| (Arc::clone(&it.info), reason.into()));
+        self.fail(failed.collect());
     }
 
     /// Removes the partitions that have failed.

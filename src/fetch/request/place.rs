@@ -48,6 +48,8 @@ pub(crate) enum PartitionResult {
     Nothing,
     /// Messages are in the queue.
     Delivered,
+    /// The request has failed at this partition, which may be the cause.
+    Broken,
     OutOfRange(Ticket),
 }
 

@@ -95,12 +95,16 @@ impl Slots {
         self.slots.swap_remove(partition);
     }
 
-    /// Ranks the requested partitions after all others. Those with messages come last.
+    /// Ranks the requested partitions after all others. Those with messages come later, and a broken one last.
     pub(super) fn rank_requested(&mut self) {
         let requested = self.due.iter().filter_map(|partition| {
             let (index, _, slot) = self.slots.get_full(partition)?;
-            let is_delivered = slot.place.result()? == PartitionResult::Delivered;
-            Some((is_delivered, slot.rank, index))
+            let class = match slot.place.result()? {
+                PartitionResult::Nothing | PartitionResult::OutOfRange(_) => 0,
+                PartitionResult::Delivered => 1,
+                PartitionResult::Broken => 2,
+            };
+            Some((class, slot.rank, index))
         });
         let mut order: Vec<_> = requested.collect();
         order.sort_unstable();

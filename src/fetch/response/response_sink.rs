@@ -30,6 +30,8 @@ pub(crate) struct ResponseSink<'a> {
     meter: Option<&'a LoadMeter>,
     /// The current message set.
     parts: SetParts,
+    /// The partition whose message set is arriving.
+    current: Option<Arc<PartitionTopicInfo>>,
     /// Whether any partition had data.
     has_data: bool,
     /// Partitions without new messages.
@@ -129,6 +131,7 @@ impl<'a> ResponseSink<'a> {
             context,
             meter: None,
             parts: SetParts::default(),
+            current: None,
             has_data: false,
             empty: Vec::new(),
             full: Vec::new(),
@@ -151,6 +154,15 @@ impl<'a> ResponseSink<'a> {
             round.require_idle();
         }
         let mut missing = round.take_missing();
+        let first_missing = missing.first().map(|(info, _)| info);
+        if let Some(info) = self
+            .current
+            .as_ref()
+            .or(first_missing)
+            .filter(|_| absence.is_none())
+        {
+            round.set_result(info.topic_partition(), PartitionResult::Broken);
+        }
         drop(round);
         match absence {
             Some(Absence::Failed) => {
@@ -390,6 +402,7 @@ impl FetchSink for ResponseSink<'_> {
             return ArrivingSet::default();
         };
         let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
+        self.current = Some(Arc::clone(&requested.info));
         let has_damage = requested.info.update(|state| state.damage.is_known());
         drop(round);
         let configured = self.context.config().fetch_message_max_bytes();
@@ -459,6 +472,7 @@ impl FetchSink for ResponseSink<'_> {
         header: PartitionHeader,
         set: ArrivingSet,
     ) {
+        self.current = None;
         let mut round = self.round.lock();
         let end = self.end_without_messages(&header, &set);
         if end.is_some_and(|end| round.confirm_idle(topic, partition, end)) {

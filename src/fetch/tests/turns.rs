@@ -100,3 +100,30 @@ fn requests_room_again_despite_a_long_backoff() {
         }
     });
 }
+
+#[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
+fn a_response_that_always_breaks_starves_no_partition() {
+    // Each response has one complete set. The broker does not respond at all if partition 0 is the first.
+    simulate(|| {
+        let cluster = Arc::new(ScriptedCluster::default());
+        let of_fetch = Arc::clone(&cluster);
+        let broker = scripted(&cluster)
+            .on::<FetchRequest>(move |received, stream| {
+                let mut response = of_fetch.fetch(&received.decode());
+                if response.partitions[0].topic_partition.partition() != 0 {
+                    let frame = received.frame(&response);
+                    response.partitions.truncate(1);
+                    drop(stream.write_all(&frame[..received.frame(&response).len()]));
+                }
+                await_hang_up(stream)
+            })
+            .start();
+        cluster.brokers.lock().push(broker.as_broker(0));
+        let properties = [("socket.timeout.ms", "1000")];
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0); 5], &properties);
+        for partition in 1..5 {
+            assert_eq!(harness.next_chunk(partition), 0);
+        }
+    });
+}
