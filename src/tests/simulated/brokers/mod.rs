@@ -3,6 +3,7 @@
 //! - `connections`: how many connections and round trips a client needs
 //! - `cut_off_leaders`: old leaders that do not know of their successors
 //! - `failing_brokers`: consumers of brokers that fail
+//! - `fair_turns`: the other partitions, while one partition or broker fails, hangs or is distant
 //! - `further_fetchers`: backlogs on connections with a limited window
 //! - `gaps`: empty responses before the end of a log: gaps, tiered storage and high watermarks that lag
 //! - `idle_members`: members whose partitions have no new messages
@@ -11,10 +12,12 @@
 //! - `quotas`: consumers that exceed the quota of a broker
 //! - `recreated_topics`: topics that are replaced in an instant
 //! - `second_broker`: decisions that need a second broker, because the first one is cut off
+//! - `thin_links`: responses that need longer than the timeouts
 
 mod connections;
 mod cut_off_leaders;
 mod failing_brokers;
+mod fair_turns;
 mod further_fetchers;
 mod gaps;
 mod idle_members;
@@ -23,3 +26,4 @@ mod lost_connections;
 mod quotas;
 mod recreated_topics;
 mod second_broker;
+mod thin_links;

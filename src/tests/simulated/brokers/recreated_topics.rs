@@ -78,11 +78,35 @@ fn fetches_by_name_while_the_leader_reports_no_id() {
         assert_eq!(take(&mut stream, 1), ["2"]);
         assert_no_warning(&connector);
         // The next topic has an id.
-        connector.pause(&[orders(0)]).unwrap();
+        connector.pause(&[orders(0), other()]).unwrap();
+        cluster.produce(TOPIC, 0, ["old"]).unwrap();
         sleep(seconds(2));
         recreate(&cluster);
         connector.resume(&[orders(0)]).unwrap();
         assert_eq!(take(&mut stream, 3), NEW);
+    });
+}
+
+#[test]
+fn a_job_gets_no_message_of_a_topic_that_a_check_has_found() {
+    // The request is planned before the check, and names the topic without an id.
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        cluster.create_topic("other", 1, 1).unwrap();
+        cluster.produce("other", 0, ["other"]).unwrap();
+        let view = cluster.handler(0).shared;
+        view.change(|state| state.topics.get_mut("other").unwrap()[0].topic_id = None);
+        let connector = connect(config(&cluster).stop_at_end(true));
+        let streams = connector.create_message_streams_for([orders(0), other()], 1);
+        sleep(millis(10));
+        connector.pause(&[orders(0)]).unwrap();
+        connector.seek(&orders(0), 0).unwrap();
+        sleep(millis(300));
+        recreate(&cluster);
+        connector.resume(&[orders(0)]).unwrap();
+        let messages = streams.unwrap().remove(0).flatten();
+        assert_eq!(messages.filter(|it| it.topic() == TOPIC).count(), 0);
     });
 }
 

@@ -1,0 +1,147 @@
+//! A partition or a broker that fails, hangs or is distant, beside others that must get their turns.
+
+use crate::embedded::AccessRight;
+use crate::tests::simulated::harness::*;
+
+/// The size of a message, of which a fetch returns one.
+const SIZE: usize = 1000;
+
+#[test]
+fn a_denied_topic_does_not_stall_the_others() {
+    // Beyond the pause of the leader finder, the partition returns before the next plan.
+    for right in [AccessRight::DescribeTopic, AccessRight::ReadTopic] {
+        for round_trip in [0, 150, 400] {
+            simulate(move || {
+                let cluster = cluster(modern(), &[0]);
+                cluster.create_topic("denied", 4, 1).unwrap();
+                let denied = (0..4).map(|it| TopicPartition::new("denied", it));
+                let (_connector, mut stream) = read(small(&cluster), denied.chain([orders(0)]));
+                sleep(seconds(1));
+                network(|it| it.round_trip = millis(round_trip));
+                cluster.set_denied(right, "denied", true);
+                sleep(seconds(3));
+                fill(&cluster, 0, 20);
+                let (_, took) = timed(|| take(&mut stream, 20));
+                assert!(took <= millis(round_trip + 1) * 20 * 4, "{took:?}");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_reset_that_times_out_leaves_time_for_the_others() {
+    // The reset needs a second broker, and each attempt takes 45 s.
+    simulate(|| {
+        let cluster = cluster(modern().brokers(2), &[0, 0]);
+        let (connector, mut stream) = read(small(&cluster), [orders(0), orders(1)]);
+        sleep(seconds(1));
+        network(|it| it.disturb(cluster.route_to(1), NetworkFault::Silence, FOREVER));
+        connector.seek(&orders(1), 500).unwrap();
+        sleep(seconds(1));
+        fill(&cluster, 0, 20);
+        let (_, took) = timed(|| take(&mut stream, 20));
+        assert!(took <= seconds(50), "{took:?}");
+    });
+}
+
+#[test]
+fn a_slow_stream_gets_the_messages_of_a_distant_broker() {
+    for (distance, room) in [(150, 100 * SIZE), (1500, 100 * SIZE), (1500, SIZE)] {
+        simulate(move || {
+            let cluster = cluster(modern().brokers(2), &[0, 0, 1, 1]);
+            (0..4).for_each(|it| fill(&cluster, it, 40));
+            let far = NetworkFault::Distance(millis(distance));
+            network(|it| it.disturb(cluster.route_to(1), far, FOREVER));
+            let config = small(&cluster).set("queued.max.bytes", room.to_string());
+            let (_connector, mut stream) = read(config, (0..4).map(orders));
+            let mut shares = [0; 4];
+            for message in stream.by_ref().take(60) {
+                shares[usize::try_from(message.unwrap().partition()).unwrap()] += 1;
+                sleep(seconds(2));
+            }
+            assert!(shares.iter().all(|it| *it >= 10), "{distance}: {shares:?}");
+        });
+    }
+}
+
+#[test]
+fn a_slow_stream_gets_new_messages_of_a_quiet_broker() {
+    // The fetcher of broker 1 waits for the other stream's partition whenever this queue has room.
+    simulate(|| {
+        let cluster = cluster(modern().brokers(2), &[0, 1]);
+        cluster.create_assigned_topic("idle", &[vec![1]]).unwrap();
+        fill(&cluster, 0, 60);
+        fill(&cluster, 1, 1);
+        let far = NetworkFault::Distance(millis(7));
+        network(|it| it.disturb(cluster.route_to(1), far, FOREVER));
+        let connector = connect(small(&cluster));
+        let mut streams = connector
+            .create_message_streams([(TOPIC, 1), ("idle", 1)])
+            .unwrap();
+        let mut stream = streams.remove(TOPIC).unwrap().remove(0);
+        let mut of_quiet = 0;
+        for message in stream.by_ref().take(40) {
+            if message.unwrap().partition() == 1 {
+                of_quiet += 1;
+                fill(&cluster, 1, 1);
+            }
+            sleep(millis(1033));
+        }
+        assert!(of_quiet >= 5, "{of_quiet}");
+    });
+}
+
+#[test]
+fn brokers_that_hold_fetches_delay_others_for_seconds() {
+    // Each of the two reserves the whole queue.
+    for room in [SIZE, 8 * SIZE] {
+        simulate(move || {
+            let leaders = [&[0][..], &[1; 10], &[2; 10]].concat();
+            let cluster = cluster(modern().brokers(3), &leaders);
+            (1..21).for_each(|it| fill(&cluster, it, 20));
+            let config = small(&cluster).set("queued.max.bytes", room.to_string());
+            let (_connector, mut stream) = read(config, (0..21).map(orders));
+            take(&mut stream, 30);
+            for broker in [1, 2] {
+                network(|it| it.disturb(cluster.route_to(broker), NetworkFault::Silence, FOREVER));
+            }
+            fill(&cluster, 0, 50);
+            let healthy = stream
+                .by_ref()
+                .map(Result::unwrap)
+                .filter(|it| it.partition() == 0);
+            let (_, took) = timed(|| healthy.take(50).count());
+            assert!(took <= seconds(5), "{room}: {took:?}");
+        });
+    }
+}
+
+/// Starts a cluster whose topic has an empty partition on each of the `leaders`.
+fn cluster(builder: ClusterBuilder, leaders: &[i32]) -> SimulatedCluster {
+    let cluster = SimulatedCluster::start(builder.topic(crate::cluster::OFFSETS_TOPIC, 1, 1));
+    let replicas = Vec::from_iter(leaders.iter().map(|it| vec![*it]));
+    cluster.create_assigned_topic(TOPIC, &replicas).unwrap();
+    cluster
+}
+
+fn fill(cluster: &EmbeddedCluster, partition: i32, count: usize) {
+    for _ in 0..count {
+        cluster
+            .produce(TOPIC, partition, [[b'x'; SIZE - 100]])
+            .unwrap();
+    }
+}
+
+fn small(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    config(cluster).set("fetch.message.max.bytes", SIZE.to_string())
+}
+
+/// Reads `partitions` in one stream, without a group whose lease the faults could end.
+fn read(
+    config: ConsumerConfigBuilder,
+    partitions: impl IntoIterator<Item = TopicPartition>,
+) -> (ConsumerConnector, MessageStream) {
+    let connector = connect(config);
+    let mut streams = connector.create_message_streams_for(partitions, 1).unwrap();
+    (connector, streams.remove(0))
+}
