@@ -31,4 +31,4 @@ mod process;
 mod rules;
 mod search;
 
-pub(super) use history::{MEMBERS, interruption, pick, trap};
+pub(crate) use history::{MEMBERS, interruption, pick, trap};
