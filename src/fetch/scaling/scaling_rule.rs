@@ -16,7 +16,9 @@ use std::time::{Duration, Instant};
 use crate::fetch::scaling::backlog::BrokerBacklog;
 use crate::queue::QueueId;
 
-/// A smaller response is not limited by the broker's send buffer.
+/// A smaller response is not limited by the broker's send buffer, nor is one with fewer bytes in a second.
+///
+/// On so thin a link, further fetchers would only discard the message sets that are under way.
 const LARGE_RESPONSE: usize = 64 << 10;
 
 /// The limit for the first response of a backlog. One of `fetch.max.bytes` could delay the decision for many seconds.
@@ -140,7 +142,8 @@ impl ScalingRule {
 
     /// Returns whether the only connection is the limit. The caller then reports the [backlog](Self::on_backlog).
     pub(super) fn on_response(&mut self, bytes: usize, took: Duration, now: Instant) -> bool {
-        if bytes < LARGE_RESPONSE || now < self.next_attempt {
+        let is_small = (bytes as f64) < LARGE_RESPONSE as f64 * took.as_secs_f64().max(1.0);
+        if is_small || now < self.next_attempt {
             self.streak = 0;
             return false;
         }
@@ -262,5 +265,15 @@ mod tests {
             rule.review(backlog, now);
         }
         assert_eq!(attempts, [1, 13, 35, 77, 159, 321, 643, 1245, 1847]);
+    }
+
+    #[test]
+    fn a_thin_link_keeps_one_fetcher() {
+        for (seconds, is_limit) in [(40, true), (50, false)] {
+            let (start, took) = (Instant::now(), Duration::from_secs(seconds));
+            let (mut rule, queue) = (ScalingRule::new(start), ChunkQueue::without_acks(1, 1));
+            (0..3).for_each(|_| rule.on_chunk(queue.id(), 1 << 20, 1000, true));
+            assert_eq!(rule.on_response(3 << 20, took, start + took), is_limit);
+        }
     }
 }
