@@ -104,6 +104,9 @@ pub enum StreamError {
 
     /// All `ack.max.pending` messages of the stream are abandoned, and no seek has followed within 10 seconds.
     ///
+    /// That time does not run while the partition of such a message is [paused](crate::ConsumerConnector::pause), and
+    /// begins again at its resume.
+    ///
     /// Returned once. The stream continues after a [`seek`](crate::ConsumerConnector::seek) or a rebalance. A job ends
     /// with [`Incomplete`](Self::Incomplete) instead.
     #[error(

@@ -20,6 +20,8 @@ pub(crate) struct InFlight {
     unacknowledged: AtomicUsize,
     /// Messages that it has dropped instead. They count towards the limit, but no thread waits for them.
     abandoned: AtomicUsize,
+    /// Counts the resumes of partitions with such messages. The stream may not have seen their pauses.
+    resumes: AtomicUsize,
     /// Whether a thread may wait for the last acknowledgement. Waking one for each message would be slow.
     is_awaited: AtomicBool,
     state: Mutex<InFlightState>,
@@ -65,6 +67,7 @@ impl InFlight {
             is_gated: AtomicBool::new(true),
             unacknowledged: AtomicUsize::new(0),
             abandoned: AtomicUsize::new(0),
+            resumes: AtomicUsize::new(0),
             is_awaited: AtomicBool::new(false),
             state: Mutex::default(),
         }
@@ -165,6 +168,16 @@ impl InFlight {
         // The addition wraps too.
         let difference = after.wrapping_sub(before);
         self.abandoned.fetch_add(difference, Ordering::SeqCst);
+    }
+
+    /// Records the resume of a partition with abandoned messages, which restarts the wait for a seek.
+    pub(super) fn count_resume(&self) {
+        self.resumes.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Returns the number of calls of [`count_resume`](Self::count_resume).
+    pub(crate) fn resumes(&self) -> usize {
+        self.resumes.load(Ordering::SeqCst)
     }
 
     /// Sets the receiver of [`report`](Self::report), and the signal that ends the reports.

@@ -145,7 +145,12 @@ impl PartitionTopicInfo {
     }
 
     pub(crate) fn resume(self: &Arc<Self>) {
-        self.update(|state| state.is_paused = false);
+        self.update(|state| {
+            // Before the pause ends for the stream, which could otherwise give up at once.
+            if std::mem::take(&mut state.is_paused) && state.acks.counts().abandoned > 0 {
+                self.queue.in_flight().count_resume();
+            }
+        });
     }
 
     /// Stops delivery and fetching permanently. The application may still commit, seek and pause.

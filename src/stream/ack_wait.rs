@@ -21,9 +21,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time for which a stream has neither returned a message nor received an acknowledgement.
 pub(super) struct AckWait {
-    seek_wait: Duration,
-    /// The counts at the last check, and since when they are the same.
-    unchanged: Option<(AckCounts, Instant)>,
+    /// The time for a seek while a partition with abandoned messages is paused: an explicit `stop.wait.ms`, or forever.
+    pause_wait: Duration,
+    /// The counts and the number of resumes at the last check, and since when they are the same.
+    unchanged: Option<((AckCounts, usize), Instant)>,
     /// Whether this wait has caused its error.
     has_failed: bool,
     /// Whether any wait has caused the warning. A slow handler would repeat it for each message.
@@ -45,9 +46,12 @@ impl AckWait {
     pub(super) fn new(parts: &StreamParts) -> Self {
         let config = &parts.context.config;
         let is_limited = parts.end.is_some() && config.is_explicit("stop.wait.ms");
-        let limit = is_limited.then(|| config.stop_wait());
         Self {
-            seek_wait: limit.map_or(SEEK_WAIT, |it| it.min(SEEK_WAIT)),
+            pause_wait: if is_limited {
+                config.stop_wait()
+            } else {
+                Duration::MAX
+            },
             unchanged: None,
             has_failed: false,
             has_warned: false,
@@ -63,28 +67,39 @@ impl AckWait {
     /// Continues the wait of a stream, and warns if it is long. `None` without unacknowledged messages.
     pub(super) fn check(
         &mut self,
-        queue: &ChunkQueue,
+        queue: &Arc<ChunkQueue>,
         stream: usize,
         parts: &StreamParts,
     ) -> Option<AckCheck> {
         let counts = queue.in_flight().counts();
-        self.unchanged.take_if(|(before, _)| *before != counts);
         if counts.held + counts.abandoned == 0 {
+            self.unchanged = None;
             return None;
         }
-        self.has_failed &= self.unchanged.is_some();
         let now = sync::now();
-        let (_, since) = *self.unchanged.get_or_insert((counts, now));
+        // Only a long wait needs the search through all partitions.
+        let is_long = |(_, since)| now >= since + SEEK_WAIT;
+        let is_paused =
+            counts.abandoned > 0 && self.unchanged.is_some_and(is_long) && has_pause(queue, parts);
+        // After the search, so that a resume during it is counted.
+        let seen = (counts, queue.in_flight().resumes());
+        self.unchanged.take_if(|(before, _)| *before != seen);
+        self.has_failed &= self.unchanged.is_some();
+        let (_, since) = *self.unchanged.get_or_insert((seen, now));
         if counts.held > 0 && now >= since + WARNING_WAIT && !self.has_warned {
             self.warn(counts.held, queue, stream, parts);
         }
-        let seek_end =
-            Some(since + self.seek_wait).filter(|end| counts.abandoned > 0 && now < *end);
-        let next = now + CHECK_INTERVAL;
+        let limit = if is_paused {
+            self.pause_wait
+        } else {
+            self.pause_wait.min(SEEK_WAIT)
+        };
+        let left = Some(limit.saturating_sub(now - since))
+            .filter(|it| counts.abandoned > 0 && !it.is_zero());
         Some(AckCheck {
-            next: seek_end.map_or(next, |end| end.min(next)),
-            awaits_seek: seek_end.is_some(),
-            gives_up: seek_end.is_none() && counts.held == 0,
+            next: now + left.map_or(CHECK_INTERVAL, |it| it.min(CHECK_INTERVAL)),
+            awaits_seek: left.is_some(),
+            gives_up: left.is_none() && counts.held == 0,
         })
     }
 
@@ -119,4 +134,11 @@ impl AckWait {
             });
         }
     }
+}
+
+/// Whether a partition with abandoned messages is paused. The application then waits on purpose, and seeks later.
+fn has_pause(queue: &Arc<ChunkQueue>, parts: &StreamParts) -> bool {
+    let owned = parts.committer.owned();
+    let mut paused = owned.infos_of(queue).filter(|it| it.is_paused());
+    paused.any(|it| it.update(|state| state.acks.counts().abandoned > 0))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -13,11 +13,11 @@ use crate::support::Random;
 use crate::sync;
 use crate::tests::checker::book::Checked;
 use crate::tests::checker::log::Content;
-use crate::tests::checker::rig::{Rig, id, number};
+use crate::tests::checker::rig::{Rig, id, number, partition};
 use crate::tests::checker::servers::Servers;
 use crate::tests::checker::setup::Setup;
 use crate::tests::search::seeds;
-use crate::tests::simulation::{JoinHandle, explore, interrupt_after, spawn};
+use crate::tests::simulation::{JoinHandle, explore, interrupt_after, sleep, spawn};
 
 #[test]
 fn abandoned_messages_break_no_rule() {
@@ -32,6 +32,9 @@ fn abandoned_messages_break_no_rule() {
 /// The number of messages in each partition.
 const MESSAGES: usize = 4;
 
+/// Longer than the time for a seek and `stop.wait.ms` together.
+const OUTAGE: Duration = Duration::from_secs(21);
+
 #[derive(Clone, Copy, Debug)]
 struct Plan {
     setup: Setup,
@@ -40,6 +43,8 @@ struct Plan {
     is_lent: bool,
     /// The number of steps after which the member rebalances.
     rebalance: Option<u64>,
+    /// Whether the first handler that fails pauses its partition for [`OUTAGE`]. No seek follows.
+    pauses: bool,
 }
 
 impl Plan {
@@ -49,11 +54,14 @@ impl Plan {
         let settings = &mut setup.settings;
         (settings.consumed_on, settings.stops_at_end) = ("ack", true);
         settings.waits = true;
+        let (failing, is_lent) = (random.number() & random.number(), random.is_one_in(2));
+        let rebalance = random.is_one_in(3).then(|| random.number() % 1000);
         Self {
             setup,
-            failing: random.number() & random.number(),
-            is_lent: random.is_one_in(2),
-            rebalance: random.is_one_in(3).then(|| random.number() % 1000),
+            failing,
+            is_lent,
+            rebalance,
+            pauses: rebalance.is_none() && random.is_one_in(3),
         }
     }
 
@@ -69,6 +77,8 @@ struct Run {
     failed: Mutex<Vec<(usize, i64)>>,
     /// The partitions with an error for abandoned messages.
     incomplete: Mutex<BTreeSet<usize>>,
+    /// The paused partition, and the time of its resume.
+    paused: Mutex<Option<(usize, Instant)>>,
 }
 
 fn run(plan: Plan) -> Checked {
@@ -82,6 +92,7 @@ fn run(plan: Plan) -> Checked {
         plan,
         failed: Mutex::default(),
         incomplete: Mutex::default(),
+        paused: Mutex::default(),
     });
     let (rig, began) = (&run.rig, sync::now());
     rig.spawn_watcher();
@@ -96,7 +107,8 @@ fn run(plan: Plan) -> Checked {
     }
     let assigned = sync::now();
     readers.into_iter().for_each(|it| it.join().unwrap());
-    let seek_wait = if run.failed.lock().is_empty() { 0 } else { 10 };
+    let outage = run.paused.lock().map_or(0, |_| OUTAGE.as_secs());
+    let seek_wait = outage + if run.failed.lock().is_empty() { 0 } else { 10 };
     let took = (sync::now() - began).as_secs();
     rig.servers.require(
         took >= seek_wait,
@@ -117,7 +129,10 @@ fn run(plan: Plan) -> Checked {
 impl Run {
     fn read(self: Arc<Self>, mut stream: MessageStream) {
         let mut handlers = Vec::new();
-        let mut handle = |message: &Message| handlers.extend(self.start_handlers(message));
+        let mut handle = |message: &Message| {
+            handlers.extend(self.pause_if_failing(message));
+            handlers.extend(self.start_handlers(message));
+        };
         loop {
             let outcome = if self.plan.is_lent {
                 let visited = stream.visit_batch(Duration::from_secs(1), &mut handle);
@@ -133,6 +148,22 @@ impl Run {
             }
         }
         handlers.into_iter().for_each(|it| it.join().unwrap());
+    }
+
+    /// Returns the thread that resumes the partition.
+    fn pause_if_failing(self: &Arc<Self>, message: &Message) -> Option<JoinHandle<()>> {
+        let (p, end) = (number(message.topic_partition()), sync::now() + OUTAGE);
+        let is_first = self.paused.lock().is_none();
+        if !(self.plan.pauses && is_first && self.plan.fails((p, message.offset()))) {
+            return None;
+        }
+        *self.paused.lock() = Some((p, end));
+        self.rig.delivery.pause(&[partition(p)]).unwrap();
+        let run = Arc::clone(self);
+        Some(spawn(move || {
+            sleep(OUTAGE);
+            run.rig.delivery.resume(&[partition(p)]).unwrap();
+        }))
     }
 
     /// Passes a clone and an acker to two threads. One of them acknowledges the message, unless its handler fails.
@@ -158,6 +189,14 @@ impl Run {
             StreamError::Incomplete {
                 topic_partition, ..
             } if has_cause => {
+                let paused = self
+                    .paused
+                    .lock()
+                    .filter(|it| it.0 == number(topic_partition));
+                self.rig.servers.require(
+                    paused.is_none_or(|(_, resumed)| resumed < sync::now()),
+                    "abandon: a paused partition has failed",
+                );
                 if error.incomplete_reason() == Some(IncompleteReason::Abandoned) {
                     self.incomplete.lock().insert(number(topic_partition));
                 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Wake, Waker};
+use std::time::Instant;
 
 use crate::error::StreamError;
 use crate::queue::ChunkQueue;
@@ -18,8 +19,16 @@ pub(super) struct Task<'a> {
     calls: usize,
 }
 
+/// A waker for one poll.
 #[derive(Default)]
-struct Woken(AtomicBool);
+pub(crate) struct Woken(AtomicBool);
+
+impl Woken {
+    /// Waits for the wake-up, or until the stream is `due`.
+    pub(crate) fn wait(&self, due: Option<Instant>) {
+        wait_for(due, || self.0.load(Ordering::Relaxed));
+    }
+}
 
 impl Wake for Woken {
     fn wake(self: Arc<Self>) {
@@ -80,7 +89,7 @@ impl<'a> Task<'a> {
             let is_idle = has_acks || !self.queue.in_flight().is_any(&[]);
             self.servers
                 .require(is_idle, "drain: a pending poll is in flight");
-            wait_for(self.stream.due(), || woken.0.load(Ordering::Relaxed));
+            woken.wait(self.stream.due());
         }
     }
 }

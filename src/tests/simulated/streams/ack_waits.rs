@@ -97,7 +97,7 @@ fn a_blocked_stream_returns_one_error_until_a_seek() {
     });
 }
 
-fn with_acks(cluster: &EmbeddedCluster, limit: usize) -> ConsumerConfigBuilder {
+pub(super) fn with_acks(cluster: &EmbeddedCluster, limit: usize) -> ConsumerConfigBuilder {
     config(cluster)
         .consumed_on(ConsumedOn::Ack)
         .ack_max_pending(limit)

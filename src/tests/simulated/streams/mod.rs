@@ -3,11 +3,15 @@
 //! - `ack_waits`: streams that wait for an acknowledgement or a seek
 //! - `bad_messages`: damaged and oversized messages, after which a partition stays silent
 //! - `batches`: batches that wait for their timeout
+//! - `calls`: the calls that read a stream, behind one interface
 //! - `chosen`: streams of chosen partitions
+//! - `outages`: programs that pause a partition, drop its messages, and seek later
 //! - `positions`: partitions that must stay silent until a seek or a resume
 
 mod ack_waits;
 mod bad_messages;
 mod batches;
+mod calls;
 mod chosen;
+mod outages;
 mod positions;
