@@ -23,6 +23,8 @@ pub struct BatchLimits {
     /// Maximum wait for the first message, or with `fill` for a full batch. Default 1 second.
     pub wait: Duration,
     /// Waits until the batch is full. Default `false`: returns what is buffered.
+    ///
+    /// A job also returns a batch at its end, and after `stop.wait.ms` without another message.
     pub fill: bool,
     /// Maximum number of messages. Default `None`: `max.poll.records`. 0 only marks earlier messages as consumed.
     pub messages: Option<usize>,

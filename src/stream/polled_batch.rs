@@ -22,6 +22,8 @@ pub(super) struct PolledBatch {
     bytes: usize,
     /// The start of the call that took the first message. Otherwise frequent cancellations would delay it forever.
     began: Instant,
+    /// The time of the last poll that took a message.
+    grown: Instant,
     demand: Demand,
 }
 
@@ -35,10 +37,12 @@ pub(super) enum BatchStep {
 
 impl PolledBatch {
     pub(super) fn new() -> Self {
+        let now = sync::now();
         Self {
             messages: Vec::new(),
             bytes: 0,
-            began: sync::now(),
+            began: now,
+            grown: now,
             demand: Demand::new(Wait::Not, false),
         }
     }
@@ -77,10 +81,11 @@ impl PolledBatch {
                 Ok(Some(_)) | Err(StreamError::Timeout) => {}
                 Err(error) => return Err(error),
             }
-            let wait = self
-                .began
-                .checked_add(limits.wait)
-                .map_or(Wait::Forever, Wait::Until);
+            let end = self.began.checked_add(limits.wait);
+            let mut wait = end.map_or(Wait::Forever, Wait::Until);
+            if !self.is_empty() {
+                wait = reader.until_stalled(wait, || self.grown);
+            }
             let is_complete = !self.is_empty()
                 && (!limits.fill
                     || self.is_full(most, limits.bytes)
@@ -124,7 +129,11 @@ impl PolledBatch {
             self.messages.extend(iter::once_with(|| lent.at(raw)));
             true
         });
-        reader.collect(count, &mut self.demand, &mut visit)
+        let taken = reader.collect(count, &mut self.demand, &mut visit);
+        if matches!(taken, Ok(Some(all)) if all > count) {
+            self.grown = sync::now();
+        }
+        taken
     }
 
     fn is_full(&self, most: usize, bytes: usize) -> bool {

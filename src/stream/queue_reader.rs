@@ -209,20 +209,35 @@ impl QueueReader {
         demand: &mut Demand,
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> usize {
-        while self.deferred.is_none() && self.pass_gate(demand.wait(false)).is_ok() {
+        let mut wait = self.until_stalled(demand.wait(false), sync::now);
+        while self.deferred.is_none() && self.pass_gate(wait).is_ok() {
             let visited = self.visit_chunk(visit);
             let (Continue(more) | Break(more)) = visited;
             count = count.saturating_add(more);
+            if more > 0 {
+                wait = self.until_stalled(demand.wait(false), sync::now);
+            }
             let continues = match self.current {
                 _ if visited.is_break() || self.deferred.is_some() => false,
                 Some(_) => more > 0 || demand.has_time_to_unpack(false),
-                None => self.open_more(demand),
+                None => self.open_more(demand, wait),
             };
             if !continues {
                 break;
             }
         }
         count
+    }
+
+    /// Limits the `wait` of a job for more messages to `stop.wait.ms` after the batch has last `grown`.
+    ///
+    /// The timer of the job runs only between two batches, so a batch that cannot become full would keep it from ending.
+    pub(super) fn until_stalled(&self, wait: Wait, grown: impl FnOnce() -> Instant) -> Wait {
+        if matches!(wait, Wait::Not) || self.parts.end.is_none() {
+            return wait;
+        }
+        let stalled = grown() + self.parts.context.config.stop_wait();
+        Wait::Until(wait.deadline().map_or(stalled, |it| it.min(stalled)))
     }
 
     /// Waits until the stream may return messages, or must report a mistake with acknowledgements.
@@ -363,11 +378,11 @@ impl QueueReader {
     }
 
     /// Takes the next entry after the first message. Does not wait past the time limit or the end.
-    fn open_more(&mut self, demand: &mut Demand) -> bool {
+    fn open_more(&mut self, demand: &mut Demand, wait: Wait) -> bool {
         demand.takes_more()
             && !demand.is_interrupted(self.queue.interruptions())
             && !self.has_all()
-            && self.open_next(demand.wait(false).deadline()).is_ok()
+            && self.open_next(wait.deadline()).is_ok()
             // Check this last, because a seek or the next assignment may have filled the queue again.
             && !demand.is_interrupted(self.queue.interruptions())
     }

@@ -5,6 +5,7 @@
 //! - `batches`: batches that wait for their timeout
 //! - `calls`: the calls that read a stream, behind one interface
 //! - `chosen`: streams of chosen partitions
+//! - `filled_batches`: batches of a job that cannot become full
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
 //! - `positions`: partitions that must stay silent until a seek or a resume
 
@@ -13,5 +14,6 @@ mod bad_messages;
 mod batches;
 mod calls;
 mod chosen;
+mod filled_batches;
 mod outages;
 mod positions;
