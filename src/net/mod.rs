@@ -70,7 +70,7 @@ pub use crate::coordination::registered_brokers;
 pub use crate::deprecated::{ClusterView, PartitionView, TopicView};
 pub(crate) use broker::canceller::CallEnd;
 pub(crate) use broker::cluster_identity::ForeignBroker;
-pub(crate) use broker::connection_pool::ConnectionPool;
+pub(crate) use broker::connection_pool::{ConnectionPool, Tenure};
 pub(crate) use broker::fetch_session::FetchSession;
 pub use broker::protocol_version::ProtocolVersion;
 pub(crate) use broker::request_channel::PATIENCE;

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use crate::cluster::{LogOrigin, TopicId, TopicPartition};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode};
-use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel};
+use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel, Tenure};
 use crate::offsets::group_session::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::stats::Stats;
@@ -57,6 +57,7 @@ impl KafkaOffsets {
     ) -> Self {
         let options = CoordinatorOptions {
             doubts: session.coordinator_doubts(),
+            tenure: Tenure::Reserved,
             ..CoordinatorOptions::of(&context.config)
         };
         Self {

@@ -124,7 +124,6 @@ impl GroupSession for BrokerSession {
         replace(&self.heartbeat, None);
         replace(&self.coordinator_check, None);
         self.membership.leave();
-        self.membership.disconnect();
     }
 }
 

@@ -267,10 +267,6 @@ impl Membership {
         log::warn!("cannot leave the group before session.timeout.ms has passed: {reason}");
     }
 
-    pub(super) fn disconnect(&self) {
-        self.channel.disconnect();
-    }
-
     /// Applies a response, unless the generation has changed since the request was sent.
     fn update(&self, session_id: i64, apply: impl FnOnce(&mut MemberState) -> Option<Event>) {
         let event = Some(self.state.lock())

@@ -1,6 +1,7 @@
 //! Keeps connections open between requests for metadata, coordinators and offsets.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -36,6 +37,9 @@ const RETURN_CHECK: Duration = Duration::from_millis(5);
 const SHORT_LOAN: Duration = Duration::from_millis(50);
 const _: () = assert!(RETURN_CHECK.as_millis() < SHORT_LOAN.as_millis());
 
+/// The time for the response of a working coordinator. Waiting for it can save the reserved connection.
+pub(crate) const COORDINATOR_RESPONSE: Duration = Duration::from_millis(500);
+
 /// The idle connections of one client to one cluster. Clones share them.
 ///
 /// A call has its connection to itself. Another call soon opens a second one, and waits for longer only if that fails.
@@ -53,7 +57,7 @@ pub(crate) struct ConnectionPool {
 
 #[derive(Default)]
 struct PoolState {
-    /// The latest one is first.
+    /// The reserved one is first, and then the latest.
     idle: Vec<IdleConnection>,
     /// The brokers of the connections that will return.
     loans: Vec<Weak<Broker>>,
@@ -66,13 +70,20 @@ struct IdleConnection {
     broker: Broker,
     options: SimpleConsumerOptions,
     connection: Connection,
+    /// See [`Tenure::Reserved`].
+    is_reserved: bool,
 }
 
 /// How long a channel has a connection of the pool.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tenure {
     /// Until the end of its call.
     Borrowed,
+    /// Until the end of its call, and then the pool reserves it for the heartbeats and commits of the member.
+    ///
+    /// The last commit has no time to wait for a new one, which a broker can refuse (`connection_creation_rate`).
+    /// So no fetcher takes this connection, and a lookup borrows it only if it cannot open another one.
+    Reserved,
     /// Forever, because the broker holds its requests.
     Kept,
 }
@@ -83,6 +94,8 @@ pub(super) struct PoolShare {
     pub(super) tenure: Tenure,
     broker: Broker,
     loan: Option<Arc<Broker>>,
+    /// Whether the borrowed connection is the reserved one.
+    has_reserved: bool,
 }
 
 impl ConnectionPool {
@@ -127,9 +140,13 @@ impl ConnectionPool {
         channel
     }
 
-    /// Returns whether a connection to `broker` is idle.
+    /// Returns whether a lookup finds an idle connection to `broker`.
     pub(crate) fn has(&self, broker: &Broker) -> bool {
-        self.state.lock().idle.iter().any(|it| it.broker == *broker)
+        self.state
+            .lock()
+            .idle
+            .iter()
+            .any(|it| it.leads_to(broker, false))
     }
 
     /// Closes the idle connections, and the others when their calls end.
@@ -138,7 +155,7 @@ impl ConnectionPool {
         self.remove(usize::MAX, |_| true);
     }
 
-    /// Removes up to `count` idle connections, the latest first.
+    /// Removes the first `count` idle connections that are meant.
     fn remove(
         &self,
         count: usize,
@@ -156,14 +173,21 @@ impl PoolShare {
             tenure,
             broker: broker.clone(),
             loan: None,
+            has_reserved: false,
         }
     }
 
     /// Returns an idle connection or a new one. If that fails, as at `max.connections.per.ip`, awaits a borrowed one.
     pub(super) fn acquire(&mut self, dialer: &mut Dialer) -> Result<Connection, Error> {
         let (timeout, is_kept) = (dialer.options.socket_timeout, self.tenure == Tenure::Kept);
+        let is_reserved = self.tenure == Tenure::Reserved;
+        let patience = if is_reserved {
+            COORDINATOR_RESPONSE
+        } else {
+            SHORT_LOAN
+        };
         if (!is_kept || self.has_spare(&dialer.options))
-            && let Some(idle) = self.await_return(dialer, sync::now() + SHORT_LOAN)?
+            && let Some(idle) = self.await_return(dialer, sync::now() + patience, is_reserved)?
         {
             return Ok(idle);
         }
@@ -171,7 +195,7 @@ impl PoolShare {
         self.begin_loan();
         match dialer.connect(timeout) {
             Err(error) if !(is_timeout(&error) || is_kept && error.is_rejection()) => {
-                self.await_return(dialer, deadline)?.ok_or(error)
+                self.await_return(dialer, deadline, !is_kept)?.ok_or(error)
             }
             result => result,
         }
@@ -182,10 +206,11 @@ impl PoolShare {
         &mut self,
         dialer: &Dialer,
         deadline: Instant,
+        takes_reserved: bool,
     ) -> Result<Option<Connection>, Error> {
         self.loan = None;
         loop {
-            let (is_lent, idle) = (self.is_lent(), self.take(dialer));
+            let (is_lent, idle) = (self.is_lent(), self.take(dialer, takes_reserved));
             if idle.is_some() || !is_lent || deadline <= sync::now() {
                 return Ok(idle);
             }
@@ -195,14 +220,15 @@ impl PoolShare {
         }
     }
 
-    /// Removes the latest usable connection. Closes the unusable ones before it, and all that have expired.
-    pub(super) fn take(&mut self, dialer: &Dialer) -> Option<Connection> {
+    /// Removes the first usable connection. Closes the unusable ones before it, and all that have expired.
+    pub(super) fn take(&mut self, dialer: &Dialer, takes_reserved: bool) -> Option<Connection> {
         let (ours, max_idle) = (&dialer.options, self.pool.max_idle);
         self.pool
             .remove(usize::MAX, |it| it.connection.has_expired(max_idle));
         // First, or another call could find the connection neither idle nor lent.
         self.begin_loan();
-        while let Some(idle) = self.pool.remove(1, |it| it.broker == self.broker).pop() {
+        let fits = |it: &IdleConnection| it.leads_to(&self.broker, takes_reserved);
+        while let Some(idle) = self.pool.remove(1, fits).pop() {
             let (theirs, mut connection) = (idle.options, idle.connection);
             if connection.cluster == self.pool.cluster.id()
                 && (&theirs.client_id, &theirs.security) == (&ours.client_id, &ours.security)
@@ -211,6 +237,7 @@ impl PoolShare {
             {
                 let socket = connection.stream.socket();
                 socket.pass_to(&dialer.canceller, &dialer.silence);
+                self.has_reserved = idle.is_reserved;
                 return Some(connection);
             }
         }
@@ -220,6 +247,7 @@ impl PoolShare {
 
     /// Ends the loan, and keeps `connection` within the limits of the pool.
     pub(super) fn give_back(&mut self, connection: Option<Connection>, dialer: &Dialer) {
+        let is_reserved = mem::take(&mut self.has_reserved) || self.tenure == Tenure::Reserved;
         // A bootstrap server can be a load balancer, whose next connection may reach a broker that is not cut off.
         if let Some(mut connection) = connection.filter(|_| self.broker.id >= 0) {
             // The caller's canceller can hold the owner of this pool, and neither would ever be freed.
@@ -230,6 +258,7 @@ impl PoolShare {
                 broker: self.broker.clone(),
                 options: dialer.options.clone(),
                 connection,
+                is_reserved,
             };
             let surplus = self.pool.state.lock().add(idle);
             drop(surplus);
@@ -251,13 +280,18 @@ impl PoolShare {
     }
 
     pub(super) fn close_idle(&self) {
-        self.pool.remove(usize::MAX, |it| it.broker == self.broker);
+        let is_reserved = self.tenure == Tenure::Reserved;
+        self.pool
+            .remove(usize::MAX, |it| it.leads_to(&self.broker, is_reserved));
     }
 
     /// Whether an idle connection can be handed over.
     fn has_spare(&self, options: &SimpleConsumerOptions) -> bool {
         let state = self.pool.state.lock();
-        let mut idle = state.idle.iter().filter(|it| it.broker == self.broker);
+        let mut idle = state
+            .idle
+            .iter()
+            .filter(|it| it.leads_to(&self.broker, false));
         // The size of the buffer must be set before a socket connects.
         options.receive_buffer_bytes == 0
             && idle.next().is_some_and(|it| it.connection.idle_time() < LONGEST_SPARE)
@@ -266,7 +300,7 @@ impl PoolShare {
     }
 
     fn begin_loan(&mut self) {
-        self.loan = (self.tenure == Tenure::Borrowed).then(|| Arc::new(self.broker.clone()));
+        self.loan = (self.tenure != Tenure::Kept).then(|| Arc::new(self.broker.clone()));
         let loans = &mut self.pool.state.lock().loans;
         loans.retain(|it| it.strong_count() > 0);
         loans.extend(self.loan.as_ref().map(Arc::downgrade));
@@ -279,14 +313,27 @@ impl PoolShare {
     }
 }
 
+impl IdleConnection {
+    fn leads_to(&self, broker: &Broker, may_be_reserved: bool) -> bool {
+        self.broker == *broker && (may_be_reserved || !self.is_reserved)
+    }
+}
+
 impl PoolState {
     /// Returns the connection that must be closed to keep the limits.
     fn add(&mut self, connection: IdleConnection) -> Option<IdleConnection> {
-        let of_broker = self.idle.iter().filter(|it| it.broker == connection.broker);
-        if self.is_closed || of_broker.count() >= MOST_PER_BROKER {
+        let of_broker = self
+            .idle
+            .iter()
+            .filter(|it| it.leads_to(&connection.broker, false));
+        if self.is_closed || (!connection.is_reserved && of_broker.count() >= MOST_PER_BROKER) {
             return Some(connection);
         }
-        self.idle.insert(0, connection);
+        if let Some(first) = self.idle.first_mut() {
+            first.is_reserved &= !connection.is_reserved;
+        }
+        let place = usize::from(self.idle.first().is_some_and(|it| it.is_reserved));
+        self.idle.insert(place, connection);
         self.idle.split_off(self.idle.len().min(MOST_IDLE)).pop()
     }
 }

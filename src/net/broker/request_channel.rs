@@ -95,9 +95,9 @@ impl RequestChannel {
             self.disconnect();
         }
         if let (None, Some(share)) = (&self.connection, &mut self.share)
-            && share.tenure == Tenure::Borrowed
+            && share.tenure != Tenure::Kept
         {
-            self.connection = share.take(&self.dialer);
+            self.connection = share.take(&self.dialer, share.tenure == Tenure::Reserved);
         }
         self.connection.is_some()
     }
@@ -116,11 +116,7 @@ impl RequestChannel {
 
     /// Returns a borrowed connection to the pool.
     pub(crate) fn release(&mut self) {
-        if let Some(share) = self
-            .share
-            .as_mut()
-            .filter(|it| it.tenure == Tenure::Borrowed)
-        {
+        if let Some(share) = self.share.as_mut().filter(|it| it.tenure != Tenure::Kept) {
             share.give_back(self.connection.take(), &self.dialer);
         }
     }

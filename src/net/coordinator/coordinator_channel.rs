@@ -10,7 +10,7 @@ use crate::config::{BrokerAddressMap, ConsumerConfig};
 use crate::error::{Error, ErrorCode, coordinator_cure};
 use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ForeignBroker;
-use crate::net::broker::connection_pool::{ConnectionPool, Tenure};
+use crate::net::broker::connection_pool::{COORDINATOR_RESPONSE, ConnectionPool, Tenure};
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
@@ -19,7 +19,7 @@ use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::protocol::{FindCoordinatorRequest, Request};
 use crate::security::Security;
-use crate::sync::Mutex;
+use crate::sync::{self, Mutex};
 
 /// The options of [`CoordinatorChannel`].
 #[derive(Clone, Debug)]
@@ -42,6 +42,8 @@ pub(crate) struct CoordinatorOptions {
     pub(crate) rounds: u32,
     /// Shared with the other channels of the member.
     pub(crate) doubts: Arc<CoordinatorDoubts>,
+    /// `Reserved` for the heartbeats and commits of a member, and `Borrowed` otherwise.
+    pub(crate) tenure: Tenure,
 }
 
 impl CoordinatorOptions {
@@ -56,6 +58,7 @@ impl CoordinatorOptions {
             backoff: config.offsets_channel_backoff(),
             rounds: config.commit_attempts(),
             doubts: Arc::default(),
+            tenure: Tenure::Borrowed,
         }
     }
 
@@ -84,7 +87,6 @@ pub(super) struct CoordinatorChannel {
     pub(super) options: CoordinatorOptions,
     /// For lookups, and for the connection to the coordinator.
     pub(super) pool: ConnectionPool,
-    tenure: Tenure,
     canceller: Canceller,
     /// The result of the last search. Unlike `coordinator`, it can be read during a call.
     pub(super) found: Mutex<Option<Broker>>,
@@ -100,13 +102,8 @@ pub(super) struct Coordinator {
 }
 
 impl CoordinatorChannel {
-    pub(super) fn new(
-        directory: Arc<dyn BrokerDirectory>,
-        options: CoordinatorOptions,
-        tenure: Tenure,
-    ) -> Self {
+    pub(super) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
         Self {
-            tenure,
             pool: directory.connections(),
             directory,
             options,
@@ -129,10 +126,12 @@ impl CoordinatorChannel {
         *self.coordinator.lock() = None;
     }
 
-    /// Makes `end` cancel the requests of this channel.
-    fn observe(&self, end: &CallEnd) {
-        let reason = end.clone();
-        self.canceller.replace_reason(move || reason.is_reached());
+    /// Makes `end` cancel the requests of this channel. Its stop signal does so only after `grace`.
+    fn observe(&self, end: &CallEnd, grace: Duration) {
+        let (end, due) = (end.clone(), sync::now() + grace);
+        self.canceller.replace_reason(move || {
+            !(end.is_entitled)() || (end.stop.is_stopped() && due <= sync::now())
+        });
     }
 
     /// Searches for the coordinator, unless it is known.
@@ -156,6 +155,10 @@ impl CoordinatorChannel {
         }
         let mut coordinator = self.current(slot.take(), end)?;
         let (broker, channel) = (coordinator.broker.clone(), &mut coordinator.channel);
+        // A cancelled request closes its connection, which the last commit and LeaveGroup need.
+        if self.options.tenure == Tenure::Reserved && timeout.is_none() {
+            self.observe(end, COORDINATOR_RESPONSE);
+        }
         let response = channel.common_version::<Q>(versions).and_then(|version| {
             // A copy of a commit could arrive after the next one.
             if !Q::IS_PROMPT {
@@ -180,7 +183,7 @@ impl CoordinatorChannel {
 
     /// Returns `known` with a usable connection, or searches if there is a doubt about it.
     fn current(&self, known: Option<Coordinator>, end: &CallEnd) -> Result<Coordinator, Error> {
-        self.observe(end);
+        self.observe(end, Duration::ZERO);
         let doubts = self.options.doubts.count();
         let broker = match &known {
             Some(known) if known.doubts == doubts => known.broker.clone(),
@@ -199,7 +202,7 @@ impl CoordinatorChannel {
         let options = self.options.for_channel(version.without_probe());
         let mut channel =
             RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
-        channel.share(&self.pool, &broker, self.tenure);
+        channel.share(&self.pool, &broker, self.options.tenure);
         Ok(Coordinator {
             channel,
             broker,

@@ -6,7 +6,6 @@ use std::time::Instant;
 use crate::cluster::Broker;
 use crate::error::Error;
 use crate::net::broker::canceller::CallEnd;
-use crate::net::broker::connection_pool::Tenure;
 use crate::net::broker::protocol_version::ProtocolVersion::V0_10;
 use crate::net::broker::transport::is_refused;
 use crate::net::cluster::broker_directory::BrokerDirectory;
@@ -33,7 +32,7 @@ pub(super) struct NamedCoordinator {
 
 impl CoordinatorCheck {
     pub(super) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
-        let channel = CoordinatorChannel::new(directory, options, Tenure::Borrowed);
+        let channel = CoordinatorChannel::new(directory, options);
         Self { channel }
     }
 

@@ -29,7 +29,7 @@ use crate::sync;
 /// Time for a response that the coordinator sends at the end of the rebalance timeout.
 const RESPONSE_TIME: Duration = Duration::from_secs(5);
 
-/// A connection for JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Error codes become [`Error::Refused`].
+/// Sends JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Error codes become [`Error::Refused`].
 pub(crate) struct GroupChannel {
     channel: CoordinatorChannel,
     /// The timeout of requests that wait for other members.
@@ -54,10 +54,11 @@ impl GroupChannel {
             socket_timeout: options.socket_timeout.min(config.heartbeat_lease() / 5),
             ..options.clone()
         };
+        options.tenure = Tenure::Reserved;
         Self {
             check: CoordinatorCheck::new(Arc::clone(&directory), of_check),
             replacements: Arc::default(),
-            channel: CoordinatorChannel::new(directory, options, Tenure::Kept),
+            channel: CoordinatorChannel::new(directory, options),
             long_timeout: config.rebalance_timeout() + RESPONSE_TIME,
             events: context.events.clone(),
             coordinator: Mutex::default(),
@@ -147,10 +148,6 @@ impl GroupChannel {
 
     pub(crate) fn leave(&self, request: &LeaveGroupRequest, end: &CallEnd) -> Result<(), Error> {
         self.call(request, None, end, |it| it.error).map(drop)
-    }
-
-    pub(crate) fn disconnect(&self) {
-        self.channel.disconnect();
     }
 
     /// Repeats the request after each `wait`, because other members may have longer rebalance timeouts.

@@ -6,7 +6,7 @@
 //!  GroupChannel ----> CoordinatorChannel ---+
 //! ```
 //!
-//! - `coordinator_channel`: finds the coordinator, and keeps one connection to it
+//! - `coordinator_channel`: finds the coordinator, and sends requests to it over a connection of the pool
 //! - `coordinator_doubts`: makes both channels search again after a failure in one
 //! - `coordinator_check`: confirms the coordinator with another broker
 //! - `offset_channel`: commits and fetches offsets that Kafka stores

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use crate::cluster::{Broker, BrokerAddress, LogOrigin, TopicPartition};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker::canceller::CallEnd;
-use crate::net::broker::connection_pool::Tenure;
 use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
@@ -52,7 +51,7 @@ impl OffsetChannel {
     pub(crate) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
         Self {
             group: options.group.clone(),
-            channel: CoordinatorChannel::new(directory, options, Tenure::Borrowed),
+            channel: CoordinatorChannel::new(directory, options),
             most_offsets: AtomicUsize::new(usize::MAX),
             omits_texts: AtomicBool::new(false),
             omits_cluster: AtomicBool::new(false),

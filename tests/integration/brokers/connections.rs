@@ -39,20 +39,32 @@ fn connections_that_were_closed_while_idle_fail_no_call() {
 #[test]
 fn a_job_that_gets_no_connection_for_its_last_check_warns() {
     let cluster = start(BrokerVersion::V4_4);
-    let broker = cluster.bootstrap().remove(0);
     // Which thread gets the last connection depends on timing.
     let warns = |_| {
-        let relay = Relay::start(broker.port);
-        relay.limit(2);
-        let words = format!(
-            "consume --topic {TOPIC} --from-beginning --exit-at-end --property stop.wait.ms=1500 \
-             --property broker.address.map={broker}={}",
-            relay.connect_string()
-        );
-        let (_, log) = Operator::of_brokers(&cluster.servers()).run(&words, "", 1);
+        let log = run_limited(&cluster, 1, "--offset -2 --property stop.wait.ms=1500", 1);
         log.contains("cannot check the topics after the last fetch")
     };
     assert!((0..5).any(warns));
+}
+
+#[test]
+fn a_job_of_a_group_ends_with_two_connections() {
+    let log = run_limited(&start(BrokerVersion::V4_4), 2, "--from-beginning", 0);
+    assert!(log.contains("8 messages"), "{log}");
+}
+
+/// Runs a job with at most `limit` connections, and returns its log.
+fn run_limited(cluster: &EmbeddedCluster, limit: usize, options: &str, status: i32) -> String {
+    let broker = cluster.bootstrap().remove(0);
+    let relay = Relay::start(broker.port);
+    relay.limit(limit);
+    let words = format!(
+        "consume --topic {TOPIC} --exit-at-end {options} --property broker.address.map={broker}={}",
+        relay.connect_string()
+    );
+    Operator::of_brokers(&cluster.servers())
+        .run(&words, "", status)
+        .1
 }
 
 fn start(version: BrokerVersion) -> EmbeddedCluster {

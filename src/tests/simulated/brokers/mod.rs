@@ -1,5 +1,6 @@
 //! What happens when brokers fail, move or change?
 //!
+//! - `connection_rates`: brokers that close all new connections of a member
 //! - `connections`: how many connections and round trips a client needs
 //! - `cut_off_leaders`: old leaders that do not know of their successors
 //! - `failing_brokers`: consumers of brokers that fail
@@ -14,6 +15,7 @@
 //! - `second_broker`: decisions that need a second broker, because the first one is cut off
 //! - `thin_links`: responses that need longer than the timeouts
 
+mod connection_rates;
 mod connections;
 mod cut_off_leaders;
 mod failing_brokers;

@@ -51,6 +51,7 @@ impl ChannelHarness {
             backoff: Duration::from_millis(10),
             rounds: 3,
             doubts: Arc::default(),
+            tenure: crate::net::Tenure::Reserved,
         };
         let shared: Arc<dyn BrokerDirectory> = directory.clone();
         Self {
