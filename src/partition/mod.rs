@@ -8,6 +8,7 @@
 //!
 //! - `state`: the offsets, and everything that moves them
 //! - `ticket`: the position at which a request was sent
+//! - `arrived`: how far a slow response has come
 //!
 //! A reset to a later offset keeps the queue, and appends a marker that moves the consumed offset. Damage counts once a
 //! second fetch returns it too. An empty response never moves the position; a job moves over a gap only after a proof.
@@ -35,6 +36,7 @@
 //! Other threads get copies: `fetcher_view`, `stream_view`, `progress` for a job, and `statistics` for the application.
 
 mod acks;
+mod arrived;
 pub(crate) mod bad_messages;
 mod commits;
 mod damage;
@@ -59,6 +61,7 @@ mod ticket;
 mod tests;
 
 pub(crate) use acks::{AckCounts, MessageId};
+pub(crate) use arrived::Arrived;
 pub(crate) use commits::Successor;
 pub(crate) use damage::SetStart;
 pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
@@ -67,7 +70,7 @@ pub(crate) use first_start::{FirstStart, SkipReport};
 pub(crate) use gap::{EmptyResponse, Finding, GapStep};
 pub(crate) use leaders::UnverifiedPosition;
 pub(crate) use offset_ranges::OffsetRanges;
-pub(crate) use progress::{Arrived, Progress};
+pub(crate) use progress::Progress;
 pub(crate) use state::{Next, PartitionState};
 pub(crate) use statistics::statistics;
 pub(crate) use stop::{REPORT_INTERVAL, StoppedAt};

@@ -1,9 +1,8 @@
 //! How far a job has come in a partition.
 
-use std::time::Instant;
-
 use crate::config::AutoOffsetReset;
 use crate::error::Shortfall;
+use crate::partition::arrived::Arrived;
 use crate::partition::jobs;
 use crate::partition::state::PartitionState;
 use crate::partition::stop::StopReason;
@@ -35,14 +34,6 @@ pub(crate) struct Progress {
     /// What keeps the partition from its end, if that is known.
     pub(crate) obstacle: Option<Shortfall>,
     pub(crate) arrived: Option<Arrived>,
-}
-
-/// How far an incomplete message set has last arrived.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Arrived {
-    /// The fetch offset, and the bytes after it.
-    pub(crate) position: (i64, usize),
-    pub(crate) time: Instant,
 }
 
 impl Progress {

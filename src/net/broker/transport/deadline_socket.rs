@@ -23,7 +23,7 @@ pub(in crate::net) struct DeadlineSocket {
     canceller: Canceller,
     silence: SilenceTimer,
     deadline: Instant,
-    extension: Option<Extension>,
+    extension: Option<DeadlineExtension>,
     /// An earlier deadline for one wait.
     pub(crate) interim: Option<Instant>,
     /// The timeout set on the socket for reads and writes.
@@ -31,7 +31,7 @@ pub(in crate::net) struct DeadlineSocket {
 }
 
 /// How received bytes move a deadline.
-struct Extension {
+struct DeadlineExtension {
     /// The time from each step to the deadline.
     gap: Duration,
     /// The bytes of a step.
@@ -68,7 +68,7 @@ impl DeadlineSocket {
 
     /// Moves the deadline to `gap` later whenever `step` more bytes have arrived, but not beyond `end`.
     pub(crate) fn extend_after_each(&mut self, step: usize, gap: Duration, end: Option<Instant>) {
-        self.extension = Some(Extension {
+        self.extension = Some(DeadlineExtension {
             gap,
             step,
             received: 0,
