@@ -7,12 +7,12 @@ use crate::coordination::consumer_id::utf16_order;
 use crate::coordination::foreign_client::ForeignClient;
 use crate::coordination::offset_registry::OffsetRegistry;
 use crate::coordination::owner_registry::OwnerRegistry;
-use crate::coordination::redo::redo;
+use crate::coordination::redo::reread;
 use crate::coordination::topic_count::TopicCount;
 use crate::error::Error;
 use crate::sync;
 use crate::thread::StopSignal;
-use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
+use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError};
 
 /// Pause between attempts to register a member id that is in use.
 const REGISTRATION_STEP: Duration = Duration::from_millis(100);
@@ -155,18 +155,13 @@ impl GroupRegistry {
 
     /// Returns all members with their subscriptions, sorted, in two round trips.
     ///
-    /// Reads unusable registrations again and reports their next change as an event, because some clients
-    /// create the node before they write the registration.
+    /// Reads only new and changed registrations, and reports the next change of each as an event.
     pub(crate) fn watch_registrations(&self) -> Result<Vec<RegisteredMember>, Error> {
         let ids = self.member_ids()?;
         let paths: Vec<String> = ids.iter().map(|id| self.member_path(id)).collect();
-        let mut nodes = self.zk.get_all(&paths);
-        let is_unusable = |node: &Result<Option<Znode>, ZkError>| match node {
-            Ok(Some(node)) => TopicCount::parse(&node.data).is_err(),
-            Ok(None) | Err(_) => false,
-        };
-        redo(&paths, &mut nodes, is_unusable, |unusable| {
-            self.zk.watch_data_all(unusable)
+        let mut nodes = self.zk.get_watched(&paths);
+        reread(&self.zk, &paths, &mut nodes, |data| {
+            TopicCount::parse(data).is_ok()
         });
         let mut members = Vec::with_capacity(ids.len());
         for (id, node) in ids.into_iter().zip(nodes) {

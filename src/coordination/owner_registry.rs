@@ -1,6 +1,5 @@
 //! The owners of partitions: `/consumers/<group>/owners`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
@@ -40,15 +39,6 @@ impl Claim {
     pub(crate) fn is_mine(&self) -> bool {
         matches!(self, Self::Created | Self::AlreadyMine)
     }
-}
-
-/// The owner of a partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Owner {
-    /// The thread id in the node, written `<member>-<n>`.
-    pub(crate) thread: String,
-    /// Whether this session has created the node.
-    pub(crate) is_mine: bool,
 }
 
 impl OwnerRegistry {
@@ -120,30 +110,25 @@ impl OwnerRegistry {
         deleted.into_iter().map(|it| Ok(it?)).collect()
     }
 
-    /// Returns the owners of the partitions of `topics`, in two round trips.
-    pub(crate) fn read(&self, topics: &[String]) -> Result<BTreeMap<TopicPartition, Owner>, Error> {
-        let parents: Vec<String> = topics.iter().map(|topic| self.parent_of(topic)).collect();
-        let mut partitions = Vec::new();
-        for (topic, names) in topics.iter().zip(self.zk.children_all(&parents)) {
-            let names = names?.unwrap_or_default();
-            let numbers = names.iter().filter_map(|name| name.parse().ok());
-            partitions.extend(numbers.map(|n| TopicPartition::new(topic.as_str(), n)));
-        }
-        let nodes = self.zk.get_all(&self.paths_of(&partitions));
-        let mut owners = BTreeMap::new();
-        for (partition, node) in partitions.into_iter().zip(nodes) {
-            if let Some(node) = node? {
-                let is_mine = self.zk.owns(&node);
-                owners.insert(
-                    partition,
-                    Owner {
-                        thread: text(&node),
-                        is_mine,
-                    },
-                );
+    /// Returns the first node of `claims` that is missing, belongs to another session, or names another thread.
+    ///
+    /// Watches the nodes, so the next call sends no request unless one of them or the connection has changed.
+    pub(crate) fn first_lost(
+        &self,
+        claims: &[(TopicPartition, ConsumerThreadId)],
+    ) -> Result<Option<String>, Error> {
+        let paths = self.paths_of(claims.iter().map(|(partition, _)| partition));
+        let nodes = self.zk.get_watched(&paths);
+        for ((path, node), (_, thread)) in paths.into_iter().zip(nodes).zip(claims) {
+            let is_held = |node: Option<Znode>| {
+                node.is_some_and(|it| self.zk.owns(&it) && it.data == thread.as_str().as_bytes())
+            };
+            // Read again, because one response may be damaged.
+            if !is_held(node?) && !is_held(self.zk.get(&path)?) {
+                return Ok(Some(path));
             }
         }
-        Ok(owners)
+        Ok(None)
     }
 
     fn try_claim(&self, nodes: &[(String, Vec<u8>)]) -> Vec<ClaimState> {

@@ -223,25 +223,10 @@ impl Member {
     }
 
     /// Returns the first owner node of this member that is missing or names another thread.
-    fn first_lost_node(&self) -> Result<Option<String>, Error> {
-        // Check twice, because one response may be damaged.
-        match self.find_lost_node()? {
-            None => Ok(None),
-            Some(_) => self.find_lost_node(),
-        }
-    }
-
-    fn find_lost_node(&self) -> Result<Option<String>, Error> {
-        let owned = self.delivery.owned();
-        let topics: BTreeSet<&str> = owned.partitions.keys().map(TopicPartition::topic).collect();
-        let topics: Vec<String> = topics.into_iter().map(str::to_owned).collect();
-        let owners = self.group.owners.read(&topics)?;
-        let lost = owned.threads().into_iter().find(|(partition, thread)| {
-            !owners
-                .get(partition)
-                .is_some_and(|owner| owner.is_mine && owner.thread == thread.as_str())
-        });
-        Ok(lost.map(|(partition, _)| self.group.owners.path_of(&partition)))
+    pub(super) fn first_lost_node(&self) -> Result<Option<String>, Error> {
+        self.group
+            .owners
+            .first_lost(&self.delivery.owned().threads())
     }
 
     /// Returns the first missing node of this member. Called between rebalances.

@@ -18,4 +18,10 @@ impl ReportedProblems {
         }
         self.0 = found;
     }
+
+    /// Returns whether the node at `path` was unusable.
+    pub(super) fn is_unusable(&self, path: &str) -> bool {
+        let mut all = self.0.iter();
+        all.any(|it| matches!(it, Event::UnusableZnode { path: found, .. } if found == path))
+    }
 }

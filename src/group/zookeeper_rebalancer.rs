@@ -225,9 +225,10 @@ impl ZooKeeperRebalancer {
             ZkEvent::Session(event) => self.handle_session(&event),
             ZkEvent::NodeDeleted(path) => {
                 // Fetching continues while a rebalance reads the group, and would reach the next topic of that name.
-                let topics = TopicRegistry::topic_of(&path).map(str::to_owned);
-                self.delivery
-                    .with_job(|job| job.stop_deleted(&topics.into_iter().collect()));
+                if let Some(topic) = TopicRegistry::topic_of(&path) {
+                    self.delivery
+                        .with_job(|job| job.stop_deleted(&[topic.to_owned()].into()));
+                }
                 self.handle_node(&path);
             }
             ZkEvent::NodeCreated(path)
@@ -253,7 +254,10 @@ impl ZooKeeperRebalancer {
             };
             self.attempts
                 .trigger(&format!("topic {topic} changed"), pause);
-        } else if let Some(member) = self.member.group.member_of(path) {
+        } else if let Some(member) = self.member.group.member_of(path)
+            && self.member.view.problems.is_unusable(path)
+        {
+            // Some clients create the node before they write the registration.
             self.trigger(&format!("the registration of {member} changed"));
         } else if self.attempts.schedule.is_blocked_by(path) {
             self.trigger("the owner of a partition changed");
@@ -346,6 +350,8 @@ impl ZooKeeperRebalancer {
             Rebalanced::Changed | Rebalanced::Unchanged => {
                 self.delivery.state.set(self.delivery.consuming_state());
                 self.attempts.succeeded();
+                // Sets the watches that spare the checks their requests. The next check reports a lost node.
+                let _ = self.member.first_lost_node();
             }
         }
     }

@@ -349,6 +349,26 @@ impl ZkClient {
         self.read_all(paths, ZkRequest::WatchData, ZkResponse::node)
     }
 
+    /// As [`get_all`](Self::get_all), but watches the nodes that exist, and reads each again only after its event.
+    ///
+    /// Only one thread may call this.
+    pub(crate) fn get_watched(&self, paths: &[String]) -> Vec<Result<Option<Znode>, ZkError>> {
+        let watched = &self.session.events.watched;
+        let known = Vec::from_iter(paths.iter().map(|path| (path, watched.get(path))));
+        let unknown = known.iter().filter(|(_, node)| node.is_none());
+        let reads = unknown.map(|(path, _)| (String::clone(path), ZkRequest::GetAndWatch));
+        let mut read = self.call_all(reads, ZkResponse::node).into_iter();
+        let nodes = known.into_iter().map(|(path, node)| {
+            if node.is_some() {
+                return Ok(node);
+            }
+            let node = read.next().unwrap_or(Err(ZkError::Cancelled));
+            watched.on_read(path, node.as_ref().ok().and_then(Option::as_ref));
+            node
+        });
+        nodes.collect()
+    }
+
     /// Ends all current and future calls with [`ZkError::Cancelled`].
     ///
     /// The session lives until [`close`](Self::close).

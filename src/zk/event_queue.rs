@@ -9,6 +9,7 @@ use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use parking_lot::Mutex;
 
 use crate::zk::event::{SessionEvent, ZkEvent};
+use crate::zk::watched_nodes::WatchedNodes;
 
 /// Size of the channel. Further events wait in [`PendingEvents`].
 const CHANNEL_CAPACITY: usize = 1024;
@@ -22,6 +23,8 @@ pub(super) struct EventQueue {
     /// `None` after [`close`](Self::close), which ends the receiver.
     sender: Mutex<Option<Sender<ZkEvent>>>,
     retrying: AtomicBool,
+    /// Sees each event before the consumer, which then reads the node.
+    pub(super) watched: WatchedNodes,
 }
 
 impl EventQueue {
@@ -32,12 +35,14 @@ impl EventQueue {
             pending: Mutex::default(),
             sender: Mutex::new(Some(sender)),
             retrying: AtomicBool::new(false),
+            watched: WatchedNodes::default(),
         };
         (Arc::new(queue), receiver)
     }
 
     /// Sends an event. Only `zk-session` may call this, or the order would be lost.
     pub(super) fn emit(self: &Arc<Self>, event: ZkEvent) {
+        self.watched.on_event(&event);
         self.pending.lock().push(event);
         if !self.flush() && !self.retrying.swap(true, Ordering::SeqCst) {
             let queue = Arc::clone(self);

@@ -8,6 +8,8 @@ pub(super) enum ZkRequest {
     /// Reads a node without its data.
     Stat,
     Children,
+    /// Reads a node, and watches it if it exists. Takes one request instead of two.
+    GetAndWatch,
     /// Watches a node's data and existence, and reads it.
     WatchData,
     /// Watches a node's children, and lists them. Watches for the creation of a missing node.
@@ -96,9 +98,12 @@ impl ZkRequest {
     /// Returns the permission that the server checks: CREATE and DELETE on the parent, others on the node.
     pub(super) fn permission(&self) -> &'static str {
         match self {
-            Self::Get | Self::Stat | Self::Children | Self::WatchData | Self::WatchChildren => {
-                "READ"
-            }
+            Self::Get
+            | Self::Stat
+            | Self::Children
+            | Self::GetAndWatch
+            | Self::WatchData
+            | Self::WatchChildren => "READ",
             Self::Create { .. } => "CREATE",
             Self::Set { .. } => "WRITE",
             Self::Delete { .. } | Self::DeleteTogether { .. } => "DELETE",

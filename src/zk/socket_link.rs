@@ -204,6 +204,10 @@ impl SocketLink {
                 Err(Error::NoNode) => Ok(ZkResponse::Children(None)),
                 names => Ok(ZkResponse::children_of(Some(names?))),
             }),
+            ZkRequest::GetAndWatch => match self.watch_requests().get_and_watch(path) {
+                Some(read) => Box::pin(async move { read.await.map(ZkResponse::Node) }),
+                None => self.start(path, &ZkRequest::Get),
+            },
             ZkRequest::WatchData => {
                 let watch = self.watch_requests().watch_data(path);
                 let read = self.start(path, &ZkRequest::Get);

@@ -6,6 +6,7 @@ use zookeeper_client::{Client, Error, OneshotWatcher, Stat};
 use crate::zk::error::{AttemptError, optional};
 use crate::zk::link::Window;
 use crate::zk::watches::{Seen, WatchKey, WatchedAspect, Watches};
+use crate::zk::znode::Znode;
 
 /// Attempts to watch the children of a node that is created and deleted all the time.
 const CHILDREN_ATTEMPTS: usize = 16;
@@ -34,6 +35,26 @@ impl<'a> WatchRequests<'a> {
             }
             Ok(())
         }
+    }
+
+    /// Reads a node, and watches it if it exists. Sends the request before it returns, or none if it is watched.
+    pub(super) fn get_and_watch(
+        self,
+        path: &'a str,
+    ) -> Option<impl Future<Output = Result<Option<Znode>, AttemptError>> + Send + 'a> {
+        let key = (WatchedAspect::Data, path.to_owned());
+        let is_new = self.watches.reserve(self.generation, &key);
+        let read = is_new.then(|| self.client.get_and_watch_data(path))?;
+        Some(async move {
+            match read.await {
+                Ok((data, stat, watcher)) => {
+                    let seen = Seen::data(Some(&stat));
+                    self.watches.set(self.generation, key, seen, watcher);
+                    Ok(Some(Znode::new(data, &stat)))
+                }
+                Err(error) => optional(Err(self.not_set(key, error))),
+            }
+        })
     }
 
     /// Watches a node's children and lists them. Watches for the creation of a missing node.

@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use crate::cluster::TopicPartition;
 use crate::coordination::broker_registry::BrokerRegistry;
 use crate::coordination::consumer_id::ConsumerThreadId;
-use crate::coordination::owner_registry::Owner;
 use crate::coordination::topic_count::TopicCount;
 use crate::coordination::topic_registry::TopicRegistry;
 use crate::coordination::{Claim, GroupRegistry, OwnedOffset, SeenNode};
@@ -349,21 +348,17 @@ fn a_claim_conflicts_with_an_equal_node_of_another_session(kind: ServerKind) {
     assert!(matches!(&results[1], Claim::Created));
     assert!(matches!(&results[2], Claim::Conflict { owner } if owner == "g_x-7"));
 
-    let owner = |thread: &str, is_mine| Owner {
-        thread: thread.to_owned(),
-        is_mine,
-    };
-    let owners = group
-        .owners
-        .read(&[String::from("t"), String::from("missing")])
-        .unwrap();
-    let owners: Vec<_> = owners.into_iter().collect();
-    let expected = [
-        (partition(0), owner("g_m-0", false)),
-        (partition(1), owner("g_m-0", true)),
-        (partition(2), owner("g_x-7", false)),
-    ];
-    assert_eq!(owners, expected);
+    // The first node has the right text but another session, and the last one is missing.
+    for (number, thread, is_lost) in [(0, 0, true), (1, 0, false), (1, 1, true), (3, 0, true)] {
+        let lost = group
+            .owners
+            .first_lost(&[claim_of(number, thread)])
+            .unwrap();
+        assert_eq!(
+            lost,
+            is_lost.then(|| group.owners.path_of(&partition(number)))
+        );
+    }
 }
 
 /// Kafka deletes owner nodes by path only, even if they belong to another member.
@@ -527,9 +522,7 @@ fn a_thousand_partitions_take_few_round_trips(kind: ServerKind) {
             .iter()
             .all(|(partition, offset)| read[partition].stored == Ok(Some(*offset)))
     );
-    let owners = group.owners.read(&[String::from("t")]).unwrap();
-    assert_eq!(owners.len(), 1000);
-    assert!(owners.values().all(|owner| owner.is_mine));
+    assert_eq!(group.owners.first_lost(&claims).unwrap(), None);
     assert!(
         group
             .owners
@@ -537,7 +530,8 @@ fn a_thousand_partitions_take_few_round_trips(kind: ServerKind) {
             .iter()
             .all(|result| matches!(result, Ok(true)))
     );
-    assert!(group.owners.read(&[String::from("t")]).unwrap().is_empty());
+    let owners = fixture.other.children("/consumers/g/owners/t");
+    assert!(owners.unwrap().is_empty());
 }
 
 fn delete_group_deletes_all_nodes(kind: ServerKind) {
@@ -548,7 +542,7 @@ fn delete_group_deletes_all_nodes(kind: ServerKind) {
     group.owners.claim(&[claim_of(0, 0)]);
     group.offsets.store(&[(partition(0), 1)]);
     assert!(!group.delete_group().unwrap(), "it has a member");
-    assert_eq!(group.owners.read(&[String::from("t")]).unwrap().len(), 1);
+    assert!(fixture.other.exists("/consumers/g/owners/t/0"));
     group.unregister("g_m").unwrap();
     assert!(group.delete_group().unwrap());
     assert_eq!(

@@ -36,7 +36,7 @@ pub(crate) struct GroupView {
     renewed: BTreeSet<String>,
     /// Topics whose nodes were unusable.
     unusable_topics: Vec<String>,
-    problems: ReportedProblems,
+    pub(in crate::group) problems: ReportedProblems,
 }
 
 impl GroupView {

@@ -108,6 +108,8 @@ pub(crate) struct Server {
     has_changed: bool,
     /// The client of the last request.
     pub(crate) last_peer: usize,
+    /// The requests that the clients would have sent over sockets, without the renewals of their leases.
+    pub(crate) requests: usize,
     /// The delay of each pipeline of requests.
     pub(crate) round_trip: Duration,
 }
@@ -173,6 +175,7 @@ impl MemoryZooKeeper {
             cut_short: Vec::new(),
             has_changed: false,
             last_peer: 0,
+            requests: 0,
             round_trip: Duration::ZERO,
         };
         Arc::new(Self {
@@ -506,6 +509,7 @@ impl Server {
 
     fn execute(&mut self, peer: usize, path: &str, request: &ZkRequest) -> Outcome {
         (self.peers[peer].heard, self.last_peer) = (now(), peer);
+        self.requests += 1 + usize::from(*request == ZkRequest::WatchData);
         let Peer {
             session, watcher, ..
         } = self.peers[peer];
@@ -515,9 +519,10 @@ impl Server {
             version,
         };
         let operations = match request {
-            ZkRequest::Get | ZkRequest::Stat | ZkRequest::WatchData => {
-                let _ =
-                    database.exists(path, (*request == ZkRequest::WatchData).then_some(watcher));
+            ZkRequest::Get | ZkRequest::Stat | ZkRequest::GetAndWatch | ZkRequest::WatchData => {
+                let is_watched = *request == ZkRequest::WatchData
+                    || (*request == ZkRequest::GetAndWatch && database.tree.get(path).is_ok());
+                let _ = database.exists(path, is_watched.then_some(watcher));
                 let node = database.tree.get(path).ok().map(|node| {
                     let data = node.data.clone().filter(|_| *request != ZkRequest::Stat);
                     znode(data.unwrap_or_default(), node.stat())
@@ -591,7 +596,7 @@ impl Peer {
     fn spring_trap(&mut self, request: &ZkRequest) -> Option<Fault> {
         let target = match request {
             ZkRequest::Stat => Target::Stat,
-            ZkRequest::Get => Target::Get,
+            ZkRequest::Get | ZkRequest::GetAndWatch => Target::Get,
             ZkRequest::Create { .. } => Target::Create,
             ZkRequest::Set { .. } => Target::Set,
             ZkRequest::Delete { .. } | ZkRequest::DeleteTogether { .. } => Target::Delete,

@@ -19,6 +19,7 @@ scenarios! {
     a_watch_on_a_missing_node_reports_its_creation,
     a_watch_reports_the_deletion_of_its_node,
     a_repeated_watch_fires_once,
+    a_watched_node_is_read_again_only_after_a_change,
     event_paths_are_relative_to_the_chroot,
     watches_report_changes_during_a_restart,
     more_than_128_kib_of_watches_survive_a_restart,
@@ -47,6 +48,33 @@ fn a_watch_fires_once(server: Box<dyn TestZooKeeper>) {
     assert_eq!(client.watch_data("/a").unwrap().unwrap().data, b"three");
     client.set("/a", b"four", None).unwrap();
     await_event(&events, &changed("/a"));
+}
+
+fn a_watched_node_is_read_again_only_after_a_change(mut server: Box<dyn TestZooKeeper>) {
+    let (client, events) = connect(&*server, 20_000);
+    let read = || {
+        client
+            .get_watched(&["/a".into()])
+            .remove(0)
+            .unwrap()
+            .map(|it| it.data)
+    };
+    assert_eq!(read(), None);
+    client.create("/a", b"one", Persistent).unwrap();
+    assert_eq!(read().unwrap(), b"one");
+    server.pause();
+    assert_eq!(read().unwrap(), b"one");
+    server.resume();
+    client.set("/a", b"two", None).unwrap();
+    await_event(&events, &changed("/a"));
+    assert_eq!(read().unwrap(), b"two");
+    server.kill();
+    server.restart();
+    await_session(&events, SessionEvent::Reconnected);
+    assert_eq!(read().unwrap(), b"two");
+    client.delete("/a").unwrap();
+    await_event(&events, &deleted("/a"));
+    assert_eq!(read(), None);
 }
 
 fn a_watch_on_a_missing_node_reports_its_creation(server: Box<dyn TestZooKeeper>) {
