@@ -16,6 +16,9 @@ use crate::zk::{ZkClient, ZkError, Znode};
 /// It stays forever if the brokers do not delete topics.
 const DELETIONS: &str = "/admin/delete_topics";
 
+/// The most topics that get a request each. The list of all topics takes only one, but can be long.
+const FEW_TOPICS: usize = 8;
+
 /// Reads the partitions of topics. ZooKeeper has new partitions before the brokers report them.
 pub(crate) struct TopicRegistry {
     zk: Arc<ZkClient>,
@@ -94,13 +97,7 @@ impl TopicRegistry {
 
     /// Returns the existing topics among `topics`, in one round trip.
     pub(crate) fn existing(&self, topics: &[String]) -> Result<BTreeSet<String>, Error> {
-        let mut existing = BTreeSet::new();
-        for (topic, node) in topics.iter().zip(self.zk.get_all(&paths(topics))) {
-            if node?.is_some() {
-                existing.insert(topic.clone());
-            }
-        }
-        Ok(existing)
+        self.children_among(Self::PATH, topics)
     }
 
     /// Returns the leader of each partition with a usable `state` node, in one round trip.
@@ -116,16 +113,31 @@ impl TopicRegistry {
 
     /// Returns whether one of `topics` is marked for deletion, in one round trip.
     pub(crate) fn is_deleting(&self, topics: &[String]) -> Result<bool, Error> {
-        let marks: Vec<String> = topics
-            .iter()
-            .map(|topic| format!("{DELETIONS}/{topic}"))
-            .collect();
-        for mark in self.zk.get_all(&marks) {
-            if mark?.is_some() {
-                return Ok(true);
+        Ok(!self.children_among(DELETIONS, topics)?.is_empty())
+    }
+
+    /// Returns the `names` that are children of `parent`.
+    fn children_among(&self, parent: &str, names: &[String]) -> Result<BTreeSet<String>, Error> {
+        let mut found = BTreeSet::new();
+        match (names.len() > FEW_TOPICS).then(|| self.zk.children(parent)) {
+            // An ACL can protect the list, and allow each node.
+            None | Some(Err(ZkError::NoAuth { .. })) => {
+                let paths = Vec::from_iter(names.iter().map(|name| format!("{parent}/{name}")));
+                for (name, node) in names.iter().zip(self.zk.get_all(&paths)) {
+                    found.extend(node?.map(|_| name.clone()));
+                }
+            }
+            Some(listed) => {
+                let all = listed?.unwrap_or_default();
+                found.extend(
+                    names
+                        .iter()
+                        .filter(|it| all.binary_search(it).is_ok())
+                        .cloned(),
+                );
             }
         }
-        Ok(false)
+        Ok(found)
     }
 }
 
