@@ -29,6 +29,8 @@ pub(crate) struct Member {
     pub(crate) delivery: Arc<Delivery>,
     pub(super) release: JobRelease,
     brokers: BrokerRegistry,
+    /// The ids of all members, as of the last attempt.
+    members: Vec<String>,
     /// Partitions whose owner nodes this member may hold, including those of failed attempts. The release skips
     /// nodes of other sessions.
     claimed: BTreeSet<TopicPartition>,
@@ -67,6 +69,7 @@ impl Member {
             zk,
             delivery,
             release: JobRelease::default(),
+            members: Vec::new(),
             claimed: BTreeSet::new(),
             hidden: Vec::new(),
         }
@@ -80,14 +83,14 @@ impl Member {
         self.drop_finished_topics()?;
         self.find_begun_topics();
         self.ensure_registered()?;
-        let members = self.group.watch_members()?;
-        self.release.has_peers = members.len() > 1;
+        self.members = self.group.watch_members()?;
+        self.release.has_peers = self.members.len() > 1;
         if self.brokers.is_empty()? && self.brokers.watch()? {
             return Ok(Rebalanced::NoBrokers);
         }
 
         // 2. Compute the assignment. All members get the same result from the same nodes.
-        let assignment = self.view.assign(&self.group, &members)?;
+        let assignment = self.view.assign(&self.group, &self.members)?;
         self.end_renewed_topics();
         self.view.check_partitions(&assignment)?;
         self.delivery.first_topics.get_or_init(|| {
@@ -161,6 +164,12 @@ impl Member {
         self.hidden
             .chunks(1)
             .any(|it| committer.peek(it, stop).is_ok())
+    }
+
+    /// Returns whether the `thread` of an owner node belongs to a registered member.
+    pub(super) fn is_in_group(&self, thread: &str) -> bool {
+        let member = thread.rsplit_once('-');
+        member.is_some_and(|(id, _)| self.members.iter().any(|it| it == id))
     }
 
     /// Returns whether a job has finished topics that other members may need.

@@ -1,5 +1,6 @@
 //! When a rebalance is retried, and when its failures are reported. Reads no clock.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::error::{Error, ErrorCode, SAME_STRATEGY};
@@ -11,6 +12,9 @@ const COORDINATOR_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Minimum pause before a retry that an event triggers early. Doubles with each failure.
 pub(super) const SHORTEST_BACKOFF: Duration = Duration::from_millis(50);
+
+/// Maximum number of conflicts to remember, because a rebalance is retried forever.
+const MAX_CONFLICTS: usize = 1000;
 
 /// Schedules the attempts of one rebalance at a time, with and without ZooKeeper.
 pub(super) struct RebalanceSchedule {
@@ -29,6 +33,12 @@ struct PendingRebalance {
     /// The owner node of another member that blocks the rebalance.
     obstacle: Option<String>,
     last_failure: Option<String>,
+    /// When each conflict with another member or with a change of the group began, by its reason.
+    conflicts: BTreeMap<String, Instant>,
+    /// How long the last failure had lasted. `None` unless it was a conflict.
+    conflict_age: Option<Duration>,
+    /// Whether the owner of the obstacle may assign the partitions by another rule.
+    has_rival: bool,
     /// The reasons of failed attempts, to report each once.
     reported: ReportedReasons,
     /// The same for [`Event::RebalanceFailed`].
@@ -40,7 +50,11 @@ pub(super) enum Retry {
     /// After `rebalance.backoff.ms`.
     AfterBackoff,
     /// The same, or earlier if the owner node at this path changes.
-    AfterChangeOf(String),
+    AfterChangeOf {
+        path: String,
+        /// How long the node would last after a crash of its owner. `None` if the owner is no member.
+        expiry: Option<Duration>,
+    },
     /// After [`SHORTEST_BACKOFF`], doubled with each failure up to `rebalance.backoff.ms`.
     Early,
     /// After [`SHORTEST_BACKOFF`], because the cause is gone.
@@ -91,14 +105,16 @@ impl RebalanceSchedule {
         let pending = self.pending.as_mut()?;
         let reason = error.chain();
         pending.failed_attempts = pending.failed_attempts.saturating_add(1);
+        pending.conflict_age = pending.age_of(error, &reason, now);
         pending.last_failure = Some(reason.clone());
+        pending.has_rival = matches!(retry, Retry::AfterChangeOf { expiry: Some(it), .. } if pending.conflict_age >= Some(it));
         let (pause, obstacle) = match retry {
             // The state has changed since the failed attempt, so there is no reason to wait.
             _ if matches!(error, Error::GroupChanged) => (SHORTEST_BACKOFF, None),
             Retry::AtOnce => (SHORTEST_BACKOFF, None),
             Retry::Early => (pending.early_pause(), None),
             Retry::AfterBackoff => (self.backoff, None),
-            Retry::AfterChangeOf(path) => (self.backoff, Some(path)),
+            Retry::AfterChangeOf { path, .. } => (self.backoff, Some(path)),
         };
         pending.next_attempt = now + pause.min(self.backoff);
         pending.obstacle = obstacle;
@@ -142,25 +158,40 @@ impl RebalanceSchedule {
 
     /// Returns whether the rebalance [is overdue](Self::is_overdue) and has used all its retries.
     ///
-    /// Early retries use them up faster, so their number is not enough.
+    /// Early retries use them up faster, so their number is not enough. A conflict must itself have lasted `at_least`.
     pub(super) fn is_exhausted(&self, now: Instant, at_least: Duration) -> bool {
-        self.failed_attempts() >= self.max_retries && self.is_overdue(now, at_least)
+        self.failed_attempts() >= self.max_retries
+            && self.is_overdue(now, at_least)
+            && self.has_lasted(at_least)
+    }
+
+    /// Returns `false` if the last failure is a conflict that is younger than `time`.
+    ///
+    /// While members join one after the other, each attempt can meet another conflict, which soon ends.
+    pub(super) fn has_lasted(&self, time: Duration) -> bool {
+        let age = self.pending.as_ref().and_then(|it| it.conflict_age);
+        age.is_none_or(|it| it >= time)
     }
 
     /// Returns an event after `rebalance.max.retries` failed attempts, once for each reason.
+    ///
+    /// A conflict must have lasted as long as the pauses between that many attempts.
     pub(super) fn failure_to_report(&mut self) -> Option<Event> {
-        let pending = self.pending.as_mut()?;
-        let reason = pending.last_failure.as_ref()?;
-        if pending.failed_attempts < self.max_retries || !pending.reported_failed.is_new(reason) {
+        let pauses = self
+            .backoff
+            .saturating_mul(self.max_retries.saturating_sub(1));
+        if self.failed_attempts() < self.max_retries
+            || !self.has_lasted(pauses.max(SHORTEST_BACKOFF))
+        {
             return None;
         }
-        Some(Event::RebalanceFailed {
-            attempts: pending.failed_attempts,
-            reason: match pending.obstacle {
-                Some(_) => format!("{reason} ({SAME_STRATEGY})"),
-                None => reason.clone(),
-            },
-        })
+        let pending = self.pending.as_mut()?;
+        let (attempts, mut reason) = (pending.failed_attempts, pending.last_failure.clone()?);
+        if pending.has_rival {
+            reason = format!("{reason} ({SAME_STRATEGY})");
+        }
+        let is_new = pending.reported_failed.is_new(&reason);
+        is_new.then_some(Event::RebalanceFailed { attempts, reason })
     }
 
     /// Returns whether the node at `path` blocks the rebalance.
@@ -186,9 +217,29 @@ impl PendingRebalance {
             failed_attempts: 0,
             obstacle: None,
             last_failure: None,
+            conflicts: BTreeMap::new(),
+            conflict_age: None,
+            has_rival: false,
             reported: ReportedReasons::default(),
             reported_failed: ReportedReasons::default(),
         }
+    }
+
+    /// Records a conflict, and returns the time since it began. `None` for other errors.
+    fn age_of(&mut self, error: &Error, reason: &str, now: Instant) -> Option<Duration> {
+        match error {
+            // All changes of the group have the same reason.
+            Error::GroupChanged if self.last_failure.as_deref() != Some(reason) => {
+                _ = self.conflicts.remove(reason)
+            }
+            Error::GroupChanged | Error::OwnershipConflict { .. } => {}
+            _ => return None,
+        }
+        if self.conflicts.len() > MAX_CONFLICTS {
+            self.conflicts.clear();
+        }
+        let since = self.conflicts.entry(reason.to_owned()).or_insert(now);
+        Some(now.saturating_duration_since(*since))
     }
 
     fn early_pause(&self) -> Duration {

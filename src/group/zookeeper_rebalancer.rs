@@ -55,7 +55,7 @@ impl Rebalancer for ZooKeeperRebalancer {
     /// the group. If an owner node blocks it, it also waits until the nodes of a crashed member would be deleted.
     fn first(&mut self) -> Result<(), Error> {
         let mut at_least = Duration::ZERO;
-        let mut report_at = Some(sync::now() + SLOW_JOIN);
+        let mut is_reported = false;
         self.trigger("streams were created");
         loop {
             self.wait();
@@ -75,7 +75,8 @@ impl Rebalancer for ZooKeeperRebalancer {
                 self.leave();
                 return Err(error);
             }
-            if owner.is_some() && report_at.take_if(|it| *it <= sync::now()).is_some() {
+            if owner.is_some() && !is_reported && self.attempts.schedule.has_lasted(SLOW_JOIN) {
+                is_reported = true;
                 self.context.events.send(Event::SlowJoin { owner });
             }
         }
@@ -358,11 +359,18 @@ impl ZooKeeperRebalancer {
 
     /// Chooses when to retry. Watches an owner node that blocks the rebalance, so that its deletion triggers a retry.
     fn prepare_retry(&self, error: &Error) -> Retry {
-        let Error::OwnershipConflict { path, .. } = error else {
+        let Error::OwnershipConflict { path, owner } = error else {
             return Retry::AfterBackoff;
         };
-        match self.member.group.owners.watch(path) {
-            Ok(true) => Retry::AfterChangeOf(path.clone()),
+        let group = &self.member.group;
+        match group.owners.watch(path) {
+            Ok(true) => Retry::AfterChangeOf {
+                path: path.clone(),
+                expiry: self
+                    .member
+                    .is_in_group(owner)
+                    .then(|| group.crashed_member_lasts()),
+            },
             Ok(false) => Retry::AtOnce,
             Err(_) => Retry::AfterBackoff,
         }

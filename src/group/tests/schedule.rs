@@ -24,7 +24,7 @@ fn triggers_share_one_rebalance_at_the_earliest_time() {
 fn pause_after_a_failure_depends_on_its_cause() {
     for (error, retry, pause) in [
         (FAILURE, Retry::AfterBackoff, 300),
-        (FAILURE, Retry::AfterChangeOf("/owner".into()), 300),
+        (FAILURE, blocked(None), 300),
         (FAILURE, Retry::Early, 100),
         (FAILURE, Retry::AtOnce, 50),
         (Error::GroupChanged, Retry::AfterBackoff, 50),
@@ -70,7 +70,7 @@ fn gives_up_only_after_all_retries_and_their_time() {
 fn each_reason_is_reported_once_in_a_rebalance() {
     let (now, mut schedule) = triggered();
     for _ in 0..2 {
-        let errors = [FAILURE, FAILURE, FAILURE, FAILURE, Error::GroupChanged];
+        let errors = [FAILURE, FAILURE, FAILURE, FAILURE, Error::Closed];
         let reports = errors.map(|error| {
             let of_attempt = schedule.on_failure(now, &error, Retry::AtOnce);
             (of_attempt.is_some(), schedule.failure_to_report().is_some())
@@ -85,16 +85,63 @@ fn each_reason_is_reported_once_in_a_rebalance() {
 #[test]
 fn owner_node_blocks_until_another_failure() {
     let (now, mut schedule) = triggered();
-    for _ in 0..3 {
-        schedule.on_failure(now, &FAILURE, Retry::AfterChangeOf("/owner".into()));
-    }
+    schedule.on_failure(now, &conflict(0), blocked(None));
     assert!(schedule.is_blocked_by("/owner") && !schedule.is_blocked_by("/other"));
-    let Some(Event::RebalanceFailed { reason, .. }) = schedule.failure_to_report() else {
-        panic!("three attempts have failed");
-    };
-    assert!(reason.contains(SAME_STRATEGY), "{reason}");
     schedule.on_failure(now, &FAILURE, Retry::AfterBackoff);
     assert!(!schedule.is_blocked_by("/owner"));
+}
+
+#[test]
+fn conflicts_that_end_soon_neither_warn_nor_give_up() {
+    let (now, mut schedule) = triggered();
+    for attempt in 0..30 {
+        let time = now + ms(300 * attempt);
+        let error = if attempt % 3 == 0 {
+            Error::GroupChanged
+        } else {
+            conflict(attempt)
+        };
+        schedule.on_failure(time, &error, blocked(Some(ms(900))));
+        assert_eq!(schedule.failure_to_report(), None);
+        assert!(!schedule.is_exhausted(time, ms(900)));
+    }
+}
+
+#[test]
+fn strategy_is_named_once_a_member_outlasts_a_crashed_one() {
+    for (expiry, expected) in [
+        (None, &[(3, false)][..]),
+        (Some(ms(1500)), &[(3, false), (6, true)]),
+    ] {
+        let (now, mut schedule) = triggered();
+        let reports = (0..9).filter_map(|attempt| {
+            schedule.on_failure(now + ms(300 * attempt), &conflict(0), blocked(expiry));
+            let Event::RebalanceFailed { attempts, reason } = schedule.failure_to_report()? else {
+                panic!("another event");
+            };
+            Some((attempts, reason.contains(SAME_STRATEGY)))
+        });
+        assert_eq!(Vec::from_iter(reports), expected);
+    }
+}
+
+#[test]
+fn lasting_conflict_is_reported_between_others() {
+    let (now, mut schedule) = triggered();
+    for (attempt, thread) in [(0, 0), (1, 1), (2, 0)] {
+        schedule.on_failure(now + ms(300 * attempt), &conflict(thread), blocked(None));
+    }
+    assert!(schedule.failure_to_report().is_some());
+}
+
+fn conflict(thread: u64) -> Error {
+    let (path, owner) = ("/owner".into(), format!("g_other-{thread}"));
+    Error::OwnershipConflict { path, owner }
+}
+
+fn blocked(expiry: Option<Duration>) -> Retry {
+    let path = "/owner".into();
+    Retry::AfterChangeOf { path, expiry }
 }
 
 /// Returns a schedule with three retries and a backoff of 300 ms, and the time of its trigger.
