@@ -106,7 +106,7 @@ impl ConsumerConnector {
     ///
     /// The calls come one at a time, from the thread that commits. Other commits, rebalances and the shutdown wait for
     /// the hook, so it must not call the connector or wait for a thread that does. Its time counts towards the three
-    /// seconds that a shutdown allows for the last commit.
+    /// seconds that a shutdown waits for the first response to the last commit.
     pub fn set_commit_hook(
         &self,
         hook: impl Fn(&[(TopicPartition, Range<i64>)]) -> ListenerResult + Send + Sync + 'static,

@@ -55,7 +55,7 @@ impl GroupRegistry {
         let path = format!("/consumers/{group}");
         Self {
             owners: OwnerRegistry::new(Arc::clone(&zk), &path),
-            offsets: OffsetRegistry::new(Arc::clone(&zk), &path),
+            offsets: OffsetRegistry::new(&zk, &path),
             zk,
             path,
         }

@@ -69,10 +69,10 @@ pub(crate) struct WrittenOffset {
 
 impl OffsetRegistry {
     /// `group` is the node of the group.
-    pub(super) fn new(zk: Arc<ZkClient>, group: &str) -> Self {
+    pub(super) fn new(zk: &Arc<ZkClient>, group: &str) -> Self {
         Self {
-            owners: Arc::new(OwnerRegistry::new(Arc::clone(&zk), group)),
-            zk,
+            owners: Arc::new(OwnerRegistry::new(Arc::clone(zk), group)),
+            zk: zk.with_progress(),
             path: format!("{group}/offsets"),
         }
     }

@@ -30,15 +30,10 @@ use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
 use crate::thread::{StopSignal, Stopper};
-use crate::zk::{SHUTDOWN_SILENCE, SHUTDOWN_TURN};
-
-/// Time limit for reaching ZooKeeper or the coordinator during a shutdown, for the last commit.
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
+use crate::zk::SHUTDOWN_GRACE;
 
 // A silent connection must leave time for a new one.
 const _: () = assert!(2 * PATIENCE.as_millis() < SHUTDOWN_GRACE.as_millis());
-const _: () =
-    assert!(SHUTDOWN_SILENCE.as_millis() + SHUTDOWN_TURN.as_millis() < SHUTDOWN_GRACE.as_millis());
 
 /// A partition of this member, and the consumer thread that reads it. Each such thread has one stream.
 pub(crate) type ThreadPartition = (TopicPartition, ConsumerThreadId);
@@ -470,7 +465,7 @@ impl Delivery {
         self.committer.withdraw();
     }
 
-    /// Cancels all requests to ZooKeeper or the coordinator after [`SHUTDOWN_GRACE`].
+    /// Cancels all requests to ZooKeeper or the coordinator after [`SHUTDOWN_GRACE`] without progress.
     fn limit_requests(&self) {
         self.session.cancel_at(sync::now() + SHUTDOWN_GRACE);
     }

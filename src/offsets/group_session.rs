@@ -43,6 +43,9 @@ pub(crate) trait GroupSession: Send + Sync {
     /// Stops the [`cancel_signal`](Self::cancel_signal) at that time.
     fn cancel_at(&self, when: Instant);
 
+    /// Postpones a pending [`cancel_at`](Self::cancel_at), because a commit of several requests makes progress.
+    fn on_progress(&self) {}
+
     /// Revokes a pending [`cancel_at`](Self::cancel_at).
     fn cancel_later(&self);
 
@@ -76,6 +79,10 @@ impl GroupSession for ZkClient {
 
     fn cancel_at(&self, when: Instant) {
         self.cancel_at(when);
+    }
+
+    fn on_progress(&self) {
+        self.on_progress();
     }
 
     fn cancel_later(&self) {

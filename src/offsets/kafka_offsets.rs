@@ -60,8 +60,11 @@ impl KafkaOffsets {
             tenure: Tenure::Reserved,
             ..CoordinatorOptions::of(&context.config)
         };
+        let (mut channel, of_channel) =
+            (OffsetChannel::new(directory, options), Arc::clone(&session));
+        channel.on_progress = Box::new(move || of_channel.on_progress());
         Self {
-            channel: OffsetChannel::new(directory, options),
+            channel,
             session,
             topics: Mutex::default(),
             stats: Arc::clone(&context.stats),

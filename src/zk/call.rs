@@ -45,11 +45,9 @@ pub(super) fn call_all(
         let (generation, id) = (link.generation(), link.session());
         fence = writes.then_some(id);
         let sent = sync::now();
-        let pending = send(
-            session,
-            link,
-            due.iter().map(|it| it.next_request()).collect(),
-        );
+        let requests = due.iter().map(|it| it.next_request()).collect();
+        // A server that serves only reads could settle the same writes forever.
+        let pending = send(session, link, requests, caller.is_progress && !is_settling);
         let waited = wait(&pending, session, caller, deadline);
         let outcomes = pending.take();
         failed = outcomes.iter().any(Option::is_none).then_some(generation);
@@ -139,9 +137,17 @@ fn send(
     session: &Arc<ZkSession>,
     link: Arc<dyn Link>,
     requests: Vec<(String, ZkRequest)>,
+    is_progress: bool,
 ) -> PendingOutcomes {
     let (session, id, sent) = (Arc::clone(session), link.session(), sync::now());
-    let (pipeline, pending) = Pipeline::new(requests, move || session.contact(id, sent));
+    let (pipeline, pending) = Pipeline::new(requests, move |request| {
+        if request.is_write() {
+            session.contact(id, sent);
+        }
+        if is_progress {
+            session.shutdown_limit.on_progress();
+        }
+    });
     link.send(pipeline);
     pending
 }

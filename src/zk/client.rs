@@ -63,6 +63,7 @@ impl ZkClient {
         let caller = Caller {
             stop: session.cancel_signal(),
             within_lease: false,
+            is_progress: false,
             session: None,
             timeout: None,
         };
@@ -96,6 +97,14 @@ impl ZkClient {
     pub(crate) fn within_lease(&self) -> Arc<Self> {
         self.handle(Caller {
             within_lease: true,
+            ..self.caller.clone()
+        })
+    }
+
+    /// Returns a handle that calls [`on_progress`](Self::on_progress) for each successful request.
+    pub(crate) fn with_progress(&self) -> Arc<Self> {
+        self.handle(Caller {
+            is_progress: true,
             ..self.caller.clone()
         })
     }
@@ -383,12 +392,25 @@ impl ZkClient {
         self.session.shutdown_limit.set(Some(when));
         let session = Arc::downgrade(&self.session);
         let cancelling = self.session.executor.spawn(async move {
-            Timer::at(when).await;
-            if let Some(session) = session.upgrade() {
-                session.cancel();
+            while let Some(when) = session
+                .upgrade()
+                .and_then(|it| it.shutdown_limit.deadline())
+            {
+                Timer::at(when).await;
+                if let Some(session) = session
+                    .upgrade()
+                    .filter(|it| it.shutdown_limit.has_passed())
+                {
+                    return session.cancel();
+                }
             }
         });
         *self.cancelling.lock() = Some(cancelling);
+    }
+
+    /// Postpones a [`cancel_at`](Self::cancel_at) to [`SHUTDOWN_GRACE`](super::SHUTDOWN_GRACE) from now.
+    pub(crate) fn on_progress(&self) {
+        self.session.shutdown_limit.on_progress();
     }
 
     /// Revokes a pending [`cancel_at`](Self::cancel_at).

@@ -28,7 +28,7 @@ pub(super) struct Pipeline {
     /// Each request with its path.
     pub(super) requests: Vec<(String, ZkRequest)>,
     outcomes: Outcomes,
-    on_write: Box<dyn Fn() + Send + Sync>,
+    on_success: Box<dyn Fn(&ZkRequest) + Send + Sync>,
     _open: Sender<Never>,
 }
 
@@ -43,17 +43,17 @@ pub(super) struct PendingOutcomes {
 type Outcomes = Arc<Mutex<Vec<Option<Outcome>>>>;
 
 impl Pipeline {
-    /// Creates a pipeline that calls `on_write` for each successful write, even if the caller has left.
+    /// Creates a pipeline that calls `on_success` for each successful request, even if the caller has left.
     pub(super) fn new(
         requests: Vec<(String, ZkRequest)>,
-        on_write: impl Fn() + Send + Sync + 'static,
+        on_success: impl Fn(&ZkRequest) + Send + Sync + 'static,
     ) -> (Self, PendingOutcomes) {
         let (open, ended) = bounded(0);
         let outcomes = Arc::new(Mutex::new(requests.iter().map(|_| None).collect()));
         let pipeline = Self {
             requests,
             outcomes: Arc::clone(&outcomes),
-            on_write: Box::new(on_write),
+            on_success: Box::new(on_success),
             _open: open,
         };
         (pipeline, PendingOutcomes { outcomes, ended })
@@ -61,13 +61,8 @@ impl Pipeline {
 
     /// Records the response to the request at `index`.
     pub(super) fn respond(&self, index: usize, outcome: Outcome) {
-        if outcome.is_ok()
-            && self
-                .requests
-                .get(index)
-                .is_some_and(|(_, it)| it.is_write())
-        {
-            (self.on_write)();
+        if let Some((_, request)) = self.requests.get(index).filter(|_| outcome.is_ok()) {
+            (self.on_success)(request);
         }
         if let Some(place) = self.outcomes.lock().get_mut(index) {
             *place = Some(outcome);

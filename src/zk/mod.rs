@@ -17,7 +17,7 @@
 //! - `session`: what the calls and the supervisor share: the link, the session and its lease
 //! - `link`: the trait of a connection, which tests replace by a server in memory, and the window of its requests
 //! - `supervisor`, `socket_link`: keeps a session, and sends requests over one socket
-//! - `shutdown_limit`: shortens the waits for one server during a shutdown
+//! - `shutdown_limit`: the time limit of a shutdown, which also shortens the waits for one server
 //! - `addresses`, `diagnosis`: the addresses of a server's name, and why no connection could be opened
 //! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests
 //! - `watches`, `watch_request`: the watches of a session, over any number of links
@@ -63,7 +63,7 @@ pub(crate) use client::ZkClient;
 pub(crate) use config::ZkConfig;
 pub(crate) use error::ZkError;
 pub(crate) use event::{SessionEvent, ZkEvent};
-pub(crate) use shutdown_limit::{SHUTDOWN_SILENCE, SHUTDOWN_TURN};
+pub(crate) use shutdown_limit::SHUTDOWN_GRACE;
 pub(crate) use znode::{CreateOutcome, NodeLifetime, Znode};
 
 #[cfg(test)]

@@ -67,6 +67,8 @@ pub(super) struct Caller {
     pub(super) stop: StopSignal,
     /// Whether calls without a connection end with the lease.
     pub(super) within_lease: bool,
+    /// Whether responses move the time limit of a shutdown.
+    pub(super) is_progress: bool,
     /// The only session in which calls may write. `None`: the session at the time of the call.
     pub(super) session: Option<i64>,
     /// The limit of each call. `None`: the longer of the session and connection timeouts.

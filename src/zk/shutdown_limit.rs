@@ -1,4 +1,4 @@
-//! Shortens the waits for one server while a shutdown limits all calls.
+//! The time limit of a shutdown, which also shortens the waits for one server.
 
 use std::time::{Duration, Instant};
 
@@ -9,14 +9,20 @@ use parking_lot::Mutex;
 use crate::sync;
 use crate::zk::bell::Bell;
 
+/// How long a shutdown waits for ZooKeeper or the coordinator, from its start or from the last progress of a commit.
+pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
+
 /// How long a connected server may be silent under the limit.
-pub(crate) const SHUTDOWN_SILENCE: Duration = Duration::from_secs(1);
+pub(super) const SHUTDOWN_SILENCE: Duration = Duration::from_secs(1);
 
 /// How long a new connection may take under the limit, with TLS and a login.
-pub(crate) const SHUTDOWN_TURN: Duration = Duration::from_millis(1500);
+const SHUTDOWN_TURN: Duration = Duration::from_millis(1500);
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const _: () = assert!(CHECK_INTERVAL.as_millis() < SHUTDOWN_SILENCE.as_millis());
+// A silent connection must leave time for a new one.
+const _: () =
+    assert!(SHUTDOWN_SILENCE.as_millis() + SHUTDOWN_TURN.as_millis() < SHUTDOWN_GRACE.as_millis());
 
 /// The time at which a shutdown cancels all calls.
 ///
@@ -26,6 +32,7 @@ pub(super) struct ShutdownLimit {
     /// Rung by the first limit, so that a running member needs no timer.
     begun: Bell,
     deadline: Mutex<Option<Instant>>,
+    last_progress: Mutex<Option<Instant>>,
 }
 
 impl ShutdownLimit {
@@ -35,8 +42,25 @@ impl ShutdownLimit {
         self.begun.ring();
     }
 
+    /// Moves the limit, because a commit of thousands of partitions takes many round trips.
+    pub(super) fn on_progress(&self) {
+        *self.last_progress.lock() = Some(sync::now());
+    }
+
+    /// Returns the later of `time` and the last progress.
+    pub(super) fn or_last_progress(&self, time: Instant) -> Instant {
+        self.last_progress.lock().map_or(time, |it| it.max(time))
+    }
+
+    /// Returns when all calls are cancelled, unless there is more progress. `None` without a limit.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let moved = self.last_progress.lock().map(|it| it + SHUTDOWN_GRACE);
+        let deadline = *self.deadline.lock();
+        deadline.and(deadline.max(moved))
+    }
+
     pub(super) fn has_passed(&self) -> bool {
-        self.deadline.lock().is_some_and(|it| it <= sync::now())
+        self.deadline().is_some_and(|it| it <= sync::now())
     }
 
     /// Waits until the `deadline` of an attempt to connect, or for a shorter time under the limit.

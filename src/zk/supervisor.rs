@@ -211,8 +211,8 @@ impl Supervisor {
             let sent = Instant::now();
             let responded = async { link.client.sync("/").await.is_ok() };
             let silent = async {
-                // The sync can wait for the writes of a large commit.
-                let since = || sent.max(self.session.last_response());
+                // The sync can wait for the requests of a large commit.
+                let since = || limit.or_last_progress(sent.max(self.session.last_response()));
                 limit.when(|| since().elapsed() >= SHUTDOWN_SILENCE).await;
                 false
             };

@@ -14,8 +14,9 @@ use crate::net::{
     GroupChannel,
 };
 use crate::offsets::GroupSession;
-use crate::sync::Mutex;
+use crate::sync::{self, Mutex};
 use crate::thread::{ShutdownableThread, StopSignal, Stopper};
+use crate::zk::SHUTDOWN_GRACE;
 
 /// Owns the threads that renew the lease, which must outlast `on_revoke` and the last commit of a shutdown.
 pub(crate) struct BrokerSession {
@@ -26,6 +27,8 @@ pub(crate) struct BrokerSession {
     coordinator_check: Mutex<Option<ShutdownableThread>>,
     cancel: Stopper,
     cancel_timer: Mutex<Option<ShutdownableThread>>,
+    /// When that timer stops `cancel`.
+    deadline: Arc<Mutex<Instant>>,
 }
 
 impl BrokerSession {
@@ -51,6 +54,7 @@ impl BrokerSession {
             coordinator_check: Mutex::new(Some(coordinator_check)),
             cancel: Stopper::new(),
             cancel_timer: Mutex::default(),
+            deadline: Arc::new(Mutex::new(sync::now())),
         })
     }
 }
@@ -100,14 +104,22 @@ impl GroupSession for BrokerSession {
     }
 
     fn cancel_at(&self, when: Instant) {
-        let cancel = self.cancel.clone();
+        *self.deadline.lock() = when;
+        let (cancel, deadline) = (self.cancel.clone(), Arc::clone(&self.deadline));
         let timer = ShutdownableThread::start("shutdown-timer", move |stop| {
-            if stop.pause_until(when) {
-                cancel.stop();
+            let deadline = || *deadline.lock();
+            while !cancel.signal().is_stopped() && stop.pause_until(deadline()) {
+                if deadline() <= sync::now() {
+                    cancel.stop();
+                }
             }
         });
         // Without the timer, the calls still end at their socket timeouts.
         replace(&self.cancel_timer, timer.ok());
+    }
+
+    fn on_progress(&self) {
+        *self.deadline.lock() = sync::now() + SHUTDOWN_GRACE;
     }
 
     fn cancel_later(&self) {

@@ -45,6 +45,8 @@ pub(crate) struct OffsetChannel {
     omits_texts: AtomicBool,
     /// As `omits_texts`, for the cluster id in it. The rest may fit, and prevents losses.
     omits_cluster: AtomicBool,
+    /// Called after each response that brings a commit closer to its end.
+    pub(crate) on_progress: Box<dyn Fn() + Send + Sync>,
 }
 
 impl OffsetChannel {
@@ -55,6 +57,7 @@ impl OffsetChannel {
             most_offsets: AtomicUsize::new(usize::MAX),
             omits_texts: AtomicBool::new(false),
             omits_cluster: AtomicBool::new(false),
+            on_progress: Box::new(|| ()),
         }
     }
 
@@ -91,13 +94,18 @@ impl OffsetChannel {
             let (part, after) = rest.split_at(most.min(rest.len()));
             let of_part = self.commit_once(part, origins, metadata, generation.clone(), end)?;
             if rejects_own_text(&of_part, metadata) && (self.omit_cluster() || self.omit_texts()) {
+                (self.on_progress)();
                 continue;
             }
             if !of_part.iter().any(is_too_large) {
                 self.most_offsets.fetch_min(most, Ordering::Relaxed);
             } else if part.len() > UNSPLIT_OFFSETS {
                 most = part.len().div_ceil(2);
+                (self.on_progress)();
                 continue;
+            }
+            if of_part.iter().any(Result::is_ok) {
+                (self.on_progress)();
             }
             results.extend(of_part);
             if after.is_empty() {
