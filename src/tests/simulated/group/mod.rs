@@ -1,12 +1,16 @@
 //! How do members join, share partitions and leave?
 //!
 //! - `in_flight`: rebalances and shutdowns while the application is processing messages
+//! - `large_commits`: a last commit that takes many round trips
+//! - `large_groups`: the requests to ZooKeeper, and the warnings while a group grows
 //! - `last_commits`: a coordinator goes silent just before a shutdown
 //! - `listeners`: rebalance listeners during a slow shutdown
 //! - `other_members`: members that delay or disturb their group
 //! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
 
 mod in_flight;
+mod large_commits;
+mod large_groups;
 mod last_commits;
 mod listeners;
 mod other_members;
