@@ -82,7 +82,8 @@ events! {
 
     /// Delivery stopped because the member could not renew its session in time.
     ///
-    /// Another member can own the partitions soon.
+    /// Another member can own the partitions soon. If the ZooKeeper session survives with its owner nodes, a member
+    /// without a listener continues at its positions.
     LeaseEnded = Warn, "the session was not renewed in time; delivery stops until the member has rejoined";
 
     /// The member was registered in `/consumers/<group>/ids`, or got an id from the coordinator.

@@ -56,6 +56,8 @@ pub(crate) struct Delivery {
     begun_topics: OnceLock<BTreeSet<String>>,
     /// See [`StartingPositions::last_ids`].
     last_ids: Mutex<BTreeMap<String, TopicId>>,
+    /// The last assignment, from its loss until the member [recovers](Self::recover) or revokes it.
+    lost: Mutex<Option<Arc<OwnedPartitions>>>,
     fetchers: Arc<dyn Fetchers>,
     /// Whether an ACL hid a subscribed topic in the last rebalance. Only the leader of a group knows that.
     pub(super) has_hidden_topic: AtomicBool,
@@ -85,20 +87,25 @@ impl Delivery {
         session: Option<i64>,
         renewed_topics: &BTreeSet<String>,
     ) -> Result<(), Error> {
-        let shares = self.find_queues(assigned)?;
-        let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
-        let stored_offsets = self.stored_offsets(&partitions, session)?;
-        let (owned, renewed_topics) =
-            &self.create_partitions(shares, &stored_offsets, session, renewed_topics);
-        self.pauses.restore(owned, renewed_topics);
-        self.with_job(|job| job.prepare(owned, renewed_topics));
-        // From here on, commits cover the partitions, and the application can seek in them.
-        self.committer.publish(Arc::clone(owned));
-        self.call_on_assign(owned)
-            .and_then(|()| self.fetchers.start(owned.infos().cloned().collect()))
-            .inspect_err(|_| self.abandon())?;
-        self.with_job(|job| job.on_assign(owned));
-        Ok(())
+        self.start_at(assigned, session, renewed_topics, false)
+    }
+
+    /// Returns the assignment that the member has lost in `session`, if it could continue at its positions.
+    ///
+    /// `None` with a listener, whose `on_lost` may have discarded the results of uncommitted messages.
+    pub(super) fn recoverable(&self, session: i64) -> Option<Arc<OwnedPartitions>> {
+        let lost = self.lost.lock().clone();
+        lost.filter(|it| it.session == Some(session) && !self.listener.is_set())
+    }
+
+    /// Continues a [recoverable](Self::recoverable) assignment at its positions. No other member may have owned it.
+    pub(super) fn recover(
+        &self,
+        lost: &OwnedPartitions,
+        renewed_topics: &BTreeSet<String>,
+    ) -> Result<(), Error> {
+        self.drain_for_rebalance(lost)?;
+        self.start_at(&lost.threads(), lost.session, renewed_topics, true)
     }
 
     /// Stops the delivery, commits, and releases all partitions, before the next assignment.
@@ -106,13 +113,10 @@ impl Delivery {
     /// Fails if the session is lost, and at a shutdown, which then releases the partitions itself.
     pub(crate) fn revoke(&self) -> Result<(), Error> {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
+        // Other members can own these partitions once their owner nodes are deleted.
+        *self.lost.lock() = None;
         self.committer.reset_recreated(&self.stop);
-        self.drain(self.context.config.rebalance_drain_timeout(), || {
-            self.stop.is_stopped()
-        });
-        if self.stop.is_stopped() {
-            return Err(Error::Closed);
-        }
+        self.drain_for_rebalance(&self.owned())?;
         self.commit_and_release(|| ())
             .inspect_err(|_| self.context.events.send(Event::LeaseEnded))
     }
@@ -156,7 +160,7 @@ impl Delivery {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
         // The application may commit during the wait.
         self.session.cancel_later();
-        self.drain(self.context.config.drain_timeout(), || false);
+        self.drain(&self.owned(), self.context.config.drain_timeout(), || false);
         self.closed.stop();
         self.limit_requests();
         let cancelled = self.session.cancel_signal();
@@ -197,6 +201,7 @@ impl Delivery {
             first_topics: OnceLock::new(),
             begun_topics: OnceLock::new(),
             last_ids: Mutex::default(),
+            lost: Mutex::default(),
             fetchers,
             has_hidden_topic: AtomicBool::new(false),
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
@@ -212,6 +217,7 @@ impl Delivery {
     pub(crate) fn set_streams(&self, queues: StreamQueues, job: Option<Arc<Job>>) {
         // An earlier call may have failed, and left the group.
         self.pauses.clear();
+        *self.lost.lock() = None;
         *self.queues.lock() = Arc::new(queues);
         *self.job.lock() = job;
     }
@@ -315,6 +321,36 @@ impl Delivery {
         self.listener.lose(lost, &self.stop);
     }
 
+    /// Starts at the stored offsets, or at the positions of the last assignment if that `is_recovered`.
+    fn start_at(
+        &self,
+        assigned: &[ThreadPartition],
+        session: Option<i64>,
+        renewed_topics: &BTreeSet<String>,
+        is_recovered: bool,
+    ) -> Result<(), Error> {
+        let shares = self.find_queues(assigned)?;
+        let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
+        let stored_offsets = self.stored_offsets(&partitions, session)?;
+        let (owned, renewed_topics) = &self.create_partitions(
+            shares,
+            &stored_offsets,
+            session,
+            renewed_topics,
+            is_recovered,
+        );
+        self.pauses.restore(owned, renewed_topics);
+        self.with_job(|job| job.prepare(owned, renewed_topics));
+        *self.lost.lock() = None;
+        // From here on, commits cover the partitions, and the application can seek in them.
+        self.committer.publish(Arc::clone(owned));
+        self.call_on_assign(owned)
+            .and_then(|()| self.fetchers.start(owned.infos().cloned().collect()))
+            .inspect_err(|_| self.abandon())?;
+        self.with_job(|job| job.on_assign(owned));
+        Ok(())
+    }
+
     fn has_ranges(&self) -> bool {
         self.job().is_some_and(|job| job.has_ranges())
     }
@@ -338,6 +374,7 @@ impl Delivery {
         stored: &StoredOffsets,
         session: Option<i64>,
         renewed_topics: &BTreeSet<String>,
+        is_recovered: bool,
     ) -> (Arc<OwnedPartitions>, BTreeSet<String>) {
         let before = self.owned();
         let mut positions = StartingPositions {
@@ -349,6 +386,7 @@ impl Delivery {
             begun_topics: self.begun_topics.get(),
             is_job: self.job().is_some(),
             has_listener: self.listener.is_set(),
+            is_recovered,
             last_ids: &mut self.last_ids.lock(),
         };
         (
@@ -410,11 +448,20 @@ impl Delivery {
         self.queues().all().for_each(|queue| queue.clear());
     }
 
-    /// Waits until no message is in flight, `is_over`, or the session is lost.
-    fn drain(&self, timeout: Duration, is_over: impl Fn() -> bool) {
-        let owned = self.owned();
+    /// Fails at a shutdown, which waits for the messages itself.
+    fn drain_for_rebalance(&self, owned: &OwnedPartitions) -> Result<(), Error> {
+        let timeout = self.context.config.rebalance_drain_timeout();
+        self.drain(owned, timeout, || self.stop.is_stopped());
+        if self.stop.is_stopped() {
+            return Err(Error::Closed);
+        }
+        Ok(())
+    }
+
+    /// Waits until no message is in flight, `is_over`, or the session of `owned` is lost.
+    fn drain(&self, owned: &OwnedPartitions, timeout: Duration, is_over: impl Fn() -> bool) {
         // No commit can cover the messages of partitions that are released already.
-        let is_over = || is_over() || owned.partitions.is_empty() || !self.is_leased(&owned);
+        let is_over = || is_over() || owned.partitions.is_empty() || !self.is_leased(owned);
         if self.drain.wait(self.queues().all(), timeout, is_over) {
             self.context.events.send(Event::DrainTimedOut);
         }
@@ -457,6 +504,7 @@ impl Delivery {
         let lost = self.owned();
         self.withdraw(&lost);
         self.call_on_lost(&lost);
+        *self.lost.lock() = Some(lost);
     }
 
     fn withdraw(&self, owned: &Arc<OwnedPartitions>) {

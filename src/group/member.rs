@@ -100,6 +100,7 @@ impl Member {
                 .collect()
         });
         let mine = assignment.of_member(&self.id);
+        self.recover(&mine, session)?;
         if self.owns_already(&mine, session)? {
             self.delivery
                 .with_job(|job| job.on_deleted(self.view.renewed()));
@@ -126,6 +127,26 @@ impl Member {
         self.start_visible(mine, session)?;
         self.view.settle_renewed();
         Ok(Rebalanced::Changed)
+    }
+
+    /// Continues the partitions that the end of the lease has stopped, if the session still holds all their nodes.
+    ///
+    /// Includes partitions that are not `mine` any more, so that a commit precedes their release.
+    fn recover(&self, mine: &[ThreadPartition], session: i64) -> Result<(), Error> {
+        let Some(lost) = self.delivery.recoverable(session) else {
+            return Ok(());
+        };
+        let (held, renewed) = (lost.threads(), self.view.renewed());
+        if held.iter().any(|(it, _)| renewed.contains(it.topic()))
+            || self.group.owners.first_lost(&held)?.is_some()
+        {
+            return Ok(());
+        }
+        match self.delivery.recover(&lost, renewed) {
+            Err(error) if error.is_retriable() && held == mine => Err(error),
+            // A lasting failure must not keep partitions from other members.
+            Ok(()) | Err(_) => Ok(()),
+        }
     }
 
     /// Starts the delivery, without the topics whose offsets the coordinator denies.

@@ -34,6 +34,13 @@ const RIGHTS_PAUSE: Duration = Duration::from_secs(2);
 /// The duration of a slow join. With the default session timeout, the join has succeeded or failed before.
 const SLOW_JOIN: Duration = Duration::from_secs(10);
 
+/// Two ends of a lease within this many session timeouts probably have a lasting cause.
+const REPEAT_TIMEOUTS: u32 = 20;
+
+/// The usual cause of such ends.
+const FULL_LINK: &str = "the lease has ended repeatedly although the session lasts; if fetches fill the link and delay \
+    ZooKeeper's responses, lower socket.receive.buffer.bytes or raise zookeeper.session.timeout.ms";
+
 /// Turns ZooKeeper events into rebalances. Events that arrive together cause one rebalance.
 pub(crate) struct ZooKeeperRebalancer {
     member: Member,
@@ -48,6 +55,8 @@ pub(crate) struct ZooKeeperRebalancer {
     /// Earliest time for a rebalance that only changed topics have caused.
     topics_rest_ends: Instant,
     next_check: Instant,
+    /// When the lease of this session has last ended, and whether [`FULL_LINK`] was reported.
+    lease_ended: Option<(Instant, bool)>,
 }
 
 impl Rebalancer for ZooKeeperRebalancer {
@@ -114,6 +123,7 @@ impl ZooKeeperRebalancer {
             topics_changed: false,
             topics_rest_ends: sync::now(),
             next_check: sync::now(),
+            lease_ended: None,
         }
     }
 
@@ -277,6 +287,7 @@ impl ZooKeeperRebalancer {
             }
             // Keep `claimed`: a running attempt may have created nodes in the next session.
             SessionEvent::Expired => {
+                self.lease_ended = None;
                 self.delivery.lose();
                 self.context.events.send(event.into());
             }
@@ -293,7 +304,15 @@ impl ZooKeeperRebalancer {
         if owns && self.zk.lease_ends() <= now {
             self.delivery.lose();
             self.context.events.send(Event::LeaseEnded);
-            self.trigger("zookeeper was out of reach");
+            let span = self.zk.session_timeout().saturating_mul(REPEAT_TIMEOUTS);
+            let earlier = self
+                .lease_ended
+                .filter(|(time, _)| now.saturating_duration_since(*time) < span);
+            self.lease_ended = Some((now, earlier.is_some()));
+            if let Some((_, false)) = earlier {
+                log::warn!("{FULL_LINK}");
+            }
+            self.trigger(earlier.map_or("zookeeper was out of reach", |_| FULL_LINK));
         }
     }
 

@@ -10,7 +10,7 @@ use crate::coordination::ConsumerThreadId;
 use crate::events::Event;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
-use crate::offsets::unstored_starts::UnstoredStarts;
+use crate::offsets::unstored_starts::{Unstored, UnstoredStarts};
 use crate::partition::{PartitionState, SkipReport};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
@@ -35,6 +35,8 @@ pub(crate) struct StartingPositions<'a> {
     pub(crate) begun_topics: Option<&'a BTreeSet<String>>,
     pub(crate) is_job: bool,
     pub(crate) has_listener: bool,
+    /// Whether this is the previous assignment again, whose partitions no other member has owned in between.
+    pub(crate) is_recovered: bool,
     /// The ids of the topics that the member has released.
     pub(crate) last_ids: &'a mut BTreeMap<String, TopicId>,
 }
@@ -70,11 +72,10 @@ impl StartingPositions<'_> {
                 None => (None, self.rule_without_offset(&partition, stored)),
             };
             let earlier = unstored.take(&partition).filter(|_| !is_renewed);
-            let earlier = earlier.filter(|_| start.is_none()).unwrap_or_default();
+            let earlier = earlier.unwrap_or_default();
             let mut origin = stored.origins.get(&partition).copied().unwrap_or_default();
             let mut state = PartitionState::new(offset);
-            // A job has its own rule, and a listener can have discarded the results of uncommitted messages.
-            if earlier.position.is_some() && !self.is_job && !self.has_listener {
+            if self.continues(&earlier, start) {
                 (state, origin.leader_epoch) = (state.at(earlier.position), earlier.leader_epoch);
             }
             let mut state = state.with_origin(origin, rule);
@@ -95,6 +96,16 @@ impl StartingPositions<'_> {
                 .report_possible_loss(Event::TopicRecreated { partitions });
         }
         owned
+    }
+
+    /// Returns whether a kept partition continues at its `earlier` position instead of the stored `start`.
+    fn continues(&self, earlier: &Unstored, start: Option<StartOffset>) -> bool {
+        let is_unstored = start.is_none() && !earlier.has_offset;
+        // A job has its own rule, and a listener can have discarded the results of uncommitted messages.
+        let is_kept = is_unstored && !self.is_job && !self.has_listener;
+        // After `First`, the position may belong to a deleted topic.
+        earlier.position.is_some()
+            && (is_kept || (self.is_recovered && start != Some(StartOffset::First)))
     }
 
     /// Returns when to report a start at the end of a log. `with_offsets` are the topics of the stored offsets.

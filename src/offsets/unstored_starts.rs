@@ -9,12 +9,14 @@ use crate::events::Event;
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::FirstStart;
 
-/// The released partitions that have no stored offset.
+/// The released partitions whose start or position is not stored.
 pub(crate) struct UnstoredStarts(BTreeMap<TopicPartition, Unstored>);
 
 /// What the member knows of such a partition.
 #[derive(Default)]
 pub(super) struct Unstored {
+    /// Whether an earlier position was stored.
+    pub(super) has_offset: bool,
     /// `None` if the next owner finds the same start without it.
     pub(super) first: Option<FirstStart>,
     /// The consumed offset.
@@ -29,10 +31,12 @@ impl UnstoredStarts {
         let is_largest = context.config.auto_offset_reset() == AutoOffsetReset::Largest;
         let starts = released.former.iter().filter_map(|info| {
             let start = info.update(|state| {
-                let is_needed = state.commits.stored().is_none() && !state.commits.is_deleted();
-                let position = state.committable();
-                is_needed.then(|| Unstored {
-                    first: state.first_start.filter(|_| is_largest),
+                let (position, commits) = (state.committable(), &state.commits);
+                let has_offset = commits.stored().is_some();
+                let is_stored = has_offset && commits.covers(position);
+                (!is_stored && !commits.is_deleted()).then(|| Unstored {
+                    has_offset,
+                    first: state.first_start.filter(|_| is_largest && !has_offset),
                     position,
                     leader_epoch: position.and_then(|it| state.origin(it).leader_epoch),
                 })

@@ -107,7 +107,7 @@ impl CommitHistory {
     }
 
     /// Whether the offset that a commit would store for `consumed` is stored.
-    pub(super) fn covers(&self, consumed: Option<i64>) -> bool {
+    pub(crate) fn covers(&self, consumed: Option<i64>) -> bool {
         !self.is_in_doubt && consumed.max(self.least(consumed)) == self.stored
     }
 

@@ -56,6 +56,25 @@ fn retries_a_failed_rebalance_in_a_new_session() {
 }
 
 #[test]
+fn end_of_a_lease_keeps_the_positions_without_a_listener() {
+    // Only member 0 has a listener.
+    for (member, processed) in [(0, 2), (1, 3)] {
+        let before = [
+            Join(member),
+            Wait(1),
+            Consume(member),
+            Commit(member),
+            Wait(1),
+        ];
+        let outage = [Consume(member), Step::late(member), Wait(700)];
+        let history = History::new(1, &[&before[..], &outage].concat());
+        for seed in 0..ORDERS {
+            assert_eq!(run(&history, seed).unwrap().processed[0], processed);
+        }
+    }
+}
+
+#[test]
 fn retries_a_rebalance_after_a_zookeeper_error() {
     // Kafka 0.8.2.2: an error outside an attempt ended the rebalance.
     for target in [Target::Any, Target::Delete, Target::Create] {

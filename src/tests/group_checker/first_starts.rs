@@ -33,6 +33,10 @@ impl StartLedger {
         }
     }
 
+    pub(super) fn has(&self, partition: usize) -> bool {
+        self.0.contains_key(&partition)
+    }
+
     /// Checks the `start` of a partition without a stored offset. Only the first one may skip messages.
     ///
     /// `position` is where the process must continue a kept partition, unless it returns to its first start.

@@ -53,6 +53,17 @@ pub(super) enum Step {
     Wait(u64),
 }
 
+impl Step {
+    /// Returns an outage that outlasts the lease of a member, but not its session.
+    pub(super) fn late(member: usize) -> Self {
+        Self::Disconnect {
+            member,
+            silence: 0,
+            outage: 500,
+        }
+    }
+}
+
 impl History {
     pub(super) fn new(partitions: usize, steps: &[Step]) -> Self {
         Self {
@@ -93,7 +104,7 @@ impl History {
 
 fn add_steps(steps: &mut Vec<Step>, random: &mut Random) {
     let (member, join) = (joined(steps, random), Step::Join(random.below(MEMBERS)));
-    match random.below(20) {
+    match random.below(22) {
         0..3 => steps.push(join),
         3 => steps.push(Step::Leave(member)),
         4 => steps.push(Step::Crash(member)),
@@ -120,6 +131,11 @@ fn add_steps(steps: &mut Vec<Step>, random: &mut Random) {
             });
         }
         18 => steps.push(Step::AddPartition),
+        19..21 => {
+            steps.extend([Step::Consume(member), Step::Commit(member), Step::Wait(1)]);
+            steps.extend([Step::Consume(member), Step::late(member)]);
+            steps.push(Step::Wait(pick(random, &[1, 460, 500, 520])));
+        }
         _ => steps.push(Step::Occupy {
             partition: random.below(3),
             time: pick(random, &[30, 300]),

@@ -6,6 +6,8 @@
 //! 4. When the faults end, every partition gets an owner, and a shutdown stores the owner's position.
 //! 5. Before its first commit, a kept partition continues, or with a listener returns to its first start.
 //!    A lost one is reported with that start.
+//! 6. After the end of a lease, a member without a listener continues if its session has kept the owner nodes.
+//!    Every other start is at the stored offset.
 //!
 //! ```text
 //!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Committer, ZkClient
@@ -15,7 +17,7 @@
 //!
 //! - `search`: the tests of random histories, which shrink a failure
 //! - `rules`: what the members have delivered and stored, and the rules
-//! - `first_starts`: the last rule
+//! - `first_starts`: the fifth rule
 //! - `history`: the steps of a history, and their random choice
 //! - `group`: runs the steps
 //! - `process`: one member, with a model of its fetchers and its application

@@ -18,7 +18,7 @@ use crate::queue::PartitionTopicInfo;
 use crate::stream::StreamQueues;
 use crate::tests::group_checker::first_starts::StartLedger;
 use crate::tests::group_checker::history::History;
-use crate::tests::group_checker::rules::{Ledger, Reader, TOPIC, number};
+use crate::tests::group_checker::rules::{Ledger, OWNERS, Reader, TOPIC, number};
 use crate::tests::simulation::{JoinHandle, spawn};
 use crate::zk::ZkClient;
 use crate::zk::tests::in_memory::MemoryZooKeeper;
@@ -43,8 +43,10 @@ struct ProcessState {
     is_leaving: bool,
     has_crashed: bool,
     starts: StartLedger,
-    /// The last assignment of each partition.
-    infos: BTreeMap<usize, Arc<PartitionTopicInfo>>,
+    /// The last assignment of each partition, and the transaction of its owner node.
+    infos: BTreeMap<usize, (Arc<PartitionTopicInfo>, Option<i64>)>,
+    /// The counter `sessions_lost` at the last assignment.
+    losses: u64,
     /// The number of running threads.
     running: usize,
     threads: Vec<JoinHandle<()>>,
@@ -114,7 +116,7 @@ impl Process {
         let store = Arc::new(ZooKeeperOffsets::new(context.clone(), group.offsets));
         let fetchers = Arc::new(ModelFetchers(Arc::downgrade(self)));
         let delivery = Arc::new(Delivery::new(context, self.zk.clone(), store, fetchers));
-        if self.member == 0 && history.is_manual {
+        if self.member == 0 {
             delivery.listener.set(Box::new(|_, _| Ok(())));
         }
         let _ = self.delivery.set(Arc::clone(&delivery));
@@ -239,21 +241,41 @@ impl Process {
     }
 
     /// Returns the position of a new partition. Each lookup of `largest` finds a longer log.
-    fn find_start(&self, info: &Arc<PartitionTopicInfo>) -> i64 {
+    ///
+    /// `was_lost` is true if the last assignment has ended without a commit.
+    fn find_start(&self, info: &Arc<PartitionTopicInfo>, was_lost: bool) -> i64 {
         let partition = number(info.topic_partition());
         let end = self.ledger.lock().processed[partition] + 3;
-        let (is_unstored, start) = info.update(|state| {
-            if state.rule(AutoOffsetReset::None) == AutoOffsetReset::Largest {
-                state.on_start(state.ticket(), end);
-            }
-            let is_unstored = state.commits.stored().is_none();
-            (is_unstored, state.committable())
+        let (is_lookup, stored, start) = info.update(|state| {
+            let is_largest = state.rule(AutoOffsetReset::None) == AutoOffsetReset::Largest;
+            let is_lookup = is_largest && state.on_start(state.ticket(), end);
+            (is_lookup, state.commits.stored(), state.committable())
         });
-        let earlier = self.state.lock().infos.insert(partition, Arc::clone(info));
+        let (path, session) = (OWNERS[partition], self.delivery().owned().session);
+        let node = self.zookeeper.with(|it| {
+            it.modified(path)
+                .filter(|_| it.node(path).unwrap().1 == session)
+        });
+        let earlier = self
+            .state
+            .lock()
+            .infos
+            .insert(partition, (Arc::clone(info), node));
+        let is_held = earlier.as_ref().is_some_and(|it| it.1 == node);
         let earlier = earlier.filter(|_| !self.delivery().listener.is_set());
-        let position = earlier.and_then(|it| it.update(|state| state.committable()));
-        if let (true, Some(start)) = (is_unstored, start) {
-            let starts = &mut self.state.lock().starts;
+        let position = earlier.and_then(|it| it.0.update(|state| state.committable()));
+        // Without a node, the session has just ended, and the member could not know that.
+        let expected = position
+            .filter(|_| was_lost && is_held)
+            .or(stored)
+            .filter(|_| node.is_some());
+        if expected.is_some() && start != expected {
+            let failure =
+                format!("partition {partition} starts at {start:?} instead of {expected:?}");
+            self.ledger.lock().fail(failure);
+        }
+        let starts = &mut self.state.lock().starts;
+        if let (true, None, Some(start)) = (is_lookup || starts.has(partition), stored, start) {
             starts.on_start(partition, start, position, &mut self.ledger.lock());
         }
         start.unwrap_or(0)
@@ -275,13 +297,15 @@ impl Fetchers for ModelFetchers {
         let process = self.0.upgrade().unwrap();
         let session = process.delivery().owned().session.unwrap();
         process.check_given_up(&infos);
+        let losses = process.delivery().context.stats.sessions_lost.get();
+        let was_lost = std::mem::replace(&mut process.state.lock().losses, losses) < losses;
         for info in infos {
             let reader = Reader {
                 member: process.id(),
                 process: process.number,
                 session,
                 partition: number(info.topic_partition()),
-                position: process.find_start(&info),
+                position: process.find_start(&info, was_lost),
                 info,
             };
             if !process.state.lock().has_crashed {

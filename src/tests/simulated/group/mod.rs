@@ -4,6 +4,7 @@
 //! - `large_commits`: a last commit that takes many round trips
 //! - `large_groups`: the requests to ZooKeeper, and the warnings while a group grows
 //! - `last_commits`: a coordinator goes silent just before a shutdown
+//! - `leases`: leases that end while their sessions survive
 //! - `listeners`: rebalance listeners during a slow shutdown
 //! - `other_members`: members that delay or disturb their group
 //! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
@@ -12,6 +13,7 @@ mod in_flight;
 mod large_commits;
 mod large_groups;
 mod last_commits;
+mod leases;
 mod listeners;
 mod other_members;
 mod zookeeper_groups;

@@ -1,0 +1,160 @@
+//! Leases that end while their ZooKeeper sessions survive.
+
+use std::collections::BTreeSet;
+
+use crate::config::OffsetsStorage;
+use crate::tests::simulated::harness::*;
+use crate::tests::simulation::{SharedLink, spawn};
+use crate::{ConsumedOn, RebalanceListener};
+
+#[test]
+fn a_job_ends_on_a_link_that_its_fetches_fill() {
+    for commits in [true, false] {
+        simulate(move || {
+            let cluster = start(EmbeddedCluster::builder().brokers(3), 6);
+            for partition in 0..6 {
+                (0..300).for_each(|_| {
+                    _ = cluster
+                        .produce(TOPIC, partition, [vec![0; 10_000]])
+                        .unwrap()
+                });
+            }
+            network(|it| it.link = Some(SharedLink::new(1_000_000, seconds(3))));
+            let (connector, stream) = join(
+                config(&cluster)
+                    .stop_at_end(true)
+                    .auto_commit_enable(commits),
+            );
+            let mut read = BTreeSet::new();
+            for message in stream.map(Result::unwrap) {
+                assert!(
+                    read.insert((message.partition(), message.offset())),
+                    "a repeat"
+                );
+            }
+            assert_eq!(read.len(), 6 * 302);
+            assert!(connector.stats().sessions_lost > 1);
+        });
+    }
+}
+
+#[test]
+fn a_member_without_a_listener_continues_at_its_position() {
+    for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
+        for commits in [true, false] {
+            simulate(move || {
+                let cluster = cluster();
+                let config = config(&cluster)
+                    .offsets_storage(storage)
+                    .auto_commit_enable(commits);
+                let (connector, mut stream) =
+                    read_two(connect(config.consumed_on(ConsumedOn::Ack)));
+                for next in ["2", "3"] {
+                    end_lease(&cluster, &connector);
+                    assert_eq!(consume(&mut stream), next);
+                }
+            });
+        }
+    }
+}
+
+#[test]
+fn a_message_in_flight_is_awaited_and_not_repeated() {
+    simulate(|| {
+        let cluster = cluster();
+        let (connector, mut stream) = join(config(&cluster));
+        assert_eq!(take(&mut stream, 2), ["0", "1"]);
+        end_lease(&cluster, &connector);
+        sleep(seconds(1));
+        assert_eq!(take(&mut stream, 1), ["2"]);
+    });
+}
+
+#[test]
+fn a_member_that_joins_during_the_outage_repeats_nothing() {
+    simulate(|| {
+        let cluster = cluster();
+        let (connector, _stream) = read_two(connect(acking(&cluster).consumer_id("b")));
+        end_lease(&cluster, &connector);
+        let config = acking(&cluster).consumer_id("a");
+        let (_other, mut stream) = spawn(move || join(config)).join().unwrap();
+        assert_eq!(consume(&mut stream), "2");
+    });
+}
+
+#[test]
+fn a_member_that_has_lost_a_node_returns_to_the_stored_offset() {
+    simulate(|| {
+        let cluster = cluster();
+        let (connector, mut stream) = read_two(connect(acking(&cluster)));
+        end_lease(&cluster, &connector);
+        let other = cluster.zookeeper().local_session();
+        other.delete("/consumers/g/owners/orders/0", None).unwrap();
+        assert_eq!(consume(&mut stream), "1");
+    });
+}
+
+#[test]
+fn a_topic_that_is_replaced_in_the_outage_is_read_whole() {
+    simulate(|| {
+        let cluster = cluster();
+        let (connector, mut stream) = read_two(connect(acking(&cluster)));
+        end_lease(&cluster, &connector);
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_topic(TOPIC, 1, 1).unwrap();
+        cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
+        assert_eq!(consume(&mut stream), "a");
+    });
+}
+
+#[test]
+fn a_listener_repeats_and_the_second_end_names_the_buffer() {
+    struct Passive;
+    impl RebalanceListener for Passive {}
+    simulate(|| {
+        let cluster = cluster();
+        let connector = connect(acking(&cluster));
+        connector.set_rebalance_listener(Passive).unwrap();
+        let (connector, mut stream) = read_two(connector);
+        for is_repeated in [false, true] {
+            end_lease(&cluster, &connector);
+            assert_eq!(consume(&mut stream), "1");
+            let is_cure = |it: &Event| it.to_string().contains("socket.receive.buffer.bytes");
+            assert_eq!(events(&connector).iter().any(is_cure), is_repeated);
+        }
+    });
+}
+
+fn cluster() -> SimulatedCluster {
+    let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+    cluster.produce(TOPIC, 0, ["2", "3"]).unwrap();
+    cluster
+}
+
+fn acking(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    config(cluster).consumed_on(ConsumedOn::Ack)
+}
+
+/// Consumes two messages, and commits the first.
+fn read_two(connector: ConsumerConnector) -> (ConsumerConnector, MessageStream) {
+    let mut stream = connector.create_message_stream(TOPIC).unwrap();
+    consume(&mut stream);
+    connector.commit_offsets().unwrap();
+    consume(&mut stream);
+    (connector, stream)
+}
+
+fn consume(stream: &mut MessageStream) -> String {
+    let message = stream.next().unwrap().unwrap();
+    let value = String::from_utf8_lossy(message.value().unwrap()).into_owned();
+    message.ack();
+    value
+}
+
+/// Disconnects the first client for 5 s of its session of 6 s. Returns after the end of its lease.
+fn end_lease(cluster: &SimulatedCluster, connector: &ConsumerConnector) {
+    sleep(seconds(1));
+    cluster.sessions.with(|it| it.disconnect(0, 0, 5000));
+    sleep(millis(4600));
+    assert_eq!(connector.owned_partitions(), []);
+}
