@@ -249,25 +249,20 @@ impl Member {
         {
             return Ok(false);
         }
-        Ok(self.first_lost_node()?.is_none())
+        Ok(self.group.owners.first_lost(mine)?.is_none())
     }
 
-    /// Returns the first owner node of this member that is missing or names another thread.
-    pub(super) fn first_lost_node(&self) -> Result<Option<String>, Error> {
-        self.group
-            .owners
-            .first_lost(&self.delivery.owned().threads())
-    }
-
-    /// Returns the first missing node of this member. Called between rebalances.
+    /// Returns the first node of this member that is missing or changed. Called between rebalances.
     pub(crate) fn first_missing_node(&self) -> Result<Option<String>, Error> {
-        if !self
-            .group
-            .is_registered(&self.id, self.view.topic_count())?
-        {
-            return Ok(Some(self.group.member_path(&self.id)));
+        // A wait would delay the report of the lost connection, and the next one causes a rebalance anyway.
+        let group = GroupRegistry::new(
+            self.zk.while_connected(),
+            self.delivery.context.config.group_id(),
+        );
+        if !group.is_registered(&self.id, self.view.topic_count())? {
+            return Ok(Some(group.member_path(&self.id)));
         }
-        self.first_lost_node()
+        group.owners.first_lost(&self.delivery.owned().threads())
     }
 
     /// Marks partitions of deleted topics, whose offsets must not be committed for the next topic of that name.

@@ -371,7 +371,7 @@ impl ZooKeeperRebalancer {
                 self.delivery.state.set(self.delivery.consuming_state());
                 self.attempts.succeeded();
                 // Sets the watches that spare the checks their requests. The next check reports a lost node.
-                let _ = self.member.first_lost_node();
+                let _ = self.member.first_missing_node();
             }
         }
     }

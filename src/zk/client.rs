@@ -63,6 +63,7 @@ impl ZkClient {
         let caller = Caller {
             stop: session.cancel_signal(),
             within_lease: false,
+            needs_link: false,
             is_progress: false,
             session: None,
             timeout: None,
@@ -97,6 +98,14 @@ impl ZkClient {
     pub(crate) fn within_lease(&self) -> Arc<Self> {
         self.handle(Caller {
             within_lease: true,
+            ..self.caller.clone()
+        })
+    }
+
+    /// Returns a handle whose calls do not wait for a connection.
+    pub(crate) fn while_connected(&self) -> Arc<Self> {
+        self.handle(Caller {
+            needs_link: true,
             ..self.caller.clone()
         })
     }

@@ -67,6 +67,8 @@ pub(super) struct Caller {
     pub(super) stop: StopSignal,
     /// Whether calls without a connection end with the lease.
     pub(super) within_lease: bool,
+    /// Whether calls without a connection end at once.
+    pub(super) needs_link: bool,
     /// Whether responses move the time limit of a shutdown.
     pub(super) is_progress: bool,
     /// The only session in which calls may write. `None`: the session at the time of the call.
@@ -177,7 +179,8 @@ impl ZkSession {
                 until = reuse_at;
             }
             let lease_ends = state.lease_ends();
-            if now >= deadline || (caller.within_lease && now >= lease_ends) {
+            let is_unlinked = caller.needs_link && state.link.is_none();
+            if now >= deadline || is_unlinked || (caller.within_lease && now >= lease_ends) {
                 return Err(AbortReason::Deadline);
             }
             if caller.within_lease {

@@ -2,6 +2,7 @@
 
 use crate::tests::simulated::harness::*;
 use crate::tests::simulation::spawn;
+use crate::zk::tests::in_memory::{Fault, Target, Trap};
 use crate::{ConnectorState, TopicFilter};
 
 const OWNER: &str = "/consumers/g/owners/orders/1";
@@ -74,6 +75,33 @@ fn a_deleted_or_changed_node_is_repaired_in_a_session_timeout() {
             }
         });
     }
+}
+
+#[test]
+fn a_check_does_not_delay_the_report_of_a_lost_connection() {
+    simulate(|| {
+        let cluster = start(EmbeddedCluster::builder(), 2);
+        let (connector, _stream) = join(member(&cluster, "a"));
+        sleep(seconds(5));
+        let fault = Fault::Break {
+            applied: 0,
+            silence: 0,
+            outage: 2500,
+        };
+        let (target, skip) = (Target::Get, 0);
+        cluster.sessions.with(|it| {
+            it.arm(
+                0,
+                Trap {
+                    target,
+                    skip,
+                    fault,
+                },
+            )
+        });
+        sleep(seconds(2));
+        assert_eq!(connector.state(), ConnectorState::Disconnected);
+    });
 }
 
 #[test]
