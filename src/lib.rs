@@ -93,6 +93,7 @@ mod stats;
 mod stream;
 mod sync;
 mod thread;
+mod topics;
 mod zk;
 
 /// Compiles the examples of the documents.

@@ -168,8 +168,9 @@ impl ZooKeeperGroups {
         // A member can register any name, and ZooKeeper rejects some in a path.
         topics.retain(|it| check_topic(it).is_ok());
         let found = TopicRegistry::new(Arc::clone(&self.zk)).partitions(&Vec::from_iter(topics))?;
-        let partitions = found.partitions.iter().flat_map(|(topic, numbers)| {
-            numbers
+        let partitions = found.iter().flat_map(|(topic, sighting)| {
+            sighting
+                .partitions()
                 .iter()
                 .map(|it| TopicPartition::new(topic.as_str(), *it))
         });

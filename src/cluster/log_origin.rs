@@ -23,11 +23,6 @@ impl TopicId {
     pub(crate) fn number(self) -> u128 {
         u128::from_be_bytes(self.0)
     }
-
-    /// Whether both ids are known, and belong to different topics.
-    pub(crate) fn differ(one: Option<Self>, other: Option<Self>) -> bool {
-        one.zip(other).is_some_and(|(one, other)| one != other)
-    }
 }
 
 impl fmt::Display for TopicId {

@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::group::ThreadPartition;
 use crate::offsets::GroupSession;
 use crate::thread::StopSignal;
+use crate::topics::Sighting;
 
 /// A valid choice of partitions.
 pub(crate) struct ChosenPartitions {
@@ -77,28 +78,26 @@ impl ChosenPartitions {
         on_missing: impl Fn(Error, bool) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let topics = topic_names(&self.partitions);
-        let existing = session.partitions(&topics, stop)?;
-        for topic in &existing.missing {
+        let found = session.partitions(&topics, stop)?;
+        for (topic, _) in found.iter().filter(|(_, it)| !it.exists()) {
             let error = unknown_topic(topic, &session.topics(stop)?);
-            on_missing(error, existing.missing.len() < topics.len())?;
+            on_missing(error, found.values().any(Sighting::exists))?;
         }
         for partition in &self.partitions {
             let topic = partition.topic();
-            let of_topic = existing.partitions.get(topic);
-            if of_topic.is_some_and(|numbers| numbers.contains(&partition.partition())) {
-                continue;
-            }
-            if existing.missing.iter().any(|name| name == topic) {
-                continue;
-            }
-            let unusable = existing.unusable.iter().find(|(name, _)| name == topic);
-            let reason = match unusable {
-                Some((_, reason)) => format!("the partitions of {topic} cannot be read: {reason}"),
-                None => {
-                    let last = of_topic.and_then(|numbers| numbers.last());
-                    let last = last.map(|last| format!("; the last partition is {last}"));
+            let reason = match found.get(topic) {
+                Some(Sighting::Unreadable { reason, .. }) => {
+                    format!("the partitions of {topic} cannot be read: {reason}")
+                }
+                Some(Sighting::Present { partitions, .. })
+                    if !partitions.contains(&partition.partition()) =>
+                {
+                    let last = partitions
+                        .last()
+                        .map(|last| format!("; the last partition is {last}"));
                     format!("{partition} does not exist{}", last.unwrap_or_default())
                 }
+                _ => continue,
             };
             return Err(Error::InvalidArgument {
                 name: self.name,

@@ -11,10 +11,10 @@ use crate::consumer::topic_description::TopicDescription;
 use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
 use crate::coordination::{
-    TopicCount, TopicPartitions, TopicRegistry, invalid_filter, nearest_topic, unknown_topic,
+    TopicCount, TopicRegistry, invalid_filter, nearest_topic, unknown_topic,
 };
 use crate::error::Error;
-use crate::job::{JobLogs, TopicStamp};
+use crate::job::JobLogs;
 use crate::net::{
     ClusterMetadata, Confirmation, LeaderRequests, OffsetMap, PartitionResults, TimeLookup,
 };
@@ -22,11 +22,10 @@ use crate::offsets::GroupSession;
 use crate::protocol::OffsetTime;
 use crate::sync;
 use crate::thread::StopSignal;
+use crate::topics::{Sighting, Sightings};
 
 /// The least time for the response of a leader, however short `stop.wait.ms` is.
 const SHORTEST_TIMEOUT: Duration = Duration::from_secs(3);
-
-type Stamps = BTreeMap<String, TopicStamp>;
 
 pub(super) struct ClusterLogs {
     pub(super) selection: JobSelection,
@@ -53,8 +52,8 @@ impl JobLogs for ClusterLogs {
         self.list(stop).map(|(partitions, _)| partitions)
     }
 
-    fn topics(&self, topics: &[String], stop: &StopSignal) -> Result<Stamps, Error> {
-        self.stamps(topics, &self.session.partitions(topics, stop)?, stop)
+    fn topics(&self, topics: &[String], stop: &StopSignal) -> Result<Sightings, Error> {
+        self.session.partitions(topics, stop)
     }
 
     fn confirm_leaders(&self, topics: &[String], stop: &StopSignal) -> Result<(), Error> {
@@ -110,44 +109,34 @@ impl ClusterLogs {
         requests
     }
 
-    /// Returns the selected partitions, and the stamps of their topics unless the application has chosen partitions.
-    pub(super) fn list(&self, stop: &StopSignal) -> Result<(Vec<TopicPartition>, Stamps), Error> {
-        let (topics, found) = match &self.selection {
+    /// Returns the selected partitions, and their topics unless the application has chosen partitions.
+    pub(super) fn list(
+        &self,
+        stop: &StopSignal,
+    ) -> Result<(Vec<TopicPartition>, Sightings), Error> {
+        let found = match &self.selection {
             JobSelection::Topics {
                 topic_count,
                 ignores_missing,
             } => self.find_topics(topic_count, *ignores_missing, stop)?,
-            JobSelection::Partitions(partitions) => return Ok((partitions.clone(), Stamps::new())),
+            JobSelection::Partitions(partitions) => {
+                return Ok((partitions.clone(), Sightings::new()));
+            }
         };
-        let (mut all, stamps) = (Vec::new(), self.stamps(&topics, &found, stop)?);
-        for topic in &topics {
-            match found.partitions.get(topic).filter(|it| !it.is_empty()) {
-                Some(numbers) => all.extend(
+        let mut all = Vec::new();
+        for (topic, sighting) in &found {
+            match (sighting, sighting.partitions()) {
+                (Sighting::Denied, _) => {}
+                (Sighting::Missing, _) => return Err(unknown_topic(topic, &[])),
+                (_, []) => return Err(TopicRegistry::without_partitions(topic)),
+                (_, numbers) => all.extend(
                     numbers
                         .iter()
                         .map(|it| TopicPartition::new(topic.as_str(), *it)),
                 ),
-                None if stamps.get(topic) == Some(&TopicStamp::Hidden) => {}
-                None if found.missing.contains(topic) => return Err(unknown_topic(topic, &[])),
-                None => return Err(TopicRegistry::without_partitions(topic)),
             }
         }
-        Ok((all, stamps))
-    }
-
-    /// Returns the stamps of those `topics` that exist or are hidden.
-    fn stamps(
-        &self,
-        topics: &[String],
-        found: &TopicPartitions,
-        stop: &StopSignal,
-    ) -> Result<Stamps, Error> {
-        let mut stamps = stamps(topics, found);
-        if !found.missing.is_empty() {
-            let hidden = self.metadata.denied(&found.missing, stop)?.into_iter();
-            stamps.extend(hidden.map(|it| (it, TopicStamp::Hidden)));
-        }
-        Ok(stamps)
+        Ok((all, found))
     }
 
     /// Returns the start and the readable end of the log of each selected partition.
@@ -163,13 +152,13 @@ impl ClusterLogs {
         &self,
         stop: &StopSignal,
     ) -> Result<BTreeMap<String, TopicDescription>, Error> {
-        let (partitions, stamps) = self.list(stop)?;
-        if let Some((topic, _)) = stamps.into_iter().find(|(_, it)| *it == TopicStamp::Hidden) {
+        let (partitions, listed) = self.list(stop)?;
+        if let Some((topic, _)) = listed.into_iter().find(|(_, it)| *it == Sighting::Denied) {
             let nearest = nearest_topic(&topic, &self.session.topics(stop)?);
             return Err(Error::TopicDenied { topic, nearest });
         }
         let names = topic_names(&partitions);
-        let created = self.session.partitions(&names, stop)?.created_at;
+        let found = self.session.partitions(&names, stop)?;
         let view = self
             .metadata
             .confirm(&names, Confirmation::Required, stop)?;
@@ -182,7 +171,7 @@ impl ClusterLogs {
                     partitions: Vec::new(),
                     cluster_id: self.metadata.identity().id(),
                     id: view.topic(name).and_then(|it| Some(it.id?.number())),
-                    created: created.get(name).copied(),
+                    created: found.get(name).and_then(|it| it.stamp().time()),
                 });
             topic.partitions.push(partition);
         }
@@ -195,17 +184,16 @@ impl ClusterLogs {
         topic_count: &TopicCount,
         ignores_missing: bool,
         stop: &StopSignal,
-    ) -> Result<(Vec<String>, TopicPartitions), Error> {
+    ) -> Result<Sightings, Error> {
         if topic_count.regex().is_none() {
             let topics = Vec::from_iter(topic_count.topics().map(str::to_owned));
             let found = self.session.partitions(&topics, stop)?;
-            if found.missing.is_empty() {
-                return Ok((topics, found));
+            if found.values().all(Sighting::exists) {
+                return Ok(found);
             }
         }
         let topics = self.selected_topics(topic_count, ignores_missing, stop)?;
-        let found = self.session.partitions(&topics, stop)?;
-        Ok((topics, found))
+        self.session.partitions(&topics, stop)
     }
 
     /// Returns the topics by name. Fails if one does not exist, if all are hidden, or if none passes the filter.
@@ -242,19 +230,4 @@ impl ClusterLogs {
         }
         Ok(topics)
     }
-}
-
-/// Returns the stamps of those `topics` that exist.
-fn stamps(topics: &[String], found: &TopicPartitions) -> Stamps {
-    let stamp = |topic: &String| {
-        let time = found.created_at.get(topic).copied();
-        let created = found
-            .created
-            .get(topic)
-            .map(|it| TopicStamp::Created(*it, time));
-        let id = found.ids.get(topic).copied().map(TopicStamp::Id);
-        (topic.clone(), created.or(id).unwrap_or(TopicStamp::Unknown))
-    };
-    let existing = topics.iter().filter(|it| !found.missing.contains(it));
-    existing.map(stamp).collect()
 }

@@ -307,10 +307,12 @@ impl ConnectorCore {
             StreamEnding::Configured | StreamEnding::Bounded => Proof::OwnConsumed,
         };
         let logs = self.logs(selection);
-        let (partitions, stamps) = logs.list(stop)?;
+        let (partitions, topics) = logs.list(stop)?;
         let job = Job::new(proof, partitions, queues, &self.delivery.context);
+        job.omit_denied(&topics);
         let client = self.job_client(job, logs);
-        let mut finder = EndFinder::new(client.clone(), &stamps);
+        client.report(&topics);
+        let mut finder = EndFinder::new(client.clone(), !topics.is_empty());
         finder.attempt(stop)?;
         Ok(Some(NewJob::new(client, Some(finder))))
     }
@@ -320,6 +322,7 @@ impl ConnectorCore {
             job: Arc::new(job),
             logs: Arc::new(logs),
             committer: Arc::clone(&self.delivery.committer),
+            topics: Arc::clone(&self.delivery.topics),
             context: self.delivery.context.clone(),
         }
     }

@@ -65,4 +65,4 @@ pub(crate) use round_robin_assignor::RoundRobinAssignor;
 pub(crate) use topic_count::{MAX_STREAMS, TopicCount, check_topic};
 pub use topic_filter::TopicFilter;
 pub(crate) use topic_filter::invalid_filter;
-pub(crate) use topic_registry::{TopicPartitions, TopicRegistry, nearest_topic, unknown_topic};
+pub(crate) use topic_registry::{TopicRegistry, nearest_topic, unknown_topic};

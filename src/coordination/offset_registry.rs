@@ -6,8 +6,9 @@ use std::sync::Arc;
 use crate::cluster::TopicPartition;
 use crate::coordination::owner_registry::OwnerRegistry;
 use crate::coordination::redo::{create_all, redo, reread};
-use crate::coordination::topic_registry::TopicRegistry;
+use crate::coordination::topic_registry::{TopicRegistry, stamp_of};
 use crate::error::Error;
+use crate::topics::{Incarnation, TopicStamp};
 use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
 
 /// The data of the parent of a topic's offsets, once a job has reported its deletion. Other clients ignore it.
@@ -34,8 +35,7 @@ pub(crate) struct SeenOffset {
     pub(crate) node: SeenNode,
     /// Whether it was stored for a deleted topic of the same name. For a missing node, whether its parent was.
     pub(crate) is_of_earlier_topic: bool,
-    /// The transaction that created the topic. `None` if it is missing.
-    pub(crate) topic: Option<i64>,
+    pub(crate) topic: TopicStamp,
 }
 
 /// The state of an offset node before a write.
@@ -115,16 +115,17 @@ impl OffsetRegistry {
         let mut nodes = self.zk.get_all(&all_paths).into_iter();
         let mut found: Vec<_> = nodes.by_ref().take(paths.len()).collect();
         reread(&self.zk, &paths, &mut found, |data| parse(data).is_ok());
-        let parents = creations(&topics, nodes.by_ref())?;
-        let created = creations(&topics, nodes)?;
+        let parents = by_topic(&topics, nodes.by_ref())?;
+        let topic_nodes = by_topic(&topics, nodes)?;
         let mut offsets = HashMap::with_capacity(partitions.len());
         for (partition, node) in partitions.iter().zip(found) {
-            let topic = created.get(partition.topic()).copied();
+            let topic = stamp_of(topic_nodes.get(partition.topic()));
             let mut seen = SeenOffset::of(node?.as_ref(), topic);
             if seen.node == SeenNode::Absent {
                 // The new topic can have more partitions, whose messages `largest` would skip.
                 let parent = parents.get(partition.topic());
-                seen.is_of_earlier_topic = parent.is_some_and(|parent| Some(*parent) < topic);
+                seen.is_of_earlier_topic =
+                    parent.is_some_and(|it| topic.is_created_after(it.created));
             }
             offsets.insert(partition.clone(), seen);
         }
@@ -143,11 +144,9 @@ impl OffsetRegistry {
             ]
         };
         let paths: Vec<String> = partitions.iter().flat_map(paths).collect();
-        let created: Vec<_> = self
-            .zk
-            .created_all(&paths)
-            .into_iter()
-            .collect::<Result<_, _>>()?;
+        let nodes = self.zk.stat_all(&paths).into_iter();
+        let created = nodes.map(|node| node.map(|it| Some(it?.created)));
+        let created: Vec<_> = created.collect::<Result<_, _>>()?;
         // The controller creates the node of a new partition a moment after the topic lists it.
         let is_added = |nodes: &[Option<i64>]| matches!(nodes, [Some(offsets), log] if log.is_none_or(|it| it > *offsets));
         let all = partitions.into_iter().zip(created.chunks(2));
@@ -156,23 +155,20 @@ impl OffsetRegistry {
             .collect())
     }
 
-    /// Returns for each topic whether it was deleted after the transaction that `created` it.
+    /// Returns for each topic whether that with the `known` stamp is gone.
     ///
     /// Takes one round trip. Omits topics whose node cannot be read.
     pub(crate) fn are_deleted<'a>(
         &self,
-        created: BTreeMap<&'a str, i64>,
+        known: BTreeMap<&'a str, TopicStamp>,
     ) -> BTreeMap<&'a str, bool> {
-        let paths: Vec<String> = created
-            .keys()
-            .copied()
-            .map(TopicRegistry::path_of)
-            .collect();
-        created
-            .into_iter()
-            .zip(self.zk.created_all(&paths))
-            .filter_map(|((topic, before), now)| Some((topic, now.ok()? != Some(before))))
-            .collect()
+        let paths = Vec::from_iter(known.keys().copied().map(TopicRegistry::path_of));
+        let all = known.into_iter().zip(self.zk.stat_all(&paths));
+        all.filter_map(|((topic, known), node)| {
+            let incarnation = stamp_of(node.ok()?.as_ref()).compare(known);
+            Some((topic, incarnation != Incarnation::Same))
+        })
+        .collect()
     }
 
     /// Deletes the offsets of `partitions`.
@@ -296,7 +292,7 @@ impl OffsetRegistry {
             .zip(owners.into_iter().zip(&owner_paths));
         let checked: Vec<Result<SeenOffset, Error>> = checked
             .map(|((offset, found), (owner, path))| {
-                let found = SeenOffset::of(found?.as_ref(), None);
+                let found = SeenOffset::of(found?.as_ref(), TopicStamp::Unknown);
                 match owner? {
                     Some(node) if node.ephemeral_owner == Some(session) => Ok(found),
                     owner => Err(fenced(&offset.partition, path, owner.as_ref())),
@@ -375,8 +371,7 @@ struct Write {
 }
 
 impl SeenOffset {
-    /// `topic` is the transaction that created the topic.
-    fn of(node: Option<&Znode>, topic: Option<i64>) -> Self {
+    fn of(node: Option<&Znode>, topic: TopicStamp) -> Self {
         match node {
             None => Self {
                 stored: Ok(None),
@@ -387,7 +382,7 @@ impl SeenOffset {
             Some(node) => Self {
                 stored: parse(&node.data),
                 node: SeenNode::Version(node.version),
-                is_of_earlier_topic: topic.is_some_and(|topic| node.modified < topic),
+                is_of_earlier_topic: topic.is_created_after(node.modified),
                 topic,
             },
         }
@@ -403,16 +398,16 @@ impl WrittenOffset {
     }
 }
 
-/// Takes one node for each topic, and returns the transactions that created them.
-fn creations<'a>(
+/// Takes one node for each topic, and returns those that exist.
+fn by_topic<'a>(
     topics: &BTreeSet<&'a str>,
     nodes: impl Iterator<Item = Result<Option<Znode>, ZkError>>,
-) -> Result<HashMap<&'a str, i64>, ZkError> {
-    let mut created = HashMap::with_capacity(topics.len());
+) -> Result<HashMap<&'a str, Znode>, ZkError> {
+    let mut existing = HashMap::with_capacity(topics.len());
     for (topic, node) in topics.iter().zip(nodes) {
-        created.extend(node?.map(|node| (*topic, node.created)));
+        existing.extend(node?.map(|node| (*topic, node)));
     }
-    Ok(created)
+    Ok(existing)
 }
 
 fn is_missing(stored: &Result<i32, ZkError>) -> bool {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::cluster::{TopicId, TopicPartition};
+use crate::cluster::TopicPartition;
 use crate::config::nearest;
 use crate::coordination::redo::reread;
 use crate::coordination::topic_count::check_topic;
 use crate::error::Error;
+use crate::topics::{Sighting, Sightings, TopicStamp};
 use crate::zk::{ZkClient, ZkError, Znode};
 
 /// Topics marked for deletion. A mark exists before and while the nodes of its topic are deleted.
@@ -75,24 +76,26 @@ impl TopicRegistry {
     }
 
     /// Returns the partitions of `topics`, in one round trip.
-    pub(crate) fn partitions(&self, topics: &[String]) -> Result<TopicPartitions, Error> {
+    pub(crate) fn partitions(&self, topics: &[String]) -> Result<Sightings, Error> {
         let paths = paths(topics);
         let mut nodes = self.zk.get_all(&paths);
         reread(&self.zk, &paths, &mut nodes, |data| parse(data).is_ok());
-        TopicPartitions::read(topics, nodes)
+        sightings(topics, nodes)
     }
 
     /// Returns the partitions of `topics`, in one round trip, and reports the next change of each as an event.
     ///
     /// Reads twice if a node is unusable, because the response may be damaged.
-    pub(crate) fn watch_partitions(&self, topics: &[String]) -> Result<TopicPartitions, Error> {
-        let read = || TopicPartitions::read(topics, self.zk.watch_data_all(&paths(topics)));
+    pub(crate) fn watch_partitions(&self, topics: &[String]) -> Result<Sightings, Error> {
+        let read = || sightings(topics, self.zk.watch_data_all(&paths(topics)));
         let first = read()?;
-        if first.unusable.is_empty() {
-            Ok(first)
-        } else {
-            read()
+        if first
+            .values()
+            .any(|it| matches!(it, Sighting::Unreadable { .. }))
+        {
+            return read();
         }
+        Ok(first)
     }
 
     /// Returns the existing topics among `topics`, in one round trip.
@@ -165,45 +168,29 @@ fn state_path(partition: &TopicPartition) -> String {
     format!("{}/state", TopicRegistry::partition_path(partition))
 }
 
-/// The partitions of the requested topics.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TopicPartitions {
-    /// The sorted partitions of each topic. Empty if the topic has no usable node.
-    pub(crate) partitions: BTreeMap<String, Vec<i32>>,
-    /// The transaction that created each existing topic. A topic that is deleted and created again has a new one.
-    pub(crate) created: BTreeMap<String, i64>,
-    /// The time of that transaction. A ZooKeeper that was wiped can repeat its number.
-    pub(crate) created_at: BTreeMap<String, i64>,
-    /// The ids of the topics, if they come from a broker that has them.
-    pub(crate) ids: BTreeMap<String, TopicId>,
-    /// Topics that do not exist.
-    pub(crate) missing: Vec<String>,
-    /// Topics with an unusable node, each with the reason.
-    pub(crate) unusable: Vec<(String, String)>,
+/// Returns the stamp of the topic that has this node, or none.
+pub(super) fn stamp_of(node: Option<&Znode>) -> TopicStamp {
+    node.map_or(TopicStamp::Unknown, |it| TopicStamp::Created {
+        transaction: it.created,
+        time: it.created_at,
+    })
 }
 
-impl TopicPartitions {
-    fn read(topics: &[String], nodes: Vec<Result<Option<Znode>, ZkError>>) -> Result<Self, Error> {
-        let mut all = Self::default();
-        for (topic, node) in topics.iter().zip(nodes) {
-            let partitions = match node? {
-                None => {
-                    all.missing.push(topic.clone());
-                    Vec::new()
-                }
-                Some(node) => {
-                    all.created.insert(topic.clone(), node.created);
-                    all.created_at.insert(topic.clone(), node.created_at);
-                    parse(&node.data).unwrap_or_else(|reason| {
-                        all.unusable.push((topic.clone(), reason));
-                        Vec::new()
-                    })
-                }
-            };
-            all.partitions.insert(topic.clone(), partitions);
+fn sightings(
+    topics: &[String],
+    nodes: Vec<Result<Option<Znode>, ZkError>>,
+) -> Result<Sightings, Error> {
+    let sighting = |node: Option<Znode>| {
+        let stamp = stamp_of(node.as_ref());
+        match node.map(|it| parse(&it.data)) {
+            None => Sighting::Missing,
+            Some(Ok(partitions)) => Sighting::Present { stamp, partitions },
+            Some(Err(reason)) => Sighting::Unreadable { stamp, reason },
         }
-        Ok(all)
-    }
+    };
+    let all = topics.iter().cloned().zip(nodes);
+    all.map(|(topic, node)| Ok((topic, sighting(node?))))
+        .collect()
 }
 
 /// Reads the keys of `partitions` and ignores all other fields.
@@ -283,11 +270,11 @@ mod tests {
             Ok(node("{")),
             Ok(node(r#"{"partitions":{"0":[]}}"#)),
         ];
-        let read = TopicPartitions::read(&topics, nodes).unwrap();
-        let lists: Vec<_> = read.partitions.values().cloned().collect();
-        assert_eq!(lists, [vec![], vec![], vec![0]]);
-        assert_eq!(read.missing, ["a"]);
-        assert_eq!(read.unusable[0].0, "b");
+        let read = sightings(&topics, nodes).unwrap();
+        let lists = Vec::from_iter(read.values().map(Sighting::partitions));
+        assert_eq!(lists, [&[][..], &[], &[0]]);
+        assert_eq!(read["a"], Sighting::Missing);
+        assert!(matches!(read["b"], Sighting::Unreadable { .. }));
     }
 
     #[test]

@@ -68,6 +68,8 @@ pub(crate) enum Shortfall {
     OtherMember,
     /// With the topic.
     Denied(String),
+    /// With a topic that an ACL has hidden since the start.
+    Unlisted(String),
     /// With the reason why the last fetch has failed, or why there is no leader.
     Unfetched(String),
 }
@@ -82,6 +84,8 @@ const DELETED: &str = "the topic was deleted";
 const STALLED: &str = "no progress within stop.wait.ms";
 const ABANDONED: &str = "the application has dropped";
 const DENIED: &str = "the brokers deny access";
+/// Begins as [`DENIED`] does.
+pub(super) const UNLISTED: &str = "the brokers deny access to all of topic";
 const OTHER_MEMBER: &str = "no member of the group has committed the rest";
 
 impl IncompleteReason {
@@ -178,6 +182,7 @@ impl fmt::Display for Shortfall {
                 )
             }
             Self::Denied(topic) => write!(f, "{DENIED} to topic {topic}; {GRANT_TOPIC}"),
+            Self::Unlisted(topic) => write!(f, "{UNLISTED} {topic}; {GRANT_TOPIC}"),
             Self::Unfetched(cause) => write!(f, "{STALLED}: {cause}"),
             Self::OtherMember => write!(f, "{OTHER_MEMBER}; check the other members"),
         }
@@ -219,6 +224,7 @@ mod tests {
             (Shortfall::Silent, Reason::Stalled),
             (Shortfall::Unfetched(detail()), Reason::Stalled),
             (Shortfall::Denied(detail()), Reason::Denied),
+            (Shortfall::Unlisted(detail()), Reason::Denied),
             (Shortfall::Unassigned, Reason::Stalled),
             (Shortfall::NoEnds(detail()), Reason::Stalled),
             (Shortfall::Unchecked(detail()), Reason::Stalled),

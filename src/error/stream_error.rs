@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use crate::cluster::TopicPartition;
 use crate::error::incomplete_reason::IncompleteReason;
+use crate::error::incomplete_reason::UNLISTED;
 use crate::error::truncated::Truncated;
 use crate::events::NoOffsetText;
 
@@ -90,9 +91,9 @@ pub enum StreamError {
     },
 
     /// A job has not read or not committed a partition up to its end. The stream returns this before it ends.
-    #[error("{topic_partition} {}: {reason}", progress(*position, *end))]
+    #[error("{} {}: {reason}", subject(topic_partition, reason), progress(*position, *end))]
     Incomplete {
-        /// The partition.
+        /// The partition. Its number is 0 for a topic whose partitions an ACL hides.
         topic_partition: TopicPartition,
         /// The next offset to read. `None` if no offset was found.
         position: Option<i64>,
@@ -166,6 +167,14 @@ fn places(offsets: &[(TopicPartition, i64)]) -> String {
         .iter()
         .map(|(of, at)| format!("offset {at} of {of}"));
     Truncated(&Vec::from_iter(places)).to_string()
+}
+
+/// Omits the number of a partition that only stands for its topic.
+fn subject(of: &TopicPartition, reason: &str) -> String {
+    if reason.starts_with(UNLISTED) {
+        return of.topic().to_owned();
+    }
+    of.to_string()
 }
 
 fn progress(position: Option<i64>, end: Option<i64>) -> String {

@@ -5,12 +5,10 @@
 //! A *commit* stores how far the application has come, in ZooKeeper or on a broker, so that the next owner continues
 //! there. A member commits at intervals, and before it releases a partition.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::{TopicId, TopicPartition};
+use crate::cluster::TopicPartition;
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
@@ -20,16 +18,17 @@ use crate::fetch::Fetchers;
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::listener_calls::ListenerCalls;
 use crate::group::pauses::Pauses;
-use crate::job::Job;
+use crate::job::{Job, TopicTracker};
 use crate::net::PATIENCE;
 use crate::offsets::offset_store::{OffsetStore, StoredOffsets};
 use crate::offsets::{
-    Committer, GroupSession, KnownTopics, OwnedPartitions, Share, StartingPositions, UnstoredStarts,
+    Committer, GroupSession, OwnedPartitions, Share, StartingPositions, UnstoredStarts,
 };
 use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
 use crate::thread::{StopSignal, Stopper};
+use crate::topics::Sightings;
 use crate::zk::SHUTDOWN_GRACE;
 
 // A silent connection must leave time for a new one.
@@ -50,17 +49,10 @@ pub(crate) struct Delivery {
     /// Stopped when a shutdown begins. Ends the waits of a rebalance.
     pub(crate) stop: StopSignal,
     pub(super) pauses: Pauses,
-    /// Set before the first assignment in the group. Other partitions are new.
-    pub(crate) first_topics: OnceLock<KnownTopics>,
-    /// See [`StartingPositions::begun_topics`].
-    begun_topics: OnceLock<BTreeSet<String>>,
-    /// See [`StartingPositions::last_ids`].
-    last_ids: Mutex<BTreeMap<String, TopicId>>,
+    pub(crate) topics: Arc<TopicTracker>,
     /// The last assignment, from its loss until the member [recovers](Self::recover) or revokes it.
     lost: Mutex<Option<Arc<OwnedPartitions>>>,
     fetchers: Arc<dyn Fetchers>,
-    /// Whether an ACL hid a subscribed topic in the last rebalance. Only the leader of a group knows that.
-    pub(super) has_hidden_topic: AtomicBool,
     /// Empty until the application creates streams.
     queues: Mutex<Arc<StreamQueues>>,
     job: Mutex<Option<Arc<Job>>>,
@@ -79,15 +71,13 @@ impl Delivery {
     /// the queue of the partition's stream.
     ///
     /// The member owns the partitions as long as `session` lasts; `None` is for partitions outside a group.
-    /// `renewed_topics` were deleted and created again, so their stored offsets are invalid.
     /// The member owns nothing before the call, and nothing after an error.
     pub(crate) fn start(
         &self,
         assigned: &[ThreadPartition],
         session: Option<i64>,
-        renewed_topics: &BTreeSet<String>,
     ) -> Result<(), Error> {
-        self.start_at(assigned, session, renewed_topics, false)
+        self.start_at(assigned, session, false)
     }
 
     /// Returns the assignment that the member has lost in `session`, if it could continue at its positions.
@@ -99,13 +89,9 @@ impl Delivery {
     }
 
     /// Continues a [recoverable](Self::recoverable) assignment at its positions. No other member may have owned it.
-    pub(super) fn recover(
-        &self,
-        lost: &OwnedPartitions,
-        renewed_topics: &BTreeSet<String>,
-    ) -> Result<(), Error> {
+    pub(super) fn recover(&self, lost: &OwnedPartitions) -> Result<(), Error> {
         self.drain_for_rebalance(lost)?;
-        self.start_at(&lost.threads(), lost.session, renewed_topics, true)
+        self.start_at(&lost.threads(), lost.session, true)
     }
 
     /// Stops the delivery, commits, and releases all partitions, before the next assignment.
@@ -175,7 +161,7 @@ impl Delivery {
             self.committer.report(&owned, Err(error));
         }
         // Outside the group, a partition has no next owner.
-        if self.first_topics.get().is_some() {
+        if self.topics.with(|it| it.has_joined()) {
             UnstoredStarts::of(&self.owned(), &self.context).report(&self.context);
         }
         self.close();
@@ -190,20 +176,18 @@ impl Delivery {
     ) -> Self {
         let of_committer = Arc::clone(&session);
         let session_id = Box::new(move || of_committer.id());
+        let committer = Arc::new(Committer::new(context.clone(), store, session_id));
         let (state, closing) = (Arc::new(StateCell::new()), Stopper::new());
         Self {
             session,
-            committer: Arc::new(Committer::new(context.clone(), store, session_id)),
+            topics: Arc::new(TopicTracker::new(Arc::clone(&committer))),
+            committer,
             listener: ListenerCalls::new(Arc::clone(&state), context.events.clone()),
             state,
             stop: closing.signal(),
             pauses: Pauses::default(),
-            first_topics: OnceLock::new(),
-            begun_topics: OnceLock::new(),
-            last_ids: Mutex::default(),
             lost: Mutex::default(),
             fetchers,
-            has_hidden_topic: AtomicBool::new(false),
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
             job: Mutex::default(),
             drain: Drain::new(),
@@ -232,20 +216,23 @@ impl Delivery {
         }
     }
 
-    /// Finds the topics in which the group has offsets, before the first join. `list` returns their partitions.
+    /// See [`TopicTracker::report`].
+    pub(crate) fn report_topics(&self, sightings: &Sightings, patience: Duration) {
+        self.topics
+            .report(sightings, patience, self.job().as_deref());
+    }
+
+    /// Finds the topics in which the group has offsets, before the first join. `list` returns the member's topics.
     ///
     /// After a failure, each call tries again until the first assignment, whose starts would count as offsets.
-    pub(super) fn find_begun_topics(
-        &self,
-        list: impl FnOnce() -> Result<BTreeMap<String, Vec<i32>>, Error>,
-    ) {
+    pub(super) fn find_begun_topics(&self, list: impl FnOnce() -> Result<Sightings, Error>) {
         let is_largest = self.context.config.auto_offset_reset() == AutoOffsetReset::Largest;
-        let is_settled = self.begun_topics.get().is_some() || self.owned().generation > 0;
+        let is_settled = self.topics.with(|it| it.begun.is_some()) || self.owned().generation > 0;
         if !is_largest || is_settled || self.job().is_some() {
             return;
         }
         match list().and_then(|topics| self.committer.begun_topics(&topics, &self.stop)) {
-            Ok(found) => drop(self.begun_topics.set(found)),
+            Ok(found) => self.topics.with(|it| it.begun = Some(found)),
             Err(error) => log::debug!("offsets not read: {}", error.chain()),
         }
     }
@@ -326,21 +313,17 @@ impl Delivery {
         &self,
         assigned: &[ThreadPartition],
         session: Option<i64>,
-        renewed_topics: &BTreeSet<String>,
         is_recovered: bool,
     ) -> Result<(), Error> {
         let shares = self.find_queues(assigned)?;
         let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
         let stored_offsets = self.stored_offsets(&partitions, session)?;
-        let (owned, renewed_topics) = &self.create_partitions(
-            shares,
-            &stored_offsets,
-            session,
-            renewed_topics,
-            is_recovered,
+        self.report_topics(
+            &stored_offsets.topics,
+            self.context.config.rebalance_backoff(),
         );
-        self.pauses.restore(owned, renewed_topics);
-        self.with_job(|job| job.prepare(owned, renewed_topics));
+        let owned = &self.create_partitions(shares, &stored_offsets, session, is_recovered);
+        self.with_job(|job| job.prepare(owned));
         *self.lost.lock() = None;
         // From here on, commits cover the partitions, and the application can seek in them.
         self.committer.publish(Arc::clone(owned));
@@ -367,32 +350,33 @@ impl Delivery {
             .stored_offsets(partitions, session, &self.stop)
     }
 
-    /// Returns the next assignment, and the topics that were created again since the last one.
+    /// Returns the next assignment, with the pauses of the last one.
     fn create_partitions(
         &self,
         shares: Vec<Share>,
         stored: &StoredOffsets,
         session: Option<i64>,
-        renewed_topics: &BTreeSet<String>,
         is_recovered: bool,
-    ) -> (Arc<OwnedPartitions>, BTreeSet<String>) {
-        let before = self.owned();
-        let mut positions = StartingPositions {
-            context: &self.context,
-            before: &before,
-            session,
-            renewed_topics: renewed_topics.clone(),
-            first_topics: self.first_topics.get(),
-            begun_topics: self.begun_topics.get(),
-            is_job: self.job().is_some(),
-            has_listener: self.listener.is_set(),
-            is_recovered,
-            last_ids: &mut self.last_ids.lock(),
-        };
-        (
-            Arc::new(positions.create_partitions(shares, stored)),
-            positions.renewed_topics,
-        )
+    ) -> Arc<OwnedPartitions> {
+        let (before, is_job) = (self.owned(), self.job().is_some());
+        self.topics.with(|topics| {
+            for info in &before.former {
+                let stamp = info.update(|state| state.identity.stamp());
+                topics.on_release(info.topic_partition().topic(), stamp);
+            }
+            let positions = StartingPositions {
+                context: &self.context,
+                before: &before,
+                session,
+                topics,
+                is_job,
+                has_listener: self.listener.is_set(),
+                is_recovered,
+            };
+            let owned = positions.create_partitions(shares, stored);
+            self.pauses.restore(&owned, |it| topics.is_recreated(it));
+            Arc::new(owned)
+        })
     }
 
     /// Adds the queue of its stream to each partition.
@@ -437,7 +421,7 @@ impl Delivery {
         let is_denied = |info: &Arc<PartitionTopicInfo>| {
             info.update(|state| matches!(state.failure.as_deref(), Some(Shortfall::Denied(_))))
         };
-        self.has_hidden_topic.load(Ordering::Relaxed) || self.owned().infos().any(is_denied)
+        self.topics.with(|it| !it.denied().is_empty()) || self.owned().infos().any(is_denied)
     }
 
     /// Stops the fetchers and drops queued messages, after `stop` was called for each partition.

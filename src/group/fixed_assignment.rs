@@ -1,6 +1,5 @@
 //! Delivers partitions that the application has chosen.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, never};
@@ -21,8 +20,7 @@ pub(crate) struct FixedAssignment {
 
 impl Rebalancer for FixedAssignment {
     fn first(&mut self) -> Result<(), Error> {
-        self.delivery
-            .start(&self.partitions, None, &BTreeSet::new())?;
+        self.delivery.start(&self.partitions, None)?;
         self.delivery.state.set(self.delivery.consuming_state());
         Ok(())
     }

@@ -4,9 +4,9 @@ mod group_view;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use crate::cluster::{TopicPartition, partition_counts};
+use crate::cluster::TopicPartition;
 use crate::coordination::{
     BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, unix_millis,
 };
@@ -15,6 +15,7 @@ use crate::events::Event;
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::job_release::{JobRelease, unfinished};
 use crate::group::member::group_view::GroupView;
+use crate::topics::{Sighting, TopicHistory};
 use crate::zk::ZkClient;
 
 /// A member of a group, with everything that a rebalance needs.
@@ -34,8 +35,6 @@ pub(crate) struct Member {
     /// Partitions whose owner nodes this member may hold, including those of failed attempts. The release skips
     /// nodes of other sessions.
     claimed: BTreeSet<TopicPartition>,
-    /// One partition of each claimed topic whose offsets in Kafka an ACL hides. These topics are not started.
-    pub(super) hidden: Vec<TopicPartition>,
 }
 
 /// The result of a successful attempt to rebalance.
@@ -71,7 +70,6 @@ impl Member {
             release: JobRelease::default(),
             members: Vec::new(),
             claimed: BTreeSet::new(),
-            hidden: Vec::new(),
         }
     }
 
@@ -90,21 +88,13 @@ impl Member {
         }
 
         // 2. Compute the assignment. All members get the same result from the same nodes.
-        let assignment = self.view.assign(&self.group, &self.members)?;
-        self.end_renewed_topics();
-        self.view.check_partitions(&assignment)?;
-        self.delivery.first_topics.get_or_init(|| {
-            let counts = partition_counts(assignment.owners().keys()).into_iter();
-            counts
-                .map(|(topic, count)| (topic, (count, None)))
-                .collect()
-        });
+        let report = |it: &_| self.delivery.report_topics(it, Duration::ZERO);
+        let assignment = self.view.assign(&self.group, &self.members, report)?;
+        self.delivery.topics.with(TopicHistory::on_join);
         let mine = assignment.of_member(&self.id);
         self.recover(&mine, session)?;
         if self.owns_already(&mine, session)? {
-            self.delivery
-                .with_job(|job| job.on_deleted(self.view.renewed()));
-            self.view.settle_renewed();
+            self.delivery.topics.with(TopicHistory::on_assignment);
             return Ok(Rebalanced::Unchanged);
         }
 
@@ -122,10 +112,8 @@ impl Member {
         self.claim(&mine)?;
 
         // 7. Read the stored offsets, call the listener, and start the fetchers.
-        self.delivery
-            .with_job(|job| job.on_stamps(self.view.stamps()));
         self.start_visible(mine, session)?;
-        self.view.settle_renewed();
+        self.delivery.topics.with(TopicHistory::on_assignment);
         Ok(Rebalanced::Changed)
     }
 
@@ -136,13 +124,11 @@ impl Member {
         let Some(lost) = self.delivery.recoverable(session) else {
             return Ok(());
         };
-        let (held, renewed) = (lost.threads(), self.view.renewed());
-        if held.iter().any(|(it, _)| renewed.contains(it.topic()))
-            || self.group.owners.first_lost(&held)?.is_some()
-        {
+        let held = lost.threads();
+        if lost.has_deleted_topic() || self.group.owners.first_lost(&held)?.is_some() {
             return Ok(());
         }
-        match self.delivery.recover(&lost, renewed) {
+        match self.delivery.recover(&lost) {
             Err(error) if error.is_retriable() && held == mine => Err(error),
             // A lasting failure must not keep partitions from other members.
             Ok(()) | Err(_) => Ok(()),
@@ -150,13 +136,11 @@ impl Member {
     }
 
     /// Starts the delivery, without the topics whose offsets the coordinator denies.
-    fn start_visible(&mut self, mut mine: Vec<ThreadPartition>, session: i64) -> Result<(), Error> {
-        let (delivery, reported) = (&self.delivery, std::mem::take(&mut self.hidden));
+    fn start_visible(&self, mut mine: Vec<ThreadPartition>, session: i64) -> Result<(), Error> {
+        let delivery = &self.delivery;
+        let reported = delivery.topics.with(TopicHistory::take_denied);
         loop {
-            delivery
-                .has_hidden_topic
-                .store(!self.hidden.is_empty(), Ordering::Relaxed);
-            let denied = match delivery.start(&mine, Some(session), self.view.renewed()) {
+            let denied = match delivery.start(&mine, Some(session)) {
                 Err(Error::Partition {
                     topic_partition: of,
                     code: ErrorCode::TopicAuthorizationFailed,
@@ -166,25 +150,31 @@ impl Member {
             };
             mine.retain(|(it, _)| it.topic() != denied.topic());
             let (topic, nearest) = (denied.topic().to_owned(), None);
-            delivery.with_job(|job| job.on_hidden(std::slice::from_ref(&topic)));
-            if !reported.contains(&denied) {
+            delivery.report_topics(&[(topic.clone(), Sighting::Denied)].into(), Duration::ZERO);
+            if !reported.contains(&topic) {
                 delivery
                     .context
                     .events
                     .send(Event::TopicDenied { topic, nearest });
             }
-            self.hidden.push(denied);
         }
     }
 
-    /// Returns whether the offsets of a hidden topic can be read again.
+    /// Returns whether the last assignment lacks a topic because of an ACL.
+    pub(super) fn lacks_right(&self) -> bool {
+        self.delivery.topics.with(|it| !it.denied().is_empty())
+    }
+
+    /// Returns whether the offsets of a denied topic can be read again.
     pub(super) fn has_new_right(&self) -> bool {
         let Delivery {
-            committer, stop, ..
+            committer,
+            stop,
+            topics,
+            ..
         } = &*self.delivery;
-        self.hidden
-            .chunks(1)
-            .any(|it| committer.peek(it, stop).is_ok())
+        let mut denied = topics.with(|it| it.denied()).into_iter();
+        denied.any(|it| committer.peek(&[TopicPartition::new(it, 0)], stop).is_ok())
     }
 
     /// Returns whether the `thread` of an owner node belongs to a registered member.
@@ -238,14 +228,12 @@ impl Member {
     /// Returns whether the member owns exactly these partitions in this session, including the owner nodes.
     fn owns_already(&self, mine: &[ThreadPartition], session: i64) -> Result<bool, Error> {
         let owned = self.delivery.owned();
-        let is_renewed =
-            |partition: &TopicPartition| self.view.renewed().contains(partition.topic());
         if owned.generation == 0
             || owned.session != Some(session)
             || owned.threads() != mine
-            || !self.hidden.is_empty()
+            || self.lacks_right()
             || self.delivery.job().is_some_and(|job| job.has_old_limits())
-            || owned.partitions.keys().any(is_renewed)
+            || owned.has_deleted_topic()
         {
             return Ok(false);
         }
@@ -263,15 +251,6 @@ impl Member {
             return Ok(Some(group.member_path(&self.id)));
         }
         group.owners.first_lost(&self.delivery.owned().threads())
-    }
-
-    /// Marks partitions of deleted topics, whose offsets must not be committed for the next topic of that name.
-    fn end_renewed_topics(&self) {
-        for info in self.delivery.owned().infos() {
-            if let Some(successor) = self.view.successor(info.topic_partition().topic()) {
-                info.update(|state| state.commits.end_topic(successor));
-            }
-        }
     }
 
     /// Deletes every owner node that this session may hold.

@@ -55,11 +55,13 @@ impl Pauses {
 
     /// Pauses the partitions of a new assignment that were paused before. Forgets all other pauses.
     ///
-    /// A topic of `renewed_topics` only has the name of the paused one.
-    pub(super) fn restore(&self, next: &OwnedPartitions, renewed_topics: &BTreeSet<String>) {
+    /// A recreated topic only has the name of the paused one.
+    pub(super) fn restore(&self, next: &OwnedPartitions, is_recreated: impl Fn(&str) -> bool) {
         self.paused.lock().retain(|partition, latest| {
-            let is_renewed = renewed_topics.contains(partition.topic());
-            let Some(info) = next.info(partition).filter(|_| !is_renewed) else {
+            let Some(info) = next
+                .info(partition)
+                .filter(|_| !is_recreated(partition.topic()))
+            else {
                 return false;
             };
             info.pause();

@@ -18,6 +18,7 @@ use crate::group::rebalance_schedule::{Retry, SHORTEST_BACKOFF};
 use crate::group::rebalancer::Rebalancer;
 use crate::sync;
 use crate::thread::StopSignal;
+use crate::topics::Sighting;
 use crate::zk::{SessionEvent, ZkClient, ZkEvent};
 
 /// Pause after a change of the topics that a filter reads, so that one rebalance covers many changes.
@@ -204,7 +205,7 @@ impl ZooKeeperRebalancer {
         let next_attempt = self.attempts.schedule.next_attempt();
         let mut until = next_attempt.unwrap_or(self.next_check);
         until = self.member.release.next_check(&self.delivery, until);
-        if !self.member.hidden.is_empty() {
+        if self.member.lacks_right() {
             until = until.min(sync::now() + RIGHTS_PAUSE);
         }
         if !zk.is_connected() {
@@ -236,9 +237,11 @@ impl ZooKeeperRebalancer {
             ZkEvent::Session(event) => self.handle_session(&event),
             ZkEvent::NodeDeleted(path) => {
                 // Fetching continues while a rebalance reads the group, and would reach the next topic of that name.
-                if let Some(topic) = TopicRegistry::topic_of(&path) {
-                    self.delivery
-                        .with_job(|job| job.stop_deleted(&[topic.to_owned()].into()));
+                if let (Some(topic), Some(_)) =
+                    (TopicRegistry::topic_of(&path), self.delivery.job())
+                {
+                    let missing = [(topic.to_owned(), Sighting::Missing)];
+                    self.delivery.report_topics(&missing.into(), Duration::ZERO);
                 }
                 self.handle_node(&path);
             }

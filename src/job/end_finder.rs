@@ -6,14 +6,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::cluster::{TopicPartition, topic_names};
-use crate::error::{Error, Shortfall, Truncated};
+use crate::error::{Error, Truncated};
 use crate::events::ReportedReasons;
 use crate::job::job_client::JobClient;
-use crate::job::job_topics::TopicStamp;
 use crate::job::log_ends::{LogEnds, find_ends};
 use crate::job::shared_job::SharedJob;
 use crate::offsets::offset_store::StartOffset;
-use crate::sync;
 use crate::thread::StopSignal;
 
 /// Pause between two attempts.
@@ -66,28 +64,14 @@ impl EndFinder {
                 Truncated(&all)
             );
         }
-        if failed
-            .iter()
-            .any(|(_, it)| matches!(it, Error::NoLeader { .. }))
-        {
-            let listed = self.client.logs.partitions(stop).unwrap_or_default();
-            let patience = self.client.context.config.rebalance_backoff();
-            job.update(|job| job.on_listing(&listed, patience, sync::now()));
-        }
         Ok(())
     }
 
-    /// Records the `stamps` of all topics, or none, from the response that has listed their partitions.
-    pub(crate) fn new(client: JobClient, stamps: &BTreeMap<String, TopicStamp>) -> Self {
-        let all = stamps.iter().map(|(topic, stamp)| (topic.as_str(), *stamp));
-        client.job.on_stamps(all.clone());
-        for (topic, _) in all.filter(|(_, it)| *it == TopicStamp::Hidden) {
-            client.job.omit(topic, Shortfall::Denied(topic.to_owned()));
-        }
+    pub(crate) fn new(client: JobClient, has_new_stamps: bool) -> Self {
         Self {
             client,
             reported: ReportedReasons::default(),
-            has_new_stamps: !stamps.is_empty(),
+            has_new_stamps,
         }
     }
 

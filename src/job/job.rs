@@ -9,12 +9,10 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
-use crate::error::{Error, Shortfall, StreamError, Truncated};
+use crate::error::{Error, StreamError, Truncated};
 use crate::events::Event;
-use crate::job::fate::Fate;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
-use crate::job::job_topics::TopicStamp;
 use crate::job::log_ends::LogEnds;
 use crate::job::shared_job::SharedJob;
 use crate::offsets::{Offsets, OwnedPartitions};
@@ -23,6 +21,7 @@ use crate::queue::{ChunkQueue, PartitionTopicInfo, SkipOccasion, report_skipped}
 use crate::stream::{StreamEnd, StreamQueues, Verdict};
 use crate::sync::{self, Mutex};
 use crate::thread::StopSignal;
+use crate::topics::{Sighting, Sightings, TopicHistory};
 
 /// Pause between two checks of a commit that waits for the end of a rebalance.
 const COMMIT_PAUSE: Duration = Duration::from_millis(20);
@@ -286,12 +285,10 @@ impl Job {
         self.wake_streams();
     }
 
-    /// Makes the job end with an error for a topic whose partitions it cannot list.
-    pub(crate) fn omit(&self, topic: &str, cause: Shortfall) {
-        let all = &mut self.shared.lock().state.partitions;
-        let partition = all.entry(TopicPartition::new(topic, 0)).or_default();
-        partition.fate = Fate::Omitted;
-        partition.losses.on_omitted(cause);
+    /// Makes the job end with an error for each of its `topics` whose partitions it cannot list.
+    pub(crate) fn omit_denied(&self, topics: &Sightings) {
+        let denied = topics.iter().filter(|(_, it)| **it == Sighting::Denied);
+        self.shared.lock().state.unlisted = denied.map(|(topic, _)| topic.clone()).collect();
     }
 
     /// Makes the job end with an error, because its time window begins before `log_start`.
@@ -302,21 +299,14 @@ impl Job {
     }
 
     /// Sets the start and the end of each partition of a new assignment.
-    pub(crate) fn prepare(&self, owned: &Arc<OwnedPartitions>, deleted_topics: &BTreeSet<String>) {
-        self.on_deleted(deleted_topics);
-        self.on_stamps(owned.infos().filter_map(|info| {
-            let id = info.update(|state| state.identity.id())?;
-            Some((info.topic_partition().topic(), TopicStamp::Id(id)))
-        }));
+    pub(crate) fn prepare(&self, owned: &Arc<OwnedPartitions>) {
         let mut shared = self.shared.lock();
         (shared.starting, shared.has_old_limits) = (Some(Arc::clone(owned)), false);
         for info in owned.infos() {
             let of = info.topic_partition();
             let ranges = self.ranges.as_ref().and_then(|all| all.get(of));
-            let id = shared.topics.id(of.topic());
             let partition = shared.state.partitions.get_mut(of);
             info.update(|state| {
-                state.identity.expect(id);
                 let resume = partition.and_then(|it| it.take_resume(state.commits.stored()));
                 jobs::begin(state, ranges.cloned().unwrap_or_default(), resume);
             });
@@ -377,50 +367,16 @@ impl Job {
         partitions.for_each(JobPartition::repeat_uncommitted);
     }
 
-    /// Records that `topics` were deleted. The worker must own none of their partitions.
-    pub(crate) fn on_deleted(&self, topics: &BTreeSet<String>) {
+    /// Stops the partitions of deleted `topics`, also in the shares of other members, and notes the denied ones.
+    pub(crate) fn on_topics<'a>(
+        &self,
+        topics: impl Iterator<Item = &'a String>,
+        history: &TopicHistory,
+    ) {
         let mut shared = self.shared.lock();
-        for (of, partition) in &mut shared.state.partitions {
-            if topics.contains(of.topic()) {
-                partition.fate.on_deleted();
-            }
+        if topics.filter(|it| shared.on_topic(it, history)).count() > 0 {
+            self.wake_streams();
         }
-        self.wake_streams_after(&shared, !topics.is_empty());
-    }
-
-    /// Records that an ACL hides `topics`, before an assignment lacks them.
-    pub(crate) fn on_hidden(&self, topics: &[String]) {
-        let mut shared = self.shared.lock();
-        topics.iter().for_each(|it| shared.set_hidden(it, true));
-    }
-
-    /// Records the topics that a rebalance has found. The worker must own none of their partitions.
-    pub(crate) fn on_stamps<'a>(&self, stamps: impl Iterator<Item = (&'a str, TopicStamp)>) {
-        let mut shared = self.shared.lock();
-        let replaced = stamps.filter(|(topic, stamp)| shared.topics.is_replaced(topic, *stamp));
-        let replaced = replaced.map(|(topic, _)| topic.to_owned()).collect();
-        drop(shared);
-        self.on_deleted(&replaced);
-    }
-
-    /// Stops the partitions of deleted `topics`, also in the shares of other members.
-    pub(crate) fn stop_deleted(&self, topics: &BTreeSet<String>) {
-        let shared = &mut *self.shared.lock();
-        // The partitions that are being started are unknown here. The next check finds the same topics.
-        if topics.is_empty() || shared.starting.is_some() {
-            return;
-        }
-        let is_assigned = shared.state.phase == JobPhase::Assigned;
-        let all = shared.state.partitions.iter_mut();
-        for (name, partition) in
-            all.filter(|(name, it)| !it.fate.is_deleted() && topics.contains(name.topic()))
-        {
-            match shared.owned.info(name).filter(|_| is_assigned) {
-                Some(info) => info.update(|state| state.on_deleted()),
-                None => partition.fate.on_deleted(),
-            }
-        }
-        self.wake_streams();
     }
 
     /// Returns whether a worker that had nothing to do must join after all. Its streams then wait for that.

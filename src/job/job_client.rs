@@ -8,12 +8,13 @@ use crate::cluster::topic_names;
 use crate::context::Context;
 use crate::error::Error;
 use crate::job::job::Job;
-use crate::job::job_topics::TopicStamp;
 use crate::job::log_ends::JobLogs;
 use crate::job::shared_job::OffsetsTicket;
+use crate::job::topic_tracker::TopicTracker;
 use crate::offsets::Committer;
 use crate::sync;
 use crate::thread::StopSignal;
+use crate::topics::{Sightings, TopicStamp};
 
 /// A job, with its logs and the offsets of its group.
 #[derive(Clone)]
@@ -21,6 +22,7 @@ pub(crate) struct JobClient {
     pub(crate) job: Arc<Job>,
     pub(crate) logs: Arc<dyn JobLogs>,
     pub(crate) committer: Arc<Committer>,
+    pub(crate) topics: Arc<TopicTracker>,
     pub(crate) context: Context,
 }
 
@@ -34,16 +36,20 @@ impl JobClient {
         if topics.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let found = self.logs.topics(topics, stop)?;
-        let (patience, now) = (self.context.config.rebalance_backoff(), sync::now());
-        let deleted = self
-            .job
-            .update(|job| job.on_topics(topics, &found, patience, now));
-        self.job.stop_deleted(&deleted);
-        let missing = topics
-            .iter()
-            .filter(|it| found.get(*it).is_none_or(|it| *it == TopicStamp::Hidden));
-        Ok(missing.cloned().chain(deleted).collect())
+        let mut found = self.logs.topics(topics, stop)?;
+        self.report(&found);
+        self.job.update(|job| {
+            found.retain(|topic, it| {
+                !it.exists() || TopicStamp::differ(it.stamp(), job.stamp(topic))
+            })
+        });
+        Ok(found.into_keys().collect())
+    }
+
+    /// A starting broker omits topics for a moment, so a deletion needs a second check.
+    pub(crate) fn report(&self, found: &Sightings) {
+        let patience = self.context.config.rebalance_backoff();
+        self.topics.report(found, patience, Some(&self.job));
     }
 
     pub(super) fn read_offsets(

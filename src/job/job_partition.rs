@@ -5,6 +5,7 @@ use std::time::Instant;
 use crate::cluster::TopicPartition;
 use crate::error::{Shortfall, StreamError};
 use crate::job::fate::Fate;
+use crate::job::log_ends::LogEnds;
 use crate::job::losses::Losses;
 use crate::partition::{OffsetRanges, Progress};
 
@@ -12,6 +13,8 @@ use crate::partition::{OffsetRanges, Progress};
 #[derive(Debug, Default)]
 pub(super) struct JobPartition {
     pub(super) fate: Fate,
+    /// Whether an ACL hides the topic. The job continues if it gets the right back.
+    pub(super) is_hidden: bool,
     /// The group's offset, from the last poll or commit.
     pub(super) stored: Option<i64>,
     /// The stream that reads it in the last assignment. `None` if that assignment lacks it.
@@ -43,7 +46,7 @@ impl JobPartition {
     /// Whether the group's offset has reached the goal.
     pub(super) fn has_reached_goal(&self) -> bool {
         let Some(ends) = self.fate.ends() else {
-            return self.fate.is_omitted();
+            return false;
         };
         let offset = self.resume.filter(|_| self.is_rewound()).or(self.stored);
         let offset = offset.filter(|_| !self.is_rewinding && !self.is_in_doubt);
@@ -61,9 +64,7 @@ impl JobPartition {
 
     /// Whether the stored offset is after the known end of the log. The log has grown, or the offset is wrong.
     pub(super) fn is_doubtful(&self) -> bool {
-        self.fate
-            .open()
-            .is_some_and(|it| self.stored > Some(it.highest))
+        self.open().is_some_and(|it| self.stored > Some(it.highest))
     }
 
     /// Records the stream that reads the partition in a new assignment.
@@ -82,7 +83,7 @@ impl JobPartition {
 
     /// Returns where the group continues, if that is before the goal and it is unknown whether a message is left.
     pub(super) fn unsearched(&self) -> Option<i64> {
-        let ends = self.fate.open()?;
+        let ends = self.open()?;
         let from = self.stored.unwrap_or(0).max(ends.start);
         Some(from).filter(|it| *it < ends.goal && self.searched != Some(*it))
     }
@@ -177,6 +178,17 @@ impl JobPartition {
                 .map(|it| if is_own { it.limit } else { it.goal }),
             reason: shortfall.to_string(),
         }
+    }
+
+    /// Returns the ends, if the job can read up to them.
+    pub(super) fn open(&self) -> Option<LogEnds> {
+        self.fate
+            .ends()
+            .filter(|_| !self.is_hidden && !self.fate.is_deleted())
+    }
+
+    pub(super) fn is_denied(&self) -> bool {
+        self.is_hidden || matches!(self.fate, Fate::Pending(Shortfall::Denied(_)))
     }
 
     /// Returns the obstacle that no wait removes.

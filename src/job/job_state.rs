@@ -1,10 +1,12 @@
 //! The rules of a job, as plain state.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::error::{Error, Shortfall, StreamError};
+use crate::job::fate::Fate;
 use crate::job::job_partition::JobPartition;
 use crate::job::log_ends::LogEnds;
 use crate::offsets::Offsets;
@@ -26,6 +28,8 @@ pub(crate) enum Proof {
 #[derive(Debug)]
 pub(super) struct JobState {
     pub(super) partitions: BTreeMap<TopicPartition, JobPartition>,
+    /// The topics that an ACL hid at the start, until a stream has reported them.
+    pub(super) unlisted: BTreeSet<String>,
     /// Whether a request for the ends has succeeded for all partitions.
     has_ends: bool,
     /// The error of the last commit.
@@ -125,6 +129,7 @@ impl JobState {
         let partitions = partitions.into_iter();
         Self {
             partitions: partitions.map(|it| (it, JobPartition::default())).collect(),
+            unlisted: BTreeSet::new(),
             has_ends: false,
             commit_failure: None,
             check_failure: None,
@@ -277,14 +282,14 @@ impl JobState {
             || (self.phase == JobPhase::Released && cause == EndCause::Timer);
         let owns = self.phase == JobPhase::Assigned || cause == EndCause::Shutdown;
         let is_short = |it: &JobPartition| match it.stream {
-            _ if it.is_reported || it.fate.is_omitted() => false,
+            _ if it.is_reported => false,
             Some(own) if own == stream && owns => !self.is_finished(it),
             _ if !is_last => false,
             _ if self.is_shared() => !it.has_reached_goal() || self.phase == JobPhase::Joining,
             _ => {
                 (is_unassigned
                     || it.fate.is_deleted()
-                    || it.fate.is_denied()
+                    || it.is_denied()
                     || (owns && it.stream.is_some()))
                     && !self.is_finished(it)
             }
@@ -298,6 +303,7 @@ impl JobState {
         }
         if is_last {
             errors.extend(self.take_expired(stream));
+            errors.extend(self.take_unlisted(stream));
         }
         self.close(stream);
         errors
@@ -313,6 +319,20 @@ impl JobState {
             losses.map(|loss| partition.incomplete(name, &loss))
         });
         errors.collect()
+    }
+
+    /// Returns an error for each hidden topic. The released type of that error needs a partition.
+    fn take_unlisted(&mut self, stream: usize) -> Vec<StreamError> {
+        let topic = self.streams.get(stream).and_then(|it| it.topic.as_ref());
+        let (meant, others): (BTreeSet<_>, _) = mem::take(&mut self.unlisted)
+            .into_iter()
+            .partition(|name| topic.is_none_or(|it| it == name));
+        self.unlisted = others;
+        let error = |name: String| {
+            let of = TopicPartition::new(name.as_str(), 0);
+            JobPartition::default().incomplete(&of, &Shortfall::Unlisted(name))
+        };
+        meant.into_iter().map(error).collect()
     }
 
     pub(super) fn close(&mut self, stream: usize) {
@@ -398,7 +418,7 @@ impl JobState {
     ) -> Vec<TopicPartition> {
         let is_owned = |it: &JobPartition| self.phase == JobPhase::Assigned && it.stream.is_some();
         let is_open =
-            |it: &JobPartition| !is_owned(it) && it.fate.open().is_some() && !it.has_reached_goal();
+            |it: &JobPartition| !is_owned(it) && it.open().is_some() && !it.has_reached_goal();
         let open = partitions.filter(|(_, it)| self.is_shared() && is_open(it));
         open.map(|(name, _)| name.clone()).collect()
     }
@@ -430,8 +450,7 @@ impl JobState {
                 None => 0,
             })
         };
-        let listed = self.partitions.values().filter(|it| !it.fate.is_omitted());
-        let mut all = listed.map(of_partition);
+        let mut all = self.partitions.values().map(of_partition);
         all.try_fold(0_u64, |sum, it| Some(sum.saturating_add(it?)))
     }
 
@@ -523,20 +542,16 @@ impl JobState {
 
     fn incomplete(&self, of: &TopicPartition, it: &JobPartition, cause: EndCause) -> StreamError {
         let is_own = it.stream.is_some() || it.fate.is_deleted();
-        let shortfall = match (
-            it.failure(),
-            it.fate.obstacle(of.topic()),
-            &self.commit_failure,
-        ) {
+        let shortfall = match (it.failure(), &it.fate, &self.commit_failure) {
             (Some(failure), ..) => failure,
-            (_, Some(denied @ Shortfall::Denied(_)), _) => denied,
+            _ if it.is_denied() => Shortfall::Denied(of.topic().to_owned()),
             _ if is_own && cause == EndCause::Blocked => Shortfall::Blocked,
             (.., failure) if is_own && it.progress.is_read => {
                 let unknown = || String::from("the last commit has not stored it");
                 Shortfall::Uncommitted(failure.clone().unwrap_or_else(unknown))
             }
             _ if cause == EndCause::Shutdown => Shortfall::ShutDown,
-            (_, Some(obstacle), _) => obstacle,
+            (_, Fate::Pending(cause), _) => cause.clone(),
             _ if self.phase != JobPhase::Assigned => Shortfall::Unassigned,
             _ if is_own && it.progress.is_unconfirmed => {
                 let unknown = || String::from("no server has responded");

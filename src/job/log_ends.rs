@@ -1,6 +1,5 @@
 //! Finds where a job ends.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -9,24 +8,19 @@ use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::error::Error;
 use crate::events::Event;
-use crate::job::job_topics::TopicStamp;
 use crate::net::{OffsetMap, PartitionResults};
 use crate::protocol::OffsetTime;
 use crate::thread::StopSignal;
+use crate::topics::Sightings;
 
 /// The logs that a job reads.
 pub(crate) trait JobLogs: Send + Sync {
     /// Returns the partitions that exist now. Fails if a topic is missing or unusable.
     fn partitions(&self, stop: &StopSignal) -> Result<Vec<TopicPartition>, Error>;
 
-    /// Returns those of `topics` that exist or are hidden.
-    fn topics(
-        &self,
-        topics: &[String],
-        _stop: &StopSignal,
-    ) -> Result<BTreeMap<String, TopicStamp>, Error> {
-        let unknown = |topic: &String| (topic.clone(), TopicStamp::Unknown);
-        Ok(topics.iter().map(unknown).collect())
+    /// Requests `topics`.
+    fn topics(&self, _topics: &[String], _stop: &StopSignal) -> Result<Sightings, Error> {
+        Ok(Sightings::new())
     }
 
     /// Ensures that later requests do not go to leaders that were replaced before the start of the job.

@@ -8,17 +8,13 @@ use crate::partition::Progress;
 /// The losses that no stream has reported yet. The next run may not find them.
 #[derive(Debug, Default)]
 pub(super) struct Losses {
-    /// The loss before the job, or why it omits the topic.
+    /// The loss before the job.
     before: Option<Shortfall>,
     /// The loss that had stopped the partition before a rebalance. A later worker can pass it.
     during: Option<Shortfall>,
 }
 
 impl Losses {
-    pub(super) fn on_omitted(&mut self, cause: Shortfall) {
-        self.before = Some(cause);
-    }
-
     /// Records the offsets that had expired unread at the start.
     pub(super) fn on_expired(&mut self, offsets: Range<i64>) {
         if !matches!(self.before, Some(Shortfall::Skipped(_))) {

@@ -15,7 +15,7 @@
 //! - `job_state`: the rules, without a lock or a clock
 //! - `job_partition`: the job's state of one partition
 //! - `fate`, `losses`: what has become of its log, and which messages it has lost
-//! - `job_topics`: detects deleted topics
+//! - `topic_tracker`: applies the changes of topics to the owned partitions, and to the job if there is one
 //! - `watch_round`, `job_watcher`: the next request, and the thread that sends it
 //! - `log_ends`, `end_finder`: the requests for the goals and limits, and their retries
 //! - `job_client`: the requests that both threads send
@@ -28,12 +28,12 @@ mod job;
 mod job_client;
 mod job_partition;
 mod job_state;
-mod job_topics;
 mod job_watcher;
 mod log_ends;
 mod losses;
 mod poll_schedule;
 mod shared_job;
+mod topic_tracker;
 mod watch_round;
 
 #[cfg(test)]
@@ -43,6 +43,6 @@ pub(crate) use end_finder::EndFinder;
 pub(crate) use job::{Job, WorkerPartition};
 pub(crate) use job_client::JobClient;
 pub(crate) use job_state::Proof;
-pub(crate) use job_topics::TopicStamp;
 pub(crate) use job_watcher::JobWatcher;
 pub(crate) use log_ends::JobLogs;
+pub(crate) use topic_tracker::TopicTracker;

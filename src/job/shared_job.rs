@@ -1,25 +1,26 @@
 //! Keeps the rules of a job in step with the partitions that its worker owns.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::error::{Error, Shortfall};
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, JobState, Proof};
-use crate::job::job_topics::{JobTopics, TopicStamp};
 use crate::job::log_ends::WantedEnds;
 use crate::net::OffsetMap;
 use crate::offsets::OwnedPartitions;
 use crate::partition::{Progress, jobs};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 use crate::sync;
+use crate::topics::{TopicChange, TopicHistory, TopicStamp};
 
 /// What the lock of a `Job` protects.
 pub(super) struct SharedJob {
     pub(super) state: JobState,
-    pub(super) topics: JobTopics,
+    /// The topics to which the ends belong.
+    stamps: BTreeMap<String, TopicStamp>,
     /// The last assignment, also after its release.
     pub(super) owned: Arc<OwnedPartitions>,
     /// Counts assignments and releases. A poll or a commit that spans one is outdated.
@@ -57,7 +58,7 @@ impl SharedJob {
     pub(super) fn new(state: JobState) -> Self {
         Self {
             state,
-            topics: JobTopics::default(),
+            stamps: BTreeMap::new(),
             owned: Arc::default(),
             changes: 0,
             unfinished: Vec::new(),
@@ -85,25 +86,31 @@ impl SharedJob {
         }
     }
 
-    /// Records which of the `requested` topics were `found`, and returns the deleted ones.
-    pub(super) fn on_topics(
-        &mut self,
-        requested: &[String],
-        found: &BTreeMap<String, TopicStamp>,
-        patience: Duration,
-        now: Instant,
-    ) -> BTreeSet<String> {
-        for (topic, stamp) in found {
-            self.set_hidden(topic, *stamp == TopicStamp::Hidden);
+    /// Applies what has happened to a topic since the job first saw it. Returns whether it is deleted.
+    pub(super) fn on_topic(&mut self, topic: &str, history: &TopicHistory) -> bool {
+        if !self.stamp(topic).is_known() {
+            self.stamps.insert(topic.to_owned(), history.stamp(topic));
         }
-        self.topics.find_deleted(requested, found, patience, now)
+        let change = history.change_since(topic, self.stamp(topic));
+        let is_deleted = change.is_some_and(|it| it != TopicChange::Denied);
+        let assigned = Some(&self.owned).filter(|_| self.state.phase == JobPhase::Assigned);
+        let owned = self.starting.as_ref().or(assigned);
+        let [first, last] = [0, i32::MAX].map(|it| TopicPartition::new(topic, it));
+        for (of, partition) in self.state.partitions.range_mut(first..=last) {
+            partition.is_hidden = change == Some(TopicChange::Denied);
+            match owned.and_then(|it| it.info(of)) {
+                _ if !is_deleted || partition.fate.is_deleted() => {}
+                // Its stream still returns the queued messages, which may reach the end.
+                Some(info) => info.update(|state| state.end_topic(TopicChange::Deleted)),
+                None => partition.fate.on_deleted(),
+            }
+        }
+        is_deleted
     }
 
-    pub(super) fn set_hidden(&mut self, topic: &str, is_hidden: bool) {
-        let [first, last] = [0, i32::MAX].map(|it| TopicPartition::new(topic, it));
-        for (_, partition) in self.state.partitions.range_mut(first..=last) {
-            partition.fate.set_hidden(is_hidden);
-        }
+    /// Returns the stamp of the topic that the job reads.
+    pub(super) fn stamp(&self, topic: &str) -> TopicStamp {
+        self.stamps.get(topic).copied().unwrap_or_default()
     }
 
     /// Records why the ends of `partitions` are unknown.
@@ -114,27 +121,6 @@ impl SharedJob {
         };
         for of in partitions {
             self.with(of, |it| it.fate.on_failure(&cause));
-        }
-    }
-
-    /// Marks the partitions that their topic lacks as deleted, because they will never have a leader.
-    ///
-    /// A smaller topic can have replaced that of the job before its stamp was noted.
-    /// A broker that lags omits added partitions for a moment, so the worker waits as for a missing topic.
-    pub(super) fn on_listing(
-        &mut self,
-        listed: &[TopicPartition],
-        patience: Duration,
-        now: Instant,
-    ) {
-        let topics: BTreeSet<_> = listed.iter().map(TopicPartition::topic).collect();
-        let listed: BTreeSet<_> = listed.iter().collect();
-        for (name, partition) in &mut self.state.partitions {
-            if topics.contains(name.topic()) {
-                partition
-                    .fate
-                    .on_listing(listed.contains(name), patience, now);
-            }
         }
     }
 
@@ -221,7 +207,7 @@ impl SharedJob {
             let ends = partition
                 .filter(|it| !it.fate.is_deleted())
                 .and_then(|it| it.fate.ends());
-            let has_stamp = self.topics.has_stamp(info.topic_partition().topic());
+            let has_stamp = self.stamp(info.topic_partition().topic()).is_known();
             info.update(|state| {
                 if has_stamp && ends.is_some() {
                     jobs::require_confirmation(state);

@@ -1,6 +1,6 @@
 //! The rules of a job that the checkers do not reach.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -136,7 +136,7 @@ fn ranges_cover_an_assignment_that_is_being_started() {
         partitions: BTreeMap::from([(orders(), owned)]),
         ..OwnedPartitions::default()
     });
-    job.prepare(&owned, &BTreeSet::new());
+    job.prepare(&owned);
     info.mark_consumed(5, 0);
     assert_eq!(job.ranges_read(), [(orders(), 3..5)]);
 }

@@ -1,6 +1,6 @@
 //! Commits offsets of the member, one commit at a time.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
@@ -14,6 +14,7 @@ use crate::partition::Progress;
 use crate::queue::{ChunkQueue, SkipOccasion, report_skipped};
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
+use crate::topics::Sightings;
 
 /// The next offset to read of each partition.
 pub type Offsets = Vec<(TopicPartition, i64)>;
@@ -92,11 +93,12 @@ impl Committer {
     /// Returns those of `topics` in which any of the listed partitions has an offset.
     pub(crate) fn begun_topics(
         &self,
-        topics: &BTreeMap<String, Vec<i32>>,
+        topics: &Sightings,
         stop: &StopSignal,
     ) -> Result<BTreeSet<String>, Error> {
-        let partitions = Vec::from_iter(topics.iter().flat_map(|(name, numbers)| {
-            numbers
+        let partitions = Vec::from_iter(topics.iter().flat_map(|(name, topic)| {
+            topic
+                .partitions()
                 .iter()
                 .map(|it| TopicPartition::new(name.as_str(), *it))
         }));

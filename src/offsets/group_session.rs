@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::coordination::{TopicPartitions, TopicRegistry};
+use crate::coordination::TopicRegistry;
 use crate::error::Error;
 use crate::net::{CoordinatorDoubts, Generation};
 use crate::thread::StopSignal;
+use crate::topics::Sightings;
 use crate::zk::ZkClient;
 
 /// The session of a member with the service that coordinates its group.
@@ -33,7 +34,7 @@ pub(crate) trait GroupSession: Send + Sync {
     /// Returns all topics, sorted.
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error>;
 
-    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<TopicPartitions, Error>;
+    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<Sightings, Error>;
 
     /// Returns whether the last commit can be sent. A commit to a broker opens its own connection.
     fn is_connected(&self) -> bool {
@@ -69,7 +70,7 @@ impl GroupSession for ZkClient {
         TopicRegistry::new(self.observing(stop)).topics()
     }
 
-    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<TopicPartitions, Error> {
+    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<Sightings, Error> {
         TopicRegistry::new(self.observing(stop)).partitions(topics)
     }
 

@@ -1,18 +1,19 @@
 //! Stores offsets in Kafka.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::cluster::{LogOrigin, TopicId, TopicPartition};
+use crate::cluster::{LogOrigin, TopicPartition};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel, Tenure};
 use crate::offsets::group_session::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::stats::Stats;
+use crate::topics::{Sighting, Sightings, TopicStamp};
 
 /// The offset store for `offsets.storage=kafka`.
 ///
@@ -25,18 +26,12 @@ pub(crate) struct KafkaOffsets {
     channel: OffsetChannel,
     session: Arc<dyn GroupSession>,
     /// The topics as of the last request for them.
-    topics: Mutex<BTreeMap<String, ListedTopic>>,
+    topics: Mutex<Sightings>,
     stats: Arc<Stats>,
     /// `offsets.commit.max.retries`.
     retries: u32,
     /// `offsets.channel.backoff.ms`.
     backoff: Duration,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct ListedTopic {
-    pub(crate) id: Option<TopicId>,
-    pub(crate) partitions: Vec<i32>,
 }
 
 type FoundOffsets = HashMap<TopicPartition, (i64, LogOrigin)>;
@@ -195,7 +190,7 @@ impl KafkaOffsets {
         let topics = self.topics(partitions, false, call)?;
         Ok(partitions.iter().all(|it| {
             let topic = topics.get(it.topic());
-            topic.is_some_and(|topic| topic.partitions.contains(&it.partition()))
+            topic.is_some_and(|topic| topic.partitions().contains(&it.partition()))
         }))
     }
 
@@ -205,7 +200,7 @@ impl KafkaOffsets {
         partitions: &[TopicPartition],
         may_be_old: bool,
         call: &OffsetCall,
-    ) -> Result<BTreeMap<String, ListedTopic>, Error> {
+    ) -> Result<Sightings, Error> {
         let mut names: Vec<&str> = partitions.iter().map(TopicPartition::topic).collect();
         names.sort_unstable();
         names.dedup();
@@ -214,12 +209,7 @@ impl KafkaOffsets {
         if may_be_old && let Some(topics) = names.iter().map(known).collect() {
             return Ok(topics);
         }
-        let found = self.session.partitions(&names, call.stop())?;
-        let topics = found.partitions.into_iter().map(|(name, partitions)| {
-            let id = found.ids.get(&name).copied();
-            (name, ListedTopic { id, partitions })
-        });
-        let topics: BTreeMap<_, _> = topics.collect();
+        let topics = self.session.partitions(&names, call.stop())?;
         self.topics.lock().clone_from(&topics);
         Ok(topics)
     }
@@ -228,31 +218,35 @@ impl KafkaOffsets {
 /// Returns where `partitions` start, given the offsets of their topics.
 pub(crate) fn start_offsets(
     partitions: &[TopicPartition],
-    topics: &BTreeMap<String, ListedTopic>,
+    topics: &Sightings,
     found: &FoundOffsets,
 ) -> StoredOffsets {
     let counts: HashMap<&str, _> = topics
         .iter()
         .map(|(name, topic)| (name.as_str(), started_partitions(name, topic, found)))
         .collect();
+    let id_of = |of: &TopicPartition| topics.get(of.topic())?.stamp().id();
     let is_outdated = |(of, (_, origin)): &(&TopicPartition, &(i64, LogOrigin))| {
-        TopicId::differ(origin.topic_id, topics.get(of.topic()).and_then(|it| it.id))
+        TopicStamp::differ(origin.topic_id, id_of(of))
     };
     let recreated: HashSet<&str> = found
         .iter()
         .filter(is_outdated)
         .map(|(of, _)| of.topic())
         .collect();
-    let mut stored = StoredOffsets::default();
+    let mut stored = StoredOffsets {
+        topics: topics.clone(),
+        ..StoredOffsets::default()
+    };
     for of in partitions {
         let mut origin = LogOrigin {
             leader_epoch: None,
-            topic_id: topics.get(of.topic()).and_then(|it| it.id),
+            topic_id: id_of(of),
             partitions: counts.get(of.topic()).copied().flatten(),
             is_mirrored: false,
         };
         match found.get(of) {
-            Some((_, old)) if TopicId::differ(old.topic_id, origin.topic_id) => {
+            Some((_, old)) if TopicStamp::differ(old.topic_id, origin.topic_id) => {
                 stored.offsets.insert(of.clone(), StartOffset::First);
             }
             Some((offset, old)) => {
@@ -277,7 +271,7 @@ pub(crate) fn start_offsets(
 /// Returns the number of partitions for which the group has chosen a start.
 ///
 /// That another partition has an offset proves nothing: in a new group, one member commits before the other starts.
-fn started_partitions(name: &str, topic: &ListedTopic, found: &FoundOffsets) -> Option<i32> {
+fn started_partitions(name: &str, topic: &Sighting, found: &FoundOffsets) -> Option<i32> {
     let name: Arc<str> = name.into();
     let origin = |number: &i32| {
         Some(
@@ -286,9 +280,9 @@ fn started_partitions(name: &str, topic: &ListedTopic, found: &FoundOffsets) -> 
                 .1,
         )
     };
-    let origins: Vec<LogOrigin> = topic.partitions.iter().filter_map(origin).collect();
-    let present = topic.partitions.last().map(|it| it.saturating_add(1));
-    if origins.len() == topic.partitions.len() {
+    let origins: Vec<LogOrigin> = topic.partitions().iter().filter_map(origin).collect();
+    let present = topic.partitions().last().map(|it| it.saturating_add(1));
+    if origins.len() == topic.partitions().len() {
         return present;
     }
     origins
@@ -319,7 +313,7 @@ impl OffsetStore for KafkaOffsets {
         let topics = self.topics(partitions, false, call)?;
         let own: HashSet<_> = partitions.iter().collect();
         let all = topics.iter().flat_map(|(name, it)| {
-            it.partitions
+            it.partitions()
                 .iter()
                 .map(|number| TopicPartition::new(name.as_str(), *number))
         });
@@ -385,8 +379,8 @@ mod tests {
         let of = TopicPartition::new("t", 0);
         let text = format!("kzc1 topic={:032} cluster=source", 1);
         let origin = LogOrigin::of_commit(None, &text, Some("target"));
-        let topic = ListedTopic {
-            id: TopicId::new(2),
+        let topic = Sighting::Present {
+            stamp: crate::cluster::TopicId::new(2).into(),
             partitions: vec![0],
         };
         let (topics, found) = ([(String::from("t"), topic)], [(of.clone(), (7, origin))]);

@@ -50,11 +50,11 @@ pub use committer::Offsets;
 pub(crate) use group_session::GroupSession;
 pub(crate) use kafka_offsets::KafkaOffsets;
 #[cfg(test)]
-pub(crate) use kafka_offsets::{ListedTopic, start_offsets};
+pub(crate) use kafka_offsets::start_offsets;
 pub(crate) use memory_offsets::MemoryOffsets;
 pub(crate) use other_storage::OtherStorage;
 pub(crate) use owned_partitions::OwnedPartitions;
-pub(crate) use starting_positions::{KnownTopics, Share, StartingPositions};
+pub(crate) use starting_positions::{Share, StartingPositions};
 pub(crate) use unstored_starts::UnstoredStarts;
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;
 #[cfg(all(test, feature = "embedded"))]

@@ -44,6 +44,17 @@ impl OwnedPartitions {
         Some(&self.partitions.get(topic_partition)?.info)
     }
 
+    /// Whether the application has chosen these partitions, outside the group.
+    pub(crate) fn is_chosen(&self) -> bool {
+        self.session.is_none() && !self.partitions.is_empty()
+    }
+
+    /// Whether the topic of a partition was deleted, so that only a new assignment can read that name again.
+    pub(crate) fn has_deleted_topic(&self) -> bool {
+        self.infos()
+            .any(|info| info.update(|it| it.commits.is_deleted()))
+    }
+
     /// Returns a partition that the application may still change. `call` names the method in the error.
     pub(crate) fn unrevoked(
         &self,

@@ -1,9 +1,9 @@
 //! Finds where newly assigned partitions start.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cluster::{TopicId, TopicPartition};
+use crate::cluster::TopicPartition;
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
@@ -13,12 +13,10 @@ use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 use crate::offsets::unstored_starts::{Unstored, UnstoredStarts};
 use crate::partition::{PartitionState, SkipReport};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
+use crate::topics::TopicHistory;
 
 /// A partition, the thread that it is for, and that thread's queue.
 pub(crate) type Share = (TopicPartition, ConsumerThreadId, Arc<ChunkQueue>);
-
-/// The topics of a member when it joined, each with its number of partitions and its id.
-pub(crate) type KnownTopics = BTreeMap<String, (i32, Option<TopicId>)>;
 
 /// Creates assignments from stored offsets.
 pub(crate) struct StartingPositions<'a> {
@@ -27,51 +25,43 @@ pub(crate) struct StartingPositions<'a> {
     pub(crate) before: &'a OwnedPartitions,
     /// The session under which the member owns the partitions. `None` outside the group.
     pub(crate) session: Option<i64>,
-    /// Topics that were deleted and created again while the member was running. Their stored offsets are invalid.
-    pub(crate) renewed_topics: BTreeSet<String>,
-    /// `None` outside the group.
-    pub(crate) first_topics: Option<&'a KnownTopics>,
-    /// The topics in which the group had offsets before the member joined. `None` if they are unknown.
-    pub(crate) begun_topics: Option<&'a BTreeSet<String>>,
+    pub(crate) topics: &'a TopicHistory,
     pub(crate) is_job: bool,
     pub(crate) has_listener: bool,
     /// Whether this is the previous assignment again, whose partitions no other member has owned in between.
     pub(crate) is_recovered: bool,
-    /// The ids of the topics that the member has released.
-    pub(crate) last_ids: &'a mut BTreeMap<String, TopicId>,
 }
 
 impl StartingPositions<'_> {
     /// Creates the partitions of the next assignment, which start at the `stored` offsets.
     pub(crate) fn create_partitions(
-        &mut self,
+        &self,
         shares: Vec<Share>,
         stored: &StoredOffsets,
     ) -> OwnedPartitions {
-        self.find_renewed(stored);
         let mut owned = OwnedPartitions {
             generation: self.before.generation.saturating_add(1),
             session: self.session,
             ..OwnedPartitions::default()
         };
-        let mut renewed = Vec::new();
+        let mut recreated = Vec::new();
         let mut unstored = UnstoredStarts::of(self.before, self.context);
         let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
         for (partition, thread, queue) in shares {
             // With a current offset, another member has already read a part of the new topic.
-            let is_renewed = self.renewed_topics.contains(partition.topic())
-                && !stored.current.contains(&partition);
+            let is_recreated =
+                self.topics.is_recreated(partition.topic()) && !stored.current.contains(&partition);
             let start = stored.offsets.get(&partition).copied();
-            let (offset, rule) = match is_renewed.then_some(StartOffset::First).or(start) {
+            let (offset, rule) = match is_recreated.then_some(StartOffset::First).or(start) {
                 Some(StartOffset::At(offset)) => (Some(offset), None),
                 Some(StartOffset::First) => {
-                    renewed.push(partition.clone());
+                    recreated.push(partition.clone());
                     (None, Some(AutoOffsetReset::Smallest))
                 }
                 Some(StartOffset::Unusable) => (None, Some(AutoOffsetReset::None)),
                 None => (None, self.rule_without_offset(&partition, stored)),
             };
-            let earlier = unstored.take(&partition).filter(|_| !is_renewed);
+            let earlier = unstored.take(&partition).filter(|_| !is_recreated);
             let earlier = earlier.unwrap_or_default();
             let mut origin = stored.origins.get(&partition).copied().unwrap_or_default();
             let mut state = PartitionState::new(offset);
@@ -79,6 +69,7 @@ impl StartingPositions<'_> {
                 (state, origin.leader_epoch) = (state.at(earlier.position), earlier.leader_epoch);
             }
             let mut state = state.with_origin(origin, rule);
+            state.identity.expect(self.topics.stamp(partition.topic()));
             if start.is_none() && !stored.added.contains(&partition) {
                 let report = self.skip_report(partition.topic(), &with_offsets);
                 let first = state.first_start.insert(earlier.first.unwrap_or_default());
@@ -90,8 +81,8 @@ impl StartingPositions<'_> {
                 .insert(partition, OwnedPartition { info, thread });
         }
         unstored.report(self.context);
-        if !renewed.is_empty() {
-            let partitions = renewed;
+        if !recreated.is_empty() {
+            let partitions = recreated;
             self.context
                 .report_possible_loss(Event::TopicRecreated { partitions });
         }
@@ -118,29 +109,13 @@ impl StartingPositions<'_> {
         if self.is_job && !stores_starts {
             return Some(SkipReport::AtEnd);
         }
-        let has_begun = match self.begun_topics {
+        let has_begun = match &self.topics.begun {
             Some(begun) if begun.contains(topic) => true,
             // In a new group, one member stores its starts before another has found its own.
             Some(_) if stores_starts => false,
             _ => with_offsets.contains(topic),
         };
         (self.is_job || has_begun).then_some(SkipReport::Soon)
-    }
-
-    /// Adds the topics whose id has changed since the member last read them.
-    fn find_renewed(&mut self, stored: &StoredOffsets) {
-        for info in &self.before.former {
-            if let Some(id) = info.update(|state| state.identity.id()) {
-                self.last_ids
-                    .insert(info.topic_partition().topic().to_owned(), id);
-            }
-        }
-        for (of, origin) in &stored.origins {
-            // The partitions of this assignment have the id from here on.
-            if TopicId::differ(self.last_ids.remove(of.topic()), origin.topic_id) {
-                self.renewed_topics.insert(of.topic().to_owned());
-            }
-        }
     }
 
     /// `largest` is for a group that is new to a topic. It must not skip the first messages of a new partition.
@@ -152,14 +127,7 @@ impl StartingPositions<'_> {
         if self.context.config.auto_offset_reset() != AutoOffsetReset::Largest {
             return None;
         }
-        let id = stored.origins.get(of).and_then(|it| it.topic_id);
-        let has_existed = |topics: &KnownTopics| {
-            let topic = topics.get(of.topic());
-            topic.is_some_and(|(count, first)| {
-                of.partition() < *count && !TopicId::differ(*first, id)
-            })
-        };
-        if stored.added.contains(of) || !self.first_topics.is_none_or(has_existed) {
+        if stored.added.contains(of) || self.topics.is_new(of) {
             return Some(AutoOffsetReset::Smallest);
         }
         // The partition must know this rule, because it applies even during a pause.

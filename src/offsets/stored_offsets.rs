@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use crate::cluster::{LogOrigin, TopicPartition};
+use crate::topics::Sightings;
 
 /// The start of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +37,8 @@ pub(crate) struct StoredOffsets {
     pub(crate) added: BTreeSet<TopicPartition>,
     /// Partitions whose offset is known to belong to the present topic of that name.
     pub(crate) current: BTreeSet<TopicPartition>,
+    /// The topics just before the request for the offsets. Empty for ZooKeeper.
+    pub(crate) topics: Sightings,
 }
 
 impl StoredOffsets {

@@ -5,21 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::TopicPartition;
 use crate::coordination::OffsetRegistry;
 use crate::error::Error;
+use crate::topics::{Incarnation, TopicStamp};
 
 /// Offsets that were sent since the last check of their topics.
 ///
 /// A write cannot depend on the creation of another node, so a check must follow it.
 #[derive(Default)]
 pub(super) struct UncheckedWrites {
-    /// The transaction that created each topic.
-    topics: BTreeMap<String, i64>,
+    topics: BTreeMap<String, TopicStamp>,
     offsets: BTreeMap<TopicPartition, BTreeSet<i64>>,
 }
 
 impl UncheckedWrites {
-    /// Records an offset of the topic that the transaction `created`.
-    pub(super) fn add(&mut self, of: &TopicPartition, offset: i64, created: i64) {
-        self.topics.insert(of.topic().to_owned(), created);
+    /// Records an offset of the topic with that `stamp`.
+    pub(super) fn add(&mut self, of: &TopicPartition, offset: i64, stamp: TopicStamp) {
+        self.topics.insert(of.topic().to_owned(), stamp);
         self.offsets.entry(of.clone()).or_default().insert(offset);
     }
 
@@ -61,7 +61,8 @@ impl UncheckedWrites {
                 .zip(self.offsets.get(*of))
                 .is_some_and(|(seen, sent)| {
                     let is_ours = matches!(seen.stored, Ok(Some(it)) if sent.contains(&it));
-                    let is_new = seen.topic > self.topics.get(of.topic()).copied();
+                    let known = self.topics.get(of.topic()).copied().unwrap_or_default();
+                    let is_new = seen.topic.compare(known) == Incarnation::Later;
                     is_ours && is_new && !seen.is_of_earlier_topic
                 })
         };

@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::unchecked_writes::UncheckedWrites;
+use crate::topics::TopicStamp;
 
 /// The offset store for `offsets.storage=zookeeper`, in `/consumers/<group>/offsets`.
 ///
@@ -33,8 +34,8 @@ struct KnownNode {
     offset: Option<i64>,
     /// The offset of a write with an unknown outcome.
     attempted: Option<i64>,
-    /// The transaction that created the topic, as of the last fetch. `None` if commits ignore its deletion.
-    topic: Option<i64>,
+    /// The topic as of the last fetch. `None` if commits ignore its deletion.
+    topic: Option<TopicStamp>,
 }
 
 impl KnownNode {
@@ -84,8 +85,8 @@ impl ZooKeeperOffsets {
         let mut unchecked = std::mem::take(&mut *self.unchecked.lock());
         for ((of, offset), result) in sent.iter().zip(results) {
             let may_skip = *offset > 0 && !matches!(result, Err(Error::OffsetFenced { .. }));
-            if let Some(created) = self.known(of).topic.filter(|_| may_skip) {
-                unchecked.add(of, *offset, created);
+            if let Some(stamp) = self.known(of).topic.filter(|_| may_skip) {
+                unchecked.add(of, *offset, stamp);
             }
         }
         // A failed commit must not wait for ZooKeeper again.
@@ -224,7 +225,7 @@ impl OffsetStore for ZooKeeperOffsets {
                 // The offset of an earlier topic must be replaced even by an equal one.
                 offset: start.and_then(StartOffset::number),
                 attempted: None,
-                topic: seen.topic.filter(|_| ends_with_topic),
+                topic: Some(seen.topic).filter(|it| ends_with_topic && it.is_known()),
             };
             all_known.insert(partition.clone(), known);
             // ZooKeeper shows whether an offset is older than its topic.

@@ -1,6 +1,7 @@
 //! Chooses the offset that a commit stores.
 
 use crate::cluster::TopicPartition;
+use crate::topics::TopicChange;
 
 /// The committed offsets of a partition.
 #[derive(Debug, Default)]
@@ -14,16 +15,7 @@ pub(crate) struct CommitHistory {
     /// The highest offset from which a reset or a truncation has gone back.
     replaced_until: Option<i64>,
     /// Set once the topic is deleted. A stored offset would apply to the next topic of the same name.
-    successor: Option<Successor>,
-}
-
-/// The topic that replaces a deleted one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Successor {
-    /// No topic of the same name so far.
-    Missing,
-    /// Another topic of the same name. Nothing of it is consumed.
-    Exists,
+    ending: Option<TopicChange>,
 }
 
 impl CommitHistory {
@@ -33,16 +25,15 @@ impl CommitHistory {
             stored,
             is_in_doubt: false,
             replaced_until: None,
-            successor: None,
+            ending: None,
         }
     }
 
     /// Returns the next offset to commit: `consumed`, but not less than the last commit at the same position.
     pub(super) fn next_offset(&mut self, consumed: Option<i64>) -> Option<i64> {
-        match self.successor {
-            None => {}
-            Some(Successor::Missing) => return None,
-            Some(Successor::Exists) => return Some(0),
+        if let Some(ending) = self.ending {
+            // Nothing of the next topic is consumed.
+            return (ending == TopicChange::Recreated).then_some(0);
         }
         let offset = consumed.max(self.least(consumed))?;
         self.last = Some((offset, consumed));
@@ -93,12 +84,16 @@ impl CommitHistory {
     }
 
     /// Records that the topic was deleted. Called before the last commit of a revoked partition.
-    pub(crate) fn end_topic(&mut self, successor: Successor) {
-        self.successor = Some(successor);
+    pub(super) fn end_topic(&mut self, change: TopicChange) {
+        debug_assert!(change != TopicChange::Denied, "a denial ends a topic");
+        // The notice of the deletion can come after that of the next topic.
+        if self.ending != Some(TopicChange::Recreated) {
+            self.ending = Some(change);
+        }
     }
 
     pub(crate) fn is_deleted(&self) -> bool {
-        self.successor.is_some()
+        self.ending.is_some()
     }
 
     /// Records that a commit stored `offset`.

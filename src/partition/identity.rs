@@ -1,12 +1,13 @@
 //! Detects that a topic was deleted and created again.
 
 use crate::cluster::{LogOrigin, TopicId};
+use crate::topics::TopicStamp;
 
 /// The topic to which the offsets of a partition belong.
 #[derive(Debug, Default)]
 pub(crate) struct TopicIdentity {
-    /// `None` if the cluster has no topic ids, or ZooKeeper reports new topics.
-    id: Option<TopicId>,
+    /// With an id, the fetcher follows the partition into a later topic.
+    stamp: TopicStamp,
     /// The id of the deleted topic that this one has replaced.
     former: Option<TopicId>,
     /// See [`LogOrigin::partitions`].
@@ -20,29 +21,35 @@ pub(crate) struct TopicIdentity {
 impl TopicIdentity {
     pub(super) fn new(origin: LogOrigin) -> Self {
         Self {
-            id: origin.topic_id,
+            stamp: origin.topic_id.into(),
             partitions: origin.partitions,
             ..Self::default()
         }
     }
 
     pub(crate) fn id(&self) -> Option<TopicId> {
-        self.id
+        self.stamp.id()
+    }
+
+    pub(crate) fn stamp(&self) -> TopicStamp {
+        self.stamp
     }
 
     /// Returns the id for a fetch. A leader that reports none would reject it.
     pub(super) fn id_for_fetch(&self) -> Option<TopicId> {
-        self.id.filter(|_| !self.is_unreported)
+        self.id().filter(|_| !self.is_unreported)
     }
 
-    /// Sets the id if the stored offset has not, so that the fetcher detects another topic.
-    pub(crate) fn expect(&mut self, id: Option<TopicId>) {
-        self.id = self.id.or(id);
+    /// Sets the stamp if the stored offset has not, so that another topic is detected.
+    pub(crate) fn expect(&mut self, stamp: TopicStamp) {
+        if !self.stamp.is_known() {
+            self.stamp = stamp;
+        }
     }
 
     /// Records something that another topic of the same name would explain.
     pub(super) fn doubt(&mut self) {
-        self.is_doubted = self.id.is_some();
+        self.is_doubted = self.id().is_some();
     }
 
     pub(super) fn is_doubted(&self) -> bool {
@@ -52,12 +59,12 @@ impl TopicIdentity {
     /// Records the id that the leader reports. Returns whether it belongs to another topic.
     pub(super) fn differs_from(&mut self, id: Option<TopicId>) -> bool {
         (self.is_doubted, self.is_unreported) = (false, id.is_none());
-        TopicId::differ(self.id, id)
+        TopicStamp::differ(self.stamp, id)
     }
 
     /// Follows a new topic. The group has chosen a start for none of its other partitions.
     pub(super) fn replace(&mut self, id: Option<TopicId>) {
-        self.former = std::mem::replace(&mut self.id, id);
+        self.former = std::mem::replace(&mut self.stamp, id.into()).id();
         self.partitions = Some(1);
     }
 
@@ -65,7 +72,7 @@ impl TopicIdentity {
     pub(super) fn origin(&self, leader_epoch: Option<i32>, may_be_former: bool) -> LogOrigin {
         LogOrigin {
             leader_epoch,
-            topic_id: self.former.filter(|_| may_be_former).or(self.id),
+            topic_id: self.former.filter(|_| may_be_former).or(self.id()),
             partitions: self.partitions,
             is_mirrored: false,
         }

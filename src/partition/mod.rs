@@ -62,7 +62,6 @@ mod tests;
 
 pub(crate) use acks::{AckCounts, MessageId};
 pub(crate) use arrived::Arrived;
-pub(crate) use commits::Successor;
 pub(crate) use damage::SetStart;
 pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
 pub(crate) use fetcher_view::{FetchNeeds, fetcher_view, unfetched_offsets};

@@ -15,7 +15,7 @@ use crate::config::AutoOffsetReset;
 use crate::error::{Shortfall, StreamError};
 use crate::partition::acks::{MessageId, Unacknowledged};
 use crate::partition::arrived::Arrived;
-use crate::partition::commits::{CommitHistory, Successor};
+use crate::partition::commits::CommitHistory;
 use crate::partition::damage::{Damage, SetStart};
 use crate::partition::end::ReadingEnd;
 use crate::partition::fetch_size::FetchSize;
@@ -27,6 +27,7 @@ use crate::partition::reset::Reset;
 use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
 use crate::partition::stream_view::{Marker, Ownership, StreamView};
 use crate::partition::ticket::{LookupTicket, Ticket};
+use crate::topics::TopicChange;
 
 /// The position of the consumer in one partition.
 ///
@@ -292,7 +293,7 @@ impl PartitionState {
             return false;
         }
         if self.end.is_wanted() {
-            self.on_deleted();
+            self.end_topic(TopicChange::Deleted);
             // The response to a request that is planned already would have messages of the new topic.
             self.leaders.add();
             self.marker = self.fetched.map(Marker::Reposition);
@@ -400,11 +401,8 @@ impl PartitionState {
     }
 
     /// Ends fetching and commits, because the topic was deleted. The stream still returns the queued messages.
-    pub(crate) fn on_deleted(&mut self) {
-        // A rebalance may have found the successor already.
-        if !self.commits.is_deleted() {
-            self.commits.end_topic(Successor::Missing);
-        }
+    pub(crate) fn end_topic(&mut self, change: TopicChange) {
+        self.commits.end_topic(change);
         self.stop.set(StopReason::Deleted);
     }
 

@@ -6,6 +6,7 @@ use crate::error::StreamError;
 use crate::events::Event;
 use crate::protocol::MessageSetBuilder;
 use crate::stats::PartitionStats;
+use crate::topics::TopicChange;
 
 use super::*;
 
@@ -447,7 +448,7 @@ fn a_log_that_is_newer_than_its_job_delivers_nothing() {
 #[test]
 fn no_move_restarts_the_partition_of_a_deleted_topic() {
     let mut state = PartitionState::new(Some(5)).with_limit(Some(10));
-    state.on_deleted();
+    state.end_topic(TopicChange::Deleted);
     state.rewind(Some(3), state.ticket().epoch);
     assert_eq!(state.next(), Next::Wait);
     state.seek(0);
@@ -457,7 +458,7 @@ fn no_move_restarts_the_partition_of_a_deleted_topic() {
 #[test]
 fn a_late_notice_of_a_deletion_keeps_the_reset_to_0() {
     let mut state = PartitionState::new(Some(5)).with_limit(Some(10));
-    state.commits.end_topic(crate::partition::Successor::Exists);
-    state.on_deleted();
+    state.end_topic(TopicChange::Recreated);
+    state.end_topic(TopicChange::Deleted);
     assert_eq!(state.next_commit(), Some(0));
 }

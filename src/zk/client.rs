@@ -308,12 +308,9 @@ impl ZkClient {
         self.read_all(paths, ZkRequest::Get, ZkResponse::node)
     }
 
-    /// Returns [`Znode::created`] of many nodes in one pipeline. `None` for a missing node.
-    pub(crate) fn created_all(&self, paths: &[String]) -> Vec<Result<Option<i64>, ZkError>> {
-        let nodes = self
-            .read_all(paths, ZkRequest::Stat, ZkResponse::node)
-            .into_iter();
-        nodes.map(|node| Ok(node?.map(|it| it.created))).collect()
+    /// Returns many nodes without their data, in one pipeline. `None` for a missing node.
+    pub(crate) fn stat_all(&self, paths: &[String]) -> Vec<Result<Option<Znode>, ZkError>> {
+        self.read_all(paths, ZkRequest::Stat, ZkResponse::node)
     }
 
     /// [`children`](Self::children) of many nodes in one pipeline.

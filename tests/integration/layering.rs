@@ -7,7 +7,7 @@ use crate::import_graph::ImportGraph;
 use crate::source_tree::{Source, assert_none, first_name, names_after, sources};
 
 /// Modules that any layer may use.
-const LEAVES: [&str; 11] = [
+const LEAVES: [&str; 12] = [
     "cluster",
     "config",
     "context",
@@ -19,6 +19,7 @@ const LEAVES: [&str; 11] = [
     "stats",
     "sync",
     "thread",
+    "topics",
 ];
 
 /// Each layer and the layers it may use.

@@ -17,6 +17,7 @@ use crate::coordination::{Claim, GroupRegistry, OwnedOffset, SeenNode};
 use crate::error::Error;
 use crate::support::ZooKeeperShell;
 use crate::thread::Stopper;
+use crate::topics::Sighting;
 use crate::zk::tests::servers::{ServerKind, TestZooKeeper, scenarios};
 use crate::zk::{ZkClient, ZkConfig, ZkEvent};
 
@@ -640,10 +641,9 @@ fn partitions_are_read_and_changes_reported(kind: ServerKind) {
     fixture.other.put("/brokers/topics/b", "?").unwrap();
     let read = registry.watch_partitions(&topics).unwrap();
     assert_eq!(read, registry.partitions(&topics).unwrap());
-    assert_eq!(read.partitions["a"], [2, 10]);
-    assert_eq!(read.partitions["b"], Vec::<i32>::new());
-    assert_eq!(read.missing, ["c"]);
-    assert_eq!(read.unusable[0].0, "b");
+    assert_eq!(read["a"].partitions(), [2, 10]);
+    assert!(matches!(read["b"], Sighting::Unreadable { .. }));
+    assert_eq!(read["c"], Sighting::Missing);
     let existing = registry.existing(&topics).unwrap();
     assert_eq!(existing.into_iter().collect::<Vec<_>>(), ["a", "b"]);
 

@@ -16,6 +16,7 @@ use crate::net::cluster::cluster_view::ClusterView;
 use crate::partition::LookupTicket;
 use crate::queue::PartitionTopicInfo;
 use crate::thread::StopSignal;
+use crate::topics::TopicStamp;
 
 type Positions = [(Arc<PartitionTopicInfo>, LookupTicket)];
 
@@ -80,7 +81,7 @@ fn confirmed_id<'a>(
     confirmed: impl FnOnce() -> &'a Result<Arc<ClusterView>, Error>,
 ) -> Result<Option<TopicId>, FetchFailure> {
     let (ours, epoch) = info.update(|it| (it.identity.id(), it.leaders.epoch()));
-    if epoch.is_none() || !TopicId::differ(ours, id) {
+    if epoch.is_none() || !TopicStamp::differ(ours, id) {
         return Ok(id);
     }
     let topic = info.topic_partition().topic();
@@ -142,7 +143,7 @@ pub(crate) fn is_confirmable(info: &Arc<PartitionTopicInfo>, context: &FetchCont
 pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, broker: i32, view: &ClusterView) -> bool {
     let of = info.topic_partition();
     let (epoch, id) = info.update(|it| (it.leaders.epoch(), it.identity.id()));
-    TopicId::differ(id, view.topic(of.topic()).and_then(|it| it.id))
+    TopicStamp::differ(id, view.topic(of.topic()).and_then(|it| it.id))
         || match epoch.zip(view.leader_epoch(of)) {
             Some((ours, theirs)) => ours != theirs,
             None => view.leader(of).is_some_and(|it| it.id != broker),

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicPartition, topic_names};
 use crate::config::{AutoOffsetReset, PartitionAssignmentStrategy};
 use crate::coordination::{
     Assignment, AssignmentContext, PartitionAssignor, RangeAssignor, RoundRobinAssignor,
@@ -22,10 +21,10 @@ use crate::group::idle_threads::idle_threads;
 use crate::group::job_release::{JobRelease, unfinished};
 use crate::group::reported_problems::ReportedProblems;
 use crate::net::{CallEnd, Confirmation};
-use crate::offsets::{GroupSession, KnownTopics};
-use crate::partition::Successor;
+use crate::offsets::GroupSession;
 use crate::sync;
 use crate::thread::ShutdownableThread;
+use crate::topics::{Sighting, Sightings, TopicHistory, TopicStamp, partition_lists};
 
 /// After a longer join, the leaders from before it are requested again.
 const LONG_JOIN: Duration = Duration::from_secs(1);
@@ -48,18 +47,22 @@ pub(super) struct BrokerMember {
     joined_as: String,
     /// The topics of the last JoinGroup, by name.
     subscribed: TopicCount,
-    /// The partitions of the whole group. Empty unless this member is the leader.
-    assigned: Partitions,
+    /// The topics of the whole group if this member is the leader, and otherwise its denied ones.
+    assigned: Sightings,
     pub(super) release: JobRelease,
     problems: ReportedProblems,
     /// The session and the partitions of an assignment that waits for an offset in an open transaction.
     unstarted: Option<(i64, Vec<ThreadPartition>)>,
 }
 
-/// A difference in the topics since the last rebalance.
-pub(super) enum TopicChange {
-    Added,
-    Deleted,
+/// The result of a check of the topics.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TopicCheck {
+    Unchanged,
+    /// A topic is missing, but not for long enough.
+    Doubtful,
+    /// With the reason for a rebalance.
+    Changed(&'static str),
 }
 
 impl BrokerMember {
@@ -77,7 +80,7 @@ impl BrokerMember {
             delivery,
             joined_as: String::new(),
             subscribed: TopicCount::empty(),
-            assigned: Partitions::new(),
+            assigned: Sightings::new(),
             release: JobRelease::default(),
             problems: ReportedProblems::default(),
             unstarted: None,
@@ -95,9 +98,7 @@ impl BrokerMember {
             self.session.metadata.request_refresh();
         }
         let (session_id, mine) = joined?;
-        let started = self
-            .delivery
-            .start(&mine, Some(session_id), &BTreeSet::new());
+        let started = self.delivery.start(&mine, Some(session_id));
         if started
             .as_ref()
             .is_err_and(|it| it.pending_offset().is_some())
@@ -120,7 +121,7 @@ impl BrokerMember {
         self.record_first_topics(&topics, &end)?;
         membership.prepare_join(&end.stop)?;
         self.delivery
-            .find_begun_topics(|| self.partitions(&topics, &end));
+            .find_begun_topics(|| self.sightings(&topics, &end));
         let timer = self.start_join_timer();
         let joined = membership.join(&topics, &end.stop)?;
         if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {
@@ -134,8 +135,9 @@ impl BrokerMember {
         // Only the leader receives subscriptions, so the others request and assign nothing.
         self.release.has_peers = joined.members.len() != 1;
         let subscriptions = Subscriptions::of(&joined.members);
-        self.assigned = self.partitions(&subscriptions.topics(), &end)?;
-        let assignments = subscriptions.assign(&*self.assignor, &self.assigned)?;
+        self.assigned = self.sightings(&subscriptions.topics(), &end)?;
+        let assignments =
+            subscriptions.assign(&*self.assignor, &partition_lists(&self.assigned))?;
         let (session_id, partitions) = membership.sync(joined, assignments, &end.stop)?;
         drop(timer);
         // Other members get the other partitions even if this attempt fails.
@@ -168,59 +170,54 @@ impl BrokerMember {
 
     /// Records the partitions that exist before the first join. Only `largest` treats later ones differently.
     fn record_first_topics(&self, topics: &[String], end: &CallEnd) -> Result<(), Error> {
-        let Delivery {
-            context,
-            first_topics,
-            ..
-        } = &*self.delivery;
-        if first_topics.get().is_none()
-            && context.config.auto_offset_reset() == AutoOffsetReset::Largest
-        {
-            let (partitions, ids) = self.session.metadata.identified_partitions(
-                Some(topics),
-                Confirmation::IfReachable,
-                end,
-            )?;
-            let known = partitions.into_iter().map(|(name, numbers)| {
-                let (count, id) = (
-                    numbers.last().map_or(0, |it| it.saturating_add(1)),
-                    ids.get(&name).copied(),
-                );
-                (name, (count, id))
-            });
-            let mut known: KnownTopics = known.collect();
-            let missing = known.iter().filter(|(_, (count, _))| *count == 0);
-            let missing: Vec<String> = missing.map(|(name, _)| name.clone()).collect();
-            // A topic that an ACL hides is not new when the member gets access to it.
-            let denied = self.session.metadata.denied(&missing, &end.stop)?;
-            known.extend(denied.into_iter().map(|name| (name, (i32::MAX, None))));
-            first_topics.get_or_init(|| known);
+        let delivery = &self.delivery;
+        let is_largest = delivery.context.config.auto_offset_reset() == AutoOffsetReset::Largest;
+        if is_largest && !delivery.topics.with(|it| it.has_joined()) {
+            self.report(&self.sightings(topics, end)?);
+            delivery.topics.with(TopicHistory::on_join);
         }
         Ok(())
     }
 
     /// Checks whether other topics pass the filter, or the leader finds other partitions.
-    pub(super) fn check_topics(&self) -> Result<Option<TopicChange>, Error> {
+    pub(super) fn check_topics(&self) -> Result<TopicCheck, Error> {
         // A silent broker must not delay a rebalance or the end of the lease.
         let membership = Arc::clone(&self.session.membership);
         let end = CallEnd::unless(&self.delivery.stop, move || {
             matches!(membership.status(), MemberStatus::Stable(_))
         });
-        let topics: Vec<String> = self.assigned.keys().cloned().collect();
-        let (subscribed, partitions) =
-            (self.resolve_filter(&end)?, self.partitions(&topics, &end)?);
-        let is_deleted =
-            |topic: &String| is_missing(&partitions, topic) && !is_missing(&self.assigned, topic);
-        if topics.iter().any(is_deleted)
-            || self
-                .subscribed
-                .topics()
-                .any(|it| subscribed.streams(it) == 0)
-        {
-            return Ok(Some(TopicChange::Deleted));
-        }
-        let has_changed = subscribed != self.subscribed || partitions != self.assigned;
-        Ok(has_changed.then_some(TopicChange::Added))
+        let subscribed = self.resolve_filter(&end)?;
+        let unlisted = self
+            .subscribed
+            .topics()
+            .filter(|it| subscribed.streams(it) == 0);
+        let topics = BTreeSet::from_iter(
+            self.assigned
+                .keys()
+                .cloned()
+                .chain(unlisted.map(str::to_owned)),
+        );
+        let mut found = self.sightings(&Vec::from_iter(topics), &end)?;
+        let has_changed = subscribed != self.subscribed
+            || partition_lists(&found) != partition_lists(&self.assigned);
+        found.retain(|topic, _| !is_missing(&self.assigned, topic));
+        self.report(&found);
+        let is_gone = |topic: &String| {
+            let change = self
+                .delivery
+                .topics
+                .with(|it| it.change_since(topic, TopicStamp::Unknown));
+            change.is_some()
+        };
+        Ok(if found.keys().any(is_gone) {
+            TopicCheck::Changed("a topic was deleted or denied")
+        } else if !found.values().all(Sighting::exists) {
+            TopicCheck::Doubtful
+        } else if has_changed {
+            TopicCheck::Changed("topics or partitions were added")
+        } else {
+            TopicCheck::Unchanged
+        })
     }
 
     /// Returns whether a topic is known to be missing. Sends no request.
@@ -228,7 +225,7 @@ impl BrokerMember {
         let view = self.session.metadata.view();
         let has_error =
             |it: &TopicPartition| view.topic(it.topic()).is_some_and(|it| it.error.is_some());
-        self.assigned.values().any(Vec::is_empty)
+        !self.assigned.values().all(Sighting::exists)
             || self.delivery.owned().partitions.keys().any(has_error)
     }
 
@@ -248,38 +245,30 @@ impl BrokerMember {
         Ok(())
     }
 
-    /// Marks partitions of deleted topics, so that commits skip them and `stop.at.end` reports them.
-    pub(super) fn mark_deleted_topics(&self) {
+    /// Ends the partitions of missing topics at once, because the last commit cannot wait for a second check.
+    fn mark_deleted_topics(&self) {
         let owned = self.delivery.owned();
-        let mut topics: Vec<String> = owned
-            .partitions
-            .keys()
-            .map(|it| it.topic().to_owned())
-            .collect();
-        topics.dedup();
+        let topics = topic_names(owned.partitions.keys());
         let (session, session_id) = (Arc::clone(&self.session), owned.session);
         let end = CallEnd::unless(&self.delivery.stop, move || {
             session_id.is_some_and(|session_id| session.is_leased(session_id))
         });
         // A failed request proves no deletion.
-        let Ok(existing) = self.partitions(&topics, &end) else {
-            return;
-        };
-        topics.retain(|it| is_missing(&existing, it));
-        let Ok(denied) = self.session.metadata.denied(&topics, &end.stop) else {
-            return;
-        };
-        self.delivery.with_job(|job| job.on_hidden(&denied));
-        topics.retain(|it| !denied.contains(it));
-        for info in owned.infos() {
-            if topics.iter().any(|it| it == info.topic_partition().topic()) {
-                info.update(|state| state.commits.end_topic(Successor::Missing));
-            }
-        }
+        let mut found = self.sightings(&topics, &end).unwrap_or_default();
+        found.retain(|_, it| !it.exists());
+        self.delivery.report_topics(&found, Duration::ZERO);
     }
 
-    fn partitions(&self, topics: &[String], end: &CallEnd) -> Result<Partitions, Error> {
-        self.session.metadata.partitions(Some(topics), end)
+    fn sightings(&self, topics: &[String], end: &CallEnd) -> Result<Sightings, Error> {
+        self.session
+            .metadata
+            .sightings(Some(topics), Confirmation::IfReachable, end)
+    }
+
+    /// A starting broker omits topics for a moment, so a deletion needs a second check.
+    fn report(&self, sightings: &Sightings) {
+        let patience = self.delivery.context.config.rebalance_backoff();
+        self.delivery.report_topics(sightings, patience);
     }
 
     /// Returns the topics of this member by name.
@@ -290,7 +279,7 @@ impl BrokerMember {
         let all: Vec<String> = self
             .session
             .metadata
-            .partitions(None, end)?
+            .sightings(None, Confirmation::IfReachable, end)?
             .into_keys()
             .collect();
         let exclude_internal = self.delivery.context.config.exclude_internal_topics();
@@ -323,30 +312,29 @@ impl BrokerMember {
         let mut unread = Vec::from_iter(self.topic_count.topics().map(str::to_owned));
         unread.retain(|it| !read.contains(it.as_str()) && !self.assigned.contains_key(it));
         let hidden = self.session.metadata.denied(&unread, &self.delivery.stop);
-        self.assigned
-            .extend(hidden.into_iter().flatten().map(|it| (it, Vec::new())));
+        self.assigned.extend(
+            hidden
+                .into_iter()
+                .flatten()
+                .map(|it| (it, Sighting::Denied)),
+        );
     }
 
     fn report_problems(&mut self, assignment: &Assignment) {
         let exists = |topic: &str| !is_missing(&self.assigned, topic);
         let mut found = idle_threads(assignment, &self.id, &self.topic_count, exists);
-        let missing: Vec<String> = self
-            .topic_count
-            .topics()
-            .filter(|topic| !exists(topic))
-            .map(str::to_owned)
-            .collect();
+        let mut missing = self.assigned.clone();
+        missing
+            .retain(|topic, it| !it.exists() && self.topic_count.topics().any(|own| own == topic));
+        self.delivery.topics.with(TopicHistory::take_denied);
         if !missing.is_empty() {
-            let (session, stop) = (&self.session, &self.delivery.stop);
-            let existing = session.topics(stop).unwrap_or_default();
-            let denied = session.metadata.denied(&missing, stop).unwrap_or_default();
-            self.delivery.with_job(|job| job.on_hidden(&denied));
-            found.extend(missing.into_iter().map(|topic| {
+            self.report(&missing);
+            let existing = self.session.topics(&self.delivery.stop).unwrap_or_default();
+            found.extend(missing.into_iter().map(|(topic, sighting)| {
                 let nearest = nearest_topic(&topic, &existing);
-                if denied.contains(&topic) {
-                    Event::TopicDenied { topic, nearest }
-                } else {
-                    Event::NoPartitions { topic, nearest }
+                match sighting {
+                    Sighting::Denied => Event::TopicDenied { topic, nearest },
+                    _ => Event::NoPartitions { topic, nearest },
                 }
             }));
         }
@@ -354,19 +342,13 @@ impl BrokerMember {
             let regex = regex.to_owned();
             found.push(Event::NoTopics { regex });
         }
-        let is_hidden = found
-            .iter()
-            .any(|it| matches!(it, Event::TopicDenied { .. }));
-        self.delivery
-            .has_hidden_topic
-            .store(is_hidden, Ordering::Relaxed);
         self.problems.update(found, &self.delivery.context);
     }
 }
 
 /// Returns whether `topic` was requested and does not exist.
-fn is_missing(partitions: &Partitions, topic: &str) -> bool {
-    partitions.get(topic).is_some_and(Vec::is_empty)
+fn is_missing(sightings: &Sightings, topic: &str) -> bool {
+    sightings.get(topic).is_some_and(|it| !it.exists())
 }
 
 fn assignor(strategy: PartitionAssignmentStrategy) -> Box<dyn PartitionAssignor> {

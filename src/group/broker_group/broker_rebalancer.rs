@@ -8,7 +8,7 @@ use crate::coordination::TopicCount;
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::attempts::Attempts;
-use crate::group::broker_group::broker_member::{BrokerMember, TopicChange};
+use crate::group::broker_group::broker_member::{BrokerMember, TopicCheck};
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::{MemberStatus, Membership, code_of};
 use crate::group::broker_group::migration_guard::await_zookeeper_members;
@@ -77,8 +77,8 @@ impl BrokerRebalancer {
         let usual_pause = config
             .metadata_max_age()
             .max(config.refresh_leader_backoff());
-        // A starting broker omits topics for a moment, so rebalances and deletions need a second check.
-        let (mut checked, mut is_settled, mut deleted_since) = (sync::now(), false, None);
+        // A starting broker omits topics for a moment, so a rebalance needs a second check.
+        let (mut checked, mut is_settled) = (sync::now(), false);
         while !stop.is_stopped() {
             let lease_ends = match self.membership.status() {
                 MemberStatus::Stable(lease_ends) => lease_ends,
@@ -106,21 +106,11 @@ impl BrokerRebalancer {
             // A backoff of 0 must not flood the brokers with requests.
             next_check = next_check.max(checked + SHORTEST_BACKOFF);
             if next_check <= sync::now() {
-                let change = self.member.check_topics();
-                checked = sync::now();
-                is_settled = matches!(change, Ok(None));
-                match change {
-                    Ok(Some(TopicChange::Added)) => return Some("topics or partitions were added"),
-                    Ok(Some(TopicChange::Deleted)) => {
-                        if checked.duration_since(*deleted_since.get_or_insert(checked))
-                            >= config.rebalance_backoff()
-                        {
-                            self.member.mark_deleted_topics();
-                            return Some("a topic was deleted or denied");
-                        }
-                    }
-                    Ok(None) | Err(_) => deleted_since = None,
+                match self.member.check_topics() {
+                    Ok(TopicCheck::Changed(reason)) => return Some(reason),
+                    found => is_settled = found.is_ok_and(|it| it == TopicCheck::Unchanged),
                 }
+                checked = sync::now();
             }
             let next_check = self.member.release.next_check(&self.delivery, next_check);
             let until = lease_ends.min(next_check);

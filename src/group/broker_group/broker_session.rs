@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use crate::config::ConsumerConfig;
 use crate::context::Context;
-use crate::coordination::TopicPartitions;
 use crate::error::Error;
 use crate::group::broker_group::membership::Membership;
 use crate::net::{
@@ -16,6 +15,7 @@ use crate::net::{
 use crate::offsets::GroupSession;
 use crate::sync::{self, Mutex};
 use crate::thread::{ShutdownableThread, StopSignal, Stopper};
+use crate::topics::Sightings;
 use crate::zk::SHUTDOWN_GRACE;
 
 /// Owns the threads that renew the lease, which must outlast `on_revoke` and the last commit of a shutdown.
@@ -81,26 +81,20 @@ impl GroupSession for BrokerSession {
     }
 
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {
-        let all = self.metadata.partitions(None, &CallEnd::at(stop))?;
+        let all = self
+            .metadata
+            .sightings(None, Confirmation::IfReachable, &CallEnd::at(stop))?;
         Ok(all.into_keys().collect())
     }
 
-    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<TopicPartitions, Error> {
+    fn partitions(&self, topics: &[String], stop: &StopSignal) -> Result<Sightings, Error> {
         // A wrong id discards stored offsets. A member needs a second broker for its lease anyway.
         let confirmation = match self.id() {
             Some(_) => Confirmation::Required,
             None => Confirmation::IfReachable,
         };
-        let (partitions, ids) =
-            self.metadata
-                .identified_partitions(Some(topics), confirmation, &CallEnd::at(stop))?;
-        let is_missing = |topic: &&String| partitions.get(*topic).is_none_or(Vec::is_empty);
-        Ok(TopicPartitions {
-            missing: topics.iter().filter(is_missing).cloned().collect(),
-            partitions,
-            ids,
-            ..TopicPartitions::default()
-        })
+        self.metadata
+            .sightings(Some(topics), confirmation, &CallEnd::at(stop))
     }
 
     fn cancel_at(&self, when: Instant) {

@@ -1,24 +1,19 @@
 //! Computes the assignment from the state in ZooKeeper.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::config::PartitionAssignmentStrategy;
 use crate::context::Context;
 use crate::coordination::{
     Assignment, AssignmentContext, GroupRegistry, PartitionAssignor, RangeAssignor,
-    RegisteredMember, RoundRobinAssignor, TopicCount, TopicPartitions, TopicRegistry,
-    invalid_filter, nearest_topic,
+    RegisteredMember, RoundRobinAssignor, TopicCount, TopicRegistry, invalid_filter, nearest_topic,
 };
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::idle_threads::idle_threads;
 use crate::group::reported_problems::ReportedProblems;
-use crate::job::TopicStamp;
-use crate::partition::Successor;
 use crate::thread::StopSignal;
-
-/// Maximum number of deleted topics to remember. Any number of them can pass a filter over time.
-const MAX_MISSING_TOPICS: usize = 10_000;
+use crate::topics::{Sighting, Sightings, partition_lists};
 
 /// Reads members and topics, and remembers what the last assignment was based on.
 pub(crate) struct GroupView {
@@ -30,10 +25,6 @@ pub(crate) struct GroupView {
     stop: StopSignal,
     /// The topics of this member, in order. With a filter, the topics that passed it.
     passing: Vec<String>,
-    /// The ZooKeeper transactions that created the topics, with their times.
-    created: BTreeMap<String, (i64, Option<i64>)>,
-    /// Topics that were deleted since the last assignment, and may exist again. Their stored offsets are invalid.
-    renewed: BTreeSet<String>,
     /// Topics whose nodes were unusable.
     unusable_topics: Vec<String>,
     pub(in crate::group) problems: ReportedProblems,
@@ -61,8 +52,6 @@ impl GroupView {
             context,
             stop,
             passing: Vec::new(),
-            created: BTreeMap::new(),
-            renewed: BTreeSet::new(),
             unusable_topics: Vec::new(),
             problems: ReportedProblems::default(),
         }
@@ -72,11 +61,12 @@ impl GroupView {
     ///
     /// If filters matter, also watches the list of all topics.
     ///
-    /// `watched` are the members when the watch was set.
+    /// `watched` are the members when the watch was set. `report` gets the topics of this member.
     pub(super) fn assign(
         &mut self,
         group: &GroupRegistry,
         watched: &[String],
+        report: impl Fn(&Sightings),
     ) -> Result<Assignment, Error> {
         let mut members = group.watch_registrations()?;
         if !members.iter().map(|member| &member.id).eq(watched) {
@@ -98,7 +88,11 @@ impl GroupView {
             Vec::new()
         };
         let mine = self.own_topics(&all_topics)?;
-        self.passing = names(&mine);
+        let before = std::mem::replace(&mut self.passing, names(&mine));
+        if self.has_filter() {
+            let gone = before.into_iter().filter(|it| mine.streams(it) == 0);
+            report(&gone.map(|it| (it, Sighting::Missing)).collect());
+        }
         let judged = if self.assignor.is_by_topic() {
             &self.passing
         } else {
@@ -115,7 +109,7 @@ impl GroupView {
             return Err(Error::Closed);
         }
         let mut found = unusable_members(group, &members);
-        let assignment = self.assign_partitions(&members, &mut found)?;
+        let assignment = self.assign_partitions(&members, &mut found, report)?;
         let owned: BTreeSet<&str> = assignment.owners().keys().map(|of| of.topic()).collect();
         let exists = |topic: &str| owned.contains(topic);
         found.extend(idle_threads(
@@ -129,14 +123,14 @@ impl GroupView {
     }
 
     /// Returns the partitions of this member's topics. Sets no watch.
-    pub(super) fn own_partitions(&self) -> Result<BTreeMap<String, Vec<i32>>, Error> {
+    pub(super) fn own_partitions(&self) -> Result<Sightings, Error> {
         let all_topics = if self.has_filter() {
             self.topics.topics()?
         } else {
             Vec::new()
         };
         let topics = names(&self.own_topics(&all_topics)?);
-        Ok(self.topics.partitions(&topics)?.partitions)
+        self.topics.partitions(&topics)
     }
 
     pub(super) fn topic_count(&self) -> &TopicCount {
@@ -145,56 +139,7 @@ impl GroupView {
 
     /// Replaces the subscription by one with fewer topics.
     pub(super) fn reduce_topics(&mut self, rest: TopicCount) {
-        // Otherwise the other topics would count as deleted.
-        self.created.retain(|topic, _| rest.streams(topic) > 0);
         self.topic_count = rest;
-    }
-
-    /// Returns the topics that were deleted since the last assignment.
-    pub(super) fn renewed(&self) -> &BTreeSet<String> {
-        &self.renewed
-    }
-
-    /// Returns the topics of the last assignment, which can be newer than the ends of a job.
-    pub(super) fn stamps(&self) -> impl Iterator<Item = (&str, TopicStamp)> {
-        let all = self.created.iter();
-        all.map(|(topic, &(created, time))| (topic.as_str(), TopicStamp::Created(created, time)))
-    }
-
-    /// Returns what has replaced a topic. `None` unless it was deleted since the last assignment.
-    pub(super) fn successor(&self, topic: &str) -> Option<Successor> {
-        let successor = if self.created.contains_key(topic) {
-            Successor::Exists
-        } else {
-            Successor::Missing
-        };
-        self.renewed.contains(topic).then_some(successor)
-    }
-
-    /// Forgets the renewed topics after an assignment.
-    ///
-    /// Keeps missing topics, because they may be created again.
-    pub(super) fn settle_renewed(&mut self) {
-        self.renewed
-            .retain(|topic| !self.created.contains_key(topic));
-        while self.renewed.len() > MAX_MISSING_TOPICS {
-            self.renewed.pop_first();
-        }
-    }
-
-    /// Fails if a topic of a job exists without known partitions. The job would skip it and succeed.
-    pub(super) fn check_partitions(&self, assignment: &Assignment) -> Result<(), Error> {
-        if !self.context.config.stop_at_end() {
-            return Ok(());
-        }
-        let assigned: BTreeSet<&str> = assignment.owners().keys().map(|of| of.topic()).collect();
-        let is_unusable = |topic: &&String| {
-            self.created.contains_key(*topic) && !assigned.contains(topic.as_str())
-        };
-        let unusable = self.passing.iter().find(is_unusable);
-        unusable.map_or(Ok(()), |topic| {
-            Err(TopicRegistry::without_partitions(topic))
-        })
     }
 
     /// Reports that no broker is registered, instead of the problems of an assignment.
@@ -213,8 +158,10 @@ impl GroupView {
 
     /// Returns whether the node of a topic that was unusable at the last assignment can be used now.
     pub(crate) fn is_topic_usable_again(&self) -> Result<bool, Error> {
-        let unusable = self.topics.partitions(&self.unusable_topics)?.unusable;
-        Ok(unusable.len() < self.unusable_topics.len())
+        let found = self.topics.partitions(&self.unusable_topics)?;
+        Ok(found
+            .values()
+            .any(|it| !matches!(it, Sighting::Unreadable { .. })))
     }
 
     /// Returns whether a change in the list of all topics may change the assignment. Watches the list again.
@@ -240,6 +187,7 @@ impl GroupView {
         &mut self,
         members: &[RegisteredMember],
         found: &mut Vec<Event>,
+        report: impl Fn(&Sightings),
     ) -> Result<Assignment, Error> {
         let topics = if self.assignor.is_by_topic() {
             self.passing.clone()
@@ -251,7 +199,15 @@ impl GroupView {
             topics.into_iter().map(str::to_owned).collect()
         };
         let read = self.topics.watch_partitions(&topics)?;
-        self.record_created(&read);
+        let mut own = read.clone();
+        own.retain(|topic, _| self.passing.binary_search(topic).is_ok());
+        report(&own);
+        // A job would skip such a topic and succeed.
+        let is_empty = |it: &Sighting| it.exists() && it.partitions().is_empty();
+        let empty = own
+            .iter()
+            .find(|(_, it)| is_empty(it) && self.context.config.stop_at_end());
+        let failure = empty.map(|(topic, _)| TopicRegistry::without_partitions(topic));
         match self.topic_count.regex() {
             // With a filter, a missing topic was deleted just after the list was read.
             Some(regex) if self.passing.is_empty() => {
@@ -260,40 +216,33 @@ impl GroupView {
             }
             Some(_) => {}
             None => {
-                let mut mine = read.missing;
-                mine.retain(|topic| self.passing.contains(topic));
-                if !mine.is_empty() {
+                own.retain(|_, it| !it.exists());
+                if !own.is_empty() {
                     let existing = self.topics.topics()?;
-                    found.extend(mine.into_iter().map(|topic| Event::NoPartitions {
+                    found.extend(own.into_keys().map(|topic| Event::NoPartitions {
                         nearest: nearest_topic(&topic, &existing),
                         topic,
                     }));
                 }
             }
         }
-        self.unusable_topics = read.unusable.iter().map(|(it, _)| it.clone()).collect();
-        found.extend(read.unusable.into_iter().map(|(topic, reason)| {
-            let path = TopicRegistry::path_of(&topic);
-            Event::UnusableZnode { path, reason }
-        }));
+        self.unusable_topics.clear();
+        for (topic, sighting) in &read {
+            if let Sighting::Unreadable { reason, .. } = sighting {
+                let (path, reason) = (TopicRegistry::path_of(topic), reason.clone());
+                found.push(Event::UnusableZnode { path, reason });
+                self.unusable_topics.push(topic.clone());
+            }
+        }
+        if let Some(error) = failure {
+            self.problems.update(std::mem::take(found), &self.context);
+            return Err(error);
+        }
         let counts = members
             .iter()
             .map(|member| (member.id.as_str(), &member.topic_count));
         self.assignor
-            .assign(&AssignmentContext::new(read.partitions, counts))
-    }
-
-    /// Finds topics that were deleted or created again since the last assignment.
-    fn record_created(&mut self, read: &TopicPartitions) {
-        let time = |topic| read.created_at.get(topic).copied();
-        let created = read.created.iter();
-        let created = created
-            .map(|(topic, id)| (topic.clone(), (*id, time(topic))))
-            .collect();
-        let before = std::mem::replace(&mut self.created, created);
-        let is_renewed = |(topic, id): &(String, _)| self.created.get(topic) != Some(id);
-        let renewed = before.into_iter().filter(is_renewed);
-        self.renewed.extend(renewed.map(|(topic, _)| topic));
+            .assign(&AssignmentContext::new(partition_lists(&read), counts))
     }
 }
 

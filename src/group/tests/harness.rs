@@ -1,6 +1,5 @@
 //! A `Delivery` without sockets or threads.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -8,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
-use crate::coordination::{ConsumerThreadId, TopicPartitions};
+use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::{Event, Events};
 use crate::fetch::Fetchers;
@@ -18,6 +17,7 @@ use crate::offsets::{GroupSession, Offsets};
 use crate::queue::PartitionTopicInfo;
 use crate::stream::StreamQueues;
 use crate::thread::{StopSignal, Stopper};
+use crate::topics::Sightings;
 
 /// The stored offset of every partition.
 pub(super) const STORED: i64 = 10;
@@ -49,7 +49,7 @@ impl DeliveryHarness {
 
     pub(super) fn start(&self, numbers: &[i32]) -> Result<(), Error> {
         let (assigned, session) = (assigned(numbers), self.servers.id());
-        self.delivery.start(&assigned, session, &BTreeSet::new())
+        self.delivery.start(&assigned, session)
     }
 
     pub(super) fn info(&self, number: i32) -> Arc<PartitionTopicInfo> {
@@ -112,8 +112,8 @@ impl GroupSession for FakeServers {
         Ok(Vec::new())
     }
 
-    fn partitions(&self, _: &[String], _: &StopSignal) -> Result<TopicPartitions, Error> {
-        Ok(TopicPartitions::default())
+    fn partitions(&self, _: &[String], _: &StopSignal) -> Result<Sightings, Error> {
+        Ok(Sightings::default())
     }
 
     fn cancel_at(&self, _: Instant) {}

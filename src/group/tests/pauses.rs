@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::group::ListenerMethod;
-use crate::group::tests::harness::{DeliveryHarness, assigned, orders};
+use crate::group::tests::harness::{DeliveryHarness, orders};
 use crate::tests::simulation::{explore, spawn};
+use crate::topics::{Sighting, TopicStamp};
 
 #[test]
 fn kept_partition_is_paused_before_on_assign() {
@@ -58,9 +59,23 @@ fn pause_ends_if_the_session_is_lost() {
 #[test]
 fn pause_ends_if_the_topic_is_created_again() {
     let group = paused_and_revoked();
-    let renewed = BTreeSet::from([String::from("orders")]);
-    let delivery = &group.delivery;
-    delivery.start(&assigned(&[0]), Some(1), &renewed).unwrap();
+    for time in [1, 2] {
+        let (stamp, partitions) = (
+            TopicStamp::Created {
+                transaction: 1,
+                time,
+            },
+            vec![0],
+        );
+        let sightings = [(
+            String::from("orders"),
+            Sighting::Present { stamp, partitions },
+        )];
+        group
+            .delivery
+            .report_topics(&sightings.into(), std::time::Duration::ZERO);
+    }
+    group.start(&[0]).unwrap();
     assert_eq!(group.paused(), []);
 }
 

@@ -10,7 +10,7 @@ use std::{mem, slice};
 
 use parking_lot::Mutex;
 
-use crate::cluster::{TopicId, TopicPartition};
+use crate::cluster::TopicPartition;
 use crate::config::SecurityProtocol;
 use crate::error::{Error, ErrorCode};
 use crate::net::broker::canceller::CallEnd;
@@ -26,15 +26,13 @@ use crate::net::cluster::metadata_round::{Confirmation, MetadataQuery, MetadataR
 use crate::protocol::{FullMetadata, MetadataResponse};
 use crate::sync;
 use crate::thread::{StopSignal, Stopper};
+use crate::topics::{Sighting, Sightings};
 
 pub(crate) use options::ClusterMetadataOptions;
 
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 const _: () = assert!(PATIENCE.as_millis() < FIRST_TIMEOUT.as_millis());
-
-/// The sorted partitions of each topic.
-type Partitions = BTreeMap<String, Vec<i32>>;
 
 /// Brokers, partitions and leaders, as immutable [`ClusterView`]s with increasing versions.
 ///
@@ -287,25 +285,13 @@ impl ClusterMetadata {
         has_all && !state.is_stale && state.first_confirmed >= Some(time)
     }
 
-    /// Requests the sorted partitions of `topics`, or of all topics, from two brokers.
-    ///
-    /// A requested topic that does not exist has no partitions. The response can become the first view.
-    pub(crate) fn partitions(
-        &self,
-        topics: Option<&[String]>,
-        end: &CallEnd,
-    ) -> Result<Partitions, Error> {
-        self.identified_partitions(topics, Confirmation::IfReachable, end)
-            .map(|(partitions, _)| partitions)
-    }
-
-    /// As [`partitions`](Self::partitions), with the ids of the topics that have one.
-    pub(crate) fn identified_partitions(
+    /// Requests `topics`, or all topics. The response can become the first view.
+    pub(crate) fn sightings(
         &self,
         topics: Option<&[String]>,
         confirmation: Confirmation,
         end: &CallEnd,
-    ) -> Result<(Partitions, BTreeMap<String, TopicId>), Error> {
+    ) -> Result<Sightings, Error> {
         let all = [String::from("all topics")];
         let names = topics.unwrap_or(&all);
         if names.is_empty() {
@@ -329,11 +315,20 @@ impl ClusterMetadata {
                 source: None,
             });
         }
-        let listed = response.topics.iter().map(|topic| {
-            let numbers: BTreeSet<i32> = topic.partitions.iter().map(|it| it.partition).collect();
-            (topic.topic.clone(), numbers.into_iter().collect())
-        });
-        let found = (listed.collect(), full.topic_ids.clone());
+        let requested = topics.into_iter().flatten();
+        let mut found = Sightings::from_iter(requested.map(|it| (it.clone(), Sighting::Missing)));
+        for topic in &response.topics {
+            let numbers = BTreeSet::from_iter(topic.partitions.iter().map(|it| it.partition));
+            let sighting = match topic.error {
+                Some(ErrorCode::TopicAuthorizationFailed) => Sighting::Denied,
+                _ if numbers.is_empty() => Sighting::Missing,
+                _ => Sighting::Present {
+                    stamp: full.topic_ids.get(&topic.topic).copied().into(),
+                    partitions: Vec::from_iter(numbers),
+                },
+            };
+            found.insert(topic.topic.clone(), sighting);
+        }
         if topics.is_some() && is_confirmed {
             self.state.lock().adopt(full, &registered, began);
         }

@@ -7,6 +7,7 @@ use crate::error::ErrorCode;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::cluster::broker_directory::RegisteredBrokers;
 use crate::protocol::{FullMetadata, TopicMetadata};
+use crate::topics::TopicStamp;
 
 /// The brokers and the requested topics, as of the last metadata response.
 ///
@@ -73,7 +74,7 @@ impl ClusterView {
         };
         let mut ids = response.topic_ids.iter();
         let mut epochs = response.leader_epochs.iter();
-        ids.any(|(name, id)| TopicId::differ(self.topic(name).and_then(|it| it.id), Some(*id)))
+        ids.any(|(name, id)| TopicStamp::differ(self.topic(name).and_then(|it| it.id), Some(*id)))
             || epochs.any(|(of, epoch)| Some(*epoch) < self.leader_epoch(of))
             || response.basic.topics.iter().any(is_deleted)
     }

@@ -1,7 +1,7 @@
 //! The member under test.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
@@ -61,9 +61,8 @@ impl Rig {
         let queues = StreamQueues::of_all_topics(servers.setup.streams, &context.config);
         let delivery = Delivery::new(context, servers.clone(), servers.clone(), fetchers.clone());
         if servers.setup.settings.has_origins {
-            let count = i32::try_from(servers.setup.partitions).unwrap();
-            let topic = ("t".to_owned(), (count, servers.books[0].lock().topic_id()));
-            delivery.first_topics.get_or_init(|| [topic].into());
+            delivery.report_topics(&servers.sightings(), Duration::ZERO);
+            delivery.topics.with(|it| it.on_join());
         }
         let watcher = set_streams(&delivery, &queues, &servers);
         let streams = queues.streams(&delivery.stream_parts(None));
@@ -99,7 +98,7 @@ impl Rig {
             )
         };
         let assigned: Vec<_> = (0..setup.partitions).map(with_thread).collect();
-        self.delivery.start(&assigned, Some(1), &BTreeSet::new())
+        self.delivery.start(&assigned, Some(1))
     }
 
     pub(super) fn info(&self, number: usize) -> Option<Arc<PartitionTopicInfo>> {
@@ -193,10 +192,11 @@ fn set_streams(
         job: job?,
         logs: Arc::new(logs),
         committer,
+        topics: Arc::clone(&delivery.topics),
         context: context.clone(),
     };
     Some((
-        EndFinder::new(client.clone(), &Default::default()),
+        EndFinder::new(client.clone(), false),
         JobWatcher::new(client),
     ))
 }

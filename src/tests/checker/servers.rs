@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::{BrokerAddress, LogOrigin, TopicPartition};
-use crate::coordination::TopicPartitions;
 use crate::error::{Error, ErrorCode};
 use crate::fetch::LeaderConnection;
 use crate::net::{Absence, FetchSession};
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
-use crate::offsets::{GroupSession, ListedTopic, start_offsets};
+use crate::offsets::{GroupSession, start_offsets};
 use crate::protocol::{
     ArrivingSet, EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchResponse,
     FetchResponseHeader, FetchSink, IsolationLevel, MessageFormat, OffsetForLeaderEpochRequest,
@@ -25,6 +24,7 @@ use crate::tests::checker::log::PRODUCER;
 use crate::tests::checker::setup::{FETCH_SIZE, Setup};
 use crate::tests::simulation;
 use crate::thread::{StopSignal, Stopper};
+use crate::topics::{Sighting, Sightings};
 
 /// A place where a thread of the member waits, so that others can act.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,19 +151,24 @@ impl Servers {
         self.books[usize::try_from(of.partition()).unwrap()].lock()
     }
 
-    /// Returns the offsets as `KafkaOffsets` does.
-    fn offsets_with_origins(&self, partitions: &[TopicPartition]) -> StoredOffsets {
-        let topic = ListedTopic {
-            id: self.books[0].lock().topic_id(),
+    pub(super) fn sightings(&self) -> Sightings {
+        let topic = Sighting::Present {
+            stamp: self.books[0].lock().topic_id().into(),
             partitions: (0..).take(self.books.len()).collect(),
         };
+        [("t".to_owned(), topic)].into()
+    }
+
+    /// Returns the offsets as `KafkaOffsets` does.
+    fn offsets_with_origins(&self, partitions: &[TopicPartition]) -> StoredOffsets {
+        let topics = self.sightings();
         let record = |number: &i32| {
             let of = TopicPartition::new("t", *number);
             let record = self.book(&of).record?;
             Some((of, record))
         };
-        let found = topic.partitions.iter().filter_map(record).collect();
-        start_offsets(partitions, &[("t".to_owned(), topic)].into(), &found)
+        let found = topics["t"].partitions().iter().filter_map(record).collect();
+        start_offsets(partitions, &topics, &found)
     }
 
     fn store(&self, of: &TopicPartition, offset: i64, call: &OffsetCall) -> Checked {
@@ -232,8 +237,8 @@ impl GroupSession for Servers {
         Ok(Vec::new())
     }
 
-    fn partitions(&self, _: &[String], _: &StopSignal) -> Result<TopicPartitions, Error> {
-        Ok(TopicPartitions::default())
+    fn partitions(&self, _: &[String], _: &StopSignal) -> Result<Sightings, Error> {
+        Ok(Sightings::default())
     }
 
     fn cancel_at(&self, _: Instant) {}

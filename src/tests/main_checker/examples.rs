@@ -38,7 +38,7 @@ fn a_bad_part_stops_only_itself() {
         (Deny(AccessRight::ReadTopic, "t"), &[("t/0", "grant READ")]),
         (
             Deny(AccessRight::DescribeTopic, "t"),
-            &[("t/0", "grant READ")],
+            &[("t", "grant READ")],
         ),
     ] {
         let topics = 1 + usize::from(matches!(fault, Deny(..)));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::cluster::{LogOrigin, TopicId};
+use crate::cluster::LogOrigin;
 use crate::embedded::{Api, ResponseFault};
 use crate::error::ErrorCode;
 use crate::protocol::{FullCommitRequest, FullCommitResponse, ListOffsetsRequest, OffsetTime};
@@ -17,6 +17,7 @@ use crate::tests::main_checker::rules::Ledger;
 use crate::tests::main_checker::servers::Servers;
 use crate::tests::main_checker::topics::number;
 use crate::tests::simulation::{RequestTap, host, set_tap, sleep};
+use crate::topics::TopicStamp;
 use crate::zk::tests::in_memory::Server;
 
 pub(super) struct Requests {
@@ -60,7 +61,8 @@ impl Requests {
         for (commit, _) in results.filter(|it| it.1.error.is_none()) {
             let (of, text) = (&commit.topic_partition, commit.metadata.as_deref());
             let origin = LogOrigin::of_commit(None, text.unwrap_or_default(), None);
-            let is_outdated = TopicId::differ(origin.topic_id, self.servers.topic_id(of.topic()));
+            let is_outdated =
+                TopicStamp::differ(origin.topic_id, self.servers.topic_id(of.topic()));
             let offset = (!is_outdated).then_some(commit.offset);
             self.servers
                 .ledger

@@ -171,7 +171,7 @@ fn reads_do_not_renew_the_lease() {
     client.watch_children("/").unwrap();
     let root = [String::from("/")];
     client.watch_data_all(&root).remove(0).unwrap();
-    client.created_all(&root).remove(0).unwrap();
+    client.stat_all(&root).remove(0).unwrap();
     assert!(client.lease_ends() <= latest);
 }
 

@@ -639,7 +639,13 @@ fn a_failed_request_does_not_list_a_topic_as_deleted() {
     ]);
     let metadata = metadata_of(&Directory::of(vec![broker.as_broker(1)]));
     let never = never();
-    let request = || metadata.partitions(Some(&names(&["a"])), &CallEnd::at(&never.signal()));
+    let request = || {
+        metadata.sightings(
+            Some(&names(&["a"])),
+            Confirmation::IfReachable,
+            &CallEnd::at(&never.signal()),
+        )
+    };
     assert!(request().is_err() && request().is_err());
-    assert!(request().unwrap()["a"].is_empty());
+    assert!(request().unwrap()["a"].partitions().is_empty());
 }

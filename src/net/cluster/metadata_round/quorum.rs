@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{TopicId, TopicPartition};
 use crate::protocol::FullMetadata;
+use crate::topics::TopicStamp;
 
 /// The most brokers whose responses are compared.
 const MOST_WITNESSES: usize = 3;
@@ -129,7 +130,7 @@ impl Opinion {
 
     fn has_other_ids(&self, other: &Self) -> bool {
         let mut ids = self.response.topic_ids.iter();
-        ids.any(|(topic, id)| TopicId::differ(Some(*id), other.id_of(topic)))
+        ids.any(|(topic, id)| TopicStamp::differ(Some(*id), other.id_of(topic)))
     }
 
     fn has_lower_epoch(&self, other: &Self) -> bool {
@@ -137,7 +138,7 @@ impl Opinion {
             let theirs = other.response.leader_epochs.get(of);
             // The epochs of a new topic start at 0 again.
             theirs.is_some_and(|it| epoch < it)
-                && !TopicId::differ(self.id_of(of.topic()), other.id_of(of.topic()))
+                && !TopicStamp::differ(self.id_of(of.topic()), other.id_of(of.topic()))
         })
     }
 

@@ -1,0 +1,52 @@
+//! Applies the changes of topics to the partitions and the job of a member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::job::job::Job;
+use crate::offsets::Committer;
+use crate::sync::{self, Mutex};
+use crate::topics::{Sightings, TopicChange, TopicHistory};
+
+/// The history of a connector's topics under a lock. All threads report their sightings here.
+pub(crate) struct TopicTracker {
+    history: Mutex<TopicHistory>,
+    committer: Arc<Committer>,
+}
+
+impl TopicTracker {
+    /// Records sightings, and ends the partitions of deleted topics. A missing topic is deleted after `patience`.
+    pub(crate) fn report(&self, sightings: &Sightings, patience: Duration, job: Option<&Job>) {
+        let (mut history, now) = (self.history.lock(), sync::now());
+        for (topic, sighting) in sightings {
+            history.on_sighting(topic, sighting, patience, now);
+        }
+        let owned = self.committer.owned();
+        for info in owned.with_former() {
+            let topic = info.topic_partition().topic();
+            info.update(
+                |state| match history.change_since(topic, state.identity.stamp()) {
+                    None | Some(TopicChange::Denied) => {}
+                    // A fetcher follows an id into the next topic, and partitions outside a group never reset its offsets.
+                    Some(TopicChange::Recreated)
+                        if state.identity.id().is_some() || owned.is_chosen() => {}
+                    Some(change) => state.end_topic(change),
+                },
+            );
+        }
+        if let Some(job) = job {
+            job.on_topics(sightings.keys(), &history);
+        }
+        history.trim();
+    }
+
+    pub(crate) fn new(committer: Arc<Committer>) -> Self {
+        let history = Mutex::default();
+        Self { history, committer }
+    }
+
+    /// Calls the history under its lock.
+    pub(crate) fn with<T>(&self, call: impl FnOnce(&mut TopicHistory) -> T) -> T {
+        call(&mut self.history.lock())
+    }
+}

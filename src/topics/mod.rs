@@ -1,0 +1,26 @@
+//! Decides whether a name still means the same topic, as plain state without a lock, a socket or a clock.
+//!
+//! ```text
+//!  rebalancers, job, offset store --- Sighting ---> TopicHistory --- TopicChange ---> partitions, job
+//! ```
+//!
+//! The history returns a change for as long as it holds, to each holder of an earlier stamp. So two threads can report
+//! the same sighting in any order, and a late change cannot end a partition of the next topic.
+//!
+//! - `stamp`: distinguishes topics of the same name, with the only comparison
+//! - `sighting`: what one response shows of a topic
+//! - `topic_life`: what has become of the topics of one name, with the only timer for a missing one
+//! - `history`: the lives of all topics of a connector
+
+mod history;
+mod sighting;
+mod stamp;
+mod topic_life;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use history::TopicHistory;
+pub(crate) use sighting::{Sighting, Sightings, partition_lists};
+pub(crate) use stamp::{Incarnation, TopicStamp};
+pub(crate) use topic_life::TopicChange;

@@ -1,0 +1,54 @@
+//! What one response shows of a topic.
+
+use std::collections::BTreeMap;
+
+use crate::topics::stamp::TopicStamp;
+
+/// The result of a request for some topics, by their names.
+pub(crate) type Sightings = BTreeMap<String, Sighting>;
+
+/// What ZooKeeper or a broker has reported of a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Sighting {
+    Present {
+        stamp: TopicStamp,
+        /// Sorted.
+        partitions: Vec<i32>,
+    },
+    /// The node of the topic has no usable list of partitions.
+    Unreadable {
+        stamp: TopicStamp,
+        reason: String,
+    },
+    Missing,
+    /// An ACL hides the topic, or that it was deleted.
+    Denied,
+}
+
+impl Sighting {
+    /// Whether the topic is known to exist.
+    pub(crate) fn exists(&self) -> bool {
+        matches!(self, Self::Present { .. } | Self::Unreadable { .. })
+    }
+
+    pub(crate) fn stamp(&self) -> TopicStamp {
+        match self {
+            Self::Present { stamp, .. } | Self::Unreadable { stamp, .. } => *stamp,
+            Self::Missing | Self::Denied => TopicStamp::Unknown,
+        }
+    }
+
+    pub(crate) fn partitions(&self) -> &[i32] {
+        match self {
+            Self::Present { partitions, .. } => partitions,
+            Self::Unreadable { .. } | Self::Missing | Self::Denied => &[],
+        }
+    }
+}
+
+/// Returns the partitions of each topic, as an assignor needs them.
+pub(crate) fn partition_lists(sightings: &Sightings) -> BTreeMap<String, Vec<i32>> {
+    let all = sightings.iter();
+    all.map(|(topic, it)| (topic.clone(), it.partitions().to_vec()))
+        .collect()
+}

@@ -1,0 +1,117 @@
+//! What has become of the topics of one name.
+
+use std::time::{Duration, Instant};
+
+use crate::topics::sighting::Sighting;
+use crate::topics::stamp::{Incarnation, TopicStamp};
+
+/// The latest topic of a name.
+///
+/// ```text
+///  Present <---> Missing ---> Deleted      Denied follows any state, and Present follows any state
+/// ```
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct TopicLife {
+    stamp: TopicStamp,
+    /// The number after its last partition.
+    partitions: i32,
+    presence: Presence,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Presence {
+    #[default]
+    Present,
+    /// Since this time. A starting broker omits topics for a moment.
+    Missing(Instant),
+    Deleted,
+    Denied,
+}
+
+/// Why the topic with some stamp cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TopicChange {
+    /// An ACL hides it, perhaps not for long.
+    Denied,
+    Deleted,
+    /// It was deleted, and another topic has its name.
+    Recreated,
+}
+
+impl TopicLife {
+    /// Records a sighting. A topic counts as deleted once all sightings have lacked it for `patience`.
+    pub(super) fn on_sighting(&mut self, sighting: &Sighting, patience: Duration, now: Instant) {
+        let stamp = sighting.stamp();
+        let last = sighting.partitions().last();
+        let partitions = last.map(|it| it.saturating_add(1));
+        match (sighting, stamp.compare(self.stamp)) {
+            (Sighting::Denied, _) => self.presence = Presence::Denied,
+            (Sighting::Missing, _) => self.on_missing(patience, now),
+            // No topic loses partitions, so only that can reveal another one without a stamp.
+            (_, Incarnation::Unknown)
+                if !stamp.is_known() && partitions.is_some_and(|it| it < self.partitions) =>
+            {
+                self.on_missing(patience, now);
+            }
+            // ZooKeeper does not know the ACLs of the brokers.
+            (_, Incarnation::Same | Incarnation::Earlier)
+                if self.is_denied() && stamp.id().is_none() => {}
+            (_, incarnation) => {
+                if incarnation == Incarnation::Later {
+                    self.partitions = 0;
+                }
+                if incarnation != Incarnation::Earlier && stamp.is_known() {
+                    self.stamp = stamp;
+                }
+                self.partitions = self.partitions.max(partitions.unwrap_or(0));
+                self.presence = Presence::Present;
+            }
+        }
+    }
+
+    /// Returns what has happened to the topic with the `known` stamp. `None` if it can be read.
+    pub(super) fn change_since(&self, known: TopicStamp) -> Option<TopicChange> {
+        match self.presence {
+            Presence::Deleted => Some(TopicChange::Deleted),
+            _ if self.stamp.compare(known) == Incarnation::Later => Some(TopicChange::Recreated),
+            Presence::Denied => Some(TopicChange::Denied),
+            Presence::Present | Presence::Missing(_) => None,
+        }
+    }
+
+    /// Whether this topic may have the `partition` of the topic with that `stamp`.
+    pub(super) fn may_have(&self, partition: i32, stamp: TopicStamp) -> bool {
+        self.is_denied() || (partition < self.partitions && !TopicStamp::differ(stamp, self.stamp))
+    }
+
+    pub(super) fn stamp(&self) -> TopicStamp {
+        self.stamp
+    }
+
+    pub(super) fn is_denied(&self) -> bool {
+        self.presence == Presence::Denied
+    }
+
+    pub(super) fn is_deleted(&self) -> bool {
+        self.presence == Presence::Deleted
+    }
+
+    /// Forgets a denial, which the next request shows again if it lasts.
+    pub(super) fn forget_denial(&mut self) {
+        if self.is_denied() {
+            self.presence = Presence::Present;
+        }
+    }
+
+    fn on_missing(&mut self, patience: Duration, now: Instant) {
+        let since = match self.presence {
+            Presence::Deleted => return,
+            Presence::Missing(since) => since,
+            Presence::Present | Presence::Denied => now,
+        };
+        self.presence = Presence::Missing(since);
+        if now >= since + patience {
+            (self.presence, self.partitions) = (Presence::Deleted, 0);
+        }
+    }
+}
