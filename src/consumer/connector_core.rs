@@ -19,7 +19,7 @@ use crate::error::Error;
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::{FetchContext, FetcherManager, LeaderlessPartitions};
 use crate::group::{Delivery, FixedAssignment, Listener, Rebalancer};
-use crate::job::{EndFinder, Job, JobClient, JobWatcher, Proof};
+use crate::job::{Job, JobClient, JobStart, Proof};
 use crate::net::ClusterMetadata;
 use crate::offsets::AutoCommit;
 use crate::queue::{BufferPool, Offers};
@@ -70,15 +70,7 @@ struct FirstRebalance {
 }
 
 /// The source of a member's partitions, and their job.
-type Reading = (Box<dyn Rebalancer>, Option<NewJob>);
-
-/// A job, and the bodies of its threads.
-struct NewJob {
-    job: Arc<Job>,
-    watcher: JobWatcher,
-    /// `None` if the ends are known.
-    finder: Option<EndFinder>,
-}
+type Reading = (Box<dyn Rebalancer>, Option<JobStart>);
 
 impl ConnectorCore {
     pub(super) fn connect(config: ConsumerConfig, offsets: StoreChoice) -> Result<Self, Error> {
@@ -181,9 +173,7 @@ impl ConnectorCore {
                     let ranges = ranges.check(&logs, self.config(), stop)?;
                     chosen.partitions.retain(|it| ranges.contains_key(it));
                     let job = Job::of_ranges(ranges, queues, &self.delivery.context);
-                    let mut job = NewJob::new(self.job_client(job, logs), None);
-                    job.watcher.watch_topics(stop)?;
-                    Some(job)
+                    Some(JobStart::of_ranges(self.job_client(job, logs), stop)?)
                 }
             };
             let assignment = FixedAssignment {
@@ -264,25 +254,15 @@ impl ConnectorCore {
         let skips = may_skip
             && job
                 .as_ref()
-                .is_some_and(|it| it.watcher.skips_join(&self.delivery.stop));
+                .is_some_and(|it| it.skips_join(&self.delivery.stop));
         // Start the threads first, because nothing may fail after the member has joined.
         let (thread, handed_over) = bounded(1);
         let mut threads = vec![start_rebalance(handed_over)?];
         if self.delivery.commits_automatically() {
             threads.push(self.start_auto_commit()?);
         }
-        if let Some(NewJob {
-            watcher, finder, ..
-        }) = job
-        {
-            threads.push(ShutdownableThread::start("job", move |stop| {
-                watcher.run(&stop)
-            })?);
-            if let Some(finder) = finder {
-                threads.push(ShutdownableThread::start("job-ends", move |stop| {
-                    finder.run(&stop)
-                })?);
-            }
+        if let Some(job) = job {
+            threads.extend(job.start_threads()?);
         }
         let mut skipped = Some(FirstRebalance { rebalancer, thread });
         skipped
@@ -299,7 +279,7 @@ impl ConnectorCore {
         proof: Proof,
         queues: &StreamQueues,
         ending: StreamEnding,
-    ) -> Result<Option<NewJob>, Error> {
+    ) -> Result<Option<JobStart>, Error> {
         let (config, stop) = (self.config(), &self.delivery.stop);
         let proof = match ending {
             StreamEnding::Configured if !config.stop_at_end() => return Ok(None),
@@ -309,12 +289,7 @@ impl ConnectorCore {
         let logs = self.logs(selection);
         let (partitions, topics) = logs.list(stop)?;
         let job = Job::new(proof, partitions, queues, &self.delivery.context);
-        job.omit_denied(&topics);
-        let client = self.job_client(job, logs);
-        client.report(&topics);
-        let mut finder = EndFinder::new(client.clone(), !topics.is_empty());
-        finder.attempt(stop)?;
-        Ok(Some(NewJob::new(client, Some(finder))))
+        JobStart::of_logs(self.job_client(job, logs), &topics, stop).map(Some)
     }
 
     fn job_client(&self, job: Job, logs: ClusterLogs) -> JobClient {
@@ -364,16 +339,6 @@ impl ConnectorStage {
         match self {
             Self::Connected(backend) => Ok(backend),
             Self::Started { .. } => Err(Error::MessageStreamsExist),
-        }
-    }
-}
-
-impl NewJob {
-    fn new(client: JobClient, finder: Option<EndFinder>) -> Self {
-        Self {
-            job: Arc::clone(&client.job),
-            watcher: JobWatcher::new(client),
-            finder: finder.filter(EndFinder::is_needed),
         }
     }
 }

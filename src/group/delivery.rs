@@ -315,6 +315,10 @@ impl Delivery {
         session: Option<i64>,
         is_recovered: bool,
     ) -> Result<(), Error> {
+        debug_assert!(
+            self.owned().partitions.is_empty(),
+            "an assignment starts before a release"
+        );
         let shares = self.find_queues(assigned)?;
         let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
         let stored_offsets = self.stored_offsets(&partitions, session)?;

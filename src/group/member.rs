@@ -110,6 +110,10 @@ impl Member {
         // 6. Replace the owner nodes. The claim fails until the former owner has reached this step.
         self.release_claimed()?;
         self.claim(&mine)?;
+        debug_assert!(
+            self.claimed.len() == mine.len(),
+            "an old owner node is left"
+        );
 
         // 7. Read the stored offsets, call the listener, and start the fetchers.
         self.start_visible(mine, session)?;

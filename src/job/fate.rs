@@ -29,6 +29,7 @@ impl Default for Fate {
 impl Fate {
     /// Records the ends, or if the limit `may_rise` a later one. Returns whether it has risen.
     pub(super) fn on_ends(&mut self, ends: LogEnds, may_rise: bool) -> bool {
+        debug_assert!(ends.goal <= ends.limit, "a worker stops before its goal");
         match self {
             Self::Pending(_) => *self = Self::Open(ends),
             Self::Deleted(known @ None) => *known = Some(ends),

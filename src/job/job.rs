@@ -286,7 +286,7 @@ impl Job {
     }
 
     /// Makes the job end with an error for each of its `topics` whose partitions it cannot list.
-    pub(crate) fn omit_denied(&self, topics: &Sightings) {
+    pub(super) fn omit_denied(&self, topics: &Sightings) {
         let denied = topics.iter().filter(|(_, it)| **it == Sighting::Denied);
         self.shared.lock().state.unlisted = denied.map(|(topic, _)| topic.clone()).collect();
     }
@@ -301,6 +301,7 @@ impl Job {
     /// Sets the start and the end of each partition of a new assignment.
     pub(crate) fn prepare(&self, owned: &Arc<OwnedPartitions>) {
         let mut shared = self.shared.lock();
+        debug_assert!(shared.starting.is_none(), "two assignments start at once");
         (shared.starting, shared.has_old_limits) = (Some(Arc::clone(owned)), false);
         for info in owned.infos() {
             let of = info.topic_partition();
@@ -337,7 +338,7 @@ impl Job {
     pub(crate) fn on_release(&self, owned: &Arc<OwnedPartitions>) {
         let mut shared = self.shared.lock();
         if shared.state.phase == JobPhase::Assigned {
-            shared.state.phase = JobPhase::Released;
+            shared.state.enter(JobPhase::Released);
         } else if owned.partitions.is_empty() {
             let has_failed = shared.starting.take().is_some();
             return self.wake_streams_after(&shared, has_failed);
@@ -368,7 +369,7 @@ impl Job {
     }
 
     /// Stops the partitions of deleted `topics`, also in the shares of other members, and notes the denied ones.
-    pub(crate) fn on_topics<'a>(
+    pub(super) fn on_topics<'a>(
         &self,
         topics: impl Iterator<Item = &'a String>,
         history: &TopicHistory,
@@ -384,7 +385,7 @@ impl Job {
         let state = &mut self.shared.lock().state;
         let joins = state.phase == JobPhase::Idle && state.has_open_stream();
         if joins {
-            state.phase = JobPhase::Joining;
+            state.enter(JobPhase::Joining);
         }
         joins
     }

@@ -47,7 +47,7 @@ impl JobClient {
     }
 
     /// A starting broker omits topics for a moment, so a deletion needs a second check.
-    pub(crate) fn report(&self, found: &Sightings) {
+    pub(super) fn report(&self, found: &Sightings) {
         let patience = self.context.config.rebalance_backoff();
         self.topics.report(found, patience, Some(&self.job));
     }

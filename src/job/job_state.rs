@@ -49,6 +49,10 @@ pub(super) struct JobState {
 }
 
 /// The relation of a worker to its group.
+///
+/// ```text
+///  Idle <---> Joining ---> Assigned <---> Released
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JobPhase {
     /// Before the first assignment, in which the application may still seek.
@@ -179,9 +183,24 @@ impl JobState {
         passing.map(|(name, _)| name.clone()).collect()
     }
 
+    pub(super) fn enter(&mut self, next: JobPhase) {
+        use JobPhase::{Assigned, Idle, Joining, Released};
+        let step = (mem::replace(&mut self.phase, next), next);
+        debug_assert!(
+            matches!(
+                step,
+                (Idle, Joining)
+                    | (Joining, Idle | Assigned)
+                    | (Assigned, Released)
+                    | (Released, Assigned)
+            ),
+            "a job skips a phase: {step:?}"
+        );
+    }
+
     /// Records that the delivery of an assignment has started.
     pub(super) fn on_assign(&mut self) {
-        self.phase = JobPhase::Assigned;
+        self.enter(JobPhase::Assigned);
         // Commits cover these partitions again.
         let owned = self
             .partitions
@@ -263,7 +282,7 @@ impl JobState {
     pub(super) fn try_idle(&mut self) -> bool {
         let is_done = self.partitions.values().all(JobPartition::is_stored);
         if is_done {
-            self.phase = JobPhase::Idle;
+            self.enter(JobPhase::Idle);
         }
         is_done
     }

@@ -11,6 +11,7 @@
 //! needs its partitions. Each assignment gets the same limits, so a partition that is newer than the job delivers
 //! nothing. A reset passes only offsets that had expired before the start. New partitions go only to open streams.
 //!
+//! - `job_start`: the steps before the first assignment
 //! - `job`: shares the state of a worker between threads
 //! - `job_state`: the rules, without a lock or a clock
 //! - `job_partition`: the job's state of one partition
@@ -27,6 +28,7 @@ mod fate;
 mod job;
 mod job_client;
 mod job_partition;
+mod job_start;
 mod job_state;
 mod job_watcher;
 mod log_ends;
@@ -39,10 +41,11 @@ mod watch_round;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use end_finder::EndFinder;
 pub(crate) use job::{Job, WorkerPartition};
 pub(crate) use job_client::JobClient;
+pub(crate) use job_start::JobStart;
 pub(crate) use job_state::Proof;
-pub(crate) use job_watcher::JobWatcher;
 pub(crate) use log_ends::JobLogs;
 pub(crate) use topic_tracker::TopicTracker;
+#[cfg(test)]
+pub(crate) use {end_finder::EndFinder, job_watcher::JobWatcher};

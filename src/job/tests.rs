@@ -102,7 +102,7 @@ fn a_seek_back_outlasts_its_failed_commit() {
     state.on_progress(&orders(), doubted, began);
     partition(&mut state).on_release(&OffsetRanges::default(), None, true);
     partition(&mut state).repeat_uncommitted();
-    state.phase = JobPhase::Released;
+    state.enter(JobPhase::Released);
     state.on_stored(&orders(), Some(10), began);
     assert_eq!(reasons(state.decide(0, true, began)), None);
     assert_eq!(partition(&mut state).take_resume(Some(10)), Some(3));
@@ -151,6 +151,7 @@ fn a_loss_outlasts_an_assignment_that_fails_to_start() {
         partition(&mut state).on_release(&OffsetRanges::default(), returned, false);
         assert_eq!(partition(&mut state).lost_by, Some(0));
     }
+    state.enter(JobPhase::Released);
     state.on_assign();
     assert_eq!(partition(&mut state).lost_by, None);
 }
@@ -184,6 +185,7 @@ fn a_commit_of_another_member_replaces_a_seek_back() {
 fn the_first_wait_after_an_assignment_wakes_the_watcher() {
     // The fetchers start first, so a stream can finish while it still waits for the assignment.
     let (mut state, began) = waiting_job(false);
+    state.enter(JobPhase::Released);
     assert!(!state.on_idle(0, false, true, began));
     state.on_assign();
     assert!(state.on_idle(0, false, true, began));
@@ -199,7 +201,7 @@ fn nothing_remains_of_a_lost_partition_that_is_committed() {
     };
     state.on_progress(&orders(), progress, began);
     partition(&mut state).on_release(&OffsetRanges::default(), None, true);
-    state.phase = JobPhase::Released;
+    state.enter(JobPhase::Released);
     assert_eq!(state.remaining(), Some(6));
     state.on_stored(&orders(), Some(10), began);
     assert_eq!(state.remaining(), Some(0));
@@ -225,7 +227,7 @@ fn job_after_seek_back() -> (JobState, Instant) {
     partition(&mut state).set_stream(Some(0));
     state.on_progress(&orders(), at(3, 10), began);
     partition(&mut state).on_release(&OffsetRanges::default(), None, true);
-    state.phase = JobPhase::Released;
+    state.enter(JobPhase::Released);
     (state, began)
 }
 

@@ -182,7 +182,12 @@ impl Committer {
     /// Publishes the partitions that a rebalance has assigned.
     pub(crate) fn publish(&self, owned: impl Into<Arc<OwnedPartitions>>) {
         let _writing = self.writing.lock();
-        *self.owned.lock() = owned.into();
+        let owned = owned.into();
+        debug_assert!(
+            owned.former.is_empty(),
+            "an assignment has released partitions"
+        );
+        *self.owned.lock() = owned;
     }
 
     /// Stores offset 0 for owned partitions whose topic was created again.
@@ -367,6 +372,7 @@ impl Committer {
             .call_hook(&owned, offsets)
             .and_then(|()| self.store.commit(offsets, &call));
         let results = results.inspect_err(|_| self.count_failures(offsets.len()))?;
+        debug_assert!(results.len() == offsets.len(), "an offset has no result");
         let mut committed = Offsets::new();
         for ((partition, offset), result) in offsets.iter().zip(results) {
             match result {
