@@ -44,6 +44,8 @@ pub(crate) enum Shortfall {
     Expired,
     /// With the offsets that had expired unread before the job, for `fail.on.data.loss`.
     Skipped(Range<i64>),
+    /// With the offsets that a reset has passed, because the group's offset was after the end of the log.
+    Restarted(Range<i64>),
     /// With the offsets that the log has deleted during the job.
     Overtaken(Range<i64>),
     /// With the start of a log that begins after the time window does, for `fail.on.data.loss`.
@@ -139,6 +141,12 @@ impl fmt::Display for Shortfall {
                 f,
                 "{LOST} {} before the group has read them; run the job more often, or raise the retention",
                 offsets(lost)
+            ),
+            Self::Restarted(passed) => write!(
+                f,
+                "{LOST} the offset of the group, and the job has passed over {}; \
+                 to read them, reset the offsets with kzc groups reset-offsets",
+                offsets(passed)
             ),
             Self::Overtaken(lost) => write!(
                 f,

@@ -14,7 +14,7 @@ use crate::fetch::leaders::LeaderlessPartitions;
 use crate::net::{
     ClusterMetadata, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions, means_stale,
 };
-use crate::queue::{BufferPool, Offers};
+use crate::queue::{BufferPool, Offers, PartitionTopicInfo, report_jumps};
 use crate::stats::Stats;
 
 /// Shared by all fetchers of a connector.
@@ -83,6 +83,15 @@ impl FetchContext {
 
     pub(super) fn stats(&self) -> &Stats {
         &self.connector.stats
+    }
+
+    /// Reports the jumps of partitions, and requests a commit, because the next owner could not find their positions.
+    pub(super) fn on_jumps<'a>(
+        &self,
+        infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
+    ) {
+        report_jumps(infos, &self.connector);
+        self.request_commit();
     }
 
     pub(super) fn report(&self, event: Event) {

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::ops::Range;
 use std::time::Duration;
 
 use crate::cluster::{TopicPartition, topic_names};
-use crate::error::{Error, Truncated};
+use crate::error::{Error, Shortfall, Truncated};
 use crate::events::ReportedReasons;
 use crate::job::job_client::JobClient;
 use crate::job::log_ends::{LogEnds, find_ends};
 use crate::job::shared_job::SharedJob;
 use crate::offsets::offset_store::StartOffset;
+use crate::partition::{Jump, JumpCause};
 use crate::thread::StopSignal;
 
 /// Pause between two attempts.
@@ -107,12 +107,12 @@ impl EndFinder {
         Ok(ends.failed)
     }
 
-    /// Returns the offsets between the group's offset and the start of each log, with `fail.on.data.loss`.
+    /// Returns the losses of the jumps that the owners will make to the starts of the logs, with `fail.on.data.loss`.
     fn find_expired(
         &self,
         ends: &BTreeMap<TopicPartition, LogEnds>,
         stop: &StopSignal,
-    ) -> Result<Vec<(TopicPartition, Range<i64>)>, Error> {
+    ) -> Result<Vec<(TopicPartition, Shortfall)>, Error> {
         let shortened = ends.iter().filter(|(_, it)| it.start > 0);
         let partitions: Vec<_> = shortened.map(|(name, _)| name.clone()).collect();
         if !self.client.context.config.fail_on_data_loss() || partitions.is_empty() {
@@ -125,13 +125,14 @@ impl EndFinder {
             .offsets
             .into_iter();
         let expired = stored.filter_map(|(partition, offset)| {
-            let next = match offset {
+            let from = match offset {
                 StartOffset::At(offset) => offset,
                 StartOffset::First => 0,
                 StartOffset::Unusable => return None,
             };
-            let lost = next..ends.get(&partition)?.start;
-            (!lost.is_empty()).then_some((partition, lost))
+            let ends = ends.get(&partition).filter(|it| from < it.start)?;
+            let (to, cause) = (ends.start, JumpCause::Expired);
+            Some((partition, Jump { from, to, cause }.loss(to..ends.limit)?))
         });
         Ok(expired.collect())
     }

@@ -9,7 +9,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
-use crate::error::{Error, StreamError, Truncated};
+use crate::error::{Error, Shortfall, StreamError, Truncated};
 use crate::events::Event;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
@@ -257,11 +257,11 @@ impl Job {
         Arc::clone(open.unwrap_or(queue))
     }
 
-    /// Records the ends of the logs, which can come after the first assignment, and the `expired` offsets to report.
+    /// Records the ends of the logs, which can come after the first assignment, and the `losses` to report.
     pub(super) fn on_ends(
         &self,
         ends: BTreeMap<TopicPartition, LogEnds>,
-        expired: Vec<(TopicPartition, Range<i64>)>,
+        losses: Vec<(TopicPartition, Shortfall)>,
         is_complete: bool,
     ) {
         let shared = &mut *self.shared.lock();
@@ -278,8 +278,8 @@ impl Job {
             }
         }
         shared.has_old_limits |= shared.state.on_ends(ends, is_complete);
-        for (partition, lost) in expired {
-            shared.with(&partition, |it| it.losses.on_expired(lost));
+        for (partition, loss) in losses {
+            shared.with(&partition, |it| it.on_loss(loss));
         }
         shared.set_limits(&shared.owned);
         self.wake_streams();
@@ -295,7 +295,7 @@ impl Job {
     pub(crate) fn on_late_start(&self, of: &TopicPartition, log_start: i64) {
         self.shared
             .lock()
-            .with(of, |it| it.losses.on_late_start(log_start));
+            .with(of, |it| it.on_loss(Shortfall::LateStart(log_start)));
     }
 
     /// Sets the start and the end of each partition of a new assignment.

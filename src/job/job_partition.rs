@@ -1,12 +1,12 @@
 //! What a job knows of one partition, also if another member owns it.
 
+use std::mem::{discriminant, take};
 use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::error::{Shortfall, StreamError};
 use crate::job::fate::Fate;
 use crate::job::log_ends::LogEnds;
-use crate::job::losses::Losses;
 use crate::partition::{OffsetRanges, Progress};
 
 /// A partition of a job. Unlike its `PartitionState`, it outlasts rebalances.
@@ -23,7 +23,8 @@ pub(super) struct JobPartition {
     pub(super) progress: Progress,
     /// What this worker has consumed in earlier assignments.
     pub(super) read: OffsetRanges,
-    pub(super) losses: Losses,
+    /// The known losses that no stream has reported yet. The next run may not find them.
+    losses: Vec<Shortfall>,
     /// Whether a stream has returned an error for it.
     pub(super) is_reported: bool,
     /// The stream that had consumed uncommitted messages when the worker released the partition.
@@ -134,7 +135,13 @@ impl JobPartition {
             position, stored, ..
         } = self.progress;
         self.read.extend(read.iter());
-        self.losses.on_release(&self.progress);
+        // A later worker can pass what has stopped the partition.
+        if let Some(loss @ Shortfall::Overtaken(_)) = self.progress.obstacle.clone() {
+            self.on_loss(loss);
+        }
+        if self.progress.is_cut_back {
+            self.on_loss(Shortfall::CutBack);
+        }
         if self.progress.is_deleted {
             self.fate.on_deleted();
         }
@@ -146,6 +153,24 @@ impl JobPartition {
         self.lost_by = self.stream.filter(|_| is_lost).or(self.lost_by);
         let is_ahead = !commits && position >= stored;
         self.resume = position.filter(|_| is_open && (is_ahead || self.progress.goes_back));
+    }
+
+    /// Records the first loss of each kind.
+    pub(super) fn on_loss(&mut self, loss: Shortfall) {
+        if self
+            .losses
+            .iter()
+            .all(|it| discriminant(it) != discriminant(&loss))
+        {
+            self.losses.push(loss);
+        }
+    }
+
+    /// Returns an error for each loss, once. One that has stopped the partition may be reported already.
+    pub(super) fn take_losses(&mut self, name: &TopicPartition) -> Vec<StreamError> {
+        let mut losses = take(&mut self.losses);
+        losses.retain(|it| !(it.is_final() && self.is_reported));
+        losses.iter().map(|it| self.incomplete(name, it)).collect()
     }
 
     /// Returns where to continue instead of the `stored` offset, in a new assignment.

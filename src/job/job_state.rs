@@ -244,10 +244,10 @@ impl JobState {
         }
         // The position can come from a seek, as with offsets in a database.
         if self.fails_on_data_loss
-            && partition.progress.expired_from.is_none()
-            && let Some((from, ends)) = progress.expired_from.zip(partition.fate.ends())
+            && partition.progress.loss != progress.loss
+            && let Some(loss) = &progress.loss
         {
-            partition.losses.on_expired(from..ends.start);
+            partition.on_loss(loss.clone());
         }
         if partition.on_progress(progress) {
             self.moved = now;
@@ -321,23 +321,19 @@ impl JobState {
             self.partitions.entry(name).or_default().is_reported = true;
         }
         if is_last {
-            errors.extend(self.take_expired(stream));
+            errors.extend(self.take_losses(stream));
             errors.extend(self.take_unlisted(stream));
         }
         self.close(stream);
         errors
     }
 
-    /// Returns an error for each expired range, also beside another error, because the next run may not find it.
-    fn take_expired(&mut self, stream: usize) -> Vec<StreamError> {
+    /// Returns an error for each known loss, also beside another error, because the next run may not find it.
+    fn take_losses(&mut self, stream: usize) -> Vec<StreamError> {
         let topic = self.streams.get(stream).and_then(|it| it.topic.as_deref());
         let partitions = self.partitions.iter_mut();
         let meant = partitions.filter(|(name, _)| topic.is_none_or(|it| it == name.topic()));
-        let errors = meant.flat_map(|(name, partition)| {
-            let losses = partition.losses.take(partition.is_reported);
-            losses.map(|loss| partition.incomplete(name, &loss))
-        });
-        errors.collect()
+        meant.flat_map(|(name, it)| it.take_losses(name)).collect()
     }
 
     /// Returns an error for each hidden topic. The released type of that error needs a partition.

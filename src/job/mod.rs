@@ -15,7 +15,7 @@
 //! - `job`: shares the state of a worker between threads
 //! - `job_state`: the rules, without a lock or a clock
 //! - `job_partition`: the job's state of one partition
-//! - `fate`, `losses`: what has become of its log, and which messages it has lost
+//! - `fate`: what has become of its log
 //! - `topic_tracker`: applies the changes of topics to the owned partitions, and to the job if there is one
 //! - `watch_round`, `job_watcher`: the next request, and the thread that sends it
 //! - `log_ends`, `end_finder`: the requests for the goals and limits, and their retries
@@ -32,7 +32,6 @@ mod job_start;
 mod job_state;
 mod job_watcher;
 mod log_ends;
-mod losses;
 mod poll_schedule;
 mod shared_job;
 mod topic_tracker;

@@ -11,7 +11,7 @@ use crate::offsets::commit_hook::CommitHook;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::Progress;
-use crate::queue::{ChunkQueue, SkipOccasion, report_skipped};
+use crate::queue::{ChunkQueue, SkipOccasion, report_jumps, report_skipped};
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
 use crate::topics::Sightings;
@@ -361,6 +361,7 @@ impl Committer {
         mut call: OffsetCall,
     ) -> Result<Offsets, Error> {
         let owned = self.owned();
+        report_jumps(owned.infos(), &self.context);
         report_skipped(owned.infos(), SkipOccasion::Commit, &self.context);
         if self.context.config.stores_offsets_in_kafka() {
             let origin = |(of, offset): &(TopicPartition, i64)| {

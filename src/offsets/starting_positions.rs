@@ -7,12 +7,11 @@ use crate::cluster::TopicPartition;
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
-use crate::events::Event;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 use crate::offsets::unstored_starts::{Unstored, UnstoredStarts};
 use crate::partition::{PartitionState, SkipReport};
-use crate::queue::{ChunkQueue, PartitionTopicInfo};
+use crate::queue::{ChunkQueue, PartitionTopicInfo, report_jumps};
 use crate::topics::TopicHistory;
 
 /// A partition, the thread that it is for, and that thread's queue.
@@ -44,7 +43,6 @@ impl StartingPositions<'_> {
             session: self.session,
             ..OwnedPartitions::default()
         };
-        let mut recreated = Vec::new();
         let mut unstored = UnstoredStarts::of(self.before, self.context);
         let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
         for (partition, thread, queue) in shares {
@@ -52,12 +50,10 @@ impl StartingPositions<'_> {
             let is_recreated =
                 self.topics.is_recreated(partition.topic()) && !stored.current.contains(&partition);
             let start = stored.offsets.get(&partition).copied();
-            let (offset, rule) = match is_recreated.then_some(StartOffset::First).or(start) {
+            let chosen = is_recreated.then_some(StartOffset::First).or(start);
+            let (offset, rule) = match chosen {
                 Some(StartOffset::At(offset)) => (Some(offset), None),
-                Some(StartOffset::First) => {
-                    recreated.push(partition.clone());
-                    (None, Some(AutoOffsetReset::Smallest))
-                }
+                Some(StartOffset::First) => (None, Some(AutoOffsetReset::Smallest)),
                 Some(StartOffset::Unusable) => (None, Some(AutoOffsetReset::None)),
                 None => (None, self.rule_without_offset(&partition, stored)),
             };
@@ -70,6 +66,10 @@ impl StartingPositions<'_> {
             }
             let mut state = state.with_origin(origin, rule);
             state.identity.expect(self.topics.stamp(partition.topic()));
+            state.reset.needs_all = stored.added.contains(&partition);
+            if chosen == Some(StartOffset::First) {
+                state.on_recreated(start.and_then(StartOffset::number));
+            }
             if start.is_none() && !stored.added.contains(&partition) {
                 let report = self.skip_report(partition.topic(), &with_offsets);
                 let first = state.first_start.insert(earlier.first.unwrap_or_default());
@@ -81,11 +81,7 @@ impl StartingPositions<'_> {
                 .insert(partition, OwnedPartition { info, thread });
         }
         unstored.report(self.context);
-        if !recreated.is_empty() {
-            let partitions = recreated;
-            self.context
-                .report_possible_loss(Event::TopicRecreated { partitions });
-        }
+        report_jumps(owned.infos(), self.context);
         owned
     }
 

@@ -234,7 +234,8 @@ impl OffsetStore for ZooKeeperOffsets {
             }
             stored.offsets.extend(start.map(|start| (partition, start)));
         }
-        if self.context.config.auto_offset_reset() == AutoOffsetReset::Largest {
+        let config = &self.context.config;
+        if config.auto_offset_reset() == AutoOffsetReset::Largest || config.stop_at_end() {
             let missing = partitions
                 .iter()
                 .filter(|it| !stored.offsets.contains_key(it));

@@ -21,8 +21,6 @@ pub(crate) struct ReadingEnd {
     since: Option<i64>,
     /// The offsets that a reset has skipped while earlier messages were queued.
     passed: Option<Range<i64>>,
-    /// The first offset from which a reset has moved to the start of the log.
-    pub(super) expired_from: Option<i64>,
     /// Why fetching has ended although the fetch offset is not the end.
     cut_short: Option<Shortfall>,
     /// Whether the log has lost offsets of the job at its end. Newer messages can have their offsets.
@@ -184,7 +182,7 @@ impl ReadingEnd {
     }
 
     /// Records a move back that the log has forced. Ends fetching if it had the offset `from` when the job started.
-    pub(crate) fn on_rewind(&mut self, from: i64) {
+    pub(super) fn on_rewind(&mut self, from: i64) {
         self.is_cut_back |= self.span().is_some_and(|it| from <= it.end);
     }
 

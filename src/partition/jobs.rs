@@ -56,7 +56,6 @@ pub(crate) fn limit_reset(
     };
     let first = span.start.max(ticket.offset.unwrap_or(0));
     if start <= first {
-        state.end.expired_from = state.end.expired_from.or(ticket.offset);
         return Some(start);
     }
     if first < span.end {

@@ -3,7 +3,7 @@
 //! ```text
 //!  fetcher --- Ticket and response --->  PartitionState  <--- stream, application, rebalance
 //!                                             |
-//!          acks, commits, damage, end, fetch_size, first_start, gap, identity, leaders, reset, stop
+//!          acks, commits, damage, end, fetch_size, first_start, gap, identity, jump, leaders, reset, stop
 //! ```
 //!
 //! - `state`: the offsets, and everything that moves them
@@ -21,6 +21,7 @@
 //! - `end`: the ranges that a job must read and has read
 //! - `offset_ranges`: sets of offset ranges
 //! - `fetch_size`: the size of the next response
+//! - `jump`: the moves that the log has forced, with their events and losses
 //! - `first_start`: the start of a partition without a stored offset
 //! - `gap`: the end of the log, and empty responses before it
 //! - `identity`: the id of the topic, which may be created again
@@ -47,6 +48,7 @@ mod first_start;
 mod gap;
 mod identity;
 pub(crate) mod jobs;
+mod jump;
 mod leaders;
 mod offset_ranges;
 mod progress;
@@ -67,6 +69,7 @@ pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
 pub(crate) use fetcher_view::{FetchNeeds, fetcher_view, unfetched_offsets};
 pub(crate) use first_start::{FirstStart, SkipReport};
 pub(crate) use gap::{EmptyResponse, Finding, GapStep};
+pub(crate) use jump::{Jump, JumpCause};
 pub(crate) use leaders::UnverifiedPosition;
 pub(crate) use offset_ranges::OffsetRanges;
 pub(crate) use progress::Progress;

@@ -18,8 +18,8 @@ pub(crate) struct Progress {
     pub(crate) is_in_doubt: bool,
     /// The number of offsets between the position and the end.
     pub(crate) remaining: Option<u64>,
-    /// The position from which a reset has skipped to the start of the log.
-    pub(crate) expired_from: Option<i64>,
+    /// The first known loss among the jumps of this assignment.
+    pub(crate) loss: Option<Shortfall>,
     /// Whether everything up to the end is consumed.
     pub(crate) is_read: bool,
     /// Whether `is_read` waits only for a check of the topic.
@@ -47,7 +47,7 @@ impl Progress {
             stored: state.commits.stored(),
             is_in_doubt: state.commits.is_in_doubt(),
             remaining: state.end.remaining(position),
-            expired_from: state.end.expired_from,
+            loss: state.jumps.loss(),
             is_read,
             is_unconfirmed,
             is_committed: state.commits.covers(position),

@@ -9,12 +9,16 @@ pub(crate) struct Reset {
     first_rule: Option<AutoOffsetReset>,
     /// The offset that the last reset chose.
     last: Option<i64>,
+    /// Whether the group needs the log from offset 0 on, because that is newer than its offsets.
+    pub(crate) needs_all: bool,
 }
 
 impl Reset {
     pub(super) fn new(first_rule: Option<AutoOffsetReset>) -> Self {
-        let last = None;
-        Self { first_rule, last }
+        Self {
+            first_rule,
+            ..Self::default()
+        }
     }
 
     /// Returns the rule that replaces `auto.offset.reset` at the fetch offset, if there is one.

@@ -22,6 +22,7 @@ use crate::partition::fetch_size::FetchSize;
 use crate::partition::first_start::FirstStart;
 use crate::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
 use crate::partition::identity::TopicIdentity;
+use crate::partition::jump::{Jump, JumpCause, Jumps};
 use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
 use crate::partition::reset::Reset;
 use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
@@ -62,6 +63,7 @@ pub(crate) struct PartitionState {
     pub(crate) first_start: Option<FirstStart>,
     pub(crate) gap: Gap,
     pub(crate) identity: TopicIdentity,
+    pub(crate) jumps: Jumps,
     pub(crate) leaders: LeaderHistory,
     pub(crate) reset: Reset,
     pub(crate) size: FetchSize,
@@ -256,9 +258,16 @@ impl PartitionState {
             let is_end = self.reset.rule_at(None) == Some(AutoOffsetReset::Largest);
             offset = first.choose(offset, is_end);
         }
-        if self.fetched > Some(offset) {
+        let from = self.fetched.or(self.reset.needs_all.then_some(0));
+        if let Some(from) = from.filter(|it| *it > offset) {
+            let is_stored = self.commits.stored() == Some(from);
+            self.record_jump(from, offset, JumpCause::PastEnd { is_stored });
             self.go_back_to(offset);
+            self.end.on_rewind(from);
         } else {
+            if let Some(from) = from.filter(|it| *it < offset) {
+                self.record_jump(from, offset, JumpCause::Expired);
+            }
             self.end.pass(self.committable(), self.fetched, offset);
             self.jump_to(offset);
         }
@@ -300,15 +309,23 @@ impl PartitionState {
             return false;
         }
         self.identity.replace(id);
+        let from = self.fetched;
         self.commits.replace_until(self.fetched);
         // The application may have committed an offset after the fetch offset.
         self.commits.follow(0);
         self.move_to(0);
         // Retention may have deleted the first messages already.
         (self.fetched, self.reset) = (None, Reset::new(Some(AutoOffsetReset::Smallest)));
+        self.on_recreated(from);
         self.gap.forget_high_watermark();
         self.damage = Damage::default();
         true
+    }
+
+    /// Records that the partition begins again in a new topic, instead of at the offset `from` of a deleted one.
+    pub(crate) fn on_recreated(&mut self, from: Option<i64>) {
+        self.reset.needs_all = true;
+        self.record_jump(from.unwrap_or(0), 0, JumpCause::Recreated);
     }
 
     /// Records that the leader's log has everything before the fetch offset.
@@ -322,6 +339,7 @@ impl PartitionState {
     pub(crate) fn on_truncation(&mut self, ticket: Ticket, offset: i64) -> bool {
         let applies = self.awaits(ticket);
         if applies {
+            self.record_jump(ticket.offset, offset, JumpCause::Truncated);
             self.end.on_divergence(ticket.offset);
             self.go_back_to(offset);
         }
@@ -471,6 +489,10 @@ impl PartitionState {
     /// Whether a revocation or a seek has invalidated the messages of `epoch`. Permanent, unlike a pause.
     pub(super) fn is_outdated(&self, epoch: u64) -> bool {
         self.ownership != Ownership::Owned || self.epoch != epoch
+    }
+
+    fn record_jump(&mut self, from: i64, to: i64, cause: JumpCause) {
+        self.jumps.record(Jump { from, to, cause }, self.end.span());
     }
 
     /// Continues at a later `offset`. Queued messages stay valid, and the consumed offset follows after them.

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use crate::cluster::{TopicId, TopicPartition};
 use crate::config::GroupCoordination;
 use crate::error::Error;
-use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::{ELECTION_TIME, Failures, FetchFailure};
 use crate::fetch::leader_connection::LeaderConnection;
@@ -34,7 +33,7 @@ pub(super) fn check_topic_ids(
         return Failures::new();
     }
     let ids = leader.topic_ids(topics_of(wanted.iter().map(|(info, _)| info)));
-    let (mut failures, mut partitions) = (Failures::new(), Vec::new());
+    let (mut failures, mut restarted) = (Failures::new(), Vec::new());
     let confirmed = OnceCell::new();
     let confirm = || {
         let topics = topics_of(wanted.iter().map(|(info, _)| info));
@@ -58,16 +57,14 @@ pub(super) fn check_topic_ids(
         };
         let id = id.and_then(|id| confirmed_id(info, id, || confirmed.get_or_init(confirm)));
         match id.map(|id| info.update(|state| state.on_topic_id(*ticket, id))) {
-            Ok(true) => partitions.push(info.topic_partition().clone()),
+            Ok(true) => restarted.push(info),
             Ok(false) => {}
             Err(failure) => failures.push((Arc::clone(info), failure)),
         }
     }
-    if !partitions.is_empty() {
-        partitions.sort();
+    if !restarted.is_empty() {
         context.metadata.request_refresh();
-        context.request_commit();
-        context.report(Event::TopicRecreated { partitions });
+        context.on_jumps(restarted);
     }
     failures
 }

@@ -211,24 +211,12 @@ impl Lookups<'_> {
     ) -> Result<(), FetchFailure> {
         let (is_futile, has_moved) = info.update(|state| {
             let is_futile = state.awaits(ticket) && state.reset.is_futile(ticket.offset, to);
-            let has_moved = state.on_start(ticket, to);
-            if let Some(from) = ticket.offset.filter(|from| has_moved && to < *from) {
-                state.end.on_rewind(from);
-            }
-            (is_futile, has_moved)
+            (is_futile, state.on_start(ticket, to))
         });
         if has_moved {
             self.context.stats().offset_resets.increment();
-            self.context.request_commit();
-            let topic_partition = info.topic_partition().clone();
-            match ticket.offset {
-                Some(from) => self.context.report(Event::OffsetReset {
-                    topic_partition,
-                    from,
-                    to,
-                }),
-                None => log::debug!("{topic_partition} starts at {to}"),
-            }
+            log::debug!("{} starts at {to}", info.topic_partition());
+            self.context.on_jumps([info]);
         }
         // The pause after a failure prevents a busy loop of resets.
         match ticket.offset.filter(|_| is_futile) {
@@ -392,12 +380,7 @@ impl Lookups<'_> {
                 }
             }
             Some(to) if info.update(|state| state.on_truncation(ticket, to)) => {
-                self.context.request_commit();
-                self.context.report(Event::LogTruncated {
-                    topic_partition: info.topic_partition().clone(),
-                    from: ticket.offset,
-                    to,
-                });
+                self.context.on_jumps([info]);
             }
             Some(_) => {}
         }

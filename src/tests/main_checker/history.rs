@@ -330,7 +330,11 @@ impl History {
                     .map(Step::Leave)
                     .chain([Step::Wait(20), trim, join]),
             ),
-            7 => vec![Step::AddPartition(topic)],
+            7 if random.is_one_in(2) => vec![Step::AddPartition(topic)],
+            7 => vec![
+                Step::AddPartition(topic),
+                Step::Trim(topic, self.partitions, 1),
+            ],
             8 => vec![Step::Append(topic, partition)],
             _ => vec![Step::Append(topic, partition), join],
         });

@@ -9,7 +9,7 @@ use crate::offsets::Offsets;
 use crate::stream::Message;
 use crate::tests::main_checker::history::{History, Streams};
 use crate::tests::main_checker::load::DISTANCE;
-use crate::tests::main_checker::topics::{FOREIGN, Topic, Topics, number};
+use crate::tests::main_checker::topics::{FOREIGN, Log, Topic, Topics, number};
 use crate::tests::simulation::now;
 
 /// The facts of one history, as the applications and the servers see them.
@@ -389,7 +389,8 @@ impl Ledger {
             };
             return Err(format!("offset {unread} of partition {partition} {fate}"));
         }
-        let expired = first.map_or(0..0, |it| it.stored.unwrap_or(it.start)..it.start);
+        let next = |it: &Log| it.stored.or(it.is_added.then_some(0));
+        let expired = first.map_or(0..0, |it| next(it).unwrap_or(it.start)..it.start);
         // Another worker that has passed them reports them itself.
         let is_hidden = |it: &i64| log.skipped.get(it).is_none_or(|by| *by == process);
         let mut lost = expired.filter(|it| !log.processed.contains(it));

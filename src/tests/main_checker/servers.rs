@@ -110,7 +110,11 @@ impl Servers {
         let mut ledger = self.ledger.lock();
         if let Some(topic) = ledger.topics.find_mut(name) {
             let added = topic.logs.len();
-            topic.logs.push(Log::new(messages));
+            let is_added = topic.logs.iter().any(|it| it.stored.is_some());
+            topic.logs.push(Log {
+                is_added,
+                ..Log::new(messages)
+            });
             drop(ledger);
             self.cluster.add_partitions(name, id(added + 1)).unwrap();
             self.write(name, added, messages);

@@ -30,6 +30,8 @@ pub(super) struct Log {
     pub(super) first_end: i64,
     /// The group's offset, unless its metadata names an earlier topic.
     pub(super) stored: Option<i64>,
+    /// Whether it was added after the group had stored an offset of its topic.
+    pub(super) is_added: bool,
     pub(super) processed: BTreeSet<i64>,
     /// When a worker has last received one of its messages.
     pub(super) served: Option<Instant>,

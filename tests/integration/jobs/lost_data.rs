@@ -55,6 +55,68 @@ fn a_worker_reports_expired_messages_of_any_partition() {
 }
 
 #[test]
+fn an_offset_after_a_restarted_log_is_a_loss_with_largest() {
+    use AutoOffsetReset::{Largest, Smallest};
+    for (rule, count, errors) in [
+        (Largest, 0, &[(0, MissingMessages)][..]),
+        (Smallest, 20, &[]),
+    ] {
+        in_both_modes(1, 20, |cluster| {
+            commit(cluster, [50]);
+            let config = || {
+                cluster
+                    .config()
+                    .fail_on_data_loss(true)
+                    .auto_offset_reset(rule)
+            };
+            let (connector, stream) = worker(config());
+            let reader = Reader::read_to_the_end([stream]);
+            assert_eq!(reader.all_values().len(), count);
+            assert_eq!(incomplete(&reader), errors);
+            connector.shutdown();
+            let repeats = connector
+                .events()
+                .any(|it| it.to_string().contains("repeats"));
+            assert_eq!(repeats, rule == Smallest);
+            read_all([worker(config()).1]);
+        });
+    }
+}
+
+#[test]
+fn a_seek_after_the_end_of_the_log_is_no_loss() {
+    in_both_modes(1, 20, |cluster| {
+        commit(cluster, [5]);
+        let config = cluster.config().auto_offset_reset(AutoOffsetReset::Largest);
+        let (connector, stream) = worker(config.fail_on_data_loss(true));
+        connector.seek(&orders(0), 50).unwrap();
+        assert_eq!(read_all([stream]).all_values().len(), 0);
+    });
+}
+
+#[test]
+fn the_expired_start_of_an_added_partition_is_a_loss() {
+    for rule in [AutoOffsetReset::Largest, AutoOffsetReset::Smallest] {
+        in_both_modes(1, 0, |cluster| {
+            let config = || {
+                cluster
+                    .config()
+                    .fail_on_data_loss(true)
+                    .auto_offset_reset(rule)
+            };
+            read_all([worker(config()).1]);
+            cluster.servers.add_partitions(TOPIC, 2).unwrap();
+            cluster.servers.produce(TOPIC, 1, ["a", "b", "c"]).unwrap();
+            cluster.servers.set_log_start(TOPIC, 1, 2).unwrap();
+            let reader = Reader::read_to_the_end([worker(config()).1]);
+            assert_eq!(reader.all_values(), ["c"]);
+            assert_eq!(incomplete(&reader), [(1, MissingMessages)]);
+            read_all([worker(config()).1]);
+        });
+    }
+}
+
+#[test]
 fn a_new_group_has_lost_nothing() {
     in_both_modes(1, 10, |cluster| {
         cluster.servers.set_log_start(TOPIC, 0, 6).unwrap();
@@ -142,7 +204,7 @@ fn worker_after_a_reset_backwards(cluster: &JobCluster) -> (ConsumerConnector, M
     (connector, stream)
 }
 
-fn commit(cluster: &JobCluster, offsets: [i64; 2]) {
+fn commit<const N: usize>(cluster: &JobCluster, offsets: [i64; N]) {
     let offsets = (0..).map(orders).zip(offsets);
     connect(cluster.config())
         .commit_offsets_for(offsets)

@@ -76,6 +76,24 @@ fn a_quiet_job_warns_once_of_a_deleted_topic_and_succeeds() {
 }
 
 #[test]
+fn a_quiet_job_reports_a_loss_before_its_commit() {
+    // The limit ends the run without its error, as a kill does.
+    let cluster = cluster_with_orders(1, 9);
+    let job = [
+        &JOB[..],
+        &["--quiet", "--fail-on-data-loss", "--max-messages", "1"],
+    ]
+    .concat();
+    assert_eq!(run(&cluster, "consume", &job).2, "");
+    cluster.set_log_start("orders", 0, 5).unwrap();
+    let (_, _, stderr) = run(&cluster, "consume", &job);
+    assert!(
+        stderr.starts_with("warning: offset 1 of orders/0 is outside the log; continuing at 5"),
+        "{stderr}"
+    );
+}
+
+#[test]
 fn the_summary_has_counts_ranges_reasons_and_warnings() {
     let cluster = cluster_with_orders(2, 10);
     cluster.corrupt("orders", 0, 6).unwrap();

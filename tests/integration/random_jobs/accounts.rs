@@ -155,7 +155,8 @@ pub(super) fn mistaken_log<'a>(
         .iter()
         .filter(|it| it.place == log.place && it.id < log.id);
     let old = deleted.find(|it| run.has_end_in(it) && message.offset < it.end)?;
-    (!run.reports(&[&log.name(), "which repeats"])).then_some(old)
+    let has_gone_back = |it: &&str| run.reports(&[&log.name(), it]);
+    (!["which repeats", "which misses"].iter().any(has_gone_back)).then_some(old)
 }
 
 /// Returns the message that a line shows.
