@@ -140,12 +140,12 @@ fn send(
     is_progress: bool,
 ) -> PendingOutcomes {
     let (session, id, sent) = (Arc::clone(session), link.session(), sync::now());
-    let (pipeline, pending) = Pipeline::new(requests, move |request| {
-        if request.is_write() {
+    let (pipeline, pending) = Pipeline::new(requests, move |request, outcome| {
+        if request.is_write() && outcome.is_ok() {
             session.contact(id, sent);
         }
         if is_progress {
-            session.shutdown_limit.on_progress();
+            session.shutdown_limit.on_response(request, outcome);
         }
     });
     link.send(pipeline);

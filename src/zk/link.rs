@@ -28,7 +28,7 @@ pub(super) struct Pipeline {
     /// Each request with its path.
     pub(super) requests: Vec<(String, ZkRequest)>,
     outcomes: Outcomes,
-    on_success: Box<dyn Fn(&ZkRequest) + Send + Sync>,
+    on_response: OnResponse,
     _open: Sender<Never>,
 }
 
@@ -39,21 +39,23 @@ pub(super) struct PendingOutcomes {
     pub(super) ended: Receiver<Never>,
 }
 
+type OnResponse = Box<dyn Fn(&ZkRequest, &Outcome) + Send + Sync>;
+
 /// The outcome of each request. `None` without a response.
 type Outcomes = Arc<Mutex<Vec<Option<Outcome>>>>;
 
 impl Pipeline {
-    /// Creates a pipeline that calls `on_success` for each successful request, even if the caller has left.
+    /// Creates a pipeline that calls `on_response` for each outcome, even if the caller has left.
     pub(super) fn new(
         requests: Vec<(String, ZkRequest)>,
-        on_success: impl Fn(&ZkRequest) + Send + Sync + 'static,
+        on_response: impl Fn(&ZkRequest, &Outcome) + Send + Sync + 'static,
     ) -> (Self, PendingOutcomes) {
         let (open, ended) = bounded(0);
         let outcomes = Arc::new(Mutex::new(requests.iter().map(|_| None).collect()));
         let pipeline = Self {
             requests,
             outcomes: Arc::clone(&outcomes),
-            on_success: Box::new(on_success),
+            on_response: Box::new(on_response),
             _open: open,
         };
         (pipeline, PendingOutcomes { outcomes, ended })
@@ -61,8 +63,8 @@ impl Pipeline {
 
     /// Records the response to the request at `index`.
     pub(super) fn respond(&self, index: usize, outcome: Outcome) {
-        if let Some((_, request)) = self.requests.get(index).filter(|_| outcome.is_ok()) {
-            (self.on_success)(request);
+        if let Some((_, request)) = self.requests.get(index) {
+            (self.on_response)(request, &outcome);
         }
         if let Some(place) = self.outcomes.lock().get_mut(index) {
             *place = Some(outcome);

@@ -1,5 +1,6 @@
 //! The time limit of a shutdown, which also shortens the waits for one server.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use async_io::Timer;
@@ -8,6 +9,8 @@ use parking_lot::Mutex;
 
 use crate::sync;
 use crate::zk::bell::Bell;
+use crate::zk::error::ZkError;
+use crate::zk::request::{Outcome, ZkRequest};
 
 /// How long a shutdown waits for ZooKeeper or the coordinator, from its start or from the last progress of a commit.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
@@ -33,6 +36,8 @@ pub(super) struct ShutdownLimit {
     begun: Bell,
     deadline: Mutex<Option<Instant>>,
     last_progress: Mutex<Option<Instant>>,
+    /// Whether the server has refused the last write.
+    is_refused: AtomicBool,
 }
 
 impl ShutdownLimit {
@@ -45,6 +50,21 @@ impl ShutdownLimit {
     /// Moves the limit, because a commit of thousands of partitions takes many round trips.
     pub(super) fn on_progress(&self) {
         *self.last_progress.lock() = Some(sync::now());
+    }
+
+    /// Records the response to a request of a commit. The reads of its retries after a refusal are no progress.
+    pub(super) fn on_response(&self, request: &ZkRequest, outcome: &Outcome) {
+        // A commit continues after these errors.
+        let is_usual = matches!(
+            outcome,
+            Err(ZkError::NoNode { .. } | ZkError::BadVersion { .. })
+        );
+        if request.is_write() && !is_usual {
+            self.is_refused.store(outcome.is_err(), Ordering::Relaxed);
+        }
+        if outcome.is_ok() && !self.is_refused.load(Ordering::Relaxed) {
+            self.on_progress();
+        }
     }
 
     /// Returns the later of `time` and the last progress.
