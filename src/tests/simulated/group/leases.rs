@@ -138,6 +138,8 @@ fn acking(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
 /// Consumes two messages, and commits the first.
 fn read_two(connector: ConsumerConnector) -> (ConsumerConnector, MessageStream) {
     let mut stream = connector.create_message_stream(TOPIC).unwrap();
+    // The commit of the first start must not cover both.
+    sleep(seconds(1));
     consume(&mut stream);
     connector.commit_offsets().unwrap();
     consume(&mut stream);
