@@ -19,6 +19,7 @@ use crate::net::broker::optional_connections::OptionalConnections;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::{is_closed, is_timeout};
+use crate::net::cluster::broker_order::BrokerOrder;
 use crate::sync;
 
 /// The most idle connections. Otherwise each member would keep one to each broker of a large cluster.
@@ -46,6 +47,8 @@ pub(crate) const COORDINATOR_RESPONSE: Duration = Duration::from_millis(500);
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionPool {
     pub(crate) cluster: ClusterIdentity,
+    /// Knows the brokers that have not responded to a request for metadata or offsets.
+    pub(crate) order: Arc<BrokerOrder>,
     /// `connections.max.idle.ms`.
     pub(super) max_idle: Option<Duration>,
     /// `socket.timeout.ms`. The shorter timeout of a call is meant for silent brokers, not for distant ones.

@@ -40,7 +40,7 @@ const _: () = assert!(PATIENCE.as_millis() < FIRST_TIMEOUT.as_millis());
 pub(crate) struct ClusterMetadata {
     directory: Arc<dyn BrokerDirectory>,
     options: ClusterMetadataOptions,
-    order: BrokerOrder,
+    order: Arc<BrokerOrder>,
     elected: ElectedLeaders,
     state: Mutex<RefreshState>,
 }
@@ -122,9 +122,9 @@ impl ClusterMetadata {
             finished: Stopper::new(),
         };
         Self {
+            order: directory.connections().order,
             directory,
             options,
-            order: BrokerOrder::default(),
             elected: ElectedLeaders::default(),
             state: Mutex::new(state),
         }

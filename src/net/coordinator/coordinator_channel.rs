@@ -247,7 +247,8 @@ impl CoordinatorChannel {
         let registered = self.directory.brokers(&end.stop)?;
         let may_be_old = registered.versions.values().all(|version| *version <= 1);
         let order = &self.options.doubts.order;
-        let brokers = order.sort(&registered.brokers);
+        let mut brokers = order.sort(&registered.brokers);
+        brokers.sort_by_key(|it| order.is_last(it.id) || self.pool.order.is_last(it.id));
         let mut failures = Vec::new();
         for broker in &brokers {
             let registration = registered.versions.get(&broker.id).copied();
