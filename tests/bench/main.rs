@@ -14,7 +14,7 @@
 //! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `latency`: the time from a producer to the application
 //! - `network`: speed with round trips of 2 and 20 ms; needs root
-//! - `rebalance`: the time until two members share a topic
+//! - `rebalance`: the time until two members share a topic; with `group_requests`, the load on ZooKeeper
 //!
 //! Their parts:
 //!
@@ -47,6 +47,7 @@ mod backlog;
 mod broker;
 mod chart;
 mod first_message;
+mod group_requests;
 mod jobs;
 mod latency;
 mod network;
@@ -124,7 +125,9 @@ fn main() {
         jobs::run(arguments, report);
     }
     if starts("rebalance", false) {
-        rebalance::run(&start_kafka_0_8(), arguments, report);
+        let cluster = &mut start_kafka_0_8();
+        rebalance::run(cluster, arguments, report);
+        group_requests::run(cluster, arguments, report);
     }
     assert!(!report.is_empty(), "no benchmark has such a name");
     eprintln!("{:3} s: done", begin.elapsed().as_secs());

@@ -89,7 +89,7 @@ fn jvm(class_path: &str, main_class: &str, tuning: &'static [&'static str]) -> R
 }
 
 /// Returns the class path of the compiled files.
-fn compile(jars: &str, files: &[&str]) -> String {
+pub(crate) fn compile(jars: &str, files: &[&str]) -> String {
     // Debian's runtime has the module of the compiler, but not the program `javac`.
     run(Command::new("java")
         .args(["-cp", jars, "com.sun.tools.javac.Main"])

@@ -23,7 +23,9 @@ pub(crate) fn run(cluster: &RealCluster, arguments: &Arguments, report: &mut Rep
         let group = format!("original-{round}");
         let original = measure(cluster, partitions, &group, OriginalMember::start);
         let group = format!("ours-{round}");
-        let ours = measure(cluster, partitions, &group, OurMember::start);
+        let ours = measure(cluster, partitions, &group, |zookeeper, group| {
+            OurMember::start(zookeeper, group, TOPIC, &[])
+        });
         report.add("rebalance", "s, ours", ours);
         report.add("rebalance", "time, ours / original", ours / original);
     }
@@ -130,16 +132,17 @@ impl OriginalMember {
     }
 }
 
-/// A `kzc consume` with default settings.
-struct OurMember {
+/// A `kzc consume` with default settings, except for some properties.
+pub(crate) struct OurMember {
     process: Child,
 }
 
 impl OurMember {
-    fn start(zookeeper: &str, group: &str) -> Self {
+    pub(crate) fn start(zookeeper: &str, group: &str, topic: &str, properties: &[&str]) -> Self {
         let process = Command::new(KZC)
-            .args(["consume", "--zookeeper", zookeeper, "--topic", TOPIC])
+            .args(["consume", "--zookeeper", zookeeper, "--topic", topic])
             .args(["--group", group, "--from-beginning"])
+            .args(properties.iter().flat_map(|it| ["--property", it]))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .spawn()
