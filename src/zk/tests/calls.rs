@@ -8,6 +8,7 @@ use socket2::{Domain, Socket, Type};
 use crate::error::Error;
 use crate::support::ZooKeeperShell;
 use crate::zk::NodeLifetime::{Ephemeral, Persistent};
+use crate::zk::shutdown_limit::SHUTDOWN_GRACE;
 use crate::zk::tests::servers::{TestZooKeeper, scenarios};
 use crate::zk::tests::{LIMIT, SOON, await_session, connect, connect_to};
 use crate::zk::{CreateOutcome, SessionEvent, ZkClient, ZkConfig, ZkError};
@@ -26,6 +27,7 @@ scenarios! {
     cancel_ends_a_call_without_connection,
     cancel_ends_a_call_without_response,
     cancel_at_ends_calls_at_the_given_time,
+    progress_postpones_a_cancel,
     [timed]
     a_call_without_server_ends_at_its_deadline,
     a_call_within_the_lease_ends_with_the_lease,
@@ -396,6 +398,18 @@ fn cancel_at_ends_calls_at_the_given_time(mut server: Box<dyn TestZooKeeper>) {
     let now = Instant::now();
     server.resume();
     assert!(now >= time && now < time + SOON);
+}
+
+fn progress_postpones_a_cancel(mut server: Box<dyn TestZooKeeper>) {
+    let (client, _events) = connect(&*server, 20_000);
+    let begun = Instant::now();
+    client.with_progress().get("/a").unwrap();
+    server.pause();
+    client.cancel_at(begun);
+    assert!(matches!(client.get("/a"), Err(ZkError::Cancelled)));
+    let took = begun.elapsed();
+    server.resume();
+    assert!(took >= SHUTDOWN_GRACE && took < SOON, "{took:?}");
 }
 
 fn cancelled_at_once(client: &ZkClient) {
