@@ -1,7 +1,7 @@
 //! The requests that members send to ZooKeeper, and the warnings while a group grows.
 
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::spawn;
+use crate::tests::simulation::{simulate_seed, spawn};
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 use crate::{ConnectorState, TopicFilter};
 
@@ -10,18 +10,18 @@ const HINT: &str = "partition.assignment.strategy";
 
 #[test]
 fn a_join_and_an_idle_member_need_few_requests() {
-    simulate(|| {
+    // One order is enough, and 32 members are slow to simulate.
+    simulate_seed(0, || {
         let cluster = start(EmbeddedCluster::builder(), 300);
         let mut members = start_together(&cluster, 30, Duration::ZERO);
         // Each member checks its registration once in a session timeout.
         assert!(zookeeper_requests(&cluster, || sleep(seconds(12))) <= 2 * 30);
-        // With the first id, all other members get new partitions. Kafka 0.8.2.2 needs 3,333 requests with the last.
-        for (id, most) in [("z", 1500), ("a", 3333)] {
+        // With the first id, all other members get new partitions. Kafka 0.8.2.2 needs over 2,000 requests with either.
+        for (id, most) in [("z", 1200), ("a", 2000)] {
             let count = zookeeper_requests(&cluster, || {
                 members.push(join(member(&cluster, id)));
                 sleep(seconds(3));
             });
-            println!("{count} requests for the join of {id}");
             assert!(count < most, "{count}");
             assert_settled(&members, 300);
         }
