@@ -316,7 +316,8 @@ impl Worker {
         let needs_timer = !history.is_job || history.layout.is_far();
         let times = [
             ("zookeeper.session.timeout.ms", 600),
-            ("session.timeout.ms", 1500),
+            // Under a load, both kinds of session have their default timeouts.
+            ("session.timeout.ms", history.load.map_or(1500, |_| 4500)),
             ("heartbeat.interval.ms", 300),
             ("rebalance.timeout.ms", 2000),
             ("rebalance.backoff.ms", 150),
