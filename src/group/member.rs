@@ -77,48 +77,57 @@ impl Member {
     pub(crate) fn rebalance(&mut self) -> Result<Rebalanced, Error> {
         let session = self.zk.session_id().ok_or(Error::SessionExpired)?;
 
-        // 1. Register, and set the watches.
+        // Register, and set the watches.
+        self.register()?;
+        if self.brokers.is_empty()? && self.brokers.watch()? {
+            return Ok(Rebalanced::NoBrokers);
+        }
+
+        // Assign. All members get the same result from the same nodes.
+        let mine = self.assign()?;
+        self.recover(&mine, session)?;
+        let rebalanced = if self.owns_already(&mine, session)? {
+            Rebalanced::Unchanged
+        } else {
+            // Revoke: stop the fetchers, wait for the messages in flight, call the listener, and commit.
+            self.delivery.revoke()?;
+
+            // Claim. That fails until the former owner has deleted its nodes.
+            self.release_claimed_for(&mine)?;
+            self.claim(&mine)?;
+
+            // Start: read the stored offsets, call the listener, and start the fetchers.
+            self.start_visible(mine, session)?;
+            Rebalanced::Changed
+        };
+        self.delivery.topics.with(TopicHistory::on_assignment);
+        Ok(rebalanced)
+    }
+
+    fn register(&mut self) -> Result<(), Error> {
         self.drop_finished_topics()?;
         self.find_begun_topics();
         self.ensure_registered()?;
         self.members = self.group.watch_members()?;
         self.release.has_peers = self.members.len() > 1;
-        if self.brokers.is_empty()? && self.brokers.watch()? {
-            return Ok(Rebalanced::NoBrokers);
-        }
+        Ok(())
+    }
 
-        // 2. Compute the assignment. All members get the same result from the same nodes.
+    /// Returns the partitions of this member.
+    fn assign(&mut self) -> Result<Vec<ThreadPartition>, Error> {
+        // A missing node needs no second check.
         let report = |it: &_| self.delivery.report_topics(it, Duration::ZERO);
         let assignment = self.view.assign(&self.group, &self.members, report)?;
         self.delivery.topics.with(TopicHistory::on_join);
-        let mine = assignment.of_member(&self.id);
-        self.recover(&mine, session)?;
-        if self.owns_already(&mine, session)? {
-            self.delivery.topics.with(TopicHistory::on_assignment);
-            return Ok(Rebalanced::Unchanged);
-        }
+        Ok(assignment.of_member(&self.id))
+    }
 
-        // 3. Stop the fetchers, and clear the queues.
-        // 4. Wait for the messages in flight.
-        // 5. Call the listener, and commit, so that the next owner continues after these messages.
-        self.delivery.revoke()?;
-        // Other members get the other partitions even if this attempt fails.
+    /// Deletes the old owner nodes, and the pauses of the partitions that other members get even after a failure.
+    fn release_claimed_for(&mut self, mine: &[ThreadPartition]) -> Result<(), Error> {
         self.delivery
             .pauses
             .keep_only(mine.iter().map(|(it, _)| it));
-
-        // 6. Replace the owner nodes. The claim fails until the former owner has reached this step.
-        self.release_claimed()?;
-        self.claim(&mine)?;
-        debug_assert!(
-            self.claimed.len() == mine.len(),
-            "an old owner node is left"
-        );
-
-        // 7. Read the stored offsets, call the listener, and start the fetchers.
-        self.start_visible(mine, session)?;
-        self.delivery.topics.with(TopicHistory::on_assignment);
-        Ok(Rebalanced::Changed)
+        self.release_claimed()
     }
 
     /// Continues the partitions that the end of the lease has stopped, if the session still holds all their nodes.
@@ -274,6 +283,7 @@ impl Member {
 
     /// Creates the owner nodes. After a failure, deletes them again.
     fn claim(&mut self, mine: &[ThreadPartition]) -> Result<(), Error> {
+        debug_assert!(self.claimed.is_empty(), "an old owner node is left");
         let mut outcome = Ok(());
         for ((partition, _), claim) in mine.iter().zip(self.group.owners.claim(mine)) {
             let refused = match claim {
