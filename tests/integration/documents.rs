@@ -1,5 +1,6 @@
 //! Rules for the pages of the documentation.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -29,6 +30,28 @@ fn markdown_has_one_sentence_per_line() {
         }
     }
     assert_none(&violations);
+}
+
+#[test]
+fn readme_program_shuts_down_and_lists_its_crates() {
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    let block = |kind| {
+        readme
+            .split("```")
+            .find_map(|it| it.strip_prefix(kind))
+            .unwrap()
+    };
+    let program = block("rust,no_run");
+    assert!(program.contains("connector.shutdown()"), "{program}");
+    // The doc test cannot find a missing crate, because it has all development dependencies.
+    let words = program.split(|it: char| !it.is_alphanumeric() && !"_:".contains(it));
+    let mut used = BTreeSet::from_iter(words.filter_map(|it| Some(it.split_once("::")?.0)));
+    used.retain(|it| it.starts_with(char::is_lowercase) && *it != "std");
+    let manifest = block("toml").replace('-', "_");
+    let listed = manifest
+        .lines()
+        .filter_map(|it| Some(it.split_once(" = ")?.0));
+    assert_eq!(used, listed.collect());
 }
 
 #[test]
