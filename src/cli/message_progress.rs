@@ -1,9 +1,13 @@
-//! Shows the progress of a run on standard error, if that is a terminal.
+//! Shows the progress of a run on standard error, if that is a terminal which no other program writes to.
 
 use std::fmt::Write;
+use std::io;
 use std::sync::LazyLock;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use rustix::fs::{FileType, fstat};
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 
 const COUNT: &str = "{human_pos} messages, {rate}";
 const BAR_AND_COUNT: &str = "{human_pos} of {human_len} messages, {rate}, {eta} left {wide_bar}";
@@ -19,9 +23,9 @@ pub(crate) struct MessageProgress {
 }
 
 impl MessageProgress {
-    /// Shows the count if it `is_wanted` and standard error is a terminal.
+    /// Shows the count if it `is_wanted` and standard error is a terminal that is not shared.
     pub(crate) fn new(is_wanted: bool, limit: Option<u64>) -> Self {
-        if is_wanted {
+        if is_wanted && !shares_terminal() {
             BAR.set_style(style(COUNT));
             BAR.set_draw_target(ProgressDrawTarget::stderr());
         }
@@ -61,6 +65,14 @@ impl Drop for MessageProgress {
 /// Writes lines on standard error without damage to the bar.
 pub(crate) fn suspend_bar<T>(write: impl FnOnce() -> T) -> T {
     BAR.suspend(write)
+}
+
+/// Returns whether the next program of a pipeline, or the shell of a background job, can write to the terminal.
+fn shares_terminal() -> bool {
+    let output = fstat(io::stdout()).map(|it| FileType::from_raw_mode(it.st_mode));
+    // Some shells connect a pipeline with sockets.
+    matches!(output, Ok(FileType::Fifo | FileType::Socket))
+        || tcgetpgrp(io::stderr()).is_ok_and(|it| it != getpgrp())
 }
 
 fn style(template: &str) -> ProgressStyle {

@@ -72,7 +72,12 @@ fn shows_progress_on_a_terminal() {
     let cluster = cluster(1);
     let of = format!("--zookeeper {} --topic orders", cluster.connect_string());
     let shown = on_terminal("xterm", &format!("seq 5000 | kzc produce {of}"));
-    for part in [" messages, ", "/s", "Produced a total of 5000 messages"] {
+    for part in [
+        " messages, ",
+        "/s",
+        "\x1b[2K",
+        "Produced a total of 5000 messages",
+    ] {
         assert!(shown.contains(part), "no {part:?} in {shown}");
     }
     for command in ["consume --from-beginning --exit-at-end", "perf"] {
@@ -81,6 +86,25 @@ fn shows_progress_on_a_terminal() {
             let shown = on_terminal("xterm", &format!("kzc {command} {of} > /dev/null"));
             shown.contains(" of 5,000 messages, ")
         });
+    }
+}
+
+#[test]
+fn shows_no_progress_in_a_pipeline_or_in_the_background() {
+    let (cluster, folder) = (cluster(1), tempfile::tempdir().unwrap());
+    let of = format!("--zookeeper {} --topic orders", cluster.connect_string());
+    let root = folder.path().display();
+    for command in [
+        format!("seq 5000 | kzc produce {of} | cat"),
+        format!("kzc consume {of} --from-beginning --exit-at-end | tail -1"),
+        format!("kzc perf {of} --messages 5000 | cat"),
+        format!("kzc archive {root} {of} --json | cat"),
+        format!("kzc archive {root} --verify --json | cat"),
+        format!("set -m; seq 5000 | kzc produce {of} & wait"),
+    ] {
+        let shown = on_terminal("xterm", &command);
+        assert!(shown.contains("5000"), "{command}: {shown:?}");
+        assert!(!shown.contains("\x1b[2K"), "{command}: {shown:?}");
     }
 }
 
