@@ -9,6 +9,7 @@ use kafka_zk_consumer::{ConsumerConfig, IsolationLevel};
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
+use crate::cli::commands::archive::chain::STATE;
 use crate::cli::commands::archive::folder::expected_topics;
 use crate::cli::commands::archive::preparation::Preparation;
 use crate::cli::commands::archive::print::print;
@@ -24,6 +25,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::summary_file::with_summary;
 use crate::cli::message_progress::MessageProgress;
+use crate::cli::printable::printable;
 use crate::cli::{held_lines, standard_output};
 
 /// The open files of `--by-day`, and its memory for further days. The streams share both.
@@ -66,6 +68,7 @@ fn run(
     ending: &Ending,
     report: &mut RunReport,
 ) -> Result<(), ExitError> {
+    refuse_url(&arguments.folder, root)?;
     let (filter, text) = arguments
         .filter()
         .map_err(|it| ExitError::usage(&it))?
@@ -107,6 +110,24 @@ fn run(
     };
     let backlogs = prepared.backlogs.into_values().flatten().collect();
     worker.run(backlogs, &logs, report);
+    Ok(())
+}
+
+/// Refuses a new archive at a URL such as `s3://bucket`, which would be the local folder `s3:`.
+fn refuse_url(folder: &Path, root: &Path) -> Result<(), ExitError> {
+    let name = printable(&folder.to_string_lossy());
+    let is_url = name.split_once("://").is_some_and(|(scheme, _)| {
+        scheme.starts_with(|it: char| it.is_ascii_alphabetic())
+            && scheme
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || "+-.".contains(it))
+    });
+    if is_url && !root.join(STATE).is_dir() {
+        return Err(ExitError::Usage(format!(
+            "cannot archive to {name}: DIR must be a folder, not a URL; archive to a disk, and move the files to a \
+             bucket as docs/jobs.md#moving-files-to-an-object-store shows"
+        )));
+    }
     Ok(())
 }
 

@@ -25,6 +25,29 @@ fn a_missing_or_colliding_topic_creates_no_folder() {
 }
 
 #[test]
+fn a_url_is_refused_unless_it_is_an_existing_archive() {
+    let archive = Archive::new(V0_8_2, 1, 3);
+    let parent = archive.root.parent().unwrap();
+    let run = |folder: &str| {
+        let mut words = archive.words(&[]);
+        words[1] = folder.to_owned();
+        let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+        kzc.current_dir(parent).args(words).assert()
+    };
+    for url in ["s3://bucket/kafka", "gs://bucket", "file:///kafka"] {
+        let stderr = run(url).code(2).get_output().stderr.clone();
+        let stderr = String::from_utf8(stderr).unwrap();
+        assert!(
+            stderr.contains("moving-files-to-an-object-store"),
+            "{stderr}"
+        );
+    }
+    assert_eq!(fs::read_dir(parent).unwrap().count(), 0);
+    run("./s3://bucket/kafka").success();
+    run("s3://bucket/kafka").success();
+}
+
+#[test]
 fn other_options_than_those_of_the_first_run() {
     // An empty topic has no receipt.
     for end in [0, 3] {
