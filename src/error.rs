@@ -167,8 +167,8 @@ pub enum Error {
     },
 
     /// The broker and this client have no common version of a request.
-    #[error("broker {address} {}, this client supports v{}-v{}{}", supported(api, theirs.as_ref()), ours.start(), ours.end(),
-        version_cure(api, ours, theirs.as_ref()))]
+    #[error("{}broker {address} {}, this client supports v{}-v{}", version_cure(api, ours, theirs.as_ref()),
+        supported(api, theirs.as_ref()), ours.start(), ours.end())]
     UnsupportedVersion {
         /// The broker.
         address: BrokerAddress,
@@ -589,7 +589,7 @@ fn supported(api: &str, versions: Option<&RangeInclusive<i16>>) -> String {
     }
 }
 
-/// Suggests ZooKeeper if the broker is too old to coordinate a group.
+/// Suggests ZooKeeper if the broker is too old to coordinate a group. It comes first, because the versions help few users.
 fn version_cure(
     api: &str,
     ours: &RangeInclusive<i16>,
@@ -597,7 +597,8 @@ fn version_cure(
 ) -> &'static str {
     let is_older = theirs.is_none_or(|theirs| theirs.end() < ours.start());
     if is_older && matches!(api, "JoinGroup" | "SyncGroup" | "Heartbeat" | "LeaveGroup") {
-        "; before Kafka 2.4, use zookeeper.connect (--zookeeper) instead of bootstrap.servers"
+        "use zookeeper.connect (--zookeeper) instead of bootstrap.servers before Kafka 2.4, \
+         or start kzc dev-cluster with --kafka-version 4.4: "
     } else {
         ""
     }

@@ -49,6 +49,6 @@ fn rejects_brokers_before_2_4() {
         let error = ConsumerConnector::connect(config).unwrap_err();
         assert!(matches!(error, Error::UnsupportedVersion { .. }), "{error}");
         let cure = "use zookeeper.connect (--zookeeper)";
-        assert!(error.to_string().contains(cure), "{error}");
+        assert!(error.to_string().starts_with(cure), "{error}");
     }
 }
