@@ -63,6 +63,11 @@ fn paused_slow_and_unowned_partitions_get_their_status() {
         top.wait_for(&format!("partitions, lag {},", step * 9 + 2));
     }
     top.wait_for("orders 1 WARN 46");
+    kzc.reports(
+        "check g",
+        0,
+        "a live owner; to detect a member that hangs, pass --progress",
+    );
     let table = kzc.reports("check g --progress", 3, "2 of 3");
     assert_eq!(
         columns(&table, &[2, 3, 6])[0],

@@ -18,6 +18,9 @@ use crate::cli::exit_error::ExitError;
 
 const PAUSE: Duration = Duration::from_secs(1);
 
+const ONLY_OWNERS: &str =
+    "each partition has a leader and a live owner; to detect a member that hangs, pass --progress";
+
 /// A group with the partitions that are not known to pass.
 type CheckedGroup = (GroupDescription, Vec<PartitionHealth>);
 
@@ -113,7 +116,8 @@ fn report(groups: &[CheckedGroup], arguments: &CheckArguments) -> Result<(), Exi
         }
         match problem(checked, arguments) {
             Some(problem) => problems.push(format!("{}: {problem}", encode_name(&group.name))),
-            None => print_note(&group.name, "all partitions are healthy"),
+            None if arguments.progress => print_note(&group.name, "all partitions are healthy"),
+            None => print_note(&group.name, ONLY_OWNERS),
         }
     }
     if !rows.is_empty() {
