@@ -34,6 +34,8 @@ pub struct GroupDescription {
     pub denied_topics: BTreeSet<String>,
     /// The topics of the group that do not exist.
     pub(super) missing_topics: BTreeSet<String>,
+    /// The partitions of the group that do not exist, also those of missing topics.
+    pub(super) missing_partitions: BTreeSet<TopicPartition>,
     /// Invalid znodes and unreachable brokers.
     pub(super) problems: Vec<String>,
 }
@@ -93,8 +95,17 @@ impl GroupDescription {
             .filter(|(name, _)| self.is_active(name.topic()))
     }
 
-    /// Returns the total lag of the active partitions. `None` if no lag is known.
+    /// Returns the total lag of the active partitions. Omits those without an offset, and deleted ones.
+    ///
+    /// `None` if no partition has a lag, or if a failure hides the end of a log or an offset.
     pub fn lag(&self) -> Option<i64> {
+        let is_unknown = |(name, it): (&TopicPartition, &GroupPartition)| {
+            let lacks_offset = it.offset().is_none() && self.kafka_failure.is_some();
+            (it.log_end.is_none() || lacks_offset) && !self.missing_partitions.contains(name)
+        };
+        if self.active_partitions().any(is_unknown) {
+            return None;
+        }
         self.active_partitions()
             .filter_map(|(_, it)| it.lag())
             .reduce(i64::saturating_add)

@@ -20,6 +20,11 @@ pub(super) fn add_logs(
         for (name, partition) in &mut group.partitions {
             if let Some(log) = topology.logs.get(name) {
                 (partition.log_start, partition.log_end) = (log.start, log.end);
+            } else if denied
+                .as_ref()
+                .is_ok_and(|all| all.iter().all(|it| it != name.topic()))
+            {
+                group.missing_partitions.insert(name.clone());
             }
         }
         for (failed, error) in &failures {

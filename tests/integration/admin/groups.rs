@@ -41,6 +41,19 @@ fn topics_needs_only_a_broker_of_any_version() {
 }
 
 #[test]
+fn the_total_lag_omits_what_is_deleted_or_has_no_offset() {
+    let cluster = cluster_with_orders(2, 9);
+    let (kzc, shell) = (Operator::of(&cluster), cluster.shell());
+    for partition in ["orders/0", "orders/7", "gone/0"] {
+        let path = format!("/consumers/g/offsets/{partition}");
+        shell.put(&path, "4").unwrap();
+    }
+    shell.put("/consumers/g/offsets/orders/1", "-1").unwrap();
+    let table = kzc.reports("list", 0, "without an offset, such as orders/1");
+    assert_eq!(columns(&table, &[4]), ["5"]);
+}
+
+#[test]
 fn unknown_values_are_dashes() {
     let cluster = quick_cluster().brokers(2).start().unwrap();
     cluster
@@ -64,7 +77,7 @@ fn unknown_values_are_dashes() {
     );
     assert_eq!(
         columns(&kzc.groups("list"), &[0, 1, 2, 3, 4]),
-        ["empty 0 0 0 -", "readers 0 3 3 5"]
+        ["empty 0 0 0 -", "readers 0 3 3 -"]
     );
     let json = kzc.groups("describe --group readers --topic orders:0 --json");
     let row: serde_json::Value = serde_json::from_str(&json).unwrap();

@@ -47,6 +47,7 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             } else {
                 " type"
             };
+            groups.iter().for_each(note_omitted_lag);
             print_table(
                 &format!("{LIST}{last}"),
                 &Vec::from_iter(groups.iter().map(summary)),
@@ -127,6 +128,16 @@ fn list_names(arguments: &GroupArguments) -> Result<(), ExitError> {
     skipped.after(&found, || {
         print_lines(found.iter().map(|it| encode_name(it)))
     })
+}
+
+/// A partition without an offset has no lag, because its start depends on `auto.offset.reset` of the members.
+fn note_omitted_lag(group: &GroupDescription) {
+    let mut partitions = group.active_partitions();
+    let omitted = partitions.find(|(_, it)| it.offset().is_none() && it.log_start < it.log_end);
+    if let Some((name, _)) = omitted.filter(|_| group.lag().is_some()) {
+        let note = format!("the lag omits partitions without an offset, such as {name}");
+        print_note(&group.name, &note);
+    }
 }
 
 fn summary(group: &GroupDescription) -> JsonObject {

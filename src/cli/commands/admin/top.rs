@@ -176,15 +176,26 @@ fn summary(
     hidden: &[PartitionHealth],
     width: usize,
 ) -> String {
-    let total = |of: fn(&PartitionHealth) -> Option<f64>| {
+    let sum = |of: fn(&PartitionHealth) -> Option<f64>| {
         rate(rows.iter().filter_map(of).reduce(|sum, it| sum + it))
     };
+    // A sum without an unknown part would look like the total.
+    let knows_reads = rows.iter().all(|it| {
+        it.read_rate.is_some() || it.partition.owner.is_none() || it.partition.lag() == Some(0)
+    });
+    let knows_writes = rows
+        .iter()
+        .all(|it| it.partition.log_end.is_some() || it.reason.as_deref() == Some("no-topic"));
     let totals = [
         (!group.hides_members).then(|| count(group.members.len(), "member")),
         Some(count(rows.len(), "partition")),
         group.lag().map(|it| format!("lag {it}")),
-        total(|it| it.read_rate).map(|it| format!("read {it}/s")),
-        total(|it| it.write_rate).map(|it| format!("written {it}/s")),
+        sum(|it| it.read_rate)
+            .filter(|_| knows_reads)
+            .map(|it| format!("read {it}/s")),
+        sum(|it| it.write_rate)
+            .filter(|_| knows_writes)
+            .map(|it| format!("written {it}/s")),
     ];
     let mut totals = Vec::from_iter(totals.into_iter().flatten());
     let are_ok = hidden.iter().all(|it| it.status == PartitionStatus::Ok);

@@ -66,7 +66,8 @@ fn member_line(member: &DemoMember, rate: u64, cluster: &ClusterDescription) -> 
     let leaders = leaders.filter(|it| owned.contains(&it.topic_partition));
     let leaders: BTreeSet<i32> = leaders.filter_map(|it| it.leader).collect();
     let partitions = member.connector.stats().partitions;
-    let lag: u64 = partitions.iter().filter_map(|it| it.lag()).sum();
+    let lag: Option<u64> = partitions.iter().map(|it| it.lag()).sum();
+    let lag = lag.map_or(String::from("-"), |it| it.to_string());
     format!(
         "{:<9}  owns {:<7}  fetches from brokers {:<7}  {rate}/s, lag {lag}",
         &member.name,
