@@ -125,6 +125,23 @@ fn top_reports_members_and_owners_within_two_refreshes() {
 }
 
 #[test]
+fn top_marks_its_rows_as_old_while_the_cluster_is_silent() {
+    let cluster = cluster_with_orders(1, 0);
+    let kzc = Operator::of(&cluster);
+    kzc.import("g", "orders,0,0");
+    let top = Top::start(&kzc, None);
+    top.wait_for("orders 0 OK 0");
+    cluster.zookeeper().silence(true);
+    top.wait_for(
+        "s old; waiting for the cluster TOPIC PART STATUS LAG READ/S WRITTEN/S OWNER orders 0 - 0",
+    );
+    top.text.lock().clear();
+    cluster.zookeeper().silence(false);
+    top.wait_for("1 partition, lag 0");
+    top.interrupt();
+}
+
+#[test]
 fn top_distinguishes_members_on_one_host() {
     let cluster = cluster_with_orders(2, 0);
     let members = ["web-1416808000000-1a2b3c4d", "web-1416808000311-5e6f7a8b"].map(|id| {

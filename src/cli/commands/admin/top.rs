@@ -3,8 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use std::{iter, thread};
 
 use console::measure_text_width;
+use crossbeam_channel::{RecvTimeoutError, bounded};
 use kafka_zk_consumer::Error;
 use kafka_zk_consumer::admin::{
     GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition, PartitionHealth,
@@ -25,6 +27,9 @@ use crate::cli::keyboard::Keyboard;
 /// The time without an owner that counts as a normal rebalance.
 const OWNER_GRACE: Duration = Duration::from_secs(10);
 
+/// How much longer than the last one a refresh may take before the rows count as old.
+const PATIENCE: Duration = Duration::from_secs(1);
+
 /// The most partitions that one event names.
 const NAMED: usize = 3;
 
@@ -37,9 +42,14 @@ pub(crate) fn top(arguments: &TopArguments, ending: &Ending) -> Result<(), ExitE
         return Err(ExitError::Usage("top shows only one GROUP".into()));
     };
     let admin = GroupAdmin::connect(&config)?;
-    let mut monitor = GroupMonitor::new(config.auto_commit_interval(), OWNER_GRACE);
-    let mut screen = LiveTable::default();
-    let mut last: Option<GroupDescription> = None;
+    let mut top = Top {
+        monitor: GroupMonitor::new(config.auto_commit_interval(), OWNER_GRACE),
+        screen: LiveTable::default(),
+        last: None,
+        rows: Vec::new(),
+        sampled: None,
+        patience: PATIENCE,
+    };
     let mut first = Some(admin.describe(name)?);
     let named = arguments.topic.iter().map(|it| it.topic.clone());
     if let Err(denial) = check_visible(&admin, named.collect()) {
@@ -49,26 +59,21 @@ pub(crate) fn top(arguments: &TopArguments, ending: &Ending) -> Result<(), ExitE
     ending.defer_signals();
     Keyboard::watch(ending, || {
         loop {
-            let is_open = match first.take().map_or_else(|| admin.describe(name), Ok) {
+            let described = match first.take() {
+                Some(group) => Ok(group),
+                None => top.describe(&admin, name, arguments.interval)?,
+            };
+            let is_open = match described {
                 Ok(mut group) => {
                     group.select(&arguments.topic);
-                    let mut rows = monitor.sample(&group, Instant::now());
-                    rows.sort_by_key(|it| {
-                        (
-                            it.status.min(PartitionStatus::Unknown),
-                            Reverse(it.partition.lag()),
-                        )
-                    });
-                    let events = last
-                        .as_ref()
-                        .map_or_else(|| group.notes(), |last| changes(last, &group));
-                    let group = last.insert(group);
-                    screen.draw(&events, |width, height| view(group, &rows, width, height))?
+                    top.draw(group)?
                 }
                 Err(error)
                     if error.is_retriable() || matches!(error, Error::UnknownGroup { .. }) =>
                 {
-                    screen.draw(&[], |_, _| vec![format!("retrying: {}", error.chain())])?
+                    top.sampled = None;
+                    top.screen
+                        .draw(&[], |_, _| vec![format!("retrying: {}", error.chain())])?
                 }
                 Err(error) => return Err(error.into()),
             };
@@ -77,6 +82,84 @@ pub(crate) fn top(arguments: &TopArguments, ending: &Ending) -> Result<(), ExitE
             }
         }
     })
+}
+
+/// The screen, and the last description of the group.
+struct Top {
+    monitor: GroupMonitor,
+    screen: LiveTable,
+    last: Option<GroupDescription>,
+    rows: Vec<PartitionHealth>,
+    /// The time of the rows. `None` while the screen shows an error instead.
+    sampled: Option<Instant>,
+    /// The wait for a description after which the rows count as old.
+    patience: Duration,
+}
+
+impl Top {
+    /// Describes the group in another thread, because a dead cluster blocks the call until its timeouts.
+    fn describe(
+        &mut self,
+        admin: &GroupAdmin,
+        name: &str,
+        interval: Duration,
+    ) -> Result<Result<GroupDescription, Error>, ExitError> {
+        let (began, (sender, receiver)) = (Instant::now(), bounded(1));
+        thread::scope(|scope| {
+            let thread = thread::Builder::new().name(String::from("describe"));
+            let started = thread.spawn_scoped(scope, move || _ = sender.send(admin.describe(name)));
+            started.map_err(|error| ExitError::runtime("starting a thread", &error))?;
+            let mut wait = self.patience;
+            let described = loop {
+                match receiver.recv_timeout(wait) {
+                    Err(RecvTimeoutError::Timeout) => self.draw_old()?,
+                    result => break result.unwrap_or(Err(Error::Closed)),
+                }
+                wait = interval.max(PATIENCE);
+            };
+            // A large group always takes long, and must not look old in each refresh.
+            if described.is_ok() {
+                self.patience = PATIENCE + began.elapsed();
+            }
+            Ok(described)
+        })
+    }
+
+    /// Returns `false` if the pipe is closed.
+    fn draw(&mut self, group: GroupDescription) -> Result<bool, ExitError> {
+        self.rows = self
+            .monitor
+            .sample(&group, *self.sampled.insert(Instant::now()));
+        self.rows.sort_by_key(|it| {
+            (
+                it.status.min(PartitionStatus::Unknown),
+                Reverse(it.partition.lag()),
+            )
+        });
+        let events = self.last.as_ref();
+        let events = events.map_or_else(|| group.notes(), |last| changes(last, &group));
+        let group = self.last.insert(group);
+        self.screen.draw(&events, |width, height| {
+            view(group, &self.rows, width, height)
+        })
+    }
+
+    /// Draws the last rows without their status, and their age in place of the totals.
+    fn draw_old(&mut self) -> Result<(), ExitError> {
+        let Some((group, sampled)) = self.last.as_ref().zip(self.sampled) else {
+            return Ok(());
+        };
+        for row in &mut self.rows {
+            row.status = PartitionStatus::Unknown;
+        }
+        let (name, age) = (encode_name(&group.name), sampled.elapsed().as_secs());
+        let title = format!("{name}: {age} s old; waiting for the cluster");
+        let table = |width, height| {
+            let lines = view(group, &self.rows, width, height).into_iter().skip(1);
+            Vec::from_iter(iter::once(title).chain(lines))
+        };
+        self.screen.draw(&[], table).map(drop)
+    }
 }
 
 fn changes(before: &GroupDescription, after: &GroupDescription) -> Vec<String> {
