@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::{
-    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, MessageStream,
-    PartitionStats, StreamError, TopicFilter, TopicPartition,
+    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, ErrorCode, Event,
+    MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition,
 };
 
 use crate::cli::ending::Ending;
@@ -33,6 +33,9 @@ const NO_ENDS: &str = "stopped before the end: timed out while requesting the en
 
 const WITHOUT_GROUP: &str = "the brokers deny a temporary group, so this run reads only the partitions that exist now; \
                              to read later ones too, grant READ on group";
+
+const DENIED: &str = "read no message, and the brokers deny access to a topic; \
+                      grant READ on the topic that the warning above names";
 
 const UNCOMMITTED: &str = "the last commit may have failed, so the next run can repeat messages";
 
@@ -164,15 +167,7 @@ fn run_connector(
         }
     })?;
     ending.defer_signals();
-    let session = ConnectorRun {
-        connector,
-        settings,
-        ending,
-        progress,
-        joined: AtomicBool::new(false),
-        closing: AtomicBool::new(false),
-        ended_streams: AtomicUsize::new(0),
-    };
+    let session = ConnectorRun::new(connector, settings, ending, progress);
     let mut denial = None;
     let join = |connector: &ConsumerConnector| match join(connector) {
         // A failure of `ending` would also end the run without the group.
@@ -185,6 +180,7 @@ fn run_connector(
     let (has_ended, errors, uncommitted) = thread::scope(|scope| {
         let watch = scope.spawn(|| session.watch(&on_event));
         let streams = session.join_and_read(join, &read);
+        let was_denied = session.is_denied();
         session.closing.store(true, Ordering::SeqCst);
         session.connector.shutdown();
         let has_ended = session.ended_streams.load(Ordering::SeqCst) == streams.len();
@@ -193,7 +189,11 @@ fn run_connector(
             .flatten()
             .filter_map(Result::err)
             .collect();
-        (has_ended, errors, watch.join().unwrap_or_default())
+        let uncommitted = watch.join().unwrap_or_default();
+        if !has_ended {
+            session.check_timeout(was_denied, uncommitted.as_ref());
+        }
+        (has_ended, errors, uncommitted)
     });
     denial.map_or(Ok(()), Err)?;
     if joins_group {
@@ -218,7 +218,24 @@ fn close_group(settings: &Settings, uncommitted: Option<Event>, has_ended: bool,
     }
 }
 
-impl ConnectorRun<'_> {
+impl<'a> ConnectorRun<'a> {
+    fn new(
+        connector: ConsumerConnector,
+        settings: &'a Settings,
+        ending: &'a Ending,
+        progress: &'a MessageProgress,
+    ) -> Self {
+        Self {
+            connector,
+            settings,
+            ending,
+            progress,
+            joined: AtomicBool::new(false),
+            closing: AtomicBool::new(false),
+            ended_streams: AtomicUsize::new(0),
+        }
+    }
+
     /// Returns the streams, which must exist until the shutdown. Empty if joining failed.
     fn join_and_read(
         &self,
@@ -307,6 +324,25 @@ impl ConnectorRun<'_> {
         timeout.is_some_and(|timeout| elapsed >= timeout.max(SHORTEST_START))
             && !self.joined.load(Ordering::SeqCst)
             && self.connector.state() == ConnectorState::Created
+    }
+
+    /// Returns whether the brokers deny a topic. Valid only before the shutdown.
+    fn is_denied(&self) -> bool {
+        let is_settled = || matches!(self.connector.state(), ConnectorState::Consuming { .. });
+        // No stream of the tool is blocked, so only a rebalance or a denial clears `is_consuming`.
+        is_settled() && !self.connector.stats().is_consuming && is_settled()
+    }
+
+    /// Fails a run that has timed out without a message because of a denial, so that it differs from an empty topic.
+    fn check_timeout(&self, was_denied: bool, uncommitted: Option<&Event>) {
+        // A job fetches nothing from an empty log, so only its commit is denied.
+        let code = ErrorCode::TopicAuthorizationFailed.to_string();
+        let is_refused = matches!(uncommitted, Some(Event::CommitFailed { reason, .. }) if reason.contains(&code));
+        let has_timeout =
+            self.settings.config.consumer_timeout().is_some() && !self.ending.is_interrupted();
+        if has_timeout && (was_denied || is_refused) && self.connector.stats().messages == 0 {
+            self.ending.fail(ExitError::Runtime(DENIED.into()));
+        }
     }
 
     /// Returns the number of offsets left in the job, or without one up to the ends of the logs.

@@ -1,10 +1,11 @@
 //! Brokers that deny access to a topic.
 
-use kafka_zk_consumer::embedded::{Api, ResponseFault};
+use kafka_zk_consumer::embedded::{AccessRight, Api, ResponseFault};
 use kafka_zk_consumer::{ErrorCode, Event};
 
 use super::kafka_4;
 use crate::members::*;
+use crate::support::{LIMIT, wait_until};
 
 #[test]
 fn denied_topic_is_not_reported_as_missing() {
@@ -26,6 +27,46 @@ fn denied_topic_is_not_reported_as_missing() {
     let connector = connect(broker_config(&cluster.servers(), GROUP));
     let _stream = only_stream(&connector, TOPIC);
     assert!(events_so_far(&connector).any(|it| matches!(it, Event::TopicDenied { .. })));
+}
+
+#[test]
+fn a_timeout_fails_if_a_denial_has_left_nothing_to_read() {
+    let cluster = kafka_4()
+        .topic(TOPIC, 1, 1)
+        .topic("open", 1, 1)
+        .start()
+        .unwrap();
+    cluster.produce("open", 0, ["a"]).unwrap();
+    let kzc = Operator::of_brokers(&cluster.servers());
+    let run = |words: &str, status| {
+        let words = format!("{words} --topic orders --property consumer.timeout.ms=2000");
+        let (_, stderr) = kzc.run(&words, "", status);
+        assert_eq!(stderr.contains("read no message"), status == 1, "{stderr}");
+    };
+    run("consume", 0);
+    cluster.set_denied(AccessRight::ReadTopic, TOPIC, true);
+    for words in ["consume", "consume --partition 0", "perf"] {
+        run(words, 1);
+    }
+    cluster.produce(TOPIC, 0, ["a"]).unwrap();
+    run("perf --group g", 1);
+    run("consume --topic open --from-beginning", 0);
+    cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
+    run("consume", 1);
+}
+
+#[test]
+fn a_timeout_succeeds_after_the_denial_has_ended() {
+    let cluster = kafka_4().topic(TOPIC, 1, 1).start().unwrap();
+    cluster.set_denied(AccessRight::ReadTopic, TOPIC, true);
+    let kzc = Operator::of_brokers(&cluster.servers());
+    std::thread::scope(|scope| {
+        scope.spawn(|| kzc.run("consume --topic orders --timeout-ms 5000", "", 0));
+        wait_until(LIMIT, "a denied fetch", || {
+            cluster.take_requests().iter().any(|it| it.0 == Api::Fetch)
+        });
+        cluster.set_denied(AccessRight::ReadTopic, TOPIC, false);
+    });
 }
 
 fn fault(code: i16) -> ResponseFault {
