@@ -16,6 +16,9 @@ const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
 
 const ZNODE: &str = "/consumers/GROUP/offsets/TOPIC/PARTITION:OFFSET";
 
+/// What a JVM member stores for a position that it does not know. `ExportZkOffsets` copies it.
+const UNKNOWN: &str = "-1";
+
 /// Maximum numbers of groups and of offsets in a file. Together they need less than 200 MB.
 const MOST_GROUPS: usize = 100_000;
 const MOST_OFFSETS: usize = 750_000;
@@ -32,6 +35,8 @@ pub(crate) struct OffsetsFile {
 struct GroupOffsets {
     by_group: BTreeMap<String, OffsetRows>,
     count: usize,
+    /// Whether the lines have the format of `ExportZkOffsets`.
+    are_znodes: bool,
 }
 
 type OffsetRows = BTreeMap<TopicPartition, OffsetRow>;
@@ -39,7 +44,8 @@ type OffsetRows = BTreeMap<TopicPartition, OffsetRow>;
 #[derive(Debug)]
 struct OffsetRow {
     line: usize,
-    offset: i64,
+    /// `None` for a skipped line. Its group must still count, or a file of two groups could be copied as that of one.
+    offset: Option<i64>,
 }
 
 impl OffsetsFile {
@@ -102,15 +108,29 @@ impl OffsetsFile {
             ),
             _ => {}
         }
+        self.offsets_of(groups)
+    }
+
+    /// Omits a group of which all lines are skipped.
+    fn offsets_of(&self, groups: &[String]) -> Result<Vec<(String, ResetTarget)>, ExitError> {
         let names = match groups {
-            [] => Vec::from_iter(found.keys()),
+            [] => Vec::from_iter(self.groups.by_group.keys()),
             groups => Vec::from_iter(groups),
         };
-        let targets = names.into_iter().map(|name| {
-            let offsets = self.rows_of(name).map(|(of, row)| (of.clone(), row.offset));
-            (name.clone(), ResetTarget::Offsets(offsets.collect()))
-        });
-        Ok(targets.collect())
+        let targets = Vec::from_iter(names.into_iter().filter_map(|name| {
+            let offsets = self
+                .rows_of(name)
+                .filter_map(|(of, row)| Some((of.clone(), row.offset?)));
+            let offsets = Some(BTreeMap::from_iter(offsets)).filter(|it| !it.is_empty())?;
+            Some((name.clone(), ResetTarget::Offsets(offsets)))
+        }));
+        if targets.is_empty() {
+            let name = self.table.name();
+            return Err(ExitError::Usage(format!(
+                "{name}: all offsets to import are -1"
+            )));
+        }
+        Ok(targets)
     }
 
     /// Fails if the file has no offset of `group` in any of `topics`, and warns of each topic without one.
@@ -195,7 +215,9 @@ impl OffsetsFile {
     fn rows_of(&self, group: &str) -> impl Iterator<Item = (&TopicPartition, &OffsetRow)> {
         let found = &self.groups.by_group;
         let rows = found.get(group).or_else(|| found.values().next());
-        rows.into_iter().flatten()
+        rows.into_iter()
+            .flatten()
+            .filter(|(_, it)| it.offset.is_some())
     }
 }
 
@@ -206,7 +228,10 @@ impl GroupOffsets {
         [group, topic, partition, offset]: [&str; 4],
     ) -> Result<(), String> {
         let partition = TopicPartition::new(topic, whole_number("partition", partition)?);
-        let offset = whole_number("offset", offset)?;
+        let is_skipped = self.are_znodes && offset == UNKNOWN;
+        let offset = (!is_skipped)
+            .then(|| whole_number("offset", offset))
+            .transpose()?;
         self.count += 1;
         let is_full = self.by_group.len() == MOST_GROUPS && !self.by_group.contains_key(group);
         if is_full || self.count > MOST_OFFSETS {
@@ -226,6 +251,7 @@ impl GroupOffsets {
 
     /// Adds lines in the format of `ExportZkOffsets`. They are no CSV, because a group can contain any separator.
     fn add_znodes(&mut self, table: &TextTable) -> Result<(), ExitError> {
+        self.are_znodes = true;
         let mut titles = Vec::new();
         for (line, text) in table.lines() {
             let text = only_cell(text);
@@ -237,9 +263,12 @@ impl GroupOffsets {
                 continue;
             }
             let fail = |reason: String| table.error(line, reason);
-            let cells @ [_, topic, ..] = split_znode(&text).map_err(fail)?;
+            let cells @ [_, topic, _, offset] = split_znode(&text).map_err(fail)?;
             table.check_titles(&titles, topic, ZNODE)?;
             self.add(line, cells).map_err(fail)?;
+            if offset == UNKNOWN {
+                log::warn!("{}", table.locate(line, "skipped, because -1 is no offset"));
+            }
         }
         table.report_titles(&titles);
         Ok(())
@@ -422,6 +451,23 @@ mod tests {
             ("t,0,5", "", false, "line 1: the line has no group"),
         ] {
             let error = read(text, groups, is_explicit).unwrap_err();
+            assert!(error.contains(part), "{error}");
+        }
+    }
+
+    #[test]
+    fn skips_an_exported_unknown_offset_but_counts_its_group() {
+        let text =
+            "/consumers/a/offsets/t/0:-1\n/consumers/a/offsets/t/1:7\n/consumers/b/offsets/t/0:-1";
+        assert_eq!(read(text, "", false).unwrap(), "a t/1:7");
+        assert_eq!(read(text, "a b", true).unwrap(), "a t/1:7");
+        for (text, groups, part) in [
+            (text, "b", "all offsets to import are -1"),
+            (text, "c", "several groups"),
+            ("/consumers/a/offsets/t/0:-2", "a", "offset is `-2`"),
+            ("t,0,-1\nt,1,7", "a", "offset is `-1`"),
+        ] {
+            let error = read(text, groups, true).unwrap_err();
             assert!(error.contains(part), "{error}");
         }
     }
