@@ -282,7 +282,12 @@ impl ZkClient {
             return Err(ZkError::NoNode { path });
         };
         let request = ZkRequest::DeleteTogether { before, created };
-        self.call(&path, request, ZkResponse::deleted).map(drop)
+        match self.call(&path, request, ZkResponse::deleted) {
+            Err(ZkError::ConnectionLost { .. } | ZkError::Timeout { .. }) => {
+                Err(ZkError::TransactionLost { path })
+            }
+            result => result.map(drop),
+        }
     }
 
     /// Lists a node and all its descendants, parents first. Empty if the node does not exist.

@@ -168,7 +168,8 @@ fn reason(error: &io::Error) -> String {
     match error.kind() {
         TimedOut => String::from("no response"),
         BrokenPipe | ConnectionReset | UnexpectedEof => String::from(
-            "the server closed the connection: it has no quorum, requires TLS (zookeeper.ssl.client.enable), or is not ZooKeeper",
+            "the server closed the connection: it has no quorum, has too many connections from this host (maxClientCnxns), \
+             requires TLS (zookeeper.ssl.client.enable), or is not ZooKeeper",
         ),
         _ => error.to_string(),
     }

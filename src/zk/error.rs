@@ -32,6 +32,12 @@ pub(crate) enum ZkError {
     #[error("connection lost while writing {path}; the write may have succeeded")]
     ConnectionLost { path: String },
 
+    /// A transaction got no response. ZooKeeper 3.3, as in Kafka 0.8.0 and 0.8.1, ignores that request.
+    #[error(
+        "no response to the deletion of {path}, which may have succeeded; it needs ZooKeeper 3.4 or later"
+    )]
+    TransactionLost { path: String },
+
     /// No connection or no response in time. Nothing was changed.
     #[error("no response for {path} in time")]
     Timeout { path: String },
@@ -70,6 +76,7 @@ impl From<ZkError> for Error {
             | ZkError::BadVersion { path }
             | ZkError::NotEmpty { path }
             | ZkError::ConnectionLost { path }
+            | ZkError::TransactionLost { path }
             | ZkError::Timeout { path }
             | ZkError::Other { path, .. } => Self::ZooKeeper {
                 doing: format!("accessing {path}"),

@@ -147,6 +147,20 @@ type Zk = Arc<ZkClient>;
 
 const MISSING: &str = "no node";
 
+#[test]
+fn an_ignored_transaction_names_the_version_that_it_needs() {
+    let ignored = Fault::Break {
+        applied: 0,
+        silence: 0,
+        outage: 60_000,
+    };
+    let delete = |zk: &Zk| group(zk).delete_group().unwrap_err().chain();
+    for (text, data) in interrupt(OFFSET, stored, delete, (Target::Delete, ignored), |_, _| ()) {
+        assert!(text.contains("needs ZooKeeper 3.4"), "{text}");
+        assert_eq!(data, "1");
+    }
+}
+
 /// Runs `call` in many orders of threads. `other` changes the node at `path` directly after the fault.
 ///
 /// Returns each distinct result, with the data of the node at the end.

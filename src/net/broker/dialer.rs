@@ -20,7 +20,7 @@ use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, RequestStream, enco
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::throttle::Throttle;
-use crate::net::broker::transport::{DeadlineSocket, Transport, is_timeout};
+use crate::net::broker::transport::{DeadlineSocket, Transport, is_closed, is_timeout};
 #[cfg(feature = "security")]
 use crate::net::broker::transport::{log_in, or_tls_failure, probe_login, start_tls};
 use crate::protocol::{
@@ -36,6 +36,9 @@ const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The pause in which a broker can notice that optional connections are closed.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
+
+const AT_LIMIT: &str =
+    "a broker also closes new connections at max.connections.per.ip or connection_creation_rate";
 
 /// A broker's address, with everything that a new connection to it needs.
 pub(super) struct Dialer {
@@ -312,9 +315,14 @@ impl Dialer {
     }
 
     /// Finds the cause of a failure before the first response.
-    fn explain(&self, error: Error) -> Error {
+    fn explain(&self, mut error: Error) -> Error {
         if self.canceller.is_cancelled() {
             return Error::Closed;
+        }
+        if let Error::Broker { source, .. } = &mut error
+            && is_closed(source)
+        {
+            *source = io::Error::new(source.kind(), format!("{source}; {AT_LIMIT}"));
         }
         #[cfg(feature = "security")]
         if let Some(tls) = &self.options.security.credentials().tls {

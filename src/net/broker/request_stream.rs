@@ -119,7 +119,7 @@ impl RequestStream {
         {
             log::warn!(
                 "{} accepts connections but has not responded for {} s; \
-                 if this persists, check that a Kafka broker runs there and is not suspended or overloaded",
+                 if this persists, check that a Kafka broker runs there and is not suspended, overloaded or at max.connections",
                 self.address,
                 WARN_AFTER.as_secs()
             );

@@ -142,7 +142,8 @@ impl WatchedKeys {
             "the server closed the connection: it has no quorum, or is not ZooKeeper"
         } else {
             "connection closed during the TLS handshake; if this port does not use TLS, connect to the \
-             secureClientPort, or remove zookeeper.ssl.client.enable"
+             secureClientPort, or remove zookeeper.ssl.client.enable; otherwise this host may have too many \
+             connections (maxClientCnxns)"
         }))
     }
 }

@@ -46,6 +46,7 @@ fn the_error_has_the_failure_of_each_address() {
         security: Default::default(),
     };
     let text = ZkClient::connect(config).err().unwrap().chain();
+    assert!(text.contains("maxClientCnxns"), "{text}");
     for address in addresses {
         assert!(text.contains(&format!("at {address}: ")), "{text}");
     }

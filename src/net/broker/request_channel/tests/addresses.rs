@@ -54,7 +54,11 @@ fn a_slow_address_gets_the_time_that_the_others_leave() {
 
 #[test]
 fn a_refused_address_does_not_hide_the_failure_of_another() {
-    for (broker, text) in [(closing(), "connection closed"), (silent(), "in time")] {
+    for (broker, text) in [
+        (closing(), "connection closed"),
+        (closing(), "max.connections.per.ip"),
+        (silent(), "in time"),
+    ] {
         let name = name_of(&[closed_port(), broker.address(), closed_port()]);
         let error = fetch(&name, ProtocolVersion::V0_10, 3 * SHORT).unwrap_err();
         assert!(error.chain().contains(text), "{}", error.chain());
