@@ -10,6 +10,9 @@ use std::path::Path;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
+use crate::cli::commands::archive::disk::Disk;
+use crate::cli::commands::archive::local_disk::LocalDisk;
+
 /// The open file of a partition in work. Dropping it releases the lock.
 #[derive(Debug)]
 pub(super) struct AdvisoryLock {
@@ -41,7 +44,8 @@ impl AdvisoryLock {
 
 /// Returns a text that changes while a worker makes progress.
 pub(super) fn sign_of_progress(folder: &Path) -> String {
-    fs::read_to_string(folder.join("lock")).unwrap_or_default()
+    let sign = LocalDisk.confirm(&folder.join("lock"), |it| fs::read_to_string(it));
+    sign.unwrap_or_default()
 }
 
 /// Returns a number of receipts that have existed.

@@ -32,13 +32,47 @@ pub(super) trait Disk {
     /// Removes a file, if it exists.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
-    fn exists(&self, path: &Path) -> io::Result<bool>;
+    /// Fails for a missing name. Like the next two methods, it can miss one that another host has added.
+    fn look_up(&self, path: &Path) -> io::Result<()>;
+
+    fn read_file(&self, path: &Path) -> io::Result<Vec<u8>>;
+
+    fn read_folder(&self, path: &Path) -> io::Result<Vec<String>>;
+
+    /// Begins to list a folder, after which this host finds its new names. Returns `false` if it is missing.
+    fn refresh(&self, folder: &Path) -> bool;
+
+    /// Repeats an `operation` that does not find `path`, because NFS remembers a missing name for a minute.
+    fn confirm<T>(&self, path: &Path, operation: impl Fn(&Path) -> io::Result<T>) -> io::Result<T> {
+        operation(path).or_else(|error| {
+            if error.kind() == ErrorKind::NotFound && self.refresh_parent(path) {
+                return operation(path);
+            }
+            Err(error)
+        })
+    }
+
+    /// Returns whether the folder of `path` exists. The remembered name can be that of any folder above it.
+    fn refresh_parent(&self, path: &Path) -> bool {
+        path.parent()
+            .is_some_and(|it| self.refresh(it) || (self.refresh_parent(it) && self.refresh(it)))
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        let found = if_found(self.confirm(path, |it| self.look_up(it)));
+        Ok(found.map_err(failed("find", path))?.is_some())
+    }
 
     /// Returns `None` if the file does not exist.
-    fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>>;
+    fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {
+        if_found(self.confirm(path, |it| self.read_file(it))).map_err(failed("read", path))
+    }
 
     /// Returns the names in a folder, if it exists. Can omit names that are added during the call.
-    fn list(&self, path: &Path) -> io::Result<Vec<String>>;
+    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
+        let names = if_found(self.confirm(path, |it| self.read_folder(it)));
+        Ok(names.map_err(failed("list", path))?.unwrap_or_default())
+    }
 
     /// Creates, writes and syncs a file.
     fn store(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
@@ -63,5 +97,13 @@ pub(super) fn failed(action: &str, path: &Path) -> impl Fn(io::Error) -> io::Err
         };
         let text = format!("cannot {action} {}: {error}{cure}", path.display());
         io::Error::new(error.kind(), text)
+    }
+}
+
+/// Replaces the error for a missing file by `None`.
+pub(super) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
 }

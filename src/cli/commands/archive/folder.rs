@@ -12,8 +12,8 @@ use rustix::fs::{Access, access};
 use uuid::Uuid;
 
 use crate::cli::commands::archive::chain::{Chain, STATE};
-use crate::cli::commands::archive::disk::{Disk, failed};
-use crate::cli::commands::archive::local_disk::{LocalDisk, if_found};
+use crate::cli::commands::archive::disk::{Disk, failed, if_found};
+use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::starts::START;
 
 /// Creates the folder, and returns the errors of the `topics` that it cannot take.
@@ -24,7 +24,7 @@ pub(super) fn prepare_folder(
     topics: &[&str],
 ) -> io::Result<BTreeMap<String, io::Error>> {
     let state = root.join(STATE);
-    let created = Vec::from_iter(state.ancestors().take_while(|it| !it.exists()));
+    let created = Vec::from_iter(state.ancestors().take_while(|it| !LocalDisk.has(it)));
     let prepared = LocalDisk.create_folder(&state).and_then(|()| {
         let ignores_case = probe(&state, |from, to| fs::hard_link(from, to))?;
         let mut refused = check_names(&LocalDisk.list(&state)?, topics, ignores_case);
@@ -48,7 +48,10 @@ pub(super) fn prepare_folder(
 
 /// Fails unless `root` is an archive that has `topics`.
 pub(super) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
-    if !root.join(STATE).is_dir() {
+    if !LocalDisk
+        .confirm(&root.join(STATE), Path::metadata)
+        .is_ok_and(|it| it.is_dir())
+    {
         return Err(io::Error::other(format!(
             "{} is not an archive, because it has no folder {STATE}; pass the folder of the runs, or restore {STATE} from its backup",
             root.display()
@@ -79,7 +82,7 @@ pub(super) fn restart_advice(root: &Path, topic: &str) -> String {
     )];
     for parent in [String::new(), format!("{STATE}/")] {
         let (from, to) = (format!("{root}/{parent}{topic}"), format!("{old}/{parent}"));
-        if Path::new(&from).exists() {
+        if LocalDisk.has(Path::new(&from)) {
             commands.push(format!("mv {} {}", shell_word(&from), shell_word(&to)));
         }
     }
@@ -92,7 +95,7 @@ pub(super) fn stored_topics(root: &Path) -> io::Result<Vec<String>> {
     let has_receipts = |it: &Chain<_>| it.numbers().is_ok_and(|it| !it.is_empty());
     let mut topics = folders(&root.join(STATE))?;
     topics.retain(|name| {
-        root.join(STATE).join(name).join(START).exists()
+        LocalDisk.has(&root.join(STATE).join(name).join(START))
             || chains(root, name).map_or(!is_hidden(name), |all| {
                 all.iter().any(|it| !is_hidden(name) || has_receipts(it))
             })
@@ -113,7 +116,7 @@ pub(super) fn expected_topics(
             .all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
         is_legal
             && filter.selects(it, exclude_internal).unwrap_or(true)
-            && !deletion_mark(root, it).exists()
+            && !LocalDisk.has(&deletion_mark(root, it))
     });
     Ok(topics)
 }
@@ -170,7 +173,7 @@ fn probe(state: &Path, hard_link: fn(&Path, &Path) -> io::Result<()>) -> io::Res
     let [file, link, other_case] =
         ["probe", "link", "PROBE"].map(|it| state.join(format!("+{id}.{it}")));
     LocalDisk.create(&file)?;
-    let linked = hard_link(&file, &link).or_else(|it| link.exists().then_some(()).ok_or(it));
+    let linked = hard_link(&file, &link).or_else(|it| LocalDisk.has(&link).then_some(()).ok_or(it));
     let ignores_case = other_case.exists();
     LocalDisk.remove(&link).and(LocalDisk.remove(&file))?;
     linked.map(|()| ignores_case).map_err(|error| {

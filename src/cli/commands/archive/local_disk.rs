@@ -5,10 +5,17 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::cli::commands::archive::disk::{Disk, failed};
+use crate::cli::commands::archive::disk::{Disk, failed, if_found};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LocalDisk;
+
+impl LocalDisk {
+    /// As [`exists`](Disk::exists), but an error counts as a missing name.
+    pub(super) fn has(self, path: &Path) -> bool {
+        self.exists(path).unwrap_or(false)
+    }
+}
 
 impl Disk for LocalDisk {
     type File = File;
@@ -46,32 +53,27 @@ impl Disk for LocalDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        let removed = if_found(fs::remove_file(path));
+        let removed = if_found(self.confirm(path, |it| fs::remove_file(it)));
         removed.map(drop).map_err(failed("remove", path))
     }
 
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        fs::exists(path).map_err(failed("find", path))
+    fn look_up(&self, path: &Path) -> io::Result<()> {
+        fs::metadata(path).map(drop)
     }
 
-    fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {
-        if_found(fs::read(path)).map_err(failed("read", path))
+    fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
+        fs::read(path)
     }
 
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        let names = fs::read_dir(path).and_then(|entries| {
-            let names = entries.map(|it| Ok(it?.file_name().to_string_lossy().into_owned()));
-            names.collect()
-        });
-        let names = if_found(names).map_err(failed("list", path))?;
-        Ok(names.unwrap_or_default())
+    fn read_folder(&self, path: &Path) -> io::Result<Vec<String>> {
+        let names =
+            fs::read_dir(path)?.map(|it| Ok(it?.file_name().to_string_lossy().into_owned()));
+        names.collect()
     }
-}
 
-/// Replaces the error for a missing file by `None`.
-pub(super) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        result => result.map(Some),
+    fn refresh(&self, folder: &Path) -> bool {
+        // An old archive has too many names to read them all.
+        let first = fs::read_dir(folder).map(|mut it| it.next());
+        !first.is_err_and(|it| it.kind() == ErrorKind::NotFound)
     }
 }

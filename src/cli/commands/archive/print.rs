@@ -5,9 +5,9 @@ use std::io::{self, BufWriter, ErrorKind, Write};
 use std::path::Path;
 
 use crate::cli::commands::archive::chain::Chain;
-use crate::cli::commands::archive::disk::failed;
+use crate::cli::commands::archive::disk::{failed, if_found};
 use crate::cli::commands::archive::folder::{chains, require_topics};
-use crate::cli::commands::archive::local_disk::{LocalDisk, if_found};
+use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::reader::{StoredLines, receipts};
 use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
 use crate::cli::commands::archive::report::{LostRange, counted};

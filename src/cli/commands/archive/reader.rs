@@ -8,6 +8,7 @@ use std::path::Path;
 use crate::cli::commands::archive::advisory_lock::least_receipts;
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::compression::FileCompression;
+use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
 use crate::cli::commands::archive::staged_file::Measured;
@@ -26,7 +27,7 @@ pub(super) struct StoredLines {
 
 impl StoredLines {
     pub(super) fn open(path: &Path, receipt: &Receipt, entry: &ReceiptFile) -> io::Result<Self> {
-        let mut file = File::open(path)?;
+        let mut file = LocalDisk.confirm(path, |it| File::open(it))?;
         let mut measured = Measured::new(io::sink());
         io::copy(&mut file, &mut measured)?;
         if (measured.size, measured.checksum.finalize()) != (entry.size, entry.checksum) {

@@ -79,7 +79,7 @@ fn check_receipt(
         .extend(lost.map(|it| LostRange::new(&chain.partition, it)));
     for entry in &receipt.files {
         report.unknown.remove(&entry.name);
-        let (path, is_staged) = (root.join(&entry.name), chain.staged(entry).exists());
+        let (path, is_staged) = (root.join(&entry.name), LocalDisk.has(&chain.staged(entry)));
         let read = StoredLines::open(&path, receipt, entry).and_then(|mut lines| {
             while lines.advance()?.is_some() {}
             Ok(())

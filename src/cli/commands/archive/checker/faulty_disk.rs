@@ -1,6 +1,7 @@
 //! The file operations of one worker. Before each, other workers can run and a fault can occur.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::checker::memory::{Contents, MemoryNode, NameChange};
-use crate::cli::commands::archive::checker::world::{Shortcut, World};
+use crate::cli::commands::archive::checker::world::{ROOT, Shortcut, World};
 use crate::cli::commands::archive::disk::Disk;
 
 #[derive(Clone)]
@@ -19,6 +20,8 @@ pub(super) struct FaultyDisk {
     /// The boot in which the worker runs. `None` after its kill.
     boot: Rc<Cell<Option<u32>>>,
     created: Rc<RefCell<Vec<PathBuf>>>,
+    /// The names that this host has not found. As on NFS, they stay missing until it lists their folder.
+    missing: Rc<RefCell<BTreeSet<PathBuf>>>,
 }
 
 pub(super) struct FaultyFile {
@@ -34,6 +37,7 @@ impl FaultyDisk {
             name,
             boot: Rc::new(Cell::new(Some(world.lock().boot))),
             created: Rc::default(),
+            missing: Rc::default(),
         }
     }
 
@@ -98,6 +102,19 @@ impl FaultyDisk {
             }
         }
         None
+    }
+
+    /// Fails for a name that is missing now, or was at an earlier call.
+    fn resolve(&self, world: &World, path: &Path) -> io::Result<()> {
+        let mut missing = self.missing.borrow_mut();
+        let within = path.ancestors().take_while(|it| it.starts_with(ROOT));
+        let absent =
+            within.filter(|it| missing.contains(*it) || !world.memory.names.contains_key(*it));
+        let Some(first) = absent.last() else {
+            return Ok(());
+        };
+        missing.insert(first.to_owned());
+        Err(ErrorKind::NotFound.into())
     }
 
     fn is_own(&self, path: &Path) -> bool {
@@ -192,16 +209,28 @@ impl Disk for FaultyDisk {
         })
     }
 
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.operate("find", path, |it| Ok(it.memory.names.contains_key(path)))
+    fn look_up(&self, path: &Path) -> io::Result<()> {
+        self.operate("find", path, |world| self.resolve(world, path))
     }
 
-    fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {
-        self.operate("read", path, |it| Ok(it.memory.read(path).map(Vec::from)))
+    fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.operate("read", path, |world| {
+            self.resolve(world, path)?;
+            Ok(world.memory.read(path).unwrap().to_vec())
+        })
     }
 
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
+    fn refresh(&self, folder: &Path) -> bool {
+        let exists = self.resolve(&self.world.lock(), folder).is_ok();
+        self.missing
+            .borrow_mut()
+            .retain(|it| !exists || it.parent() != Some(folder));
+        exists
+    }
+
+    fn read_folder(&self, path: &Path) -> io::Result<Vec<String>> {
         self.operate("list", path, |world| {
+            self.resolve(world, path)?;
             let mut paths = world.memory.children(path);
             if world.shortcut == Some(Shortcut::SweepByAge) && path.ends_with("tmp") {
                 remove_all(world, paths.extract_if(.., |it| !self.is_own(it)));

@@ -1,7 +1,8 @@
 //! Runs several workers on a file system in memory, in orders and with faults that a seed chooses.
 //!
 //! `Chain` and `Stage` are real. The faults are kills, suspensions, failed and misreported operations, a full disk,
-//! listings that omit new names, a user who moves files away, and power loss. The rules:
+//! listings that omit new names, missing names that NFS remembers, a user who moves files away, and power loss.
+//! The rules:
 //!
 //! 1. A visible file is complete, and never changes. No message is in two files, also counting the moved ones.
 //! 2. After a run has succeeded, each message up to its goal is in such a file, also after a power loss.

@@ -69,6 +69,30 @@ fn catches_each_shortcut_and_each_missing_sync() {
     }
 }
 
+#[test]
+fn a_host_finds_the_receipts_that_it_has_missed_before() {
+    let scenario = || {
+        let world = Arc::new(Mutex::new(World::new(0, None)));
+        world.lock().fault_rate = None;
+        let [mut first, mut late] = ["first", "late"].map(|name| {
+            let disk = FaultyDisk::new(&world, name.into());
+            Chain::new(disk, Path::new(ROOT), TopicPartition::new("t", 0))
+        });
+        // The late host misses `_kzc` in the first round, and only the next receipt in the second.
+        for start in [0, 2] {
+            assert!(!late.is_overtaken());
+            commit_some(&mut first, rules(1, 600), start, start + 2).unwrap();
+            first.finish().unwrap();
+            refuse_stray_files(&late.disk, Path::new(ROOT), "t").unwrap();
+            commit_some(&mut late, rules(1, 600), start, start + 1).unwrap();
+            assert_eq!(late.last().unwrap().end, start + 2);
+        }
+    };
+    let mut config = shuttle::Config::new();
+    config.stack_size = 1 << 19;
+    shuttle::Runner::new(RandomScheduler::new_from_seed(0, 1), config).run(scenario);
+}
+
 /// Returns the broken rule, and the operations before it.
 fn history(seed: u64, shortcut: Option<Shortcut>) -> Option<String> {
     let world = Arc::new(Mutex::new(World::new(seed, shortcut)));
