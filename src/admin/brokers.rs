@@ -73,6 +73,11 @@ impl Brokers {
         self.metadata.check_security(&self.stopper.signal())
     }
 
+    /// See [`BrokerDirectory::report_if_empty`].
+    pub(super) fn report_if_empty(&self) {
+        self.directory.report_if_empty(&self.stopper.signal());
+    }
+
     /// Replaces [`Error::UnknownTopic`] by [`Error::TopicDenied`] if an ACL hides the topic.
     pub(super) fn or_denied(&self, error: Error) -> Error {
         self.metadata.or_denied(error, &self.stopper.signal())
@@ -104,7 +109,8 @@ impl Brokers {
     /// Requests all topics, because a request by name can create one.
     fn topology_with(&self, confirmation: Confirmation) -> Result<Topology, Error> {
         let stop = self.stopper.signal();
-        let response = self.metadata.all_topics(confirmation, &stop)?;
+        let response = self.metadata.all_topics(confirmation, &stop);
+        let response = response.inspect_err(|_| self.report_if_empty())?;
         let mut topology = Topology::default();
         for broker in response.brokers {
             let options = SimpleConsumerOptions {

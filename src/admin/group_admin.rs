@@ -79,6 +79,7 @@ impl GroupAdmin {
     pub fn reachable_groups(&self) -> Result<(Vec<String>, Vec<Error>), Error> {
         self.check_version()?;
         if let Some(zookeeper) = &self.zookeeper {
+            self.brokers.report_if_empty();
             return Ok((zookeeper.names()?, Vec::new()));
         }
         let list = GroupList::request(&self.brokers)?;

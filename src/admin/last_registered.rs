@@ -38,6 +38,9 @@ impl BrokerDirectory for LastRegistered {
             Some(last) if !self.zk.is_connected() => Ok(last),
             last => {
                 let found = self.directory.brokers(stop).or_else(|it| last.ok_or(it))?;
+                if found.brokers.is_empty() {
+                    self.directory.report_if_empty(stop);
+                }
                 *self.last.lock() = Some(found.clone());
                 Ok(found)
             }

@@ -206,6 +206,9 @@ impl ClusterLogs {
         stop: &StopSignal,
     ) -> Result<Vec<String>, Error> {
         let existing = self.session.topics(stop)?;
+        if existing.is_empty() {
+            self.metadata.report_if_empty(stop);
+        }
         let exclude_internal = self.context.config.exclude_internal_topics();
         let passing = topic_count
             .resolve_filter(&existing, exclude_internal, &|| stop.is_stopped())

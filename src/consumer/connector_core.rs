@@ -160,6 +160,7 @@ impl ConnectorCore {
             // A job reports a hidden topic at its end. The group's offsets of such a topic could not be read.
             let goes_without = ranges.is_some() || (self.config().stop_at_end() && !self.has_group);
             chosen.check_existence(&**session, stop, |error, has_others| {
+                self.metadata.report_if_empty(stop);
                 match self.metadata.or_denied(error, stop) {
                     Error::TopicDenied { .. } if goes_without && has_others => Ok(()),
                     error => Err(error),

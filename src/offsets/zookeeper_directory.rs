@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -28,6 +29,7 @@ pub(crate) struct ZooKeeperDirectory {
     connections: ConnectionPool,
     /// Unusable brokers that were reported already, with the reason.
     reported: Arc<Mutex<BTreeSet<(String, String)>>>,
+    is_empty_reported: Arc<AtomicBool>,
 }
 
 impl ZooKeeperDirectory {
@@ -37,6 +39,7 @@ impl ZooKeeperDirectory {
             context,
             zk,
             reported: Arc::default(),
+            is_empty_reported: Arc::default(),
         }
     }
 
@@ -58,6 +61,7 @@ impl ZooKeeperDirectory {
             zk: self.zk.within_lease(),
             connections: self.connections.clone(),
             reported: Arc::clone(&self.reported),
+            is_empty_reported: Arc::clone(&self.is_empty_reported),
         }
     }
 }
@@ -86,6 +90,15 @@ impl BrokerDirectory for ZooKeeperDirectory {
             brokers: live.connectable,
             versions: live.registration_versions,
         })
+    }
+
+    fn report_if_empty(&self, stop: &StopSignal) {
+        let registry = BrokerRegistry::new(self.zk.observing(stop));
+        if registry.is_empty().unwrap_or(false)
+            && !self.is_empty_reported.swap(true, Ordering::Relaxed)
+        {
+            self.context.events.send(Event::NoBrokers);
+        }
     }
 
     fn connections(&self) -> ConnectionPool {

@@ -34,6 +34,11 @@ pub(crate) trait BrokerDirectory: Send + Sync {
     /// The live brokers.
     fn brokers(&self, stop: &StopSignal) -> Result<RegisteredBrokers, Error>;
 
+    /// Reports once that no broker is registered, if that is so. Call it when something is missing.
+    ///
+    /// With a wrong chroot, all topics and groups seem to be missing.
+    fn report_if_empty(&self, _stop: &StopSignal) {}
+
     /// Whether [`brokers`](Self::brokers) omits brokers that are cut off from the cluster.
     fn is_authoritative(&self) -> bool {
         true

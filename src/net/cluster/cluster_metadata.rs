@@ -154,6 +154,11 @@ impl ClusterMetadata {
         result
     }
 
+    /// See [`BrokerDirectory::report_if_empty`].
+    pub(crate) fn report_if_empty(&self, stop: &StopSignal) {
+        self.directory.report_if_empty(stop);
+    }
+
     /// The cluster, for the connections to its brokers.
     pub(crate) fn identity(&self) -> ClusterIdentity {
         self.directory.identity()

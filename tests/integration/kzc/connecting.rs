@@ -121,6 +121,40 @@ fn service(response: &'static [u8]) -> String {
 }
 
 #[test]
+fn each_command_names_a_wrong_chroot_but_no_empty_cluster() {
+    let (cluster, folder) = (
+        quick_cluster().start().unwrap(),
+        tempfile::tempdir().unwrap(),
+    );
+    cluster.shell().put("/elsewhere", "").unwrap();
+    let archive = format!("archive {} --topic a --topic b", folder.path().display());
+    for (chroot, warnings) in [("/elsewhere", 1), ("", 0)] {
+        let address = cluster.connect_string() + chroot;
+        let on_empty = 1 - i32::from(chroot.is_empty());
+        for (command, status) in [
+            ("consume --topic a --exit-at-end", 1),
+            ("consume --whitelist a.* --exit-at-end", 1),
+            ("consume --topic a --partition 0", 1),
+            (&archive, 1),
+            ("perf --topic a", 1),
+            ("topics", on_empty),
+            ("groups list", 0),
+            ("groups list --names", 0),
+            ("groups describe g", 1),
+            ("groups check", 3),
+            ("groups reset-offsets g --topic a --to-latest", 1),
+            ("top g", 1),
+            ("produce --topic a --partition 9", 1),
+        ] {
+            let words = Vec::from_iter(command.split(' ').chain(["--zookeeper", &address]));
+            let (found, _, stderr) = kzc(&words, "");
+            let count = stderr.matches("or correct the chroot").count();
+            assert_eq!((found, count), (status, warnings), "{command}: {stderr}");
+        }
+    }
+}
+
+#[test]
 fn names_another_service_on_the_port() {
     let cluster = cluster(1);
     let broker = cluster.bootstrap()[0].to_string();
