@@ -31,7 +31,7 @@ pub(crate) struct Member {
     pub(super) release: JobRelease,
     brokers: BrokerRegistry,
     /// The ids of all members, as of the last attempt.
-    members: Vec<String>,
+    pub(super) members: Vec<String>,
     /// Partitions whose owner nodes this member may hold, including those of failed attempts. The release skips
     /// nodes of other sessions.
     claimed: BTreeSet<TopicPartition>,

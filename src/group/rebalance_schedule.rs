@@ -105,6 +105,9 @@ impl RebalanceSchedule {
         let pending = self.pending.as_mut()?;
         let reason = error.chain();
         pending.failed_attempts = pending.failed_attempts.saturating_add(1);
+        if matches!(retry, Retry::AtOnce) {
+            pending.conflicts.remove(&reason);
+        }
         pending.conflict_age = pending.age_of(error, &reason, now);
         pending.last_failure = Some(reason.clone());
         pending.has_rival = matches!(retry, Retry::AfterChangeOf { expiry: Some(it), .. } if pending.conflict_age >= Some(it));
@@ -165,12 +168,12 @@ impl RebalanceSchedule {
             && self.has_lasted(at_least)
     }
 
-    /// Returns `false` if the last failure is a conflict that is younger than `time`.
+    /// Returns `false` if the last failure is a conflict that is new, or younger than `time`.
     ///
     /// While members join one after the other, each attempt can meet another conflict, which soon ends.
     pub(super) fn has_lasted(&self, time: Duration) -> bool {
         let age = self.pending.as_ref().and_then(|it| it.conflict_age);
-        age.is_none_or(|it| it >= time)
+        age.is_none_or(|it| it >= time.max(SHORTEST_BACKOFF))
     }
 
     /// Returns an event after `rebalance.max.retries` failed attempts, once for each reason.
@@ -180,9 +183,7 @@ impl RebalanceSchedule {
         let pauses = self
             .backoff
             .saturating_mul(self.max_retries.saturating_sub(1));
-        if self.failed_attempts() < self.max_retries
-            || !self.has_lasted(pauses.max(SHORTEST_BACKOFF))
-        {
+        if self.failed_attempts() < self.max_retries || !self.has_lasted(pauses) {
             return None;
         }
         let pending = self.pending.as_mut()?;

@@ -341,7 +341,7 @@ impl ZooKeeperRebalancer {
 
     fn attempt(&mut self) -> Result<(), Error> {
         self.attempts.show_pending(self.zk.is_connected());
-        let started = sync::now();
+        let (started, members) = (sync::now(), self.member.members.clone());
         match self.member.rebalance() {
             Ok(outcome) => {
                 let (times, longest) = TOPICS_REST;
@@ -355,7 +355,11 @@ impl ZooKeeperRebalancer {
             }
             Err(_) if self.stop.is_stopped() => Err(Error::Closed),
             Err(error) => {
-                let retry = self.prepare_retry(&error);
+                let retry = match error {
+                    // While members join faster than an attempt takes, each one meets another change.
+                    Error::GroupChanged if members != self.member.members => Retry::AtOnce,
+                    _ => self.prepare_retry(&error),
+                };
                 self.attempts.failed(&error, retry, self.zk.is_connected());
                 Err(error)
             }

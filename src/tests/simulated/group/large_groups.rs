@@ -131,6 +131,26 @@ fn members_that_start_one_after_the_other_do_not_warn() {
 }
 
 #[test]
+fn a_group_that_changes_in_each_attempt_is_awaited() {
+    simulate(|| {
+        let cluster = start(EmbeddedCluster::builder(), 2);
+        let running = join(member(&cluster, "a"));
+        cluster.sessions.with(|it| it.round_trip = millis(300));
+        let config = member(&cluster, "b");
+        let joining = spawn(move || join(config));
+        for number in 0..100 {
+            let path = format!("/consumers/g/ids/g_m{number}");
+            let registration = r#"{"subscription":{"bills":1},"pattern":"static"}"#;
+            cluster.sessions.with(|it| it.occupy(&path, registration));
+            sleep(millis(200));
+        }
+        let members = [running, joining.join().unwrap()];
+        sleep(seconds(10));
+        assert_settled(&members, 2);
+    });
+}
+
+#[test]
 fn only_a_live_member_can_have_another_strategy() {
     for (owner, has_hint) in [("g_b-0", true), ("g_stranger-0", false)] {
         simulate(move || {
