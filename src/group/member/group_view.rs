@@ -208,24 +208,7 @@ impl GroupView {
             .iter()
             .find(|(_, it)| is_empty(it) && self.context.config.stop_at_end());
         let failure = empty.map(|(topic, _)| TopicRegistry::without_partitions(topic));
-        match self.topic_count.regex() {
-            // With a filter, a missing topic was deleted just after the list was read.
-            Some(regex) if self.passing.is_empty() => {
-                let regex = regex.to_owned();
-                found.push(Event::NoTopics { regex });
-            }
-            Some(_) => {}
-            None => {
-                own.retain(|_, it| !it.exists());
-                if !own.is_empty() {
-                    let existing = self.topics.topics()?;
-                    found.extend(own.into_keys().map(|topic| Event::NoPartitions {
-                        nearest: nearest_topic(&topic, &existing),
-                        topic,
-                    }));
-                }
-            }
-        }
+        found.extend(self.missing_topics(own)?);
         self.unusable_topics.clear();
         for (topic, sighting) in &read {
             if let Sighting::Unreadable { reason, .. } = sighting {
@@ -243,6 +226,27 @@ impl GroupView {
             .map(|member| (member.id.as_str(), &member.topic_count));
         self.assignor
             .assign(&AssignmentContext::new(partition_lists(&read), counts))
+    }
+
+    /// Returns an event for each of the member's `own` topics that does not exist.
+    fn missing_topics(&self, mut own: Sightings) -> Result<Vec<Event>, Error> {
+        if let Some(regex) = self.topic_count.regex() {
+            // With a filter, a missing topic was deleted just after the list was read.
+            let regex = regex.to_owned();
+            return Ok(Vec::from_iter(
+                own.is_empty().then_some(Event::NoTopics { regex }),
+            ));
+        }
+        own.retain(|_, it| !it.exists());
+        if own.is_empty() {
+            return Ok(Vec::new());
+        }
+        let existing = self.topics.topics()?;
+        let event = |topic: String| Event::NoPartitions {
+            nearest: nearest_topic(&topic, &existing),
+            topic,
+        };
+        Ok(own.into_keys().map(event).collect())
     }
 }
 
