@@ -86,8 +86,7 @@ const DELETED: &str = "the topic was deleted";
 const STALLED: &str = "no progress within stop.wait.ms";
 const ABANDONED: &str = "the application has dropped";
 const DENIED: &str = "the brokers deny access";
-/// Begins as [`DENIED`] does.
-pub(super) const UNLISTED: &str = "the brokers deny access to all of topic";
+pub(super) const UNLISTED: &str = ", which cannot even list its partitions";
 const OTHER_MEMBER: &str = "no member of the group has committed the rest";
 
 impl IncompleteReason {
@@ -190,7 +189,7 @@ impl fmt::Display for Shortfall {
                 )
             }
             Self::Denied(topic) => write!(f, "{DENIED} to topic {topic}; {GRANT_TOPIC}"),
-            Self::Unlisted(topic) => write!(f, "{UNLISTED} {topic}; {GRANT_TOPIC}"),
+            Self::Unlisted(topic) => write!(f, "{}{UNLISTED}", Self::Denied(topic.clone())),
             Self::Unfetched(cause) => write!(f, "{STALLED}: {cause}"),
             Self::OtherMember => write!(f, "{OTHER_MEMBER}; check the other members"),
         }

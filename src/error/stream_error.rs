@@ -171,7 +171,7 @@ fn places(offsets: &[(TopicPartition, i64)]) -> String {
 
 /// Omits the number of a partition that only stands for its topic.
 fn subject(of: &TopicPartition, reason: &str) -> String {
-    if reason.starts_with(UNLISTED) {
+    if reason.ends_with(UNLISTED) {
         return of.topic().to_owned();
     }
     of.to_string()
