@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::{
-    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, ErrorCode, Event,
-    MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition,
+    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, MessageStream,
+    PartitionStats, StreamError, TopicFilter, TopicPartition,
 };
 
 use crate::cli::ending::Ending;
@@ -191,7 +191,7 @@ fn run_connector(
             .collect();
         let uncommitted = watch.join().unwrap_or_default();
         if !has_ended {
-            session.check_timeout(was_denied, uncommitted.as_ref());
+            session.check_timeout(was_denied);
         }
         (has_ended, errors, uncommitted)
     });
@@ -334,13 +334,10 @@ impl<'a> ConnectorRun<'a> {
     }
 
     /// Fails a run that has timed out without a message because of a denial, so that it differs from an empty topic.
-    fn check_timeout(&self, was_denied: bool, uncommitted: Option<&Event>) {
-        // A job fetches nothing from an empty log, so only its commit is denied.
-        let code = ErrorCode::TopicAuthorizationFailed.to_string();
-        let is_refused = matches!(uncommitted, Some(Event::CommitFailed { reason, .. }) if reason.contains(&code));
+    fn check_timeout(&self, was_denied: bool) {
         let has_timeout =
             self.settings.config.consumer_timeout().is_some() && !self.ending.is_interrupted();
-        if has_timeout && (was_denied || is_refused) && self.connector.stats().messages == 0 {
+        if has_timeout && was_denied && self.connector.stats().messages == 0 {
             self.ending.fail(ExitError::Runtime(DENIED.into()));
         }
     }

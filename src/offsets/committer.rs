@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
-use crate::error::Error;
+use crate::error::{Error, ErrorCode, Shortfall};
 use crate::events::Event;
 use crate::offsets::commit_hook::CommitHook;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
@@ -387,7 +387,7 @@ impl Committer {
                     );
                     committed.push((partition.clone(), *offset));
                 }
-                Err(error) => failed.push((partition.clone(), error)),
+                Err(error) => failed.push((partition.clone(), note_denial(&owned, error))),
             }
         }
         if failed.is_empty() {
@@ -414,6 +414,21 @@ impl Committer {
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         self.context.stats.commit_failures.add(count);
     }
+}
+
+/// Marks a partition whose commit the brokers deny. A job fetches nothing from an empty log, so only that shows it.
+fn note_denial(owned: &OwnedPartitions, error: Error) -> Error {
+    if let Error::Partition {
+        topic_partition: of,
+        code: ErrorCode::TopicAuthorizationFailed,
+        ..
+    } = &error
+        && let Some(info) = owned.info(of)
+    {
+        let denied = Box::new(Shortfall::Denied(of.topic().to_owned()));
+        info.update(|state| state.failure = Some(denied));
+    }
+    error
 }
 
 #[cfg(test)]
