@@ -14,7 +14,7 @@ use crate::coordination::check_topic;
 use crate::error::Error;
 use crate::net::{
     BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions, Confirmation,
-    CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, OffsetLookup, SimpleConsumer,
+    CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, SimpleConsumer,
     SimpleConsumerOptions,
 };
 use crate::protocol::OffsetTime;
@@ -253,14 +253,5 @@ impl Topology {
             clients: self.clients.clone(),
             groups: OnceCell::new(),
         }
-    }
-
-    /// Returns whether a leader knows only the times of whole segments.
-    pub(super) fn lacks_timestamps(&self) -> bool {
-        self.clients.iter().any(|(id, client)| {
-            let led = self.logs.iter().filter(|(_, it)| it.leader == Some(*id));
-            OffsetLookup::new(client, IsolationLevel::default())
-                .lacks_timestamps(led.map(|(name, _)| name))
-        })
     }
 }

@@ -319,13 +319,14 @@ impl GroupAdmin {
         topology: &Topology,
         notes: &mut Vec<String>,
     ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-        let mut offsets = BTreeMap::new();
+        let (mut offsets, mut is_exact) = (BTreeMap::new(), true);
         for (of, found) in self.brokers.offsets_at(time.max(0), topology)? {
             let warnings = [found.future_timestamp(&of), found.time_before_log(&of)];
             notes.extend(warnings.iter().flatten().map(ToString::to_string));
+            is_exact &= found.is_exact;
             offsets.insert(of, found.offset);
         }
-        if topology.lacks_timestamps() {
+        if !is_exact {
             notes.push(
                 "the log has no timestamps, so offsets can be a whole segment too early".into(),
             );

@@ -424,6 +424,9 @@ impl ConsumerConnector {
     /// of 1 GiB. Copying a log to another broker makes the result earlier. The request is for one second earlier,
     /// because many brokers know these times only to the second. Filter the messages by their own timestamps.
     ///
+    /// The same applies if the message before the result has no timestamp, because its producer is older than 0.10.
+    /// Kafka 4 does not report the times of files, so the result is then the start of the log.
+    ///
     /// Sends the requests from the calling thread, each within `socket.timeout.ms`. Repeats them once if a leader
     /// has moved, and for up to `socket.timeout.ms` while a new leader returns `OffsetNotAvailable`.
     ///

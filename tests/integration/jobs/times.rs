@@ -58,6 +58,54 @@ fn a_log_without_timestamps_has_no_end_time() {
 }
 
 #[test]
+fn messages_without_timestamps_give_an_early_start() {
+    for version in [BrokerVersion::V0_10_2, BrokerVersion::V4_4] {
+        let cluster = quick_cluster().version(version).topic(TOPIC, 1, 1);
+        let cluster = cluster.start().unwrap();
+        cluster.produce_messages(TOPIC, 0, [untimed(); 3]).unwrap();
+        let config = match version {
+            BrokerVersion::V4_4 => broker_config(&cluster.servers(), "g"),
+            _ => steady_config(&cluster, "g"),
+        };
+        let connector = connect(config.clone());
+        assert_eq!([200, FUTURE].map(|it| look_up(&connector, it)), [0, 3]);
+        let recent = config
+            .set("auto.offset.reset", "by_duration:PT1H")
+            .set("isolation.level", "read_committed");
+        let member = connect(recent);
+        assert_eq!(next(&mut only_stream(&member, TOPIC)).unwrap().offset(), 0);
+    }
+}
+
+#[test]
+fn only_a_time_after_a_timestamp_is_exact() {
+    let log = TimedLog::start();
+    for batch in [&[untimed(); 5][..], &[untimed(); 35]] {
+        log.servers
+            .produce_messages(TOPIC, 0, batch.to_vec())
+            .unwrap();
+    }
+    log.produce(&[100, 200, 300]);
+    log.servers.compact(TOPIC, 0, 5..40).unwrap();
+    assert_eq!(log.read(150, 300), (vec![41], vec![]));
+    assert_eq!(log.reset(150), (41, vec![]));
+    let (offset, notes) = log.reset(50);
+    assert_eq!(offset, 0);
+    assert!(notes[0].contains("no timestamps"), "{notes:?}");
+
+    log.servers.produce_messages(TOPIC, 0, [untimed()]).unwrap();
+    assert_eq!(log.read(150, FUTURE).0, [41, 42, 43]);
+    for end in [50, 400] {
+        let connector = connect(log.config().stop_at_time(Some(end)));
+        let error = connector.create_message_stream(TOPIC).unwrap_err();
+        assert!(
+            error.to_string().contains("orders/0 cannot find"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
 fn both_ends_of_a_window_are_delivered_messages() {
     // Each marker has the broker's time, which is after all windows.
     let log = TimedLog::start();
@@ -264,5 +312,13 @@ fn at(time: i64) -> NewMessage<'static> {
         value: Some(b"x"),
         timestamp: Some(time),
         ..NewMessage::default()
+    }
+}
+
+/// A message as a broker stores it for a producer of 0.8 or 0.9.
+fn untimed() -> NewMessage<'static> {
+    NewMessage {
+        timestamp: None,
+        ..at(0)
     }
 }

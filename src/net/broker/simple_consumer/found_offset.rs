@@ -17,6 +17,8 @@ pub(crate) struct FoundOffset {
     pub(crate) offset: i64,
     /// Whether the readable log has no message of the time, and ends at the offset.
     pub(crate) is_log_end: bool,
+    /// Whether timestamps have decided. Otherwise the offset for a time is the start of a file or of the log.
+    pub(crate) is_exact: bool,
     /// The timestamp of the message at the offset. `None` if none was read.
     pub(super) timestamp: Option<i64>,
     /// Whether that timestamp is long after the time, and older messages follow.

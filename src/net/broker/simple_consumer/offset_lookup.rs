@@ -104,20 +104,6 @@ impl<'a> OffsetLookup<'a> {
         Ok(offsets.collect())
     }
 
-    /// Returns whether a lookup by time would use the times of files for any partition.
-    pub(crate) fn lacks_timestamps<'p>(
-        &self,
-        partitions: impl Iterator<Item = &'p TopicPartition>,
-    ) -> bool {
-        let wanted = partitions.map(|of| (of.clone(), OffsetTime::Timestamp(0)));
-        match self.request(wanted.collect(), VERSION_OF_FILES + 1..=*ANY_VERSION.end()) {
-            Ok(found) => found
-                .iter()
-                .any(|(_, _, it)| matches!(it, Ok(LogPosition::FilesOnly))),
-            Err(error) => matches!(error, Error::UnsupportedVersion { .. }),
-        }
-    }
-
     /// Returns the broker's offset for each time. `is_end` rejects the times of files, which give earlier offsets.
     pub(super) fn find(&self, wanted: Times, is_end: bool) -> Result<FoundOffsets, Error> {
         let mut found = FoundOffsets::new();
@@ -145,18 +131,8 @@ impl<'a> OffsetLookup<'a> {
                 LogPosition::FilesOnly => by_files.push((of, time)),
             }
         }
-        for (of, _, position) in self.request(by_files, VERSION_OF_FILES..=VERSION_OF_FILES)? {
-            match position? {
-                LogPosition::At(offset) => drop(found.insert(of, FoundOffset::at(offset))),
-                _ => starts.push(of),
-            }
-        }
-        for (of, start) in starts
-            .iter()
-            .zip(self.ends(starts.iter(), OffsetTime::Earliest)?)
-        {
-            found.insert(of.clone(), FoundOffset::at(start?));
-        }
+        found.extend(self.by_files(by_files)?);
+        found.extend(self.log_starts(starts)?);
         let ends = || after_all.iter().map(|(of, _)| of);
         for (of, end) in ends().zip(self.ends(ends(), OffsetTime::Latest)?) {
             found.insert(of.clone(), first_newer(end?, true));
@@ -168,6 +144,38 @@ impl<'a> OffsetLookup<'a> {
             }
         }
         Ok(found)
+    }
+
+    /// Returns for each time the start of a file, or of the log, before which no message was written at that time.
+    pub(super) fn by_files(&self, wanted: Times) -> Result<FoundOffsets, Error> {
+        let (mut found, mut starts) = (FoundOffsets::new(), Vec::new());
+        match self.request(wanted.clone(), VERSION_OF_FILES..=VERSION_OF_FILES) {
+            // Kafka 4.0 has removed that version.
+            Err(Error::UnsupportedVersion { .. }) => {
+                starts.extend(wanted.into_iter().map(|it| it.0))
+            }
+            positions => {
+                for (of, _, position) in positions? {
+                    match position? {
+                        LogPosition::At(offset) => drop(found.insert(of, FoundOffset::at(offset))),
+                        _ => starts.push(of),
+                    }
+                }
+            }
+        }
+        found.extend(self.log_starts(starts)?);
+        Ok(found)
+    }
+
+    pub(super) fn log_starts(
+        &self,
+        partitions: Vec<TopicPartition>,
+    ) -> Result<FoundOffsets, Error> {
+        let starts = self.ends(partitions.iter(), OffsetTime::Earliest)?;
+        let starts = partitions.into_iter().zip(starts);
+        starts
+            .map(|(of, start)| Ok((of, FoundOffset::at(start?))))
+            .collect()
     }
 
     /// Sends one request, in one of the versions `ours`.
@@ -243,16 +251,17 @@ impl<'a> OffsetLookup<'a> {
 fn first_newer(offset: i64, is_log_end: bool) -> FoundOffset {
     FoundOffset {
         is_log_end,
+        is_exact: true,
         first_newer: Some(offset),
         ..FoundOffset::at(offset)
     }
 }
 
-fn no_timestamps(of: String) -> Error {
+pub(super) fn no_timestamps(of: String) -> Error {
     Error::InvalidConfig {
         key: String::from("stop.at.time"),
         reason: format!(
-            "{of} cannot find a message by its time, which needs Kafka 0.10.1 and message format 1; read ranges of offsets instead"
+            "{of} cannot find a message by its time, which needs Kafka 0.10.1 and message format 1, also from the producer; read ranges of offsets instead"
         ),
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct SearchedLog {
     is_over: bool,
     /// Whether deleted offsets end the search.
     stops_at_loss: bool,
+    /// The timestamp of the last message that the search has passed.
+    passed: Option<i64>,
 }
 
 impl SearchedLog {
@@ -34,6 +36,7 @@ impl SearchedLog {
             last_to_stop: from.offset,
             stops_at_loss: false,
             is_over: false,
+            passed: None,
         }
     }
 
@@ -66,6 +69,11 @@ impl SearchedLog {
 
     pub(super) fn is_over(&self) -> bool {
         self.is_over
+    }
+
+    /// Returns the timestamp of the last message before the position. `None` if the search has read none.
+    pub(super) fn last_passed(&self) -> Option<i64> {
+        self.passed
     }
 
     pub(super) fn result(&self) -> FoundOffset {
@@ -127,6 +135,7 @@ impl SearchedLog {
                 return self.cancel();
             }
             (self.found.offset, self.found.first_newer) = (offset.saturating_add(1), None);
+            self.passed = Some(timestamp);
         }
     }
 }

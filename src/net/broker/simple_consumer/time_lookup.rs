@@ -2,19 +2,28 @@
 //!
 //! ListOffsets also returns transaction markers, which have the broker's time, and aborted messages. So its result is
 //! only the start of a search in the log.
+//!
+//! It also passes all messages without a timestamp, as producers before 0.10 write them. So its result counts only if
+//! the message before it has one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::ops::Range;
 
 use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
-use crate::error::Error;
+use crate::error::{Error, Truncated};
 use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer::found_offset::{FoundOffset, FoundOffsets, now_millis};
 use crate::net::broker::simple_consumer::message_search::{MessageSearch, SearchedLogs};
-use crate::net::broker::simple_consumer::offset_lookup::{OffsetLookup, OffsetMap, Times};
+use crate::net::broker::simple_consumer::offset_lookup::{
+    OffsetLookup, OffsetMap, Times, no_timestamps,
+};
 use crate::net::broker::simple_consumer::searched_log::SearchedLog;
 use crate::protocol::OffsetTime;
+
+/// Factor by which the search for a preceding message grows after it has found only markers and gaps.
+const WIDENING: i64 = 16;
 
 /// Finds where a reader with an isolation level begins or ends, in the partitions of one leader.
 pub(crate) struct TimeLookup<'a> {
@@ -29,22 +38,29 @@ impl<'a> TimeLookup<'a> {
 
     /// Returns offsets that miss no message of their time or later.
     ///
-    /// They are earlier than the first such message if only files have times, or an open transaction hides it.
+    /// They are earlier than the first such message if timestamps are missing, or an open transaction hides it.
     pub(crate) fn starts(&self, times: &Times) -> Result<FoundOffsets, Error> {
         let lookup = OffsetLookup::new(self.leader, IsolationLevel::default());
-        let mut found = self.starts_with(&lookup, times)?;
-        mark_late_starts(&lookup, times, &mut found)?;
-        Ok(found)
+        self.starts_with(&lookup, times)
     }
 
-    /// Returns offsets before which all messages are older than their time. Fails for a log without timestamps.
+    /// Returns offsets before which all messages are older than their time. Fails if timestamps are missing.
     ///
     /// The search continues at the offsets `searched`, which are earlier results for the same times.
     pub(crate) fn ends(&self, times: &Times, searched: &OffsetMap) -> Result<FoundOffsets, Error> {
-        let listed = OffsetLookup::new(self.leader, self.isolation).find(times.clone(), true)?;
-        self.search(times, listed, |of, log| {
+        let lookup = OffsetLookup::new(self.leader, self.isolation);
+        let found = self.search(times, lookup.find(times.clone(), true)?, |of, log| {
             log.skip_to(searched.get(of).copied().unwrap_or(0));
-        })
+        })?;
+        let mut new = exact_in_past(times, &found);
+        new.retain(|of| found.get(of).map(|it| it.offset) > Some(*searched.get(of).unwrap_or(&0)));
+        match self
+            .after_untimed(&found, &lookup.log_starts(new)?)?
+            .first()
+        {
+            Some(of) => Err(no_timestamps(of.to_string())),
+            None => Ok(found),
+        }
     }
 
     /// Requests a start for each partition from a leader with that epoch. Returns the results in the same order.
@@ -104,7 +120,67 @@ impl<'a> TimeLookup<'a> {
 
     fn starts_with(&self, lookup: &OffsetLookup<'_>, times: &Times) -> Result<FoundOffsets, Error> {
         let listed = lookup.find(times.clone(), false)?;
-        self.search(times, listed, |_, log| log.stop_at_damage())
+        let mut found = self.search(times, listed, |_, log| log.stop_at_damage())?;
+        let log_starts = lookup.log_starts(exact_in_past(times, &found))?;
+        mark_late_starts(lookup, times, &log_starts, &mut found)?;
+        let untimed = self.after_untimed(&found, &log_starts)?;
+        if !untimed.is_empty() {
+            log::warn!(
+                "messages of {} have no timestamps, so the offset for a time can be much too early",
+                Truncated(&Vec::from_iter(&untimed))
+            );
+        }
+        let untimed = times.iter().filter(|(of, _)| untimed.contains(of));
+        for (of, early) in lookup.by_files(untimed.cloned().collect())? {
+            found.entry(of).and_modify(|it| {
+                let offset = it.offset.min(early.offset);
+                let late_start = it.late_start.filter(|start| offset <= *start);
+                *it = FoundOffset {
+                    late_start,
+                    ..FoundOffset::at(offset)
+                };
+            });
+        }
+        Ok(found)
+    }
+
+    /// Returns those partitions of `log_starts` in which the message before the `found` offset has no timestamp.
+    fn after_untimed(
+        &self,
+        found: &FoundOffsets,
+        log_starts: &FoundOffsets,
+    ) -> Result<BTreeSet<TopicPartition>, Error> {
+        let unread = log_starts
+            .iter()
+            .filter_map(|(of, start)| Some((of, start.offset..found.get(of)?.offset)));
+        let mut unread = Vec::from_iter(unread.filter(|(_, it)| !it.is_empty()));
+        let (mut untimed, mut width) = (BTreeSet::new(), 1);
+        while !unread.is_empty() {
+            let mut logs = SearchedLogs::new();
+            for (of, range) in &mut unread {
+                let from = range.end.saturating_sub(width).max(range.start);
+                let mut log = SearchedLog::new(FoundOffset::at(from), i64::MAX..=i64::MAX);
+                log.limit_to(mem::replace(&mut range.end, from));
+                logs.insert((*of).clone(), log);
+            }
+            let (leader, isolation) = (self.leader, IsolationLevel::ReadUncommitted);
+            match (MessageSearch { leader, isolation }).run(&mut logs) {
+                // Damage outside a window must not make it unreadable.
+                Err(error @ Error::Incomplete { .. }) => {
+                    log::warn!("cannot check for messages without timestamps: {error}");
+                }
+                result => result?,
+            }
+            unread.retain(|(of, range)| {
+                let is_empty =
+                    |it: &SearchedLog| it.last_passed().is_none() && it.result().is_log_end;
+                !range.is_empty() && logs.get(*of).is_some_and(is_empty)
+            });
+            logs.retain(|_, log| log.last_passed() == Some(-1));
+            untimed.extend(logs.into_keys());
+            width = WIDENING.saturating_mul(width);
+        }
+        Ok(untimed)
     }
 
     /// Moves the results of ListOffsets for timestamps forward to messages.
@@ -132,27 +208,35 @@ impl<'a> TimeLookup<'a> {
     }
 }
 
+/// Returns the partitions that were searched by timestamps. No message was written at a future time.
+fn exact_in_past(times: &Times, found: &FoundOffsets) -> Vec<TopicPartition> {
+    let now = now_millis();
+    let past = times.iter().filter(|(of, time)| {
+        matches!(time, OffsetTime::Timestamp(time) if *time < now)
+            && found.get(of).is_some_and(|it| it.is_exact)
+    });
+    past.map(|(of, _)| of.clone()).collect()
+}
+
 /// Marks the logs that have lost messages, and have none left that is as old as the time.
 fn mark_late_starts(
     lookup: &OffsetLookup<'_>,
     times: &Times,
+    starts: &FoundOffsets,
     found: &mut FoundOffsets,
 ) -> Result<(), Error> {
-    let now = now_millis();
     let may_be_late = |(of, time): &&(TopicPartition, OffsetTime)| match (*time, found.get(of)) {
         (OffsetTime::Timestamp(time), Some(it)) => {
-            time < now && it.first_newer.is_some() && it.timestamp != Some(time)
+            let is_shortened = starts.get(of).is_some_and(|start| start.offset > 0);
+            is_shortened && it.first_newer.is_some() && it.timestamp != Some(time)
         }
         _ => false,
     };
-    let starts = times.iter().filter(may_be_late);
-    let starts = starts.map(|(of, _)| (of.clone(), OffsetTime::Earliest));
-    let mut starts = lookup.find(starts.collect(), false)?;
-    starts.retain(|_, start| start.offset > 0);
     // After compaction, the first record is later than the start of the log.
-    let oldest = starts
-        .keys()
-        .map(|of| (of.clone(), OffsetTime::Timestamp(0)));
+    let oldest = times
+        .iter()
+        .filter(may_be_late)
+        .map(|(of, _)| (of.clone(), OffsetTime::Timestamp(0)));
     for (of, oldest) in lookup.find(oldest.collect(), false)? {
         if let Some(found) = found.get_mut(&of)
             && found.first_newer <= Some(oldest.offset)
