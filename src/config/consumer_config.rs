@@ -30,8 +30,6 @@ use crate::security::Security;
 pub struct ConsumerConfig {
     pub(super) values: Values,
     pub(super) security: Security,
-    /// The known keys that are set.
-    pub(super) explicit_keys: Vec<&'static str>,
     pub(super) assignors: String,
     pub(super) reset_duration: Option<Duration>,
     pub(super) unrecognised_keys: Vec<String>,
@@ -56,16 +54,6 @@ impl ConsumerConfig {
     /// Returns the settings for TLS and logins, for the clients in the module `net`.
     pub fn security(&self) -> &Security {
         &self.security
-    }
-
-    /// Returns whether `key` is set, even to its default.
-    pub(crate) fn is_explicit(&self, key: &str) -> bool {
-        self.explicit_keys.contains(&key)
-    }
-
-    /// Returns whether `fetch.message.max.bytes` is set. If not, fetches can be larger than its default.
-    pub(crate) fn is_fetch_size_explicit(&self) -> bool {
-        self.is_explicit("fetch.message.max.bytes")
     }
 
     pub(crate) fn stores_offsets_in_kafka(&self) -> bool {
@@ -94,7 +82,7 @@ impl ConsumerConfig {
     /// Returns how long a rebalance waits for messages in flight.
     pub(crate) fn rebalance_drain_timeout(&self) -> Duration {
         if self.group_coordination() == GroupCoordination::ZooKeeper
-            || self.is_explicit("drain.timeout.ms")
+            || self.fixed_drain_timeout().is_some()
         {
             return self.drain_timeout();
         }

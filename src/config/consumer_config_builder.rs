@@ -154,11 +154,6 @@ impl ConsumerConfigBuilder {
         let config = ConsumerConfig {
             security,
             values,
-            explicit_keys: KEYS
-                .iter()
-                .map(|(key, _)| *key)
-                .filter(|key| self.properties.contains_key(*key))
-                .collect(),
             assignors: self.get(STRATEGY).map_or("range", trimmed).to_owned(),
             reset_duration: self
                 .get("auto.offset.reset")

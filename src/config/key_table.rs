@@ -13,7 +13,7 @@ macro_rules! keys {
     ($(
         $section:literal {$(
             $(#[doc = $about:literal])+
-            $name:ident($key:literal): $type:ident $(<$of:ident>)?
+            $name:ident($key:literal $(, $optional:ident)?): $type:ident $(<$of:ident>)?
                 $(= $default:tt)? $(, $limit:ident $(($bound:expr))?)*;
         )+}
     )+) => {
@@ -25,6 +25,7 @@ macro_rules! keys {
         #[derive(Clone)]
         pub(super) struct Values {$($(
             $name: $type $(<$of>)?,
+            $($optional: Option<$type>,)?
         )+)+}
 
         impl Values {
@@ -36,8 +37,9 @@ macro_rules! keys {
                         $(let text = limits::$limit($key, text $(, $bound)?)?;)*
                         Ok(text)
                     })?;
+                    $(let $optional = properties.contains_key($key).then_some($name);)?
                 )+)+
-                Ok(Self { $($($name,)+)+ })
+                Ok(Self { $($($name, $($optional,)?)+)+ })
             }
         }
 
@@ -74,6 +76,13 @@ macro_rules! keys {
                 #[doc = concat!("Value of [`", $key, "`](ConsumerConfigBuilder::", stringify!($name), ").")]
                 $name: $type $(<$of>)?
             }
+
+            $(
+                #[doc = concat!("Value of `", $key, "`. `None` if the key is not set.")]
+                pub(crate) fn $optional(&self) -> Option<$type> {
+                    self.values.$optional
+                }
+            )?
         )+)+}
 
         /// Returns the tables of the reference page.

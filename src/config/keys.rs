@@ -10,6 +10,8 @@
 //! - A type implements [`Value`], which hides texts in logs and `Debug` output because they can be secrets.
 //! - A default is the text of a property file, or `(value, "description")`, where the value uses earlier keys.
 //!   A key without a default is required, unless its type is an `Option`.
+//! - A name after the key adds a getter that returns `None` unless the key is set. It is for keys that behave
+//!   differently when they are set to their default.
 //! - A limit is a function in `limits`. Limits between two keys are in [`Values::check_pairs`].
 //!
 //! Errors are reported in the order of the table.
@@ -72,7 +74,7 @@ keys! {
         socket_receive_buffer_bytes("socket.receive.buffer.bytes"): Option<usize> = "-1";
 
         /// Number of fetcher threads for each broker; if not set, a distant broker gets up to four during a backlog.
-        num_consumer_fetchers("num.consumer.fetchers"): usize = "1", at_least(1);
+        num_consumer_fetchers("num.consumer.fetchers", fixed_fetchers): usize = (1_usize, "not set: 1 to 4"), at_least(1);
 
         /// Maximum bytes of each partition in a response; the default grows during a backlog.
         ///
@@ -80,7 +82,8 @@ keys! {
         ///
         /// If the key is not set, fetches grow while the stream waits for the broker. They reach 8 MiB,
         /// or an eighth of the stream's share of `queued.max.bytes`. The limit for one message does not grow.
-        fetch_message_max_bytes("fetch.message.max.bytes"): i32 = "1048576", at_least(1);
+        fetch_message_max_bytes("fetch.message.max.bytes", fixed_fetch_size): i32
+            = (1_048_576_i32, "not set: 1048576 or more"), at_least(1);
 
         /// Maximum bytes of a whole fetch response, except for a single larger message.
         ///
@@ -198,7 +201,8 @@ keys! {
         /// Time from which a message counts as consumed: the next request, its delivery, or its acknowledgement.
         ///
         /// Messages for thread pools and async tasks need `ack`.
-        consumed_on("consumed.on"): ConsumedOn = "next";
+        consumed_on("consumed.on", chosen_consumed_on): ConsumedOn
+            = (ConsumedOn::Next, "not set: `next`, with a warning if the application keeps messages");
 
         /// Maximum number of unacknowledged messages of a stream with `consumed.on=ack`.
         ///
@@ -214,8 +218,8 @@ keys! {
         ///
         /// Unless this key is set, a rebalance without ZooKeeper waits for four fifths of `rebalance.timeout.ms` minus
         /// `heartbeat.interval.ms`.
-        drain_timeout("drain.timeout.ms"): Duration
-            = (rebalance_backoff, "`rebalance.backoff.ms`; in a rebalance without ZooKeeper, most of `rebalance.timeout.ms`");
+        drain_timeout("drain.timeout.ms", fixed_drain_timeout): Duration
+            = (rebalance_backoff, "not set: `rebalance.backoff.ms`; in a rebalance without ZooKeeper, most of `rebalance.timeout.ms`");
 
         /// Action after a corrupt or too large message: wait for the application, or continue.
         on_bad_message("on.bad.message"): OnBadMessage = "fail";
@@ -320,12 +324,12 @@ keys! {
         ///
         /// Must be longer than other members need for a commit, and than the session of a crashed one lasts. Unless
         /// this key is set, a stream waits without limit for acknowledgements and for its paused partitions.
-        stop_wait("stop.wait.ms"): Duration = (
+        stop_wait("stop.wait.ms", application_wait): Duration = (
             default_stop_wait(auto_commit_interval, match group_coordination {
                 GroupCoordination::ZooKeeper => zookeeper_session_timeout,
                 GroupCoordination::Kafka => session_timeout,
             }),
-            "`auto.commit.interval.ms` + the session timeout + 3000"
+            "not set: `auto.commit.interval.ms` + the session timeout + 3000, and no limit for the application"
         ), at_least(1);
     }
 }

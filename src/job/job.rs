@@ -173,7 +173,7 @@ impl Job {
         let config = &context.config;
         let timer = StallTimer {
             wait: config.stop_wait(),
-            limits_application: config.is_explicit("stop.wait.ms"),
+            limits_application: config.application_wait().is_some(),
         };
         let mut state = JobState::new(proof, partitions, queues.topics(), timer, sync::now());
         state.fails_on_data_loss = config.fail_on_data_loss();

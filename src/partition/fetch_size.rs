@@ -88,7 +88,7 @@ impl FetchSize {
         let configured = config.fetch_message_max_bytes();
         match set {
             SetSize::Memory(bytes) => self.expect(bytes),
-            SetSize::Full(_) if config.is_fetch_size_explicit() => {}
+            SetSize::Full(_) if config.fixed_fetch_size().is_some() => {}
             SetSize::Full(set) => self.grown = Some(self.adapted(set, config)),
             SetSize::Short => self.grown = None,
             SetSize::Empty => {

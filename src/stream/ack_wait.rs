@@ -45,7 +45,7 @@ pub(super) struct AckCheck {
 impl AckWait {
     pub(super) fn new(parts: &StreamParts) -> Self {
         let config = &parts.context.config;
-        let is_limited = parts.end.is_some() && config.is_explicit("stop.wait.ms");
+        let is_limited = parts.end.is_some() && config.application_wait().is_some();
         Self {
             pause_wait: if is_limited {
                 config.stop_wait()

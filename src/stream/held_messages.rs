@@ -24,7 +24,8 @@ pub(super) struct HeldMessages {
 
 impl HeldMessages {
     pub(super) fn new(parts: &StreamParts) -> Self {
-        let warns = parts.commits_automatically && !parts.context.config.is_explicit("consumed.on");
+        let warns =
+            parts.commits_automatically && parts.context.config.chosen_consumed_on().is_none();
         Self {
             most_references: if warns {
                 OWN_REFERENCES + ALLOWED

@@ -46,7 +46,7 @@ fn equivalent_keys_apply_only_without_zookeeper() {
     for address in [BROKERS, &migrating] {
         let config = built(&format!("{address} {java}")).unwrap();
         assert!(!config.auto_commit_enable());
-        assert!(config.is_fetch_size_explicit());
+        assert!(config.fixed_fetch_size().is_some());
         assert_eq!(config.fetch_message_max_bytes(), 11);
         assert_eq!(config.socket_receive_buffer_bytes(), Some(12));
         let times = [
@@ -102,7 +102,7 @@ fn a_contradicting_time_of_java_keeps_the_default() {
     let text = "max.poll.interval.ms=1000 max.partition.fetch.bytes=0 fetch.max.wait.ms=40000 request.timeout.ms=50000";
     let config = built(&format!("{BROKERS} {text}")).unwrap();
     assert_eq!(config.fetch_wait_max(), Duration::from_secs(40));
-    assert!(!config.is_fetch_size_explicit());
+    assert!(config.fixed_fetch_size().is_none());
 }
 
 #[test]

@@ -75,7 +75,7 @@ impl FurtherFetchers {
 
     /// Returns the meter for a first fetcher. `None` if the number of fetchers is fixed.
     pub(crate) fn meter(&self, broker: i32, consumer: &Arc<SimpleConsumer>) -> Option<LoadMeter> {
-        let is_fixed = self.context.config().is_explicit("num.consumer.fetchers");
+        let is_fixed = self.context.config().fixed_fetchers().is_some();
         (!is_fixed).then(|| LoadMeter {
             rules: self.rules.clone(),
             broker,
