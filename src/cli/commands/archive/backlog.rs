@@ -4,14 +4,13 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{Error, TopicPartition};
+use kafka_zk_consumer::TopicPartition;
 
 use crate::cli::commands::archive::advisory_lock::{
     AdvisoryLock, least_receipts, sign_of_progress,
 };
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
-use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
 use crate::cli::terminal_log::warn_despite_quiet;
 
@@ -27,7 +26,7 @@ pub(super) struct Backlog {
     /// The last sign of the worker that has the lock, and when it appeared.
     sign: Option<(String, Instant)>,
     ignores_lock: bool,
-    /// The number of attempts that have ended with [`Setback::Silent`].
+    /// The number of attempts that have ended with `Setback::Silent`.
     pub(super) silences: u32,
     /// The first of the failed requests for the log since the last good one.
     pub(super) unreachable_since: Option<Instant>,
@@ -42,24 +41,6 @@ pub(super) struct LogExtent {
     /// With `read_committed`, the first open transaction.
     pub(super) end: i64,
     pub(super) high_watermark: i64,
-}
-
-/// Why an attempt has not finished a partition.
-#[derive(Clone, Debug)]
-pub(super) enum Setback {
-    /// Another worker has the lock, or has committed first.
-    OtherWorker,
-    /// The log or the stage has changed unexpectedly. The text is the error if that does not end.
-    Changed(String),
-    /// A server has not responded in time, or this process was suspended.
-    TimedOut(String),
-    /// The request for the offsets of the log has failed, with this cause.
-    Unreachable(String),
-    /// No message has arrived for a short time, so other partitions go first.
-    Silent,
-    /// A signal, or the failure of another partition, has ended the round.
-    Postponed,
-    Failed(String),
 }
 
 impl Backlog {
@@ -169,9 +150,6 @@ impl Backlog {
                 .and_then(|it| it.log.last_message?.timestamp),
         };
         report.positions.insert(partition.clone(), position);
-        if error.as_ref().is_some_and(|it| it.ends_with(RESTART)) {
-            report.replaced.insert(partition.topic().to_owned());
-        }
         let error = error.or(losses.err().map(|it| it.to_string()));
         report
             .errors
@@ -196,36 +174,6 @@ impl Backlog {
             log::warn!("{text}");
         } else {
             warn_despite_quiet(&text);
-        }
-    }
-}
-
-impl Setback {
-    /// Converts the error of a request for offsets. A starting broker omits topics for a moment.
-    pub(super) fn of_lookup(error: &Error) -> Self {
-        if error.is_retriable() || matches!(error, Error::UnknownTopic { .. }) {
-            return Self::Unreachable(error.chain());
-        }
-        Self::Failed(error.chain())
-    }
-}
-
-impl From<io::Error> for Setback {
-    fn from(error: io::Error) -> Self {
-        Self::Failed(error.to_string())
-    }
-}
-
-impl From<Error> for Setback {
-    fn from(error: Error) -> Self {
-        match error {
-            // A range is no longer within its log.
-            Error::InvalidArgument { reason, .. } => Self::Changed(reason),
-            Error::UnknownTopic { topic, .. } => {
-                Self::Failed(format!("topic {topic} was deleted during the run"))
-            }
-            error if error.is_retriable() => Self::TimedOut(error.chain()),
-            error => Self::Failed(error.chain()),
         }
     }
 }

@@ -3,6 +3,8 @@
 use kafka_zk_consumer::{Message, TopicDescription};
 use serde::{Deserialize, Serialize};
 
+use crate::cli::commands::archive::setback::Setback;
+
 const CREATED_AGAIN: &str = "the topic was deleted and created again";
 
 /// Ends the error for a topic whose log was replaced within its cluster.
@@ -42,14 +44,14 @@ impl LogMark {
     }
 
     /// Adds the ids that an upgraded cluster reports. Fails if they show another topic.
-    pub(super) fn continued_in(&self, topic: &TopicDescription) -> Result<Self, String> {
+    pub(super) fn continued_in(&self, topic: &TopicDescription) -> Result<Self, Setback> {
         let now = Self::of(topic);
         if let (Some(before), Some(now)) = (&self.cluster_id, &now.cluster_id)
             && before != now
         {
-            return Err(format!(
+            return Err(Setback::Failed(format!(
                 "the archive belongs to cluster {before}, and this is cluster {now}; archive it to a new folder"
-            ));
+            )));
         }
         let has_ids = self.topic_id.is_some() && now.topic_id.is_some();
         if has_ids && self.topic_id != now.topic_id {
@@ -65,7 +67,7 @@ impl LogMark {
     }
 
     /// Fails if the topic is another one, unless [`check`](Self::check) has found the last message in it.
-    pub(super) fn require_proof(&self) -> Result<(), String> {
+    pub(super) fn require_proof(&self) -> Result<(), Setback> {
         if self.is_doubted {
             return Err(replaced(CREATED_AGAIN));
         }
@@ -73,7 +75,7 @@ impl LogMark {
     }
 
     /// Checks a message before the end of the archive, from the last archived one on. No other one was there.
-    pub(super) fn check(&mut self, message: &Message) -> Result<(), String> {
+    pub(super) fn check(&mut self, message: &Message) -> Result<(), Setback> {
         let found = LastMessage::of(message);
         // Old request versions and message formats have no timestamps.
         let is_same = |it: LastMessage| {
@@ -108,8 +110,8 @@ impl LastMessage {
 }
 
 /// Returns the error for a log that the archive cannot continue.
-pub(super) fn replaced(reason: &str) -> String {
-    format!("{reason}; {RESTART}")
+pub(super) fn replaced(reason: &str) -> Setback {
+    Setback::Replaced(format!("{reason}; {RESTART}"))
 }
 
 /// Whether both are known, and not equal.

@@ -28,6 +28,7 @@
 //! - `worker`: decides what each partition needs, until all are done
 //! - `wave`: reads some partitions with one connector, without waiting for a silent one
 //! - `backlog`, `advisory_lock`: a partition that is not done, and its lock
+//! - `setback`: why an attempt has not finished a partition
 //! - `transfer`: moves the messages of a stream into receipts
 //! - `verify`: compares the files with their receipts
 //! - `print`: prints the lines of topics in the order of their offsets
@@ -55,6 +56,7 @@ mod reader;
 mod receipt;
 mod report;
 mod sealed;
+mod setback;
 mod source;
 mod spill;
 mod stage;

@@ -14,9 +14,9 @@ use crate::cli::commands::archive::first_run::first_run;
 use crate::cli::commands::archive::folder::{chains, deletion_mark, folders, prepare_folder};
 use crate::cli::commands::archive::leftovers::free_leftovers;
 use crate::cli::commands::archive::local_disk::LocalDisk;
-use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::report::{RunReport, error_text, failure};
+use crate::cli::commands::archive::setback::Setback;
 use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
@@ -201,7 +201,7 @@ impl<'a> Preparation<'a> {
                 .and_then(|it| it.require_proof())
             {
                 Ok(()) => now.partitions.iter().any(is_shorter),
-                Err(text) => text.ends_with(RESTART),
+                Err(setback) => matches!(setback, Setback::Replaced(_)),
             }
         })
     }

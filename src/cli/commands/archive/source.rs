@@ -9,8 +9,9 @@ use kafka_zk_consumer::{
     TopicDescription, TopicFilter, TopicPartition, Topics,
 };
 
-use crate::cli::commands::archive::backlog::{LogExtent, Setback};
+use crate::cli::commands::archive::backlog::LogExtent;
 use crate::cli::commands::archive::log_mark::{LogMark, replaced};
+use crate::cli::commands::archive::setback::Setback;
 use crate::cli::ending::Ending;
 use crate::cli::settings::Settings;
 
@@ -249,7 +250,7 @@ impl Fetching<'_> {
                 let reason = format!("topic {name} or its cluster was replaced during the run");
                 return Err(TopicSetback {
                     topic: Some(name.clone()),
-                    setback: Setback::Failed(replaced(&reason)),
+                    setback: replaced(&reason),
                 });
             }
         }

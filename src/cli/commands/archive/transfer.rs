@@ -11,13 +11,13 @@ use kafka_zk_consumer::{
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
-use crate::cli::commands::archive::backlog::Setback;
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::file_name::UNDATED;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::log_mark::{LastMessage, LogMark};
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::report::{LostRange, Totals};
+use crate::cli::commands::archive::setback::Setback;
 use crate::cli::commands::archive::source::Fetching;
 use crate::cli::commands::archive::stage::{FileRules, Stage};
 use crate::cli::commands::consume::record::Record;
@@ -174,7 +174,7 @@ impl<'a> Transfer<'a> {
     fn take(&mut self, message: Message) -> Result<(), Setback> {
         let receipt = &mut self.stage.receipt;
         if message.offset() < receipt.start {
-            return receipt.log.check(&message).map_err(Setback::Failed);
+            return receipt.log.check(&message);
         }
         self.pass_skipped(message.offset());
         let record = Record::from(&message);
@@ -200,7 +200,7 @@ impl<'a> Transfer<'a> {
     fn cut(&mut self, end: i64) -> Result<(), Setback> {
         self.pass_skipped(end);
         let receipt = &mut self.stage.receipt;
-        receipt.log.require_proof().map_err(Setback::Failed)?;
+        receipt.log.require_proof()?;
         receipt.end = end;
         if let Some(last) = self.last.take() {
             receipt.log.last_message = Some(LastMessage::of(&last));

@@ -8,7 +8,8 @@ use kafka_zk_consumer::{BatchLimits, MessageStream};
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
-use crate::cli::commands::archive::backlog::{Backlog, Setback};
+use crate::cli::commands::archive::backlog::Backlog;
+use crate::cli::commands::archive::setback::Setback;
 use crate::cli::commands::archive::source::Fetching;
 use crate::cli::commands::archive::transfer::{BATCH, Leg, Polled, Transfer, TransferContext};
 
@@ -97,10 +98,7 @@ impl WaveTask<'_> {
             match stream.next_batch(BatchLimits { wait, ..BATCH }) {
                 Ok(Some(batch)) if batch.is_empty() => return Ok(None),
                 Ok(Some(batch)) if batch.iter().all(|it| it.offset() < self.leg.start) => {
-                    batch
-                        .iter()
-                        .try_for_each(|it| self.leg.log.check(it))
-                        .map_err(Setback::Failed)?;
+                    batch.iter().try_for_each(|it| self.leg.log.check(it))?;
                 }
                 polled => return Ok(Some(polled)),
             }

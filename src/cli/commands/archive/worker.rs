@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{IncompleteReason, Message, OffsetTime, StreamError, TopicPartition};
 
-use crate::cli::commands::archive::backlog::{Backlog, LogExtent, Setback};
+use crate::cli::commands::archive::backlog::{Backlog, LogExtent};
 use crate::cli::commands::archive::first_run::start_at_time;
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
+use crate::cli::commands::archive::setback::Setback;
 use crate::cli::commands::archive::source::{LogRanges, Source, TopicSetback};
 use crate::cli::commands::archive::stage::Stage;
 use crate::cli::commands::archive::starts::TopicStart;
@@ -51,13 +52,21 @@ impl Worker<'_> {
                         backlog.silences += 1;
                         waiting.push(backlog);
                     }
-                    Err(Setback::Changed(_)) if backlog.may_retry(10) => waiting.push(backlog),
+                    Err(Setback::Changed(_) | Setback::Shortened(_)) if backlog.may_retry(10) => {
+                        waiting.push(backlog)
+                    }
                     Err(Setback::TimedOut(_)) if backlog.may_retry(2) => waiting.push(backlog),
                     Err(Setback::Unreachable(text)) if backlog.may_await_leader(patience) => {
                         if !mem::replace(&mut has_warned, true) {
                             log::warn!("retrying for stop.wait.ms: {text}");
                         }
                         waiting.push(backlog);
+                    }
+                    Err(Setback::Shortened(text) | Setback::Replaced(text)) => {
+                        report
+                            .replaced
+                            .insert(backlog.partition().topic().to_owned());
+                        backlog.close(Some(text), report);
                     }
                     Err(
                         Setback::Unreachable(text)
@@ -130,7 +139,7 @@ impl Worker<'_> {
                 Err(setback) => outcomes.push((backlog, Err(setback))),
                 Ok(leg) if leg.start < backlog.goal() => behind.push((backlog, leg)),
                 Ok(leg) if leg.range.is_empty() => {
-                    outcomes.push((backlog, leg.log.require_proof().map_err(Setback::Failed)))
+                    outcomes.push((backlog, leg.log.require_proof()))
                 }
                 Ok(leg) => current.push((backlog, leg)),
             }
@@ -174,12 +183,12 @@ impl Worker<'_> {
         let (first, topic) =
             found.ok_or_else(|| Setback::Failed(format!("topic {name} has no start")))?;
         let mark = backlog.chain.last().map_or(&first.log, |it| &it.log);
-        let mark = mark.continued_in(topic).map_err(Setback::Failed)?;
+        let mark = mark.continued_in(topic)?;
         let start = backlog
             .position()
             .map_or_else(|| self.begin(backlog, first, log), Ok)?;
         if log.end < start {
-            return Err(Setback::Changed(format!(
+            return Err(Setback::Shortened(format!(
                 "the log ends at offset {}, before the archive at {start}; if its leader has just changed, run again; \
                  otherwise it was truncated or replaced, so {RESTART}",
                 log.end
@@ -235,7 +244,7 @@ impl Worker<'_> {
             Err(setback) => return fail_topic(legs, &setback),
         };
         let outcomes = legs.into_iter().map(|(backlog, leg)| {
-            let proof = leg.log.require_proof().map_err(Setback::Failed);
+            let proof = leg.log.require_proof();
             let result = setbacks.remove(backlog.partition()).map_or(proof, Err);
             (backlog, result)
         });
@@ -253,8 +262,8 @@ impl Worker<'_> {
         );
         let mut difference = |message: &Message| {
             let partition = message.topic_partition();
-            let text = marks.get_mut(partition)?.check(message).err()?;
-            Some((partition.clone(), Setback::Failed(text)))
+            let setback = marks.get_mut(partition)?.check(message).err()?;
+            Some((partition.clone(), setback))
         };
         let mut setbacks = BTreeMap::new();
         while let Some(stream) = streams.first_mut() {
