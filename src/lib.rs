@@ -168,3 +168,6 @@ pub use security::OauthToken;
 pub use security::Security;
 pub use stats::{PartitionStats, StatsSnapshot, prometheus_text};
 pub use stream::{Acker, BatchLimits, Message, MessageStream};
+// Only for `kzc`, which is a separate crate.
+#[doc(hidden)]
+pub use topics::is_other_topic;

@@ -22,5 +22,6 @@ mod tests;
 
 pub(crate) use history::TopicHistory;
 pub(crate) use sighting::{Sighting, Sightings, partition_lists};
+pub use stamp::is_other_topic;
 pub(crate) use stamp::{Incarnation, TopicStamp};
 pub(crate) use topic_life::TopicChange;

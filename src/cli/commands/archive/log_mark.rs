@@ -1,6 +1,6 @@
 //! Recognises the log that a partition of the archive continues.
 
-use kafka_zk_consumer::{Message, TopicDescription};
+use kafka_zk_consumer::{Message, TopicDescription, is_other_topic};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::commands::archive::setback::Setback;
@@ -53,8 +53,11 @@ impl LogMark {
                 "the archive belongs to cluster {before}, and this is cluster {now}; archive it to a new folder"
             )));
         }
-        let has_ids = self.topic_id.is_some() && now.topic_id.is_some();
-        if has_ids && self.topic_id != now.topic_id {
+        let is_other = is_other_topic(
+            (now.topic_id.as_deref(), now.created),
+            (self.topic_id.as_deref(), self.created),
+        );
+        if is_other && self.topic_id.is_some() && now.topic_id.is_some() {
             return Err(replaced(CREATED_AGAIN));
         }
         Ok(Self {
@@ -62,7 +65,7 @@ impl LogMark {
             topic_id: now.topic_id.or_else(|| self.topic_id.clone()),
             created: now.created.or(self.created),
             last_message: self.last_message,
-            is_doubted: !has_ids && differ(self.created, now.created),
+            is_doubted: is_other,
         })
     }
 
@@ -80,7 +83,10 @@ impl LogMark {
         // Old request versions and message formats have no timestamps.
         let is_same = |it: LastMessage| {
             (it.offset, it.checksum) == (found.offset, found.checksum)
-                && !differ(it.timestamp, found.timestamp)
+                && it
+                    .timestamp
+                    .zip(found.timestamp)
+                    .is_none_or(|(one, other)| one == other)
         };
         if self.last_message.is_some_and(is_same) {
             self.is_doubted = false;
@@ -112,9 +118,4 @@ impl LastMessage {
 /// Returns the error for a log that the archive cannot continue.
 pub(super) fn replaced(reason: &str) -> Setback {
     Setback::Replaced(format!("{reason}; {RESTART}"))
-}
-
-/// Whether both are known, and not equal.
-fn differ<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
-    one.zip(other).is_some_and(|(one, other)| one != other)
 }
