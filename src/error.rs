@@ -1,5 +1,6 @@
 //! The errors that callers receive.
 
+mod argument_fault;
 mod cure;
 mod error_code;
 mod incomplete_reason;
@@ -14,6 +15,7 @@ use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::error::cure::{cure, partition_cure};
 use crate::quoting::{encode_name, shell_group, shell_word};
 
+pub use argument_fault::ArgumentFault;
 pub(crate) use cure::{GRANT_TOPIC, SAME_STRATEGY, coordinator_cure};
 pub use error_code::ErrorCode;
 pub use incomplete_reason::IncompleteReason;

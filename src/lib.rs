@@ -151,6 +151,9 @@ pub use deprecated::{
     DecoderError, IntegerDecoder, LongDecoder, MessageAndMetadata, MessageRef, OffsetCall,
     OffsetStore, OffsetStoreError, Poller, ShortDecoder, StringDecoder, delete_group,
 };
+// Only for `kzc`, which is a separate crate.
+#[doc(hidden)]
+pub use error::ArgumentFault;
 pub use error::{Error, ErrorCode, IncompleteReason, StreamError};
 pub use events::{Event, Events};
 pub use group::{ConnectorState, ListenerResult};

@@ -9,7 +9,7 @@ use crate::admin::zookeeper_groups::ZooKeeperGroups;
 use crate::cluster::{LogOrigin, TopicPartition};
 use crate::config::OffsetsStorage;
 use crate::coordination::unknown_topic;
-use crate::error::{Error, ErrorCode};
+use crate::error::{ArgumentFault, Error, ErrorCode};
 use crate::net::{CallEnd, OffsetChannel};
 use crate::offsets::Offsets;
 
@@ -263,7 +263,10 @@ pub(super) fn select(
         Some(it) if topology.partitions(it.topic()).is_empty() => {
             Err(unknown_topic(it.topic(), &topology.topics()))
         }
-        Some(it) => Err(invalid(&format!("partition {it} does not exist"))),
+        Some(it) => Err(invalid(&format!(
+            "partition {}",
+            ArgumentFault::MissingPartition(it)
+        ))),
         None => Ok(selected),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 
-use kafka_zk_consumer::{ErrorCode, StreamError};
+use kafka_zk_consumer::{ArgumentFault, ErrorCode, StreamError};
 
 use crate::cli::printable::printable;
 
@@ -35,7 +35,7 @@ impl ExitError {
         };
         match error {
             // The prefix of the library would repeat the first words.
-            InvalidArgument { reason, .. } if reason.starts_with("invalid ") => {
+            InvalidArgument { reason, .. } if ArgumentFault::TopicName(None).explains(error) => {
                 Self::Usage(printable(reason))
             }
             InvalidArgument { .. } | InvalidConfig { .. } => Self::Usage(printable(&error.chain())),

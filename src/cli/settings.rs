@@ -370,10 +370,11 @@ fn address(
         Some(path) => format!("in {}", printable(&path.to_string_lossy())),
         None => String::from("by --config or --property"),
     };
-    // The library's error ends with a hint about a mistyped key.
-    let error = builder.build().err().map(|error| error.to_string());
-    let hint = error.as_deref().and_then(|text| text.split_once("; "));
-    let hint = hint.map_or_else(String::new, |(_, hint)| format!("; {}", printable(hint)));
+    let hint = printable(
+        &[ZOOKEEPER, BOOTSTRAP]
+            .map(|it| builder.typo_hint(it))
+            .concat(),
+    );
     Err(ExitError::Usage(format!(
         "no address: pass --zookeeper or --bootstrap-server, or set $ZOOKEEPER, or {ZOOKEEPER} or \
          {BOOTSTRAP} {place}{hint}"

@@ -166,6 +166,12 @@ impl ConsumerConfigBuilder {
         Ok(config)
     }
 
+    /// Returns the end of the error for the missing `key`. Only for `kzc`, which is a separate crate.
+    #[doc(hidden)]
+    pub fn typo_hint(&self, key: &str) -> String {
+        nearest_key::typo_hint(key, self.properties.keys().filter(|it| *it != key))
+    }
+
     /// Returns whether ZooKeeper coordinates the group, before the values are checked.
     fn is_in_zookeeper(&self) -> bool {
         match self.get("group.coordination") {

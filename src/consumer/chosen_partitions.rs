@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::coordination::{ConsumerThreadId, MAX_STREAMS, check_topic, unknown_topic};
-use crate::error::Error;
+use crate::error::{ArgumentFault, Error};
 use crate::group::ThreadPartition;
 use crate::offsets::GroupSession;
 use crate::thread::StopSignal;
@@ -95,7 +95,11 @@ impl ChosenPartitions {
                     let last = partitions
                         .last()
                         .map(|last| format!("; the last partition is {last}"));
-                    format!("{partition} does not exist{}", last.unwrap_or_default())
+                    format!(
+                        "{}{}",
+                        ArgumentFault::MissingPartition(partition),
+                        last.unwrap_or_default()
+                    )
                 }
                 _ => continue,
             };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::consumer::cluster_logs::ClusterLogs;
-use crate::error::Error;
+use crate::error::{ArgumentFault, Error};
 use crate::partition::OffsetRanges;
 use crate::sync;
 use crate::thread::StopSignal;
@@ -101,7 +101,8 @@ impl ChosenRanges {
                 .find(|it| it.start < first(it) || it.end > end)
             {
                 return Err(refused(format!(
-                    "{range:?} is outside the log of {partition}, which has {start}..{end}; choose offsets within it"
+                    "{} which has {start}..{end}; choose offsets within it",
+                    ArgumentFault::OutsideLog(range, partition)
                 )));
             }
             for range in ranges.iter().filter(|it| !it.is_empty()) {

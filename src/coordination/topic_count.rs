@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::coordination::topic_filter::{TopicFilter, WildcardPattern};
-use crate::error::Error;
+use crate::error::{ArgumentFault, Error};
 use crate::json_object::JsonObject;
 
 /// The most streams of one member. Protects the memory from registrations with huge numbers.
@@ -263,8 +263,8 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), Error> {
         return Ok(());
     }
     let reason = format!(
-        "invalid topic name `{topic}`: use 1 to {MAX_TOPIC_LENGTH} of the characters \
-         a-z A-Z 0-9 . _ -, but not `.` or `..`"
+        "{} use 1 to {MAX_TOPIC_LENGTH} of the characters a-z A-Z 0-9 . _ -, but not `.` or `..`",
+        ArgumentFault::TopicName(Some(topic))
     );
     Err(Error::InvalidArgument {
         name: "topic",

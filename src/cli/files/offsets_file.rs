@@ -5,7 +5,7 @@ use std::path::Path;
 
 use kafka_zk_consumer::admin::{ResetTarget, TopicSelection};
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{Error, TopicPartition};
+use kafka_zk_consumer::{ArgumentFault, Error, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::table_line::{SEPARATORS, excerpt, is_title};
@@ -172,8 +172,7 @@ impl OffsetsFile {
             Error::InvalidArgument { name: "group", .. } => {
                 self.groups.by_group.contains_key(group)
             }
-            Error::InvalidArgument { reason, .. } => reason.contains(&format!(" {of} ")),
-            _ => false,
+            _ => ArgumentFault::MissingPartition(of).explains(error),
         });
         match (
             ExitError::library(error),

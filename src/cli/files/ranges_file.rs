@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
-use kafka_zk_consumer::{Error, TopicPartition};
+use kafka_zk_consumer::{ArgumentFault, Error, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::text_table::{TextTable, whole_number};
@@ -63,30 +63,19 @@ impl RangesFile {
 
     /// Returns the line of the range that an error names, or the first line of its partition or topic.
     fn line_of(&self, error: &Error) -> Option<usize> {
-        let first = |fits: &dyn Fn(&RangeRow) -> bool| {
-            let rows = self.rows.iter();
-            rows.filter(|row| fits(row)).map(|row| row.line).min()
-        };
-        match error {
+        let rows = self.rows.iter().filter(|row| match error {
             Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. } => {
-                first(&|row| row.partition.topic() == topic)
+                row.partition.topic() == topic
             }
-            Error::InvalidArgument { name, reason } if *name == "topic" => {
-                first(&|row| reason.contains(&format!("`{}`:", row.partition.topic())))
-            }
-            Error::InvalidArgument { reason, .. } => {
-                let words: Vec<&str> = reason.split([' ', ',', ';', ':']).collect();
-                let is_named = |row: &RangeRow| words.contains(&&*row.partition.to_string());
-                // A range after the name of the partition is that of the log.
-                let ranges = words
-                    .split(|word| word.contains('/'))
-                    .next()
-                    .unwrap_or_default();
-                first(&|row| is_named(row) && ranges.contains(&&*format!("{:?}", row.range)))
-                    .or_else(|| first(&is_named))
-            }
-            _ => None,
-        }
+            _ => [
+                ArgumentFault::TopicName(Some(row.partition.topic())),
+                ArgumentFault::MissingPartition(&row.partition),
+                ArgumentFault::OutsideLog(&row.range, &row.partition),
+            ]
+            .iter()
+            .any(|it| it.explains(error)),
+        });
+        rows.map(|row| row.line).min()
     }
 }
 

@@ -314,7 +314,7 @@ fn delete(
             }
         }
     }
-    skipped.advise(", and DELETE for this command");
+    skipped.advice = ", and DELETE for this command";
     if skipped.has_mistake {
         groups.clear();
     }

@@ -108,6 +108,7 @@ fn plan(
         None => ExitError::library(error),
     };
     let mut plans = Vec::new();
+    skipped.needs_read = true;
     for (plan, (group, _)) in admin
         .plan_resets(&targets, &arguments.topic, arguments.force)
         .zip(&targets)

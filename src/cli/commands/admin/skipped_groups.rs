@@ -15,6 +15,10 @@ pub(super) struct SkippedGroups {
     failures: Vec<ExitError>,
     /// The encoded name and the text of each denied group.
     denied: Vec<(String, String)>,
+    /// Whether the command needs READ on the groups, instead of DESCRIBE.
+    pub(super) needs_read: bool,
+    /// The end of the cure for the denied groups.
+    pub(super) advice: &'static str,
     /// Whether the command itself may be wrong, as with an unknown or a running group. It must change nothing then.
     pub(super) has_mistake: bool,
     /// Whether a later attempt may find more groups.
@@ -82,11 +86,6 @@ impl SkippedGroups {
         }
     }
 
-    /// Adds `advice` to the cure for the denied groups.
-    pub(super) fn advise(&mut self, advice: &str) {
-        self.denied.iter_mut().for_each(|(_, text)| *text += advice);
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.failures.is_empty() && self.denied.is_empty()
     }
@@ -109,14 +108,21 @@ impl SkippedGroups {
     /// Returns one line, because a shared cluster can deny thousands of groups.
     fn denial(&self) -> Option<String> {
         let ((_, first), count) = (self.denied.first()?, self.denied.len());
-        let Some((_, cure)) = first.split_once("; ").filter(|_| count > 1) else {
-            return Some(first.clone());
+        let advice = self.advice;
+        if count == 1 {
+            return Some(format!("{first}{advice}"));
+        }
+        let right = if self.needs_read {
+            "READ on the group"
+        } else {
+            "DESCRIBE on the group (READ on the group before Kafka 1.0)"
         };
         let names =
             Vec::from_iter(self.denied.iter().take(NAMED).map(|it| it.0.as_str())).join(", ");
         let link = if count > NAMED { ", such as" } else { ":" };
         Some(format!(
-            "the brokers deny access to {count} groups{link} {names}; for each, {cure}"
+            "the brokers deny access to {count} groups{link} {names}; for each, grant {right} to the user of this \
+             client{advice}"
         ))
     }
 }
