@@ -34,15 +34,23 @@ impl DeniedRights {
         }
     }
 
-    /// Fails with Kafka's code if clients lack the right.
-    pub(crate) fn check(&self, right: AccessRight, name: &str) -> Result<(), ErrorCode> {
+    /// Fails with Kafka's code if clients lack the right. With `hides_topics`, a topic without DESCRIBE is unknown.
+    pub(crate) fn check(
+        &self,
+        right: AccessRight,
+        name: &str,
+        hides_topics: bool,
+    ) -> Result<(), ErrorCode> {
         use AccessRight::{DescribeGroup, DescribeTopic, ReadGroup, ReadTopic};
         let (implied, code) = match right {
             ReadTopic | DescribeTopic => (DescribeTopic, ErrorCode::TopicAuthorizationFailed),
             ReadGroup | DescribeGroup => (DescribeGroup, ErrorCode::GroupAuthorizationFailed),
         };
-        let applies = |it: &(AccessRight, String)| it.1 == name && [right, implied].contains(&it.0);
-        if self.0.iter().any(applies) {
+        let lacks = |right| self.0.iter().any(|it| it.0 == right && it.1 == name);
+        if hides_topics && implied == DescribeTopic && lacks(implied) {
+            return Err(ErrorCode::UnknownTopicOrPartition);
+        }
+        if lacks(right) || lacks(implied) {
             return Err(code);
         }
         Ok(())

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 
+use crate::embedded::access_right::AccessRight;
 use crate::embedded::faults::Api;
 use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
 use crate::protocol::group::delete_groups::DeleteGroupsRequest;
@@ -101,6 +102,10 @@ pub(crate) struct Behaviour {
     pub(crate) checks_generations: bool,
     /// Whether a quota delays the next request instead of the response (KIP-219).
     pub(crate) mutes_over_quota: bool,
+    /// Whether a topic without the right DESCRIBE is reported as unknown (KAFKA-3396, KAFKA-5547).
+    pub(crate) hides_topics: bool,
+    /// The right on the group that an offset fetch needs (KIP-163).
+    pub(crate) right_to_fetch_offsets: AccessRight,
 }
 
 /// The reaction to a request that is malformed, or of an unknown API or version.
@@ -143,6 +148,8 @@ const V0_8_2: Behaviour = Behaviour {
     returns_all_without_partitions: false,
     checks_generations: false,
     mutes_over_quota: false,
+    hides_topics: false,
+    right_to_fetch_offsets: AccessRight::ReadGroup,
 };
 
 const V0_9_0: Behaviour = Behaviour {
@@ -168,6 +175,7 @@ const V0_10_2: Behaviour = Behaviour {
     fails_above_high_watermark: false,
     fails_whole_metadata: false,
     returns_all_without_partitions: false,
+    hides_topics: true,
     ..V0_9_0
 };
 
@@ -176,6 +184,8 @@ const V2_3: Behaviour = Behaviour {
     message_format: MessageFormat::V2,
     has_zstd: true,
     mutes_over_quota: true,
+    hides_topics: false,
+    right_to_fetch_offsets: AccessRight::DescribeGroup,
     ..V0_10_2
 };
 
@@ -193,6 +203,7 @@ const V0_10_0: Behaviour = Behaviour {
     ],
     registration: 3,
     returns_all_without_partitions: true,
+    hides_topics: false,
     ..V0_10_2
 };
 
@@ -206,6 +217,8 @@ const V0_11_0: Behaviour = Behaviour {
         (Api::SaslAuthenticate, Versions::None),
         (Api::OffsetForLeaderEpoch, Versions::UpTo(0)),
     ],
+    hides_topics: true,
+    right_to_fetch_offsets: AccessRight::ReadGroup,
     ..V1_1
 };
 

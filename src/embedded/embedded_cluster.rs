@@ -496,8 +496,10 @@ impl EmbeddedCluster {
 
     /// Denies all clients a right on the topic or group `name`, or grants it again.
     ///
-    /// The topic or group need not exist. Brokers of all versions respond as those of Kafka 4.4 do. ZooKeeper and the
-    /// methods of this type are not affected.
+    /// The topic or group need not exist. ZooKeeper and the methods of this type are not affected.
+    ///
+    /// Brokers respond as their version of Kafka does, and those of 0.8.2, which has no ACLs, as 0.9.0. So 0.10.2 and
+    /// 0.11.0 report a topic without DESCRIBE as unknown, and versions before 1.1 need READ for the offsets of a group.
     pub fn set_denied(&self, right: AccessRight, name: &str, is_denied: bool) {
         self.shared
             .change(|state| state.denied.set(right, name, is_denied));

@@ -40,6 +40,9 @@ pub(super) fn partition_cure(api: &str, code: ErrorCode) -> String {
 /// As [`cure`], for the search for a coordinator by a caller that needs `right` on the group.
 pub(crate) fn coordinator_cure(code: ErrorCode, right: &str) -> String {
     match code {
+        ErrorCode::GroupAuthorizationFailed if right == "DESCRIBE" => {
+            missing_right("OffsetFetch", code)
+        }
         ErrorCode::GroupAuthorizationFailed => grant(right, "group"),
         ErrorCode::CoordinatorNotAvailable => String::from(
             "; if the cluster has fewer brokers than offsets.topic.replication.factor (3 by default), \
@@ -58,6 +61,10 @@ fn missing_right(api: &str, code: ErrorCode) -> String {
     let right = match (api, resource) {
         ("DeleteGroups" | "OffsetDelete", "group") => "DELETE",
         ("Produce", _) => "WRITE",
+        // KIP-163
+        ("OffsetFetch", "group") => {
+            return grant("DESCRIBE", "group (READ on the group before Kafka 1.0)");
+        }
         ("Fetch" | "OffsetCommit" | "OffsetDelete", _)
         | ("JoinGroup" | "SyncGroup" | "Heartbeat" | "LeaveGroup", _) => "READ",
         _ => "DESCRIBE",
@@ -81,7 +88,7 @@ mod tests {
             (
                 "OffsetFetch",
                 GroupAuthorizationFailed,
-                "DESCRIBE on the group",
+                "DESCRIBE on the group (READ on the group before Kafka 1.0)",
             ),
             (
                 "OffsetDelete",

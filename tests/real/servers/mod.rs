@@ -1,6 +1,7 @@
 //! How do ZooKeeper and the embedded servers behave?
 
 mod access_lists;
+mod authorizers;
 mod chroot;
 pub(crate) mod embedded_brokers;
 mod embedded_zookeeper;

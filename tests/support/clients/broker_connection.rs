@@ -12,6 +12,7 @@ const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;
 const OFFSET_FETCH: i16 = 9;
 const CREATE_TOPICS: i16 = 19;
+const CREATE_ACLS: i16 = 30;
 const DELETE_TOPICS: i16 = 20;
 const CREATE_PARTITIONS: i16 = 37;
 const REPLICA_NOT_AVAILABLE: i16 = 9;
@@ -253,6 +254,28 @@ impl BrokerConnection {
     pub fn add_partitions(&mut self, topic: &str, total: i32) -> io::Result<()> {
         let fields = [total, -1].map(i32::to_be_bytes).concat();
         self.administer(CREATE_PARTITIONS, 0, topic, &fields)
+    }
+
+    /// Allows `user` an operation on a resource, both by their codes. Needs version 0 before Kafka 2.0, and 1 for 4.0.
+    pub fn allow(
+        &mut self,
+        version: i16,
+        user: &str,
+        (kind, name): (u8, &str),
+        operation: u8,
+    ) -> io::Result<()> {
+        let (literal, allow) = (3, 3);
+        let mut body = 1_i32.to_be_bytes().to_vec();
+        body.push(kind);
+        put_string(&mut body, name);
+        body.extend((version > 0).then_some(literal));
+        put_string(&mut body, &format!("User:{user}"));
+        put_string(&mut body, "*");
+        body.extend([operation, allow]);
+        let mut reply = self.exchange(CREATE_ACLS, version, &body)?;
+        reply.i32()?;
+        reply.i32()?;
+        check(reply.i16()?)
     }
 
     pub fn delete_topic(&mut self, topic: &str) -> io::Result<()> {

@@ -90,6 +90,13 @@ impl KRaftNode {
         Self::start_in(temporary_folder(), version, None, EXPIRING)
     }
 
+    /// Like [`start`](Self::start), with ACLs. A resource without any is open to all.
+    pub fn start_with_authorizer(version: &'static str) -> Self {
+        let settings = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+                        allow.everyone.if.no.acl.found=true\n";
+        Self::start_in(temporary_folder(), version, None, settings)
+    }
+
     /// Like [`start_with_settings`](Self::start_with_settings), with all JIT compilers, for benchmarks.
     pub fn start_at_full_speed(
         version: &'static str,

@@ -162,7 +162,10 @@ impl RequestHandler {
         oversize: Oversize,
     ) -> Result<LogRead, ErrorCode> {
         let topic = wanted.topic_partition.topic();
-        state.denied.check(AccessRight::ReadTopic, topic)?;
+        let hides_topics = state.version(self.id).behaviour().hides_topics;
+        state
+            .denied
+            .check(AccessRight::ReadTopic, topic, hides_topics)?;
         let partition = state.known(&wanted.topic_partition)?;
         let high_watermark = partition.high_watermark;
         partition.check_epoch(wanted.current_leader_epoch)?;

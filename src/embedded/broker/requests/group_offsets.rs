@@ -146,7 +146,7 @@ impl RequestHandler {
     ) -> FullOffsetFetchResponse {
         fetched(request.partitions.iter().flatten(), |tp| {
             context.check()?;
-            self.authorize(AccessRight::DescribeGroup, &request.group)?;
+            self.authorize(self.behaviour().right_to_fetch_offsets, &request.group)?;
             self.authorize(AccessRight::DescribeTopic, tp.topic())?;
             self.check_known(tp)?;
             let path = node(&request.group, tp);
@@ -205,7 +205,7 @@ impl RequestHandler {
         let loaded = |()| self.with_loaded(group, |it| (it.of_group(group), it.pending_of(group)));
         let admitted = context
             .check()
-            .and_then(|()| self.authorize(AccessRight::DescribeGroup, group));
+            .and_then(|()| self.authorize(behaviour.right_to_fetch_offsets, group));
         let check_topic =
             |tp: &TopicPartition| self.authorize(AccessRight::DescribeTopic, tp.topic());
         let stored = match admitted.and_then(loaded) {

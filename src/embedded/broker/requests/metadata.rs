@@ -46,7 +46,12 @@ impl RequestHandler {
             Err(code) => return refused(request, code).into(),
         };
         self.shared.read(|state| {
-            let is_visible = |it: &&str| state.denied.check(AccessRight::DescribeTopic, it).is_ok();
+            let is_visible = |it: &&str| {
+                state
+                    .denied
+                    .check(AccessRight::DescribeTopic, it, false)
+                    .is_ok()
+            };
             let all = state.topics.keys().map(String::as_str);
             let wanted = if request.topics.is_none() {
                 all.filter(is_visible).collect()

@@ -111,7 +111,9 @@ impl RequestHandler {
 
     /// Fails if clients lack a right on the topic or group `name`.
     pub(super) fn authorize(&self, right: AccessRight, name: &str) -> Result<(), ErrorCode> {
-        self.shared.read(|state| state.denied.check(right, name))
+        let hides_topics = self.behaviour().hides_topics;
+        self.shared
+            .read(|state| state.denied.check(right, name, hides_topics))
     }
 
     pub(crate) fn handle<R: Read>(&self, body: &mut Reader<R>, stop: &StopSignal) -> Reaction {
