@@ -97,6 +97,12 @@ impl NodeApiVersions {
         fetch.is_some_and(|versions| *versions.end() >= 8)
     }
 
+    /// Whether the broker reports a topic that an ACL hides as unknown, as 0.10.1 to 0.11 do (KAFKA-5547).
+    pub(super) fn hides_topics(&self) -> bool {
+        let fetch = self.supported.get(&FetchRequest::KEY);
+        fetch.is_some_and(|versions| (3..=5).contains(versions.end()))
+    }
+
     fn of(supported: impl IntoIterator<Item = (i16, RangeInclusive<i16>)>) -> Self {
         Self {
             supported: supported.into_iter().collect(),

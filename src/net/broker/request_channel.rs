@@ -173,6 +173,11 @@ impl RequestChannel {
         supported.common::<Q>(ours, &self.dialer.address)
     }
 
+    /// Whether the connected broker reports a topic that an ACL hides as unknown.
+    pub(crate) fn hides_topics(&self) -> bool {
+        self.supported().is_some_and(NodeApiVersions::hides_topics)
+    }
+
     /// Returns the versions of the connected broker.
     pub(super) fn supported(&self) -> Option<&NodeApiVersions> {
         Some(&self.connection.as_ref()?.supported)

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::cluster::Broker;
@@ -90,6 +91,8 @@ pub(super) struct CoordinatorChannel {
     canceller: Canceller,
     /// The result of the last search. Unlike `coordinator`, it can be read during a call.
     pub(super) found: Mutex<Option<Broker>>,
+    /// Whether the coordinator of the last call reports a topic that an ACL hides as unknown.
+    pub(super) hides_topics: AtomicBool,
     /// Held for a whole call.
     pub(super) coordinator: Mutex<Option<Coordinator>>,
 }
@@ -109,6 +112,7 @@ impl CoordinatorChannel {
             options,
             canceller: Canceller::with_reason(|| false),
             found: Mutex::new(None),
+            hides_topics: AtomicBool::new(false),
             coordinator: Mutex::new(None),
         }
     }
@@ -160,6 +164,8 @@ impl CoordinatorChannel {
             self.observe(end, COORDINATOR_RESPONSE);
         }
         let response = channel.common_version::<Q>(versions).and_then(|version| {
+            self.hides_topics
+                .store(channel.hides_topics(), Ordering::Relaxed);
             // A copy of a commit could arrive after the next one.
             if !Q::IS_PROMPT {
                 channel.check_if_idle()?;

@@ -96,6 +96,24 @@ fn a_denied_command_fails_with_its_right() {
 }
 
 #[test]
+fn an_export_fails_for_a_topic_that_kafka_0_11_hides() {
+    let cluster = quick_cluster().version(BrokerVersion::V0_11_0);
+    let cluster = cluster
+        .topic(TOPIC, 1, 1)
+        .offsets_topic(1, 1)
+        .start()
+        .unwrap();
+    cluster.produce(TOPIC, 0, ["a"]).unwrap();
+    let member = connect(config_in_kafka(&cluster.connect_string(), "a"));
+    let _stream = only_stream(&member, TOPIC);
+    member.commit_offsets_for([(orders(0), 1)]).unwrap();
+    member.shutdown();
+    cluster.set_denied(DescribeTopic, TOPIC, true);
+    let options = format!("--zookeeper {}", cluster.connect_string());
+    Operator { options }.reports("export-offsets a", 1, "DESCRIBE on the topic");
+}
+
+#[test]
 fn bad_topics_do_not_hide_the_others() {
     let (cluster, kzc) = three_groups();
     cluster.set_denied(DescribeTopic, "secret", true);

@@ -1,6 +1,6 @@
 //! Partitions without a stored offset.
 
-use crate::embedded::ResponseFault;
+use crate::embedded::{AccessRight, ResponseFault};
 use crate::error::ErrorCode;
 use crate::tests::simulated::harness::*;
 use crate::tests::simulation::spawn;
@@ -191,6 +191,34 @@ fn a_failed_search_of_the_other_storage_is_repeated() {
             [Event::OffsetsInOtherStorage { storage, offsets }]
         );
     });
+}
+
+#[test]
+fn a_hidden_topic_continues_at_its_stored_offset() {
+    for &version in &BrokerVersion::VARIANTS[1..7] {
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            connect(in_kafka(&cluster))
+                .commit_offsets_for([(orders(0), 1)])
+                .unwrap();
+            cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
+            let (member, mut stream) = join(in_kafka(&cluster));
+            sleep(seconds(10));
+            let warnings = warnings(&member);
+            assert!(
+                matches!(warnings[..], [Event::TopicDenied { .. }]),
+                "{version}: {warnings:?}"
+            );
+            cluster.set_denied(AccessRight::DescribeTopic, TOPIC, false);
+            assert_eq!(take(&mut stream, 1), ["1"], "{version}");
+        });
+    }
+}
+
+fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    largest(cluster)
+        .offsets_storage(OffsetsStorage::Kafka)
+        .dual_commit_enabled(false)
 }
 
 fn with_and_without_zookeeper(test: fn(&SimulatedCluster)) {
