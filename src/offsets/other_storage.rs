@@ -27,6 +27,9 @@ const RETRY_TIME: Duration = Duration::from_secs(2);
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
+/// An offset in the other storage, or why some partitions have no result.
+type Found = Result<(TopicPartition, i64), Error>;
+
 /// The storage that a member does not use.
 pub(crate) enum OtherStorage {
     Kafka(Arc<dyn BrokerDirectory>),
@@ -61,23 +64,35 @@ impl OtherStorage {
         partitions: &[TopicPartition],
         context: &Context,
         stop: &StopSignal,
-    ) -> Result<Offsets, Error> {
+    ) -> Result<Vec<Found>, Error> {
         let config = &context.config;
         let zk = match self {
             Self::Kafka(directory) => return read_kafka(directory, partitions, context, stop),
             Self::ZooKeeper(Some(zk)) => Arc::clone(zk),
             Self::ZooKeeper(None) if config.zookeeper_connect().is_none() => {
-                return Ok(Offsets::new());
+                return Ok(Vec::new());
             }
             Self::ZooKeeper(None) => ZkClient::connect(ZkConfig::of(config))?.0,
         };
         let group = GroupRegistry::new(zk.observing(stop), config.group_id());
-        let mut nodes = group.offsets.read(partitions)?;
-        let found = partitions.iter().filter_map(|of| {
-            let node = nodes.remove(of).filter(|it| !it.is_of_earlier_topic)?;
-            Some((of.clone(), node.stored.ok()?.filter(|it| *it >= 0)?))
-        });
-        Ok(found.collect())
+        let read = |partitions: &[TopicPartition]| -> Result<Vec<Found>, Error> {
+            let mut nodes = group.offsets.read(partitions)?;
+            let offset = |of: &TopicPartition| {
+                let node = nodes.remove(of).filter(|it| !it.is_of_earlier_topic)?;
+                Some(Ok((of.clone(), node.stored.ok()?.filter(|it| *it >= 0)?)))
+            };
+            Ok(partitions.iter().filter_map(offset).collect())
+        };
+        match read(partitions) {
+            // An ACL can deny the nodes of a single topic.
+            Err(error) if !error.is_retriable() => {
+                let topics = partitions.chunk_by(|one, other| one.topic() == other.topic());
+                let results =
+                    topics.flat_map(|it| read(it).unwrap_or_else(|error| vec![Err(error)]));
+                Ok(results.collect())
+            }
+            result => result,
+        }
     }
 }
 
@@ -86,8 +101,8 @@ fn read_kafka(
     partitions: &[TopicPartition],
     context: &Context,
     stop: &StopSignal,
-) -> Result<Offsets, Error> {
-    let mut found = Offsets::new();
+) -> Result<Vec<Found>, Error> {
+    let mut found = Vec::new();
     // The search for a coordinator would create the topic, possibly with too few replicas.
     if directory
         .existing_topics(&[OFFSETS_TOPIC.into()], stop)?
@@ -104,13 +119,13 @@ fn read_kafka(
         .zip(channel.fetch(partitions, &CallEnd::at(stop))?)
     {
         match result {
-            Ok(Some(offset @ 0..)) => found.push((of.clone(), offset)),
+            Ok(Some(offset @ 0..)) => found.push(Ok((of.clone(), offset))),
             Ok(_)
             | Err(Error::Partition {
                 code: ErrorCode::UnknownTopicOrPartition,
                 ..
             }) => {}
-            Err(error) => return Err(error),
+            Err(error) => found.push(Err(error)),
         }
     }
     Ok(found)
@@ -130,37 +145,46 @@ impl<S> ComparedOffsets<S> {
         let (config, storage) = (&self.context.config, self.other.name());
         let skips = config.auto_offset_reset() == AutoOffsetReset::Largest;
         let deadline = sync::now() + RETRY_TIME;
-        let read = loop {
+        let (offsets, failure) = loop {
             let read = self.other.read(partitions, &self.context, call.stop());
-            let retries =
-                skips && read.as_ref().is_err_and(Error::is_retriable) && sync::now() < deadline;
-            if !retries || !call.stop().pause(RETRY_BACKOFF) {
-                break read;
-            }
-        };
-        let offsets = match read {
-            Ok(offsets) if offsets.is_empty() => return Ok(()),
-            Ok(offsets) => offsets,
-            Err(_) if call.is_cancelled() => return Err(Error::Closed),
-            Err(error) => {
-                // An ACL usually denies a storage because the group has never used it.
-                let may_lose = skips && error.is_retriable();
-                if may_lose && config.fail_on_data_loss() {
-                    return Err(error);
+            let (mut offsets, mut failures) = (Offsets::new(), Vec::new());
+            for result in read.unwrap_or_else(|error| vec![Err(error)]) {
+                match result {
+                    Ok(offset) => offsets.push(offset),
+                    Err(error) => failures.push(error),
                 }
-                let level = if may_lose {
-                    log::Level::Warn
-                } else {
-                    log::Level::Debug
-                };
-                log::log!(
-                    level,
-                    "cannot check whether the group needs offsets.storage={storage}: {}",
-                    error.chain()
-                );
-                return Ok(());
+            }
+            let failure = failures.into_iter().max_by_key(Error::is_retriable);
+            let retries = skips
+                && failure.as_ref().is_some_and(Error::is_retriable)
+                && sync::now() < deadline;
+            if !retries || !call.stop().pause(RETRY_BACKOFF) {
+                break (offsets, failure);
             }
         };
+        if let Some(error) = failure {
+            if call.is_cancelled() {
+                return Err(Error::Closed);
+            }
+            if skips && error.is_retriable() && config.fail_on_data_loss() {
+                return Err(error);
+            }
+            // An ACL usually denies a storage because the group has never used it, unless other topics show that.
+            let may_lose = skips && (error.is_retriable() || !offsets.is_empty());
+            let level = if may_lose {
+                log::Level::Warn
+            } else {
+                log::Level::Debug
+            };
+            log::log!(
+                level,
+                "cannot check whether the group needs offsets.storage={storage}: {}",
+                error.chain()
+            );
+        }
+        if offsets.is_empty() {
+            return Ok(());
+        }
         let event = Event::OffsetsInOtherStorage { storage, offsets };
         if skips && config.fail_on_data_loss() {
             return Err(Error::InvalidConfig {

@@ -215,6 +215,25 @@ fn a_hidden_topic_continues_at_its_stored_offset() {
     }
 }
 
+#[test]
+fn a_denied_topic_hides_no_offsets_in_the_other_storage() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+        cluster.create_topic("denied", 1, 1).unwrap();
+        let (storage, offsets) = (OffsetsStorage::Kafka, vec![(orders(0), 1)]);
+        connect(in_kafka(&cluster))
+            .commit_offsets_for(offsets.clone())
+            .unwrap();
+        cluster.set_denied(AccessRight::DescribeTopic, "denied", true);
+        let member = connect(largest(&cluster).offsets_storage(OffsetsStorage::ZooKeeper));
+        let _streams = member
+            .create_message_streams([("denied", 1), (TOPIC, 1)])
+            .unwrap();
+        let expected = Event::OffsetsInOtherStorage { storage, offsets };
+        assert!(warnings(&member).contains(&expected));
+    });
+}
+
 fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
     largest(cluster)
         .offsets_storage(OffsetsStorage::Kafka)
