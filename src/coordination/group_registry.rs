@@ -174,6 +174,31 @@ impl GroupRegistry {
         Ok(members)
     }
 
+    /// Returns those of `topics` that the group had owned before any of its present members registered.
+    pub(crate) fn topics_of_former_members(
+        &self,
+        mut topics: Vec<String>,
+    ) -> Result<Vec<String>, Error> {
+        // Before the members, because a member registers before it creates such a node.
+        let parents = Vec::from_iter(topics.iter().map(|it| self.owners.parent_of(it)));
+        let owned: Result<Vec<_>, _> = self.zk.get_all(&parents).into_iter().collect();
+        let owned = owned?;
+        if owned.iter().all(Option::is_none) {
+            return Ok(Vec::new());
+        }
+        let members = Vec::from_iter(self.member_ids()?.iter().map(|id| self.member_path(id)));
+        let nodes: Result<Vec<_>, _> = self.zk.get_watched(&members).into_iter().collect();
+        let first = nodes?.iter().flatten().map(|it| it.created).min();
+        let mut owned = owned.into_iter();
+        topics.retain(|_| {
+            owned
+                .next()
+                .flatten()
+                .is_some_and(|it| it.created < first.unwrap_or(i64::MAX))
+        });
+        Ok(topics)
+    }
+
     /// Deletes all nodes of the group. Returns `false`, without a change, if the group has members.
     ///
     /// Uses several transactions if the group has too many nodes for one.

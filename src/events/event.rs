@@ -301,7 +301,8 @@ events! {
 
     /// Partitions without an offset start after their messages, because `auto.offset.reset` is `largest`.
     ///
-    /// Reported in a job, and if the group has offsets for other partitions of the topic.
+    /// Reported in a job, and if the group has offsets for other partitions of the topic. With offsets in Kafka, which
+    /// expire, also if ZooKeeper shows that earlier members have owned the topic.
     #[non_exhaustive]
     BacklogSkipped {
         /// The number of skipped offsets of each partition.

@@ -213,11 +213,20 @@ impl Member {
 
     fn find_begun_topics(&self) {
         self.delivery.find_begun_topics(|| {
+            if !self.delivery.context.config.stores_offsets_in_kafka() {
+                return self.view.own_partitions();
+            }
             // The search for a coordinator would delay the report that there is no broker.
-            if self.delivery.context.config.stores_offsets_in_kafka() && self.brokers.is_empty()? {
+            if self.brokers.is_empty()? {
                 return Err(Error::GroupChanged);
             }
-            self.view.own_partitions()
+            let topics = self.view.own_partitions()?;
+            let names = topics.keys().cloned().collect();
+            let old = self.group.topics_of_former_members(names)?;
+            self.delivery
+                .topics
+                .with(|it| it.formerly_owned.extend(old));
+            Ok(topics)
         });
     }
 

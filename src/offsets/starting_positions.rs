@@ -106,6 +106,7 @@ impl StartingPositions<'_> {
             return Some(SkipReport::AtEnd);
         }
         let has_begun = match &self.topics.begun {
+            _ if self.topics.formerly_owned.contains(topic) => true,
             Some(begun) if begun.contains(topic) => true,
             // In a new group, one member stores its starts before another has found its own.
             Some(_) if stores_starts => false,

@@ -234,6 +234,30 @@ fn a_denied_topic_hides_no_offsets_in_the_other_storage() {
     });
 }
 
+#[test]
+fn an_old_group_without_offsets_in_kafka_warns() {
+    // Members that never commit leave the same nodes as those whose offsets have expired.
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V0_10_2), 2);
+        network(|it| it.round_trip = millis(20));
+        let skipped = |commits| {
+            let configs = [commits; 2].map(|it| in_kafka(&cluster).auto_commit_enable(it));
+            let members = configs
+                .map(|it| spawn(move || join(it)))
+                .map(|it| it.join().unwrap());
+            sleep(seconds(10));
+            members.iter().for_each(|(it, _)| it.shutdown());
+            let warnings = members.iter().flat_map(|(it, _)| warnings(it));
+            let counts = warnings.map(|it| match it {
+                Event::BacklogSkipped { counts } => counts.len(),
+                _ => 0,
+            });
+            counts.sum::<usize>()
+        };
+        assert_eq!([false, true, true].map(skipped), [0, 2, 0]);
+    });
+}
+
 fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
     largest(cluster)
         .offsets_storage(OffsetsStorage::Kafka)
