@@ -1,5 +1,7 @@
 //! Reports the topics that the filter of a job has lost since an earlier run.
 
+use std::sync::Arc;
+
 use crate::consumer::group_backend::GroupBackend;
 use crate::coordination::{GroupRegistry, TopicCount, TopicRegistry, invalid_filter};
 use crate::error::Error;
@@ -7,6 +9,8 @@ use crate::events::Event;
 use crate::group::Delivery;
 
 /// Reports each deleted topic once that passes the filter, and for which the group has offsets in ZooKeeper.
+///
+/// With manual commits, only the first commit marks the topics, so that a dry run leaves the report to the real job.
 ///
 /// Offsets on a broker show nothing, because the broker hides or deletes them together with their topic.
 pub(super) fn report_lost_topics(
@@ -27,17 +31,30 @@ pub(super) fn report_lost_topics(
     let passing = filter.resolve_filter(&gone, config.exclude_internal_topics(), &|| {
         stop.is_stopped()
     });
+    let mut reported = Vec::new();
     for topic in passing.map_err(invalid_filter)?.topics() {
         if offsets.is_unmarked(topic)? {
             // Before the mark, because this run can be killed in between.
-            let event = Event::TopicDeleted {
-                topic: topic.to_owned(),
-            };
-            delivery.context.report_possible_loss(event);
-            if let Err(error) = offsets.mark_deleted(topic) {
+            let topic = topic.to_owned();
+            reported.push(topic.clone());
+            delivery
+                .context
+                .report_possible_loss(Event::TopicDeleted { topic });
+        }
+    }
+    // Not ended by `stop`, because the first commit can be a part of the shutdown.
+    let offsets = GroupRegistry::new(Arc::clone(zk), config.group_id()).offsets;
+    let mark = move || {
+        for topic in reported {
+            if let Err(error) = offsets.mark_deleted(&topic) {
                 log::warn!("the next run reports {topic} again: {}", error.chain());
             }
         }
+    };
+    if delivery.commits_automatically() {
+        mark();
+    } else {
+        delivery.committer.defer(mark);
     }
     Ok(())
 }

@@ -31,6 +31,8 @@ pub(crate) struct Committer {
     store: Arc<dyn OffsetStore>,
     session: PresentSession,
     pub(crate) hook: CommitHook,
+    /// A write that must not happen unless the member commits.
+    deferred: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     owned: Mutex<Arc<OwnedPartitions>>,
     /// Held while writing to the store. Taken before the lock of `owned`.
     writing: Mutex<()>,
@@ -47,9 +49,15 @@ impl Committer {
             store,
             session,
             hook: CommitHook::default(),
+            deferred: Mutex::default(),
             owned: Mutex::default(),
             writing: Mutex::default(),
         }
+    }
+
+    /// Runs `write` before the next commit, even if that has no offsets.
+    pub(crate) fn defer(&self, write: impl FnOnce() + Send + 'static) {
+        *self.deferred.lock() = Some(Box::new(write));
     }
 
     /// Returns the stored offsets. `session` holds the owner nodes of the partitions, if there are any.
@@ -282,6 +290,10 @@ impl Committer {
         stop: &StopSignal,
         mut attempt: impl FnMut(&MutexGuard<'_, ()>) -> Option<Result<Offsets, Error>>,
     ) -> Result<Offsets, Error> {
+        let deferred = self.deferred.lock().take();
+        if let Some(write) = deferred {
+            write();
+        }
         let backoff = self.context.config.offsets_channel_backoff();
         let mut left = attempts;
         let mut outcome = Ok(Offsets::new());

@@ -1,10 +1,38 @@
 //! The ends of a job belong to the topics that existed at its start.
 
 use kafka_zk_consumer::IncompleteReason::TopicDeleted;
+use kafka_zk_consumer::TopicFilter;
 use kafka_zk_consumer::embedded::{Api, ResponseFault};
 use kafka_zk_consumer::{ConsumedOn, ErrorCode, Event};
 
 use super::*;
+
+#[test]
+fn a_deletion_is_reported_until_a_run_commits() {
+    let cluster = cluster_with_orders(1, 3);
+    cluster.create_topic("old", 1, 1).unwrap();
+    cluster.produce("old", 0, ["a"]).unwrap();
+    let reports = |commits: bool| {
+        let config = steady_config(&cluster, "g").stop_at_end(true);
+        let connector = connect(config.fail_on_data_loss(true).auto_commit_enable(false));
+        let filter = TopicFilter::whitelist("orders|old").unwrap();
+        let mut streams = connector
+            .create_message_streams_by_filter(&filter, 1)
+            .unwrap();
+        streams[0].by_ref().for_each(|it| drop(it.unwrap()));
+        if commits {
+            connector.commit_offsets().unwrap();
+        }
+        connector.shutdown();
+        let events = events_so_far(&connector);
+        events
+            .filter(|it| matches!(it, Event::TopicDeleted { .. }))
+            .count()
+    };
+    assert_eq!(reports(true), 0);
+    cluster.delete_topic("old").unwrap();
+    assert_eq!([false, false, true, false].map(reports), [1, 1, 1, 0]);
+}
 
 #[test]
 fn a_waiting_worker_fails_at_once_for_the_topic_of_another() {
