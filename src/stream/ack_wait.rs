@@ -7,6 +7,7 @@ use crate::error::StreamError;
 use crate::events::Event;
 use crate::partition::AckCounts;
 use crate::queue::ChunkQueue;
+use crate::stream::end_state::EndState;
 use crate::stream::stream_parts::StreamParts;
 use crate::sync;
 
@@ -68,7 +69,7 @@ impl AckWait {
     pub(super) fn check(
         &mut self,
         queue: &Arc<ChunkQueue>,
-        stream: usize,
+        ending: &EndState,
         parts: &StreamParts,
     ) -> Option<AckCheck> {
         let counts = queue.in_flight().counts();
@@ -87,7 +88,7 @@ impl AckWait {
         self.has_failed &= self.unchanged.is_some();
         let (_, since) = *self.unchanged.get_or_insert((seen, now));
         if counts.held > 0 && now >= since + WARNING_WAIT && !self.has_warned {
-            self.warn(counts.held, queue, stream, parts);
+            self.warn(counts.held, queue, ending, parts);
         }
         let limit = if is_paused {
             self.pause_wait
@@ -123,8 +124,14 @@ impl AckWait {
     }
 
     /// Warns if only an acknowledgement can end the wait.
-    fn warn(&mut self, messages: usize, queue: &ChunkQueue, stream: usize, parts: &StreamParts) {
-        let is_at_end = parts.end.as_ref().is_some_and(|end| end.has_all(stream));
+    fn warn(
+        &mut self,
+        messages: usize,
+        queue: &ChunkQueue,
+        ending: &EndState,
+        parts: &StreamParts,
+    ) {
+        let is_at_end = ending.has_all(parts);
         let is_at_limit = queue.in_flight().is_full();
         self.has_warned = is_at_limit || is_at_end;
         if self.has_warned && !parts.closing.is_stopped() {

@@ -65,7 +65,7 @@ impl MessageStream {
         // The application is done with the previous message, so the consumed offset moves past it.
         self.reader.mark_consumed();
         // A shutdown waits for the thread that has a message, so it must know that thread.
-        self.reader.follow_thread();
+        self.reader.gate.follow_thread();
         // Most messages come from the chunk that the stream has open. `take_one` stops the visit at its next message.
         let mut is_holder = false;
         let visited = self.reader.visit_chunk(&mut take_one(&mut is_holder));
@@ -118,7 +118,7 @@ impl MessageStream {
     pub fn commit(&mut self) -> Result<Offsets, Error> {
         self.reader.mark_consumed();
         let QueueReader { queue, parts, .. } = &self.reader;
-        let committed = parts.commit(queue, self.reader.number);
+        let committed = parts.commit(queue, self.reader.ending.number);
         // Only after the commit, so that a rebalance waits for it.
         queue.in_flight().leave();
         committed
@@ -351,15 +351,14 @@ pub(super) fn limited(
 impl Drop for MessageStream {
     /// Reports the partitions that no stream reads any more.
     fn drop(&mut self) {
-        let has_ended = self.reader.has_ended();
         let QueueReader {
             queue,
             parts,
-            number,
+            ending,
             ..
         } = &mut self.reader;
         if let Some(end) = &parts.end {
-            end.on_drop(*number);
+            end.on_drop(ending.number);
         }
         // A rebalance or a shutdown must not wait for this thread.
         queue.in_flight().leave();
@@ -371,7 +370,7 @@ impl Drop for MessageStream {
         }
         // Shuts the member down if this was the last stream.
         drop(parts.member.take());
-        if parts.closing.is_stopped() || has_ended {
+        if parts.closing.is_stopped() || ending.has_ended() {
             return;
         }
         queue.set_dropped(sync::now());

@@ -15,6 +15,7 @@
 //! - `lender`: checks the position and epoch before each message
 //! - `later_ranges`: the next ranges of a job within a message set
 //! - `message`: a message, and the handle that acknowledges it
+//! - `stream_gate`: whether a stream may return messages, and whether a rebalance waits for it
 //! - `cheap_clock`: the times at which unacknowledged messages were returned
 //! - `ack_wait`: reports and limits the waits for acknowledgements
 //! - `batch_limits`: limits of a batch
@@ -23,6 +24,7 @@
 //! - `handed_out`: messages that were returned but not consumed
 //! - `drain`: waits for such messages, in a rebalance or shutdown
 //! - `held_messages`: warns of messages that are consumed but not dropped
+//! - `end_state`: ends a stream, at the end of its job or at the shutdown
 //! - `stream_end`: the interface of the job that ends a stream
 //! - `stream_parts`: the parts of a connector that a stream uses
 //! - `stream_queues`: the queues of all streams of a member
@@ -34,6 +36,7 @@ mod chunk_reader;
 mod deferred;
 mod demand;
 mod drain;
+mod end_state;
 mod handed_out;
 mod held_messages;
 mod later_ranges;
@@ -46,6 +49,7 @@ mod polled_batch;
 mod polled_stream;
 mod queue_reader;
 mod stream_end;
+mod stream_gate;
 mod stream_parts;
 mod stream_queues;
 

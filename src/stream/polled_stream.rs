@@ -123,7 +123,7 @@ impl PolledStream {
             member: None,
             ..reader.parts.clone()
         };
-        let (queue, number) = (Arc::clone(&reader.queue), reader.number);
+        let (queue, number) = (Arc::clone(&reader.queue), reader.ending.number);
         move || parts.commit(&queue, number)
     }
 

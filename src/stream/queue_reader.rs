@@ -4,30 +4,26 @@ use std::collections::HashMap;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Instant;
-use std::{mem, vec};
 
 use crate::config::ConsumedOn;
 use crate::error::{LEAST_UNPACKED_LIMIT, StreamError};
 use crate::protocol::RawMessage;
-use crate::queue::{ChunkQueue, Gate, InFlight, NoEntry, QueueEntry};
-use crate::stream::ack_wait::AckWait;
-use crate::stream::cheap_clock::CheapClock;
+use crate::queue::{ChunkQueue, NoEntry, QueueEntry};
 use crate::stream::chunk_reader::{ChunkReader, Rest};
 use crate::stream::deferred::Deferred;
 use crate::stream::demand::{Demand, Wait};
+use crate::stream::end_state::EndState;
 use crate::stream::handed_out::HandedOut;
 use crate::stream::held_messages::HeldMessages;
 use crate::stream::lender::Stop;
 use crate::stream::message::Message;
-use crate::stream::stream_end::Verdict;
+use crate::stream::stream_gate::{Admission, StreamGate};
 use crate::stream::stream_parts::StreamParts;
-use crate::sync::{self, ThreadId};
+use crate::sync;
 
 /// The position of a stream in its queue.
 pub(super) struct QueueReader {
     pub(super) queue: Arc<ChunkQueue>,
-    /// The position of the queue in `StreamQueues`.
-    pub(super) number: usize,
     pub(super) parts: StreamParts,
     /// A copy of the setting, because each message needs it. `Next` while a poll collects a batch.
     consumed_on: ConsumedOn,
@@ -37,39 +33,27 @@ pub(super) struct QueueReader {
     handed_out: HandedOut,
     pub(super) held: HeldMessages,
     deferred: Option<Deferred>,
-    clock: CheapClock,
-    ack_wait: AckWait,
-    /// The thread that has passed the gate last.
-    thread: ThreadId,
-    /// Whether the stream has taken an entry since it last checked for its end.
-    has_read: bool,
+    pub(super) gate: StreamGate,
+    pub(super) ending: EndState,
     /// When the stream must check its job or its acknowledgements again, if the last wait has ended earlier.
     #[cfg_attr(not(feature = "async"), allow(dead_code))]
     pub(super) next_check: Option<Instant>,
-    /// Errors for the partitions that were not read to their end. `None` until the stream ends.
-    unread: Option<vec::IntoIter<StreamError>>,
 }
 
 impl QueueReader {
     pub(super) fn new(queue: Arc<ChunkQueue>, number: usize, parts: StreamParts) -> Self {
-        let reports = (parts.context.events.clone(), parts.closing.clone());
-        queue.in_flight().set_reports(Some(reports));
         Self {
+            gate: StreamGate::new(&queue, &parts),
+            ending: EndState::new(number),
             queue,
-            number,
             consumed_on: parts.context.config.consumed_on(),
-            ack_wait: AckWait::new(&parts),
             held: HeldMessages::new(&parts),
             parts,
             is_collecting: false,
             current: None,
             handed_out: HandedOut::default(),
             deferred: None,
-            clock: CheapClock::new(),
-            thread: sync::thread_id(),
-            has_read: false,
             next_check: None,
-            unread: None,
         }
     }
 
@@ -111,21 +95,9 @@ impl QueueReader {
         }
     }
 
-    /// Closes the gate if the stream has moved to another thread, so that a shutdown waits for that thread.
-    #[inline]
-    pub(super) fn follow_thread(&self) {
-        if self.thread != sync::thread_id() {
-            self.queue.in_flight().leave();
-        }
-    }
-
     /// Returns the message that the last visit left.
     pub(super) fn left(&self) -> Option<&Message> {
         self.current.as_ref()?.left()
-    }
-
-    pub(super) fn has_ended(&self) -> bool {
-        self.unread.is_some()
     }
 
     /// Removes the messages that a seek or a rebalance has replaced while `batch` was collected.
@@ -195,7 +167,7 @@ impl QueueReader {
             match waited {
                 Ok(()) => {}
                 Err(NoEntry::TimedOut) => return Err(StreamError::Timeout),
-                Err(NoEntry::Closed) => return self.next_unread(),
+                Err(NoEntry::Closed) => return self.ending.next_unread(&self.parts),
             }
         }
     }
@@ -242,44 +214,22 @@ impl QueueReader {
 
     /// Waits until the stream may return messages, or must report a mistake with acknowledgements.
     fn pass_gate(&mut self, wait: Wait) -> Result<(), NoEntry> {
-        self.clock.expire();
-        let is_closed = |it: &InFlight| it.is_gated() || it.is_full();
-        while self.deferred.is_none() && is_closed(self.queue.in_flight()) {
-            self.thread = sync::thread_id();
-            let reader = (self.consumed_on != ConsumedOn::Return).then_some(self.thread);
-            match self.queue.in_flight().enter(reader) {
-                Gate::Open => {}
-                Gate::AckDisabled => {
-                    self.deferred = Some(Deferred::Misuse(StreamError::AckDisabled.into()))
+        let is_awaited = self.consumed_on != ConsumedOn::Return;
+        while self.deferred.is_none() {
+            match self.gate.pass(is_awaited, &mut self.ending, &self.parts) {
+                Admission::Open => break,
+                Admission::Full(check) => {
+                    self.wait_until(check, wait, |it, end| it.queue.await_nudge(end))?;
                 }
-                Gate::Full => self.await_acknowledgement(wait)?,
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits at `ack.max.pending`. Fails if all these messages are abandoned, and no seek follows.
-    fn await_acknowledgement(&mut self, wait: Wait) -> Result<(), NoEntry> {
-        if self.has_ended() {
-            return Err(NoEntry::Closed);
-        }
-        let Some(acks) = self.ack_wait.check(&self.queue, self.number, &self.parts) else {
-            return Ok(());
-        };
-        if acks.gives_up && self.queue.in_flight().is_blocked() {
-            if let Some(end) = &self.parts.end {
-                if let Some(errors) = end.end_if_blocked(self.number) {
-                    self.unread = Some(errors.into_iter());
+                Admission::Misuse(error) => self.deferred = Some(Deferred::Misuse(error.into())),
+                Admission::Ended => {
                     // Otherwise its messages could follow the end, after a seek.
                     self.leave_chunk();
                     return Err(NoEntry::Closed);
                 }
-            } else if let Some(error) = self.ack_wait.take_error(&self.queue, &self.parts) {
-                self.deferred = Some(Deferred::Misuse(error.into()));
-                return Ok(());
             }
         }
-        self.wait_until(acks.next, wait, |it, end| it.queue.await_nudge(end))
+        Ok(())
     }
 
     /// Calls `block` with the end of `wait`, or with an earlier `check`, whose timeout is no error.
@@ -315,7 +265,7 @@ impl QueueReader {
         let (count, rest) = match self.consumed_on {
             // The gate is closed between two calls. `next` need not open it: its message is in flight until its ack.
             ConsumedOn::Ack if in_flight.is_full() => return Continue(0),
-            ConsumedOn::Ack => reader.visit_unacknowledged(&mut self.clock, visit),
+            ConsumedOn::Ack => reader.visit_unacknowledged(&mut self.gate.clock, visit),
             _ if in_flight.is_gated() => return Continue(0),
             ConsumedOn::Next | ConsumedOn::Return => reader.visit(visit),
         };
@@ -331,7 +281,7 @@ impl QueueReader {
             self.handed_out.note(reader.position());
             if self.consumed_on != ConsumedOn::Next {
                 self.mark_consumed();
-                self.ack_wait.restart();
+                self.gate.on_return();
             }
         }
         match rest {
@@ -352,28 +302,10 @@ impl QueueReader {
         }
         self.mark_consumed();
         self.queue.in_flight().leave();
-        let Some(end) = &self.parts.end else {
-            return self.open_next(wait.deadline());
-        };
-        if self.has_ended() {
-            return Err(NoEntry::Closed);
-        }
-        let acks = self.ack_wait.check(&self.queue, self.number, &self.parts);
-        if let Some(acks) = acks {
-            self.queue.in_flight().set_given_up(acks.gives_up);
-        }
-        // The timer of the job starts after the wait for a seek, because a fetch or a commit must follow that.
-        let awaits_seek = acks.is_some_and(|it| it.awaits_seek);
-        let has_read = mem::replace(&mut self.has_read, awaits_seek) || awaits_seek;
-        match end.check(self.number, has_read) {
-            Verdict::End(errors) => {
-                self.unread = Some(errors.into_iter());
-                Err(NoEntry::Closed)
-            }
-            Verdict::Wait(check) => {
-                let check = acks.map_or(check, |it| it.next.min(check));
-                self.wait_until(check, wait, Self::open_next)
-            }
+        let check_acks = |ending: &EndState| self.gate.check_acks(ending, &self.parts);
+        match self.ending.check(&self.parts, check_acks)? {
+            Some(check) => self.wait_until(check, wait, Self::open_next),
+            None => self.open_next(wait.deadline()),
         }
     }
 
@@ -381,7 +313,7 @@ impl QueueReader {
     fn open_more(&mut self, demand: &mut Demand, wait: Wait) -> bool {
         demand.takes_more()
             && !demand.is_interrupted(self.queue.interruptions())
-            && !self.has_all()
+            && !self.ending.has_all(&self.parts)
             && self.open_next(wait.deadline()).is_ok()
             // Check this last, because a seek or the next assignment may have filled the queue again.
             && !demand.is_interrupted(self.queue.interruptions())
@@ -391,7 +323,7 @@ impl QueueReader {
         let Some(entry) = self.queue.take(deadline)? else {
             return Ok(());
         };
-        self.has_read = true;
+        self.ending.on_read();
         match entry {
             QueueEntry::Messages(chunk) => {
                 let offers = Arc::clone(&self.parts.offers);
@@ -436,28 +368,6 @@ impl QueueReader {
         }
         Some(reader)
     }
-
-    /// Returns whether the stream of a job has taken all its messages from the queue.
-    fn has_all(&self) -> bool {
-        self.parts
-            .end
-            .as_ref()
-            .is_some_and(|end| end.has_all(self.number))
-    }
-
-    /// Returns an error for each partition that the job has left short, and then `None` forever.
-    fn next_unread<T>(&mut self) -> Result<Option<T>, StreamError> {
-        let at_shutdown = || {
-            self.parts
-                .end
-                .as_ref()
-                .map(|end| end.at_shutdown(self.number))
-        };
-        let unread = self
-            .unread
-            .get_or_insert_with(|| at_shutdown().unwrap_or_default().into_iter());
-        unread.next().map_or(Ok(None), Err)
-    }
 }
 
 /// The steps of a batch that several polls collect.
@@ -470,7 +380,7 @@ impl QueueReader {
         demand: &mut Demand,
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> Result<Option<usize>, StreamError> {
-        let consumed_on = mem::replace(&mut self.consumed_on, ConsumedOn::Next);
+        let consumed_on = std::mem::replace(&mut self.consumed_on, ConsumedOn::Next);
         self.is_collecting = true;
         let filled = if count == 0 {
             self.fill(demand, visit)
@@ -491,7 +401,7 @@ impl QueueReader {
     pub(super) fn ends_batch(&self, demand: &Demand) -> bool {
         self.deferred.is_some()
             || demand.is_interrupted(self.queue.interruptions())
-            || (self.current.is_none() && self.has_all())
+            || (self.current.is_none() && self.ending.has_all(&self.parts))
     }
 
     /// Puts collected messages in flight. Removes a message if a seek, a pause or a rebalance holds it back.
@@ -521,7 +431,7 @@ impl QueueReader {
         self.mark_returned();
         if self.consumed_on != ConsumedOn::Next {
             self.mark_consumed();
-            self.ack_wait.restart();
+            self.gate.on_return();
             self.queue.in_flight().leave();
         }
     }
